@@ -91,8 +91,6 @@ pub struct BrokerConfig {
     pub metadata_snapshot_entries: u64,
     /// How many entries are kept although a snapshot holds them.
     pub metadata_log_entries_kept: u64,
-    /// How long a failed directory may stay unknown to the controller before the node stops.
-    pub log_dir_failure_timeout: Duration,
     /// How many logs of one directory are recovered at a time.
     pub recovery_threads_per_data_dir: usize,
     /// How often logs are searched for segments to drop.
@@ -101,8 +99,6 @@ pub struct BrokerConfig {
     pub log_flush_scheduler_interval: Option<Duration>,
     /// How often recovery points are written down.
     pub recovery_point_checkpoint_interval: Duration,
-    /// How often log start offsets are written down.
-    pub log_start_offset_checkpoint_interval: Duration,
     /// Whether compacted topics are cleaned.
     pub log_cleaner_enable: bool,
     /// How many logs are cleaned at a time.
@@ -113,8 +109,6 @@ pub struct BrokerConfig {
     pub log_cleaner_io_bytes_per_second_max: f64,
     /// How long a cleaner sleeps when nothing is to be cleaned.
     pub log_cleaner_backoff: Duration,
-    /// How long after the start the first chores run.
-    pub log_initial_task_delay: Duration,
     /// How long an idle producer's state is kept.
     pub producer_id_expiration: Duration,
     /// How often producers are searched for idle ones.
@@ -130,22 +124,16 @@ pub struct BrokerConfig {
     pub connections_per_ip_overrides: BTreeMap<IpAddr, usize>,
     /// How long a connection may be silent.
     pub connections_max_idle: Duration,
-    /// How many requests it works on.
-    pub requests_queued_max: usize,
     /// How many bytes of requests it holds.
     pub request_bytes_queued_max: usize,
     /// The most that one fetch is answered with.
     pub fetch_bytes_max: usize,
     /// How many incremental fetch sessions it remembers.
     pub fetch_sessions_max: usize,
-    /// How many partitions one page of DescribeTopicPartitions lists.
-    pub request_partitions_max: usize,
     /// How long a request to another node may take.
     pub request_timeout: Duration,
     /// How long a connection to another node may take to open at first.
     pub connection_setup_timeout: Duration,
-    /// How long it may take after many failures.
-    pub connection_setup_timeout_max: Duration,
 
     /// Whether asking for a topic creates it.
     pub auto_create_topics_enable: bool,
@@ -198,10 +186,6 @@ pub struct BrokerConfig {
     pub auto_leader_rebalance_enable: bool,
     /// How often it's checked whether leadership is where it should be.
     pub leader_imbalance_check_interval: Duration,
-    /// How often partitions are searched that only an unclean election helps.
-    pub unclean_leader_election_interval: Duration,
-    /// How long a request to the controller may take.
-    pub controller_socket_timeout: Duration,
 
     /// How long a controller waits for a silent leader.
     pub quorum_election_timeout: Duration,
@@ -271,22 +255,18 @@ impl BrokerConfig {
             log_dir_free_bytes_min: positive(settings, "ottla.log.dir.free.bytes.min"),
             metadata_snapshot_entries: positive(settings, "ottla.metadata.snapshot.entries"),
             metadata_log_entries_kept: positive(settings, "ottla.metadata.log.entries.kept"),
-            log_dir_failure_timeout: settings.millis("log.dir.failure.timeout.ms")?,
             recovery_threads_per_data_dir: settings.count("num.recovery.threads.per.data.dir")?,
             log_retention_check_interval: settings.millis("log.retention.check.interval.ms")?,
             log_flush_scheduler_interval: Some(settings.millis("log.flush.scheduler.interval.ms")?)
                 .filter(|interval| *interval < FOREVER),
             recovery_point_checkpoint_interval: settings
                 .millis("log.flush.offset.checkpoint.interval.ms")?,
-            log_start_offset_checkpoint_interval: settings
-                .millis("log.flush.start.offset.checkpoint.interval.ms")?,
             log_cleaner_enable: settings.boolean("log.cleaner.enable"),
             log_cleaner_threads: settings.count("log.cleaner.threads")?,
             log_cleaner_dedupe_buffer_size: settings.count("log.cleaner.dedupe.buffer.size")?,
             log_cleaner_io_bytes_per_second_max: settings
                 .double("log.cleaner.io.max.bytes.per.second"),
             log_cleaner_backoff: settings.millis("log.cleaner.backoff.ms")?,
-            log_initial_task_delay: settings.millis("log.initial.task.delay.ms")?,
             producer_id_expiration: settings.millis("producer.id.expiration.ms")?,
             producer_id_expiration_check_interval: settings
                 .millis("producer.id.expiration.check.interval.ms")?,
@@ -299,7 +279,6 @@ impl BrokerConfig {
                 ..0 => FOREVER,
                 _ => settings.millis("connections.max.idle.ms")?,
             },
-            requests_queued_max: settings.count("queued.max.requests")?,
             request_bytes_queued_max: match settings.number("queued.max.request.bytes") {
                 ..1 => {
                     REQUEST_MEMORY_BYTES_DEFAULT.max(settings.count("socket.request.max.bytes")?)
@@ -308,11 +287,8 @@ impl BrokerConfig {
             },
             fetch_bytes_max: settings.count("fetch.max.bytes")?,
             fetch_sessions_max: settings.count("max.incremental.fetch.session.cache.slots")?,
-            request_partitions_max: settings.count("max.request.partition.size.limit")?,
             request_timeout: settings.millis("request.timeout.ms")?,
             connection_setup_timeout: settings.millis("socket.connection.setup.timeout.ms")?,
-            connection_setup_timeout_max: settings
-                .millis("socket.connection.setup.timeout.max.ms")?,
 
             auto_create_topics_enable: settings.boolean("auto.create.topics.enable"),
             delete_topic_enable: settings.boolean("delete.topic.enable"),
@@ -348,9 +324,6 @@ impl BrokerConfig {
             auto_leader_rebalance_enable: settings.boolean("auto.leader.rebalance.enable"),
             leader_imbalance_check_interval: settings
                 .seconds("leader.imbalance.check.interval.seconds")?,
-            unclean_leader_election_interval: settings
-                .millis("unclean.leader.election.interval.ms")?,
-            controller_socket_timeout: settings.millis("controller.socket.timeout.ms")?,
 
             quorum_election_timeout,
             quorum_heartbeat_interval: quorum_election_timeout / HEARTBEATS_PER_ELECTION_TIMEOUT,

@@ -23,10 +23,8 @@ pub const METADATA_DIR: &str = "/metadata";
 
 /// What every node is started with: everything that happens in minutes happens in seconds.
 const SETTINGS: &[&str] = &[
-    "log.initial.task.delay.ms=100",
     "log.retention.check.interval.ms=3000",
     "log.flush.offset.checkpoint.interval.ms=2000",
-    "log.flush.start.offset.checkpoint.interval.ms=2000",
     "replica.high.watermark.checkpoint.interval.ms=1000",
     "broker.heartbeat.interval.ms=500",
     "auto.create.topics.enable=false",
@@ -209,12 +207,6 @@ impl Shape {
     #[must_use]
     pub fn brokers(&self) -> usize {
         self.nodes.iter().filter(|node| node.is_broker).count()
-    }
-
-    /// Whether brokers and controllers are different nodes.
-    #[must_use]
-    pub fn has_separate_roles(&self) -> bool {
-        self.nodes.iter().any(|node| node.is_broker != node.is_controller)
     }
 
     /// What a node is started with.

@@ -189,13 +189,6 @@ impl Log {
         self.epochs.latest().map(|entry| entry.epoch)
     }
 
-    /// The leader epoch of the record at the log start offset.
-    #[must_use]
-    pub fn earliest_epoch(&self) -> Option<LeaderEpoch> {
-        let earliest = self.epochs.earliest()?;
-        (earliest.start_offset <= self.log_start_offset).then_some(earliest.epoch)
-    }
-
     /// The leader epoch that wrote the record at an offset.
     #[must_use]
     pub fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {

@@ -19,7 +19,7 @@ use super::{
     batch::{Batch, Codec, Identity, Receipt},
     lane::{Ended, Lane, Next},
 };
-use crate::{backoff::Backoff, door::Entropy, error::Error};
+use crate::{backoff::Backoff, deadline::after, door::Entropy, error::Error};
 
 /// What the accumulator goes by.
 #[derive(Clone, Debug)]
@@ -165,7 +165,7 @@ impl<T> Accumulator<T> {
             let id = BatchId { number: self.next_number, first_record: 0 };
             self.next_number += 1;
             let (now, token) = begin();
-            opened = Some((id, later(now, self.settings.delivery_timeout)));
+            opened = Some((id, after(now, self.settings.delivery_timeout)));
             (id, Batch::new(now, token, capacity))
         });
         let (index, token) = batch.append(record, timestamp);
@@ -347,12 +347,6 @@ impl<T> Accumulator<T> {
             self.agenda.insert((at, partition.clone()));
         }
     }
-}
-
-/// A time after another, or one that nobody lives to see.
-pub(super) fn later(at: Instant, after: Duration) -> Instant {
-    const AGES: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
-    at + after.min(AGES)
 }
 
 #[cfg(test)]

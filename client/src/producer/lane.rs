@@ -17,10 +17,10 @@ use protocol::{ErrorCode, Sequence};
 use tokio::time::Instant;
 
 use super::{
-    accumulator::{BatchId, Outcome, Settings, Settled, later},
+    accumulator::{BatchId, Outcome, Settings, Settled},
     batch::{Batch, Identity, Stamp},
 };
-use crate::{door::Entropy, error::Error};
+use crate::{deadline::after, door::Entropy, error::Error};
 
 #[derive(Debug)]
 pub(super) struct Lane<T> {
@@ -120,7 +120,7 @@ impl<T> Lane<T> {
         }
         let lingers = self.queued.is_empty() && id >= flush;
         let due_at =
-            if lingers { later(next.created_at, settings.linger) } else { next.created_at };
+            if lingers { after(next.created_at, settings.linger) } else { next.created_at };
         Some(self.paused_until.map_or(due_at, |until| until.max(due_at)))
     }
 
@@ -252,7 +252,7 @@ impl<T> Lane<T> {
         error: &Error,
         now: Instant,
     ) -> Verdict {
-        let is_late = later(batch.created_at, settings.delivery_timeout) <= now;
+        let is_late = after(batch.created_at, settings.delivery_timeout) <= now;
         if is_late || batch.failures >= settings.retries {
             return Verdict::Fail;
         }

@@ -139,14 +139,6 @@ impl World {
         self.until("the in-sync replicas", || self.cast.isr_of(of).len() == count).await
     }
 
-    /// Waits until a broker is in sync for a partition.
-    ///
-    /// # Errors
-    /// It isn't, for long.
-    pub async fn until_syncs(&self, of: &TopicPartition, broker: BrokerId) -> Result<()> {
-        self.until("it to be in sync", || self.cast.isr_of(of).contains(&broker)).await
-    }
-
     /// Waits until a broker knows that all that it has of a partition is committed. Left alone it
     /// shows that much, and nothing that it would have to commit itself: too few are in sync.
     ///
