@@ -21,6 +21,10 @@ use super::{
 };
 use crate::{GroupConfig, Now, Topics, classic_group::ClassicGroup};
 
+/// A group is written down as a classic one in one batch, which the log has to take (`max.message.bytes`). One that
+/// needs more stays as it is, with nobody but classic members.
+const DOWNGRADE_BYTES_MAX: usize = 512 << 10;
+
 /// Which groups with members may change their kind: `group.consumer.migration.policy`. Those without
 /// any always do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -194,7 +198,7 @@ impl Classic {
 
 impl ConsumerGroup {
     /// The records by which members go. If nobody is left who speaks the consumer protocol, the others
-    /// are a classic group from then on.
+    /// are a classic group from then on, unless they are too many.
     pub(super) fn remove(
         &self,
         leaving: BTreeSet<&MemberId>,
@@ -247,8 +251,14 @@ impl ConsumerGroup {
         records.extend(self.tombstones());
         let key = GroupMetadataKey { group: self.id.clone() };
         records.push(GroupRecord::GroupMetadata(key, Some(value)));
-        Some(records)
+        let bytes: usize = records.iter().map(size_in_bytes).sum();
+        (bytes <= DOWNGRADE_BYTES_MAX).then_some(records)
     }
+}
+
+fn size_in_bytes(record: &GroupRecord) -> usize {
+    let (key, value) = record.to_bytes();
+    key.len() + value.map_or(0, |value| value.len())
 }
 
 fn to_classic(

@@ -1,6 +1,9 @@
 //! Groups whose processes change over to the consumer protocol, and back, one after the other.
 
-use protocol::{ErrorCode, GroupId, api::sync_group::SyncGroupRequestAssignment};
+use protocol::{
+    ErrorCode, GroupId, Versioned, api::sync_group::SyncGroupRequestAssignment,
+    consumer_protocol::ConsumerProtocolSubscription,
+};
 
 use super::SECOND;
 use crate::{
@@ -91,6 +94,33 @@ fn no_generation_has_the_number_of_an_epoch_before_the_group_changed_back() {
     group.depart(&d, -1);
     go_on(&mut group, &mut [&mut a, &mut b]);
     assert!(a.client.generation_id.0 > last.0);
+}
+
+/// Its last member of the other protocol was dead, and couldn't be removed.
+#[test]
+fn a_group_that_fits_into_no_batch_as_a_classic_one_stays_what_it_is() {
+    let mut group = Scenario::with_topics(&[("orders", 4)]);
+    let mut last = Consumer::new("last");
+    group.beat(&mut last);
+    let large = ConsumerProtocolSubscription {
+        topics: vec!["orders".into()],
+        user_data: Some(vec![0; 300_000].into()),
+        ..Default::default()
+    };
+    let [mut a, mut b, mut c, mut d] = ["a", "b", "c", "d"].map(|name| {
+        let mut consumer = ClassicConsumer::new(name);
+        consumer.client.protocols[0].metadata = large.to_bytes(0);
+        consumer
+    });
+    let mut classic = [&mut a, &mut b, &mut c, &mut d];
+    for _ in 0..3 {
+        go_on(&mut group, &mut classic);
+        group.beat(&mut last);
+    }
+    group.depart(&last, -1);
+    go_on(&mut group, &mut classic);
+    assert_eq!(group.state(), "Stable");
+    assert!(classic.iter().all(|consumer| consumer.owned.len() == 1));
 }
 
 #[test]
