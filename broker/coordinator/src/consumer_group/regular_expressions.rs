@@ -44,8 +44,9 @@ impl RegularExpressions {
     /// The patterns whose topics are to be looked up again: there may be others by now.
     pub(super) fn outdated(&self, version: i64, now: Timestamp) -> impl Iterator<Item = &String> {
         let is_outdated = move |found: &ConsumerGroupRegularExpressionValue| {
-            let age_ms = u128::try_from(now.0.saturating_sub(found.timestamp.0)).unwrap_or(0);
-            found.version != version && age_ms >= REFRESH_INTERVAL_MIN.as_millis()
+            // The clock may have been ahead.
+            let age_ms = now.0.abs_diff(found.timestamp.0);
+            found.version != version && u128::from(age_ms) >= REFRESH_INTERVAL_MIN.as_millis()
         };
         self.0.iter().filter(move |(_, found)| is_outdated(found)).map(|(pattern, _)| pattern)
     }

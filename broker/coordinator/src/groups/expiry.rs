@@ -2,11 +2,13 @@
 
 use std::{collections::BTreeMap, ops::Bound, time::Duration};
 
-use protocol::{GroupId, Timestamp, TopicName, TopicPartition, group_record::OffsetCommitValue};
+use protocol::{
+    GroupId, Timestamp, TopicId, TopicName, TopicPartition, group_record::OffsetCommitValue,
+};
 
 use super::Groups;
 use crate::{
-    Now,
+    Now, Topics,
     committed_offsets::{CommittedOffsets, tombstone},
     effects::Turn,
 };
@@ -52,9 +54,17 @@ impl ExpiryRound {
         self.within = None;
     }
 
-    fn is_of_deleted_topic(&self, topic: &TopicName, committed: &OffsetCommitValue) -> bool {
-        let deleted = self.deleted_topics.get(topic);
-        deleted.is_some_and(|deleted| committed.commit_timestamp <= *deleted)
+    /// Offsets that don't say which topic they are of are told from those of the next one of its name by their time.
+    fn is_of_deleted_topic(
+        &self,
+        topic: &TopicName,
+        committed: &OffsetCommitValue,
+        topics: &dyn Topics,
+    ) -> bool {
+        self.deleted_topics.get(topic).is_some_and(|deleted| match topics.by_name(topic) {
+            Some(next) if committed.topic_id != TopicId::default() => next.id != committed.topic_id,
+            _ => committed.commit_timestamp <= *deleted,
+        })
     }
 }
 
@@ -90,7 +100,7 @@ impl Groups {
         for (partition, committed) in page.offsets {
             let topic = &partition.topic;
             if expiry.is_expired(topic, &committed, retention, turn.now.timestamp)
-                || self.expiry_round.is_of_deleted_topic(topic, &committed)
+                || self.expiry_round.is_of_deleted_topic(topic, &committed, &*self.topics)
             {
                 turn.append(tombstone(group_id, partition));
             } else {

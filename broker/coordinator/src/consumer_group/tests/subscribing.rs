@@ -62,6 +62,11 @@ fn a_pattern_stands_for_topics_that_are_yet_to_come() {
     group.fail_over();
     group.beat(&mut a);
     assert_eq!(a.partitions(), [0, 0, 1]);
+    // Its clock was ahead.
+    group.now.timestamp.0 -= 600_000;
+    group.set_topic("us.payments", 1);
+    group.beat(&mut a);
+    assert_eq!(a.partitions(), [0, 0, 1, 0]);
 
     let mut b = Consumer::new("b").with_regex("no(thing");
     assert_eq!(group.beat(&mut b), ErrorCode::InvalidRegularExpression);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use protocol::{
-    ErrorCode, GenerationId, GroupId, Offset, PartitionIndex,
+    ErrorCode, GenerationId, GroupId, Offset, PartitionIndex, Uuid,
     api::offset_commit::{
         OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     },
@@ -187,4 +187,31 @@ fn offsets_go_with_their_topic_and_not_with_the_next_one_of_its_name() {
     group.commit(&a, "orders", 2);
     group.after(Duration::ZERO);
     assert_eq!((group.committed("orders"), group.committed("payments")), (Some(Offset(2)), None));
+}
+
+#[test]
+fn offsets_of_a_topic_that_was_created_again_stay_though_the_clock_went_back() {
+    let mut group = Scenario::with_topics(&[("orders", 1)]);
+    group.groups.topics_deleted(["orders".into()], group.now);
+    let commit = |group: &mut Scenario, topic_id| {
+        let topic = OffsetCommitRequestTopic {
+            name: "orders".into(),
+            topic_id,
+            partitions: vec![OffsetCommitRequestPartition::default()],
+        };
+        let request = OffsetCommitRequest {
+            group_id: GROUP.into(),
+            generation_id_or_member_epoch: -1,
+            topics: vec![topic],
+            ..Default::default()
+        };
+        group.send_commit_request(9, request);
+        group.after(Duration::ZERO);
+        group.committed("orders").is_some()
+    };
+    group.now.timestamp.0 -= 1;
+    let id = group.cluster.topics().next().unwrap().id;
+    assert!(commit(&mut group, id));
+    group.groups.topics_deleted(["orders".into()], group.now);
+    assert!(!commit(&mut group, Uuid([0xff; 16])));
 }
