@@ -71,8 +71,10 @@ impl Groups {
                 &mut new
             }
             _ => {
-                let message = format!("There is no consumer group {}.", request.group_id);
-                return Err(Rejection::new(ErrorCode::GroupIdNotFound, message));
+                // Kafka says GROUP_ID_NOT_FOUND. That ends a Java consumer whose group changed or expired while it was
+                // away, and librdkafka's asks for ever; told this, both join again.
+                let message = format!("There is no consumer group {} any more.", request.group_id);
+                return Err(Rejection::new(ErrorCode::UnknownMemberId, message));
             }
         };
         let (changes, response) =

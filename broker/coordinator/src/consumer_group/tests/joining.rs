@@ -48,7 +48,7 @@ fn a_heartbeat_that_says_nonsense_is_turned_away() {
         ),
         (
             ConsumerGroupHeartbeatRequest { member_epoch: MemberEpoch(1), ..join },
-            ErrorCode::GroupIdNotFound,
+            ErrorCode::UnknownMemberId,
         ),
     ];
     for (request, expected) in cases {
