@@ -19,6 +19,9 @@ const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 /// wants each time.
 const PARTITIONS_MAX: usize = 1_000_000;
 
+/// How many one session remembers. Each of its requests, however short, goes through all of them.
+const SESSION_PARTITIONS_MAX: usize = 20_000;
+
 /// Epochs of a request: see [`FetchSessions::begin`].
 const EPOCH_FINAL: i32 = -1;
 const EPOCH_INITIAL: i32 = 0;
@@ -204,6 +207,7 @@ impl FetchSessions {
             let mut begun =
                 Begun { session_id: 0, incremental: false, partitions: once(request.partitions) };
             if request.epoch == EPOCH_INITIAL
+                && begun.partitions.len() <= SESSION_PARTITIONS_MAX
                 && self.remembered() + begun.partitions.len() <= PARTITIONS_MAX
                 && self.make_room(request.is_followers, now)
             {
@@ -238,11 +242,12 @@ impl FetchSessions {
         for key in &request.forgotten {
             session.forget(key);
         }
-        let partitions = session.in_turn();
-        if may_grow && self.remembered() > PARTITIONS_MAX {
+        let is_too_large = session.partitions.len() > SESSION_PARTITIONS_MAX;
+        if may_grow && (is_too_large || self.remembered() > PARTITIONS_MAX) {
             self.sessions.remove(&request.session_id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
+        let partitions = self.sessions[&request.session_id].in_turn();
         Ok(Begun { session_id: request.session_id, incremental: true, partitions })
     }
 
@@ -359,6 +364,21 @@ mod tests {
         let begun = sessions.begin(second, now, || 0).unwrap();
         assert_eq!(begun.partitions, [partition(1, 0)]);
         assert_eq!(sessions.sizes(), (1, vec![1]));
+    }
+
+    #[test]
+    fn a_session_that_would_be_too_large_is_none() {
+        let (now, many) = (Instant::now(), i32::try_from(SESSION_PARTITIONS_MAX).unwrap());
+        let partitions =
+            |indexes: std::ops::Range<i32>| indexes.map(|it| partition(it, 0)).collect();
+        let mut sessions = FetchSessions::new(10);
+        let begun = sessions.begin(request(0, 0, partitions(0..many + 1)), now, || 9).unwrap();
+        assert_eq!((begun.session_id, begun.partitions.len()), (0, SESSION_PARTITIONS_MAX + 1));
+
+        sessions.begin(request(0, 0, partitions(0..many)), now, || 9).unwrap();
+        let grown = sessions.begin(request(9, 1, partitions(many..many + 1)), now, || 0);
+        assert_eq!(grown, Err(ErrorCode::FetchSessionIdNotFound));
+        assert_eq!(sessions.sizes(), (0, vec![]));
     }
 
     #[test]

@@ -32,6 +32,7 @@ mod producer_ids;
 mod replication;
 mod server;
 mod topic_config;
+mod turn;
 pub mod witness;
 
 pub use doors::Doors;

@@ -39,7 +39,7 @@ pub(super) async fn handle(
                 Err((error, message)) => (error, Some(message), Vec::new()),
             };
             // Naming no key asks for all of them, as null does.
-            let keys = resource.configuration_keys.as_deref().unwrap_or_default();
+            let keys: BTreeSet<_> = resource.configuration_keys.iter().flatten().collect();
             let wanted = |entry: &ConfigEntry| keys.is_empty() || keys.contains(&entry.name);
             DescribeConfigsResult {
                 error_code,

@@ -27,6 +27,7 @@ use crate::{
     fetch_session::{Begun, FetchKey, FetchPartition, FetchTopic, SessionRequest, Told},
     partition::{FetchWaiter, Follower, Isolation, Partition, Read, ReadSpec},
     server::{Share, answer::Answer, connection::Outcome, request_context::RequestContext},
+    turn::Turn,
 };
 
 /// The last version whose clients don't look for another leader when they hear of a failed disk.
@@ -40,10 +41,6 @@ const READING_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How many partitions a request may name: far more than a broker leads.
 const PARTITIONS_MAX: usize = 200_000;
-
-/// Having read so many bytes from memory, a fetch lets others of its thread have their turn: that
-/// took as long as dozens of small requests.
-const TURN_BYTES: usize = 256 << 10;
 
 /// A consumer's response takes at most this part of the memory that's free for responses: however many are slow to take
 /// theirs, something is left for the next.
@@ -263,13 +260,10 @@ impl Fetch<'_> {
         let began = Instant::now();
         let answers = Vec::with_capacity(self.begun.partitions.len());
         let mut round = Round { answers, ..Round::default() };
-        let mut turn_bytes = 0;
+        let mut turn = Turn::begin();
         let bytes_max = self.limits.bytes_max.min(self.free_bytes() / MEMORY_PART);
         for wanted in &self.begun.partitions {
-            if turn_bytes >= TURN_BYTES {
-                turn_bytes = 0;
-                tokio::task::yield_now().await;
-            }
+            turn.give_way().await;
             let left = ReadLimits {
                 // Others read at the same time.
                 bytes_max: bytes_max.saturating_sub(round.bytes).min(self.free_bytes()),
@@ -294,7 +288,6 @@ impl Fetch<'_> {
             round.share.merge(memory.take_rest(bytes));
             round.urgent |= answered.data.diverging_epoch != EpochEndOffset::default();
             round.answers.push((wanted.key(), answered));
-            turn_bytes += bytes;
         }
         round
     }

@@ -1,9 +1,9 @@
 //! ListOffsets: the ends of a partition, and the first record at or after a time.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp, TopicName,
+    ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName,
     api::list_offsets::{
         ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest,
         ListOffsetsResponse, ListOffsetsTopicResponse,
@@ -16,6 +16,7 @@ use crate::{
     broker::{Broker, Operation, Resource},
     partition::{Isolation, OffsetAt, OffsetFound},
     server::request_context::RequestContext,
+    turn::Turn,
 };
 
 /// The first version whose client understands OFFSET_NOT_AVAILABLE (KIP-207).
@@ -28,16 +29,34 @@ pub(super) async fn handle(
 ) -> ListOffsetsResponse {
     let began = Instant::now();
     let isolation = Isolation::of(request.replica_id, request.isolation_level);
+    let named_twice = named_twice(&request);
+    let mut turn = Turn::begin();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for wanted in topic.partitions {
-            let found = find(&broker, &context, &topic.name, &wanted, isolation, began).await;
+            turn.give_way().await;
+            let found = if named_twice.contains(&(topic.name.clone(), wanted.partition_index)) {
+                Err(ErrorCode::InvalidRequest)
+            } else {
+                find(&broker, &context, &topic.name, &wanted, isolation, began).await
+            };
             partitions.push(answer(&wanted, found));
         }
         topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
     }
     ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }
+}
+
+/// What a request asks for more than once. A search reads from the disk, and so nobody has millions of them for the
+/// price of one request.
+fn named_twice(request: &ListOffsetsRequest) -> BTreeSet<(TopicName, PartitionIndex)> {
+    let mut named = BTreeSet::new();
+    let topics = request.topics.iter();
+    let all = topics.flat_map(|topic| {
+        topic.partitions.iter().map(|wanted| (topic.name.clone(), wanted.partition_index))
+    });
+    all.filter(|partition| !named.insert(partition.clone())).collect()
 }
 
 async fn find(

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use crate::{
     broker::{Broker, Operation, Resource},
     server::request_context::RequestContext,
+    turn::Turn,
 };
 
 pub(super) async fn handle(
@@ -22,11 +23,12 @@ pub(super) async fn handle(
     context: RequestContext,
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
-    let began = Instant::now();
+    let (began, mut turn) = (Instant::now(), Turn::begin());
     let mut topics = Vec::with_capacity(request.topics.len());
     for OffsetForLeaderTopic { topic, partitions: wanted } in request.topics {
         let mut partitions = Vec::with_capacity(wanted.len());
         for wanted in wanted {
+            turn.give_way().await;
             let found = find(&broker, &context, &topic, &wanted, began).await;
             let (error_code, (leader_epoch, end_offset)) = match found {
                 Ok(end) => (ErrorCode::None, end),

@@ -26,6 +26,7 @@ use crate::{
     broker::{Broker, Operation, Resource},
     partition::{Acks, Append, Appended, ProduceTerms, RefusedBatch},
     server::{answer::Answer, connection::Outcome, request_context::RequestContext},
+    turn::Turn,
 };
 
 /// The first version whose producer understands zstd.
@@ -44,11 +45,13 @@ pub(super) async fn start(mut incoming: Incoming) -> Outcome {
     let acks = Acks::try_from(request.acks);
     let mut batches = reclaim(bytes, &mut request);
 
+    let mut turn = Turn::begin();
     let mut waits = Vec::new();
     let mut responses = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for partition in topic.partition_data {
+            turn.give_way().await;
             let batch = batches.next().expect("one piece of the frame for each partition");
             let appended = match acks {
                 Ok(acks) => {

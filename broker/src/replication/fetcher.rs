@@ -25,6 +25,7 @@ use super::{Key, roster::Roster, session::Session};
 use crate::{
     broker::Broker,
     partition::{FollowerFetch, NoFetch, Partition, Taken},
+    turn::Turn,
 };
 
 /// How long to wait after a first failure. Often it's only that the leader hears of its election
@@ -34,9 +35,6 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(20);
 /// Since then followers name topics by their ids, and themselves with their epochs. A leader that
 /// knows no such fetch would take this one for a consumer's.
 const FETCH_VERSION_MIN: i16 = 15;
-
-/// Having appended so many bytes, the fetcher lets others of its thread have their turn.
-const TURN_BYTES: usize = 256 << 10;
 
 /// Fetches from one leader.
 pub(super) struct Fetcher {
@@ -240,18 +238,14 @@ impl Fetcher {
     /// Appends and cuts as the answers say, and syncs what may be acknowledged only then.
     async fn take(&mut self, wanted: &Wanted, answers: Vec<(Key, FollowerFetch, PartitionData)>) {
         let mut unsynced = Vec::new();
-        let mut turn_bytes = 0;
+        let mut turn = Turn::begin();
         let mut answered = BTreeSet::new();
         for (key, asked, data) in answers {
             let Some((partition, _)) = wanted.get(&key) else { continue };
             if !answered.insert(key) {
                 continue; // Whoever answers twice is heard once.
             }
-            if turn_bytes >= TURN_BYTES {
-                turn_bytes = 0;
-                tokio::task::yield_now().await;
-            }
-            turn_bytes += data.records.as_ref().map_or(0, bytes::Bytes::len);
+            turn.give_way().await;
             let taken = self.take_one(partition, &asked, data).await;
             match taken {
                 Taken::Done => drop(self.held_back.remove(&key)),

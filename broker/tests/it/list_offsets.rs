@@ -1,9 +1,10 @@
 //! ListOffsets over the wire: the ends by name, and the first record at or after a time.
 
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp,
+    ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp,
     api::list_offsets::{
-        EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST, LATEST_TIERED, MAX_TIMESTAMP,
+        EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST, LATEST_TIERED,
+        ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, MAX_TIMESTAMP,
     },
     records::{Compression, HEADER_SIZE},
 };
@@ -98,4 +99,20 @@ async fn an_empty_log_has_ends_but_no_record() {
     }
     let found = client.list_offset(11, &topic, Timestamp(0)).await;
     assert_eq!((found.offset, found.timestamp), (Offset(-1), Timestamp(-1)));
+}
+
+#[tokio::test]
+async fn a_partition_that_is_named_twice_is_refused_and_the_others_are_not() {
+    let node = TestNode::start(&[]).await;
+    let mut client = node.connect().await;
+    let topic = client.create_topic("t", 2, &[]).await;
+    let partitions = [0, 1, 0].map(|index| ListOffsetsPartition {
+        partition_index: PartitionIndex(index),
+        timestamp: LATEST,
+        ..Default::default()
+    });
+    let topics = vec![ListOffsetsTopic { name: topic.name, partitions: partitions.into() }];
+    let response = client.call(11, &ListOffsetsRequest { topics, ..Default::default() }).await;
+    let codes: Vec<_> = response.topics[0].partitions.iter().map(|it| it.error_code).collect();
+    assert_eq!(codes, [ErrorCode::InvalidRequest, ErrorCode::None, ErrorCode::InvalidRequest]);
 }
