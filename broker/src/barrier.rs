@@ -66,7 +66,9 @@ async fn last_decision(broker: &Broker, channel: &ControllerChannel) -> Option<i
         ..MetadataPollRequest::default()
     };
     let reached = channel.reach().await.ok()?;
-    let answered = channel.ask_whoever(&reached, &request, |response| response.error_code).await;
+    let timeout = reached.connection.request_timeout();
+    let answered =
+        channel.ask_whoever(&reached, &request, timeout, |response| response.error_code).await;
     let response = answered.ok()?;
     (response.error_code.is_none() && response.is_active).then_some(response.controller_index)
 }

@@ -137,23 +137,29 @@ impl ControllerChannel {
         request: &R,
         error_of: impl Fn(&R::Response) -> ErrorCode,
     ) -> Result<R::Response, ChannelError> {
-        let answered = self.ask_whoever(reached, request, &error_of).await;
+        let timeout = reached.connection.request_timeout();
+        let answered = self.ask_whoever(reached, request, timeout, &error_of).await;
         if answered.as_ref().is_ok_and(|response| error_of(response) != ErrorCode::NotController) {
             self.active.confirm(&reached.address);
         }
         answered
     }
 
-    /// The same, of any controller: that it answers says nothing.
+    /// The same, of any controller: that it answers says nothing. The whole answer has to be here in time.
     pub(crate) async fn ask_whoever<R: Request>(
         &self,
         reached: &Reached,
         request: &R,
+        timeout: Duration,
         error_of: impl Fn(&R::Response) -> ErrorCode,
     ) -> Result<R::Response, ChannelError> {
+        let call = async {
+            let version = reached.connection.version_of::<R>()?;
+            reached.connection.send_at(request, version, timeout).await?.response().await
+        };
         let answered = tokio::select! {
             biased;
-            answered = reached.connection.call(request) => answered,
+            answered = call => answered,
             // It may be a machine that answers nobody any more.
             () = self.active.moved_from(&reached.address, reached.moves) => {
                 return Err(ChannelError::Moved);

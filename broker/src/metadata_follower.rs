@@ -35,6 +35,10 @@ const POLL_WAIT_MAX: Duration = Duration::from_secs(1);
 /// Beyond its wait, how long the answer to a poll may take: then another controller is asked.
 const POLL_GRACE: Duration = Duration::from_secs(3);
 
+/// How many times in a row that doubles after answers that came too late: a snapshot of a large cluster takes its time
+/// on a slow link, and is the same the next time.
+const PATIENCE_DOUBLES_MAX: u32 = 5;
+
 /// How often the controller in this process is asked whom it follows.
 const OWN_CONTROLLER_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -50,6 +54,8 @@ pub(crate) struct MetadataFollower {
     incarnation_id: Uuid,
     image: ClusterImage,
     index: i64,
+    /// How many polls in a row weren't answered in time.
+    late_answers: u32,
     clocks: ClockCheck,
 }
 
@@ -62,6 +68,7 @@ impl MetadataFollower {
             incarnation_id,
             image: ClusterImage::default(),
             index: -1,
+            late_answers: 0,
             clocks: ClockCheck::default(),
         }
     }
@@ -79,9 +86,13 @@ impl MetadataFollower {
                 never = hear_own_controller(&self.broker) => never,
             };
             let response = match polled {
-                Ok(response) => response,
+                Ok(response) => {
+                    self.late_answers = 0;
+                    response
+                }
                 Err(reason) => {
                     debug!(reason, "metadata poll failed");
+                    self.late_answers += u32::from(asked_at.elapsed() >= self.patience());
                     sleep(RETRY_PAUSE).await;
                     continue;
                 }
@@ -103,6 +114,10 @@ impl MetadataFollower {
         }
     }
 
+    fn patience(&self) -> Duration {
+        POLL_WAIT_MAX + POLL_GRACE * (1 << self.late_answers.min(PATIENCE_DOUBLES_MAX))
+    }
+
     async fn poll(&self) -> Result<MetadataPollResponse, String> {
         let request = MetadataPollRequest {
             cluster_id: self.broker.cluster_id.clone(),
@@ -113,7 +128,8 @@ impl MetadataFollower {
         };
         let answered = async {
             let reached = self.channel.reach().await?;
-            self.channel.ask_whoever(&reached, &request, |response| response.error_code).await
+            let error_of = |response: &MetadataPollResponse| response.error_code;
+            self.channel.ask_whoever(&reached, &request, self.patience(), error_of).await
         };
         let response = answered.await.map_err(|error: ChannelError| error.to_string())?;
         if !response.error_code.is_none() {
