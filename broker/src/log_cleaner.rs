@@ -88,7 +88,7 @@ impl LogCleaner {
             if self.broker.shutdown.is_requested() {
                 return;
             }
-            cleaning = partition.clean(cleaner).await;
+            cleaning = partition.clean(cleaner, self.broker.doors.clock.now()).await;
         }
         match cleaning {
             Cleaning::Failed => {

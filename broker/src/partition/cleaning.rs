@@ -31,14 +31,18 @@ impl Partition {
         let found = self.blocking(move |partition| {
             // A crash may take the high watermark back, and who is cut below it begins anew (see `State::cut`).
             let durable = partition.log_dir.durable_high_watermark(partition.name());
-            let log = {
+            let (log, has_all_replicas) = {
                 let state = partition.state();
                 if !state.is_in_use() || state.is_offline() {
                     return Ok(None);
                 }
-                state.log.to_clean(now, state.replica.last_stable_offset().min(durable))?
+                let end = state.replica.last_stable_offset().min(durable);
+                (state.log.to_clean(now, end)?, state.has_all_replicas())
             };
-            let Some(log) = log else { return Ok(None) };
+            let Some(mut log) = log else { return Ok(None) };
+            if !has_all_replicas {
+                log.keep_tombstones();
+            }
             Ok(log.is_due()?.then_some(log))
         });
         self.or_fault(found.await?).flatten()
@@ -66,7 +70,11 @@ impl Partition {
     }
 
     /// Does the next step, if there is room for it.
-    pub(crate) async fn clean(self: &Arc<Self>, mut cleaner: Box<Cleaner>) -> Cleaning {
+    pub(crate) async fn clean(
+        self: &Arc<Self>,
+        mut cleaner: Box<Cleaner>,
+        now: Timestamp,
+    ) -> Cleaning {
         let step = self.blocking(move |partition| {
             if !partition.state().is_in_use() {
                 return Ok(Cleaning::Ended);
@@ -75,12 +83,14 @@ impl Partition {
                 cleaner.give_up();
                 return Ok(Cleaning::NoRoom);
             }
-            match cleaner.step()? {
+            match cleaner.step(now)? {
                 CleanerStep::Worked(bytes) => Ok(Cleaning::GoesOn(cleaner, bytes)),
                 CleanerStep::Done => Ok(Cleaning::Ended),
                 CleanerStep::Cleaned(segment) => {
                     let mut state = partition.state();
                     if !state.log.replace_segments(&segment)? {
+                        drop(state);
+                        cleaner.give_up();
                         return Ok(Cleaning::Ended);
                     }
                     state.sight.saw(&Event::Compacted { end_offset: segment.end_offset() });

@@ -282,6 +282,12 @@ impl State {
         self.advanced(advance);
     }
 
+    /// Whether every replica is in sync, as far as is known.
+    pub(super) fn has_all_replicas(&self) -> bool {
+        let assignment = self.assignment.as_ref();
+        assignment.is_some_and(|assigned| assigned.isr.len() == assigned.replicas.len())
+    }
+
     /// Takes a decision of the controller: the role first, then the log's epochs, before anything
     /// can be appended in the new one. Returns whether it's newer than what was known.
     pub(super) fn assign(&mut self, assignment: &Assignment) -> bool {

@@ -18,7 +18,7 @@ mod segment_reader;
 
 use std::collections::VecDeque;
 
-use protocol::ProducerStateEntry;
+use protocol::{ProducerStateEntry, Timestamp};
 
 use crate::{Error, log::remove_cleaned};
 use group::Group;
@@ -78,14 +78,14 @@ impl Cleaner {
         let _ = remove_cleaned(&self.log.dir, &self.log.path);
     }
 
-    /// Does the next piece of work. Blocks for the disk. There is nothing left to do either when the
+    /// Does the next piece of work, now. Blocks for the disk. There is nothing left to do either when the
     /// log was truncated, or what is to be cleaned is deleted.
     ///
     /// # Errors
     /// [`Error::Corrupt`] when a batch isn't what was written: the log can't be cleaned.
     /// [`Error::Io`], [`Error::LogDirOffline`]. The log is as it was; this cleaner is of no more use.
-    pub fn step(&mut self) -> Result<CleanerStep, Error> {
-        let step = if self.unmapped.is_empty() { self.rewrite() } else { self.map() };
+    pub fn step(&mut self, now: Timestamp) -> Result<CleanerStep, Error> {
+        let step = if self.unmapped.is_empty() { self.rewrite(now) } else { self.map() };
         let Err(error) = step else { return step };
         self.give_up();
         match error {
@@ -115,8 +115,9 @@ impl Cleaner {
     }
 
     /// Writes what is left of the next few batches.
-    fn rewrite(&mut self) -> Result<CleanerStep, Error> {
+    fn rewrite(&mut self, now: Timestamp) -> Result<CleanerStep, Error> {
         if self.group.is_none() {
+            self.round.time_is(now);
             self.group = Group::next(&mut self.log, self.round.mapped_end());
         }
         let Some(group) = &mut self.group else { return Ok(CleanerStep::Done) };

@@ -22,6 +22,9 @@ const KEPT: &str = "kept";
 /// A key whose value is always another one.
 const REPLACED: &str = "replaced";
 
+/// How long others have to hear that a key is deleted.
+const DELETE_RETENTION: Duration = Duration::from_secs(2);
+
 /// A replica whose disk was replaced copies what compaction has left, and leads. Another one was away
 /// since an epoch of which no record is left, and asks where that one ended. If nobody knew of the epoch any
 /// more, it would cut off what everybody has committed (found by seed 15641 of the groups' swarm).
@@ -93,11 +96,43 @@ pub(super) async fn a_record_stays_when_what_replaced_it_is_lost(world: World) -
     expect_the_kept(&story).await
 }
 
+/// A replica is away while a key is deleted, for much longer than anybody has to hear of that. Others have compacted
+/// their logs since. It comes back, and leads: were the tombstone gone, it would have the key for ever.
+pub(super) async fn a_deleted_key_stays_deleted_though_a_replica_was_away(
+    world: World,
+) -> Result<()> {
+    let story = begin(&world).await?;
+    write(&story, KEPT, 1).await?;
+    write(&story, REPLACED, 4).await?;
+    let leader = world.leader(&story.partition).await?;
+    let followers = world.followers(&story.partition).await?;
+    let [away, other] = &followers[..] else { bail!("there are three replicas") };
+    away.kill();
+    world.until_in_sync(&story.partition, 2).await?;
+    delete(&story, KEPT).await?;
+    for _ in 0..2 {
+        write(&story, REPLACED, 300).await?;
+        until_compacted(&story).await?;
+        sleep(2 * DELETE_RETENTION).await;
+    }
+    away.start();
+    away.until_it_serves().await?;
+    world.until_in_sync(&story.partition, 3).await?;
+    leader.kill();
+    other.kill();
+    world.until_leads(&story.partition, away).await?;
+    let log = read_unnoted(&story.cluster, &story.partition).await?;
+    let last = log.iter().rfind(|record| record.key.as_deref() == Some(KEPT.as_bytes()));
+    ensure!(last.is_none_or(|last| last.value.is_none()), "a deleted key has come back");
+    Ok(())
+}
+
 async fn begin(world: &World) -> Result<Story> {
     let topic = topic(Flush::Sometime)
         .config("min.insync.replicas", "1")
         .config("cleanup.policy", "compact")
-        .config("min.cleanable.dirty.ratio", "0.01");
+        .config("min.cleanable.dirty.ratio", "0.01")
+        .config("delete.retention.ms", DELETE_RETENTION.as_millis().to_string());
     let story = Story::begin_with(world.clone(), topic).await?;
     world.history.pledge(&story.partition.topic, Pledge::Nothing);
     Ok(story)
@@ -110,12 +145,22 @@ async fn expect_the_kept(story: &Story) -> Result<()> {
     Ok(())
 }
 
-/// Writes a key so many times, each time with a batch of its own.
-async fn write(story: &Story, key: &'static str, times: usize) -> Result<()> {
+async fn delete(story: &Story, key: &'static str) -> Result<()> {
+    let tombstone = ProducerRecord::to(story.partition.topic.clone()).with_key(key);
+    producer(story).send(tombstone).await?;
+    Ok(())
+}
+
+fn producer(story: &Story) -> Producer {
     // Of a producer with an id compaction would leave the last batch.
     let options =
         ProducerOptions { acks: Acks::All, idempotence: false, ..ProducerOptions::default() };
-    let producer = Producer::new(story.cluster.clone(), options);
+    Producer::new(story.cluster.clone(), options)
+}
+
+/// Writes a key so many times, each time with a batch of its own.
+async fn write(story: &Story, key: &'static str, times: usize) -> Result<()> {
+    let producer = producer(story);
     for time in 0..times {
         let value = Bytes::from(format!("the value that it has the {time}th time"));
         let record = ProducerRecord::new(story.partition.topic.clone(), value).with_key(key);

@@ -24,6 +24,7 @@ pub struct LogToClean {
     pub(crate) segments: VecDeque<SourceSegment>,
     pub(crate) epochs: LeaderEpochs,
     pub(crate) truncations: Truncations,
+    pub(crate) keeps_tombstones: bool,
 }
 
 /// What the cleaner needs to know of a segment.
@@ -37,6 +38,12 @@ pub(crate) struct SourceSegment {
 }
 
 impl LogToClean {
+    /// Drops no tombstone, however old: a replica that is away has yet to hear what was deleted. It would have the
+    /// deleted records for ever, and everybody else would when it leads.
+    pub fn keep_tombstones(&mut self) {
+        self.keeps_tombstones = true;
+    }
+
     /// How much of what can be cleaned is dirty, from 0 to 1, by bytes. The cleaner takes the log
     /// first that has the most.
     #[must_use]

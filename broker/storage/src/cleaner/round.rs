@@ -20,6 +20,7 @@ use crate::leader_epoch_checkpoint::LeaderEpochs;
 #[derive(Debug)]
 pub(super) struct Round {
     now: Timestamp,
+    keeps_tombstones: bool,
     delete_retention_ms: i64,
     first_dirty_offset: Offset,
     last_offsets: OffsetMap,
@@ -38,6 +39,7 @@ impl Round {
     ) -> Self {
         Self {
             now: log.now,
+            keeps_tombstones: log.keeps_tombstones,
             delete_retention_ms: log.config.delete_retention_ms,
             first_dirty_offset: log.first_dirty_offset,
             last_offsets,
@@ -45,6 +47,11 @@ impl Round {
             producers: producers.iter().map(|p| (p.producer_id, p.last_offset)).collect(),
             epochs: log.epochs.clone(),
         }
+    }
+
+    /// Takes note of the time: from when a segment is replaced, and not before, its tombstones have an effect.
+    pub(super) fn time_is(&mut self, now: Timestamp) {
+        self.now = self.now.max(now);
     }
 
     /// Where the part ends whose keys are known.
@@ -133,6 +140,7 @@ impl Round {
     fn drops_tombstones(&self, header: &BatchHeader) -> bool {
         self.own_delete_horizon(header).is_some_and(|horizon| horizon <= self.now)
             && !header.attributes.is_transactional()
+            && !self.keeps_tombstones
     }
 
     /// The delete horizon after this round. It's set by the first round that sees the tombstones, for

@@ -141,8 +141,13 @@ impl Fixture {
 
 /// Lets a cleaner do all its work. Returns whether the log took all that it made.
 fn finish(log: &mut Log, cleaner: &mut Cleaner) -> Result<bool, Error> {
+    finish_at(log, cleaner, Timestamp::default())
+}
+
+/// The same, while time passes.
+fn finish_at(log: &mut Log, cleaner: &mut Cleaner, now: Timestamp) -> Result<bool, Error> {
     loop {
-        match cleaner.step()? {
+        match cleaner.step(now)? {
             CleanerStep::Worked(_) => {}
             CleanerStep::Cleaned(cleaned) => {
                 if !log.replace_segments(&cleaned)? {
@@ -279,6 +284,33 @@ fn a_tombstone_stays_until_everybody_had_time_to_read_it() {
     fixture.write(&[("e", Some("1"))]);
     assert!(fixture.clean());
     assert_eq!(fixture.shown(), "1 b=1, 3 c=1, 4 d=1, 5 e=1");
+}
+
+#[test]
+fn the_time_of_a_tombstone_begins_when_a_slow_round_has_got_there() {
+    let mut fixture = Fixture::new(compacted());
+    fixture.write(&[("a", None), ("b", Some("1"))]);
+    let mut cleaner = fixture.cleaner(MEMORY_BYTES).unwrap();
+    finish_at(&mut fixture.log, &mut cleaner, Timestamp(7000)).unwrap();
+    assert_eq!(fixture.batches()[0].header().delete_horizon(), Some(Timestamp(7100)));
+}
+
+#[test]
+fn no_tombstone_goes_while_a_replica_is_away() {
+    let mut fixture = Fixture::new(compacted());
+    fixture.write(&[("a", None), ("b", Some("1"))]);
+    assert!(fixture.clean());
+    fixture.now = Timestamp(9000);
+    fixture.write(&[("c", Some("1"))]);
+    let end = fixture.log.log_end_offset();
+    let mut log = fixture.log.to_clean(fixture.now, end).unwrap().unwrap();
+    log.keep_tombstones();
+    let mut cleaner = Cleaner::start(log, &[], MEMORY_BYTES, [1; 16]).unwrap();
+    finish(&mut fixture.log, &mut cleaner).unwrap();
+    assert_eq!(fixture.shown(), "0 a=null, 1 b=1, 2 c=1");
+    fixture.write(&[("d", Some("1"))]);
+    assert!(fixture.clean());
+    assert_eq!(fixture.shown(), "1 b=1, 2 c=1, 3 d=1");
 }
 
 #[test]

@@ -57,6 +57,7 @@ impl Log {
             segments: segments.into(),
             epochs: self.epochs.clone(),
             truncations: self.truncations(),
+            keeps_tombstones: false,
         }))
     }
 

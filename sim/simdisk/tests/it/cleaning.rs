@@ -296,7 +296,7 @@ impl Run {
         }
         for _ in 0..steps {
             let cleaner = self.cleaner.as_mut().expect("there is one");
-            match cleaner.step()? {
+            match cleaner.step(Timestamp(self.now))? {
                 CleanerStep::Worked(_) => {}
                 CleanerStep::Cleaned(cleaned) => {
                     self.next_batches = Some(self.batches_after_replacement());
