@@ -329,6 +329,16 @@ impl LogDir {
         self.high_watermarks.set(partition, offset);
     }
 
+    /// See [`Checkpoint::lower`]: for a log that ends there, or is about to.
+    pub(crate) fn lower_high_watermark(
+        &self,
+        partition: &TopicPartition,
+        offset: Offset,
+    ) -> Result<(), Error> {
+        let checkpoint = &self.high_watermarks;
+        self.check(checkpoint.path(), checkpoint.lower(&*self.disk, partition, offset))
+    }
+
     /// Writes the high watermarks that were noted, where one has changed.
     ///
     /// # Errors

@@ -332,8 +332,48 @@ impl Segment {
         if let Some(max) = self.max_timestamp.get() {
             return Ok(*max);
         }
-        let max = self.time_index.view().last()?.unwrap_or_else(|| no_timestamp(self.base_offset));
+        let max = match self.time_index.view().last()? {
+            None => no_timestamp(self.base_offset),
+            Some(last) if self.has_batch_of(last)? => last,
+            // Retention would go by it, and delete what is as good as new.
+            Some(_damaged) => self.max_timestamp_since(no_timestamp(self.base_offset))?,
+        };
         Ok(*self.max_timestamp.get_or_init(|| max))
+    }
+
+    /// Whether there are the batches that the last entries of the indexes tell of. Nothing but that tells of a damaged
+    /// byte in an index.
+    pub(crate) fn has_its_indexes(&self) -> Result<bool, Error> {
+        let last = self.offset_index.view().last()?;
+        let is_found = last.is_none() || Self::checked_position(&self.log, self.size, last)? > 0;
+        Ok(is_found
+            && match self.time_index.view().last()? {
+                Some(last) => self.has_batch_of(last)?,
+                None => true,
+            })
+    }
+
+    fn has_batch_of(&self, entry: TimeEntry) -> Result<bool, Error> {
+        let mut scan = self.scan_from(entry.offset)?;
+        while let Step::Batch(_, header) = scan.next()? {
+            if header.last_offset() >= entry.offset {
+                return Ok(
+                    header.base_offset <= entry.offset && header.max_timestamp == entry.timestamp
+                );
+            }
+        }
+        Ok(false)
+    }
+
+    /// The largest timestamp, given that of all before its batch.
+    fn max_timestamp_since(&self, mut max: TimeEntry) -> Result<TimeEntry, Error> {
+        let mut scan = self.scan_from(max.offset)?;
+        while let Step::Batch(_, header) = scan.next()? {
+            if latest_record(&header) > max.timestamp {
+                max = TimeEntry { timestamp: header.max_timestamp, offset: header.last_offset() };
+            }
+        }
+        Ok(max)
     }
 
     /// The same, if nothing has to be read for it.
@@ -442,14 +482,8 @@ impl Segment {
 
     /// Finds the largest timestamp anew: the last entry of the time index, and the batches since.
     pub(crate) fn reload_max_timestamp(&mut self) -> Result<(), Error> {
-        let mut max = self.time_index.last().unwrap_or_else(|| no_timestamp(self.base_offset));
-        let mut scan = self.scan_from(max.offset)?;
-        while let Step::Batch(_, header) = scan.next()? {
-            if latest_record(&header) > max.timestamp {
-                max = TimeEntry { timestamp: header.max_timestamp, offset: header.last_offset() };
-            }
-        }
-        self.max_timestamp = OnceLock::from(max);
+        let last = self.time_index.last().unwrap_or_else(|| no_timestamp(self.base_offset));
+        self.max_timestamp = OnceLock::from(self.max_timestamp_since(last)?);
         Ok(())
     }
 

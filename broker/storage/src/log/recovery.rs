@@ -111,6 +111,9 @@ impl Log {
                 if clean { Offset(i64::MAX) } else { log.first_to_scan(recovery_point) };
             log.rebuild_indexes(files.without_index.range(..first_scanned))?;
             if clean {
+                let active = log.active();
+                let damaged = (!active.has_its_indexes()?).then_some(active.base_offset);
+                log.rebuild_indexes(damaged.iter())?;
                 log.reopen()?;
             } else {
                 log.recover(recovery_point, now)?;
@@ -125,6 +128,9 @@ impl Log {
             let epoch = log.latest_epoch();
             log.truncate_fully_and_start_at(start, now)?;
             epoch.map_or(Ok(()), |epoch| log.follow_on(epoch))?;
+        }
+        if !clean {
+            dir.lower_high_watermark(&log.topic_partition, log.log_end_offset)?;
         }
         log.forget_epochs_without_records();
         log.epochs.truncate_from_start(log.log_start_offset);
@@ -319,7 +325,7 @@ impl Log {
         Ok(())
     }
 
-    /// Segments without their indexes: somebody copied the log files alone.
+    /// Segments without their indexes, because somebody copied the log files alone, or with damaged ones.
     fn rebuild_indexes<'a>(
         &mut self,
         base_offsets: impl Iterator<Item = &'a Offset>,

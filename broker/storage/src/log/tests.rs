@@ -320,6 +320,53 @@ fn a_log_without_its_indexes_and_epochs_gets_them_again() {
 }
 
 #[test]
+fn a_damaged_index_costs_no_records() {
+    const NOW: i64 = 1 << 40;
+    let config = LogConfig { retention_ms: Some(1000), ..small(600) };
+    let mut fixture = Fixture::new(config.clone());
+    for at in 0..6 {
+        fixture.append(NOW + at, 100).unwrap();
+    }
+    fixture.log.close(&[]).unwrap();
+    fixture.log.log_dir().close(BrokerEpoch(5)).unwrap();
+    for (name, from_end, bit) in [
+        ("00000000000000000000.timeindex", 10, 0x01), // Far too old.
+        ("00000000000000000006.timeindex", 12, 0x40), // No later one would ascend.
+        ("00000000000000000006.index", 8, 0x40),
+    ] {
+        let mut bytes = fixture.bytes(name);
+        let at = bytes.len() - from_end;
+        bytes[at] ^= bit;
+        crate::disk::replace_file(&OsDisk, &fixture.path(name), &bytes).unwrap();
+    }
+    let mut fixture = fixture.reopen(config, &mut ());
+    let deleted = fixture.log.delete_old_segments(Timestamp(NOW + 500), Offset(12), Vec::new);
+    assert_eq!(deleted.unwrap(), 0);
+    for at in 6..12 {
+        fixture.append(NOW + at, 100).unwrap();
+    }
+}
+
+#[test]
+fn a_high_watermark_goes_down_with_the_end_of_its_log() {
+    let mut fixture = Fixture::new(LogConfig::default());
+    for at in 0..3 {
+        fixture.append(at, 10).unwrap();
+    }
+    let dir = Arc::clone(fixture.log.log_dir());
+    dir.note_high_watermark(&partition(), Offset(6));
+    dir.checkpoint_high_watermarks().unwrap();
+    fixture.log.truncate_to(Offset(2), Timestamp(0)).unwrap();
+    for at in 3..6 {
+        fixture.append(at, 10).unwrap();
+    }
+    drop(dir);
+    let fixture = fixture.reopen(LogConfig::default(), &mut ());
+    assert_eq!(fixture.log.log_end_offset(), Offset(8));
+    assert_eq!(fixture.log.log_dir().high_watermark(&partition()), Some(Offset(2)));
+}
+
+#[test]
 fn a_log_that_nobody_wrote_to_is_closed_without_a_trace() {
     let mut fixture = Fixture::new(LogConfig::default());
     fixture.log.assign_epoch(LeaderEpoch(3), Offset(0));

@@ -165,6 +165,9 @@ impl Log {
         self.dir.lower_recovery_point(&self.topic_partition, recovery_point)?;
         self.dir.lower_cleaner_offset(&self.topic_partition, recovery_point)?;
         self.dir.lower_log_start_offset(&self.topic_partition, log_start_offset)?;
+        // What the log holds there by the next start is somebody else's, and may not be committed.
+        let end = recovery_point.max(log_start_offset);
+        self.dir.lower_high_watermark(&self.topic_partition, end)?;
         self.is_cut_in_part = true;
         Ok(())
     }
