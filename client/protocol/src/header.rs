@@ -45,7 +45,7 @@ impl RequestHeader {
             api_key: Wire::decode(from, CLASSIC)?,
             api_version: Wire::decode(from, CLASSIC)?,
             correlation_id: Wire::decode(from, CLASSIC)?,
-            client_id: client_id(from)?,
+            client_id: Wire::decode(from, CLASSIC)?,
         })
     }
 
@@ -59,18 +59,6 @@ impl RequestHeader {
             skip_tags(from)?;
         }
         Ok(())
-    }
-}
-
-/// What isn't UTF-8 in it is replaced, as in Kafka: a client may take its name from anywhere.
-fn client_id(from: &mut Reader) -> Result<Option<String>, DecodeError> {
-    match i16::decode(from, CLASSIC)? {
-        -1 => Ok(None),
-        length => {
-            let negative = |_| DecodeError::NegativeLength(length.into());
-            let bytes = from.take(usize::try_from(length).map_err(negative)?)?;
-            Ok(Some(String::from_utf8_lossy(bytes).into_owned()))
-        }
     }
 }
 

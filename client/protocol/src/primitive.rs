@@ -4,7 +4,7 @@
 //! elements, memory is reserved at first for no more than [`RESERVE_FACTOR`] times those bytes, and
 //! more of it only as elements prove themselves.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use bytes::Bytes;
 
@@ -117,12 +117,19 @@ fn put_text(text: Option<&str>, out: &mut impl Sink, cx: Context) {
     out.put(text.unwrap_or_default().as_bytes());
 }
 
-fn take_text(from: &mut Reader, cx: Context) -> Result<Option<&str>, DecodeError> {
+/// Takes text. As in Kafka, whatever isn't UTF-8 is replaced: some clients send a group's name or an offset's metadata
+/// as their user wrote it.
+fn take_text(from: &mut Reader, cx: Context) -> Result<Option<Cow<'_, str>>, DecodeError> {
     let Some(length) = Length::Short.decode(from, cx)? else { return Ok(None) };
     if length > TEXT_BYTES_MAX {
         return Err(DecodeError::TextTooLong(length));
     }
-    std::str::from_utf8(from.take(length)?).map(Some).map_err(|_| DecodeError::NotUtf8)
+    let text = String::from_utf8_lossy(from.take(length)?);
+    // Each byte may have become three, and what's longer couldn't be written again.
+    if text.len() > TEXT_BYTES_MAX {
+        return Err(DecodeError::TextTooLong(text.len()));
+    }
+    Ok(Some(text))
 }
 
 impl Wire for String {
@@ -133,7 +140,7 @@ impl Wire for String {
     }
 
     fn decode_nullable(from: &mut Reader, cx: Context) -> Result<Option<Self>, DecodeError> {
-        Ok(take_text(from, cx)?.map(Self::from))
+        Ok(take_text(from, cx)?.map(Cow::into_owned))
     }
 }
 
@@ -146,7 +153,7 @@ impl Wire for Arc<str> {
 
     fn decode_nullable(from: &mut Reader, cx: Context) -> Result<Option<Self>, DecodeError> {
         // An empty one needs no memory, unless it's made from text.
-        Ok(take_text(from, cx)?.map(|text| match text {
+        Ok(take_text(from, cx)?.map(|text| match &*text {
             "" => Self::default(),
             text => Self::from(text),
         }))
@@ -245,9 +252,11 @@ mod tests {
     }
 
     #[test]
-    fn a_string_that_is_not_utf8_is_refused() {
-        assert_eq!(decode::<String>(&[0, 1, 0xff], CLASSIC), Err(DecodeError::NotUtf8));
-        assert_eq!(decode::<Arc<str>>(&[2, 0xc3], FLEXIBLE), Err(DecodeError::NotUtf8));
+    fn what_is_not_utf8_is_replaced_within_a_string() {
+        assert_eq!(decode(b"\0\x04B\xfcro", CLASSIC), Ok("B\u{fffd}ro".to_owned()));
+        assert_eq!(decode(&[2, 0xc3], FLEXIBLE), Ok(Arc::<str>::from("\u{fffd}")));
+        let long = [&[0x40, 0][..], &[0xff; 0x4000]].concat();
+        assert_eq!(decode::<String>(&long, CLASSIC), Err(DecodeError::TextTooLong(0xc000)));
     }
 
     #[test]

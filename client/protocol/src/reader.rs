@@ -25,9 +25,6 @@ pub enum DecodeError {
     /// A string of more than 32767 bytes.
     #[error("string of {0} bytes")]
     TextTooLong(usize),
-    /// A string that isn't UTF-8.
-    #[error("string is not UTF-8")]
-    NotUtf8,
     /// An array whose elements take no bytes: a length would be all there is to it.
     #[error("array of {0} elements without bytes")]
     EmptyElements(usize),
