@@ -72,6 +72,7 @@ struct State {
     connections: u32,
     produce_requests: u32,
     is_down: bool,
+    tells_of_old_topics: bool,
     coordinator: GroupCoordinator,
 }
 
@@ -171,6 +172,11 @@ impl FakeBroker {
     /// Takes a partition's leader away, or gives it one again.
     pub(crate) fn set_leaderless(&self, at: &TopicPartition, is_leaderless: bool) {
         self.state().logs.get_mut(at).unwrap().is_leaderless = is_leaderless;
+    }
+
+    /// Gives topics ids that they don't have, as a broker that hasn't heard of a deletion.
+    pub(crate) fn tell_of_old_topics(&self, tells: bool) {
+        self.state().tells_of_old_topics = tells;
     }
 
     /// Refuses connections, and ends those that are used.

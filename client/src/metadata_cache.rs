@@ -215,12 +215,12 @@ impl MetadataCache {
             }
         });
         let indices = response.partitions.iter().map(|partition| partition.partition_index);
-        let topic = Topic {
-            name: name.clone(),
-            id,
-            is_internal: response.is_internal,
-            partitions: indices.zip(partitions).collect(),
-        };
+        // A topic never has fewer partitions than before: who says so is behind.
+        let before = known.filter(|_| id.is_some()).map(|entry| entry.topic.partitions.clone());
+        let mut all = before.unwrap_or_default();
+        all.extend(indices.zip(partitions));
+        let topic =
+            Topic { name: name.clone(), id, is_internal: response.is_internal, partitions: all };
         let entry = Entry { topic: Arc::new(topic), learnt_at: now, is_stale: false };
         self.topics.insert(name.clone(), entry);
     }

@@ -136,6 +136,10 @@ impl Consumer {
         if !assigned.is_fetching(from) {
             return;
         }
+        let has_answered = matches!(data.error_code, ErrorCode::None | ErrorCode::OffsetOutOfRange);
+        if has_answered && assigned.is_of_another(wanted.topic_id) {
+            return assigned.begin_anew();
+        }
         if data.error_code == ErrorCode::OffsetOutOfRange {
             return self.on_out_of_range(at, from.offset);
         }

@@ -98,14 +98,16 @@ impl Assigned {
         }
     }
 
-    /// Begins anew if the topic of that name is another one than was read, which was created again: the old one's
-    /// offsets say nothing.
-    pub(super) fn is_of(&mut self, topic_id: Option<TopicId>) {
-        if self.topic_id.is_some() && topic_id.is_some() && self.topic_id != topic_id {
-            self.fetched.clear();
-            self.topic_id = None;
-            self.position = Position::Unset;
-        }
+    /// Whether another topic was read until now, which had the same name.
+    pub(super) fn is_of_another(&self, topic_id: Option<TopicId>) -> bool {
+        self.topic_id.is_some() && topic_id.is_some() && self.topic_id != topic_id
+    }
+
+    /// Forgets its place: the offsets of a topic say nothing of the one that was created in its stead.
+    pub(super) fn begin_anew(&mut self) {
+        self.fetched.clear();
+        self.topic_id = None;
+        self.position = Position::Unset;
     }
 
     /// Goes to a place. What was fetched from elsewhere is dropped.

@@ -148,14 +148,17 @@ impl Consumer {
                 plan.unknown.insert(at.topic.clone());
                 continue;
             };
-            assigned.is_of(topic_id);
             let fetch = plan.fetches.entry(leader.id).or_default();
             fetch.is_handing_out |= assigned.is_ready();
             if let Some(until) = assigned.rests_until.filter(|until| *until > now) {
                 self.wake_at = Some(self.wake_at.map_or(until, |at| at.min(until)));
                 continue;
             }
-            match assigned.need(leader.epoch, bytes_max) {
+            // A broker that is behind may tell of a topic that is gone. So it's fetched from first, and who leads it
+            // answers or doesn't; where an epoch ended, a leader says by the topic's name alone.
+            let is_another = assigned.is_of_another(topic_id);
+            let epoch_to_check = if is_another { LeaderEpoch::default() } else { leader.epoch };
+            match assigned.need(epoch_to_check, bytes_max) {
                 Need::Reset => plan.unset.push(at.clone()),
                 Need::Place(place) => {
                     let sought = plan.sought.entry(leader.id).or_default();

@@ -1,7 +1,7 @@
 //! What the broker tells of itself: its versions, its topics.
 
 use protocol::{
-    BrokerId, ErrorCode, TopicName, TopicPartition,
+    BrokerId, ErrorCode, TopicName, TopicPartition, Uuid,
     api::{
         api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse},
         metadata::{
@@ -51,7 +51,7 @@ impl FakeBroker {
                 ..Default::default()
             };
             let partitions = of_topic.map(partition).collect();
-            let topic_id = *id;
+            let topic_id = if state.tells_of_old_topics { Uuid([0xff; 16]) } else { *id };
             MetadataResponseTopic { name: Some(name), topic_id, partitions, ..Default::default() }
         };
         let broker = MetadataResponseBroker {

@@ -68,6 +68,21 @@ async fn a_topic_created_anew_starts_its_epochs_again() {
 }
 
 #[tokio::test]
+async fn a_topic_has_fewer_partitions_only_when_it_is_created_anew() {
+    let now = Instant::now();
+    let mut cache = MetadataCache::default();
+    let mut grown = response(7, 1, 5);
+    let added =
+        MetadataResponsePartition { partition_index: PartitionIndex(1), ..Default::default() };
+    grown.topics[0].partitions.push(added);
+    for (told, partitions) in [(grown, 2), (response(7, 1, 5), 2), (response(8, 1, 0), 1)] {
+        cache.update(&told, now);
+        let topic = cache.topic(&"orders".into(), now, MINUTE).unwrap();
+        assert_eq!(topic.partitions.len(), partitions);
+    }
+}
+
+#[tokio::test]
 async fn what_is_old_or_found_wrong_is_not_used() {
     let now = Instant::now();
     let mut cache = MetadataCache::default();

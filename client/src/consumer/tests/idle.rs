@@ -57,3 +57,19 @@ async fn a_topic_that_was_created_again_is_read_from_its_beginning() {
     consumer.seek(&at(0), Place::At(Offset(6))).unwrap();
     assert_eq!(read(&mut consumer).await, [6, 7]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_broker_that_tells_of_an_old_topic_does_not_make_it_forget_its_place() {
+    let broker = FakeBroker::with_topic("orders", 1);
+    fill(&broker, 0, 0..5);
+    let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
+    assert_eq!(read(&mut consumer).await.len(), 5);
+    broker.tell_of_old_topics(true);
+    consumer.cluster.invalidate(&at(0).topic);
+    consumer.resume([&at(0)]).unwrap();
+    assert!(consumer.poll(SOON).await.unwrap().is_empty());
+    assert!(consumer.position(&at(0)).await.is_ok());
+    broker.tell_of_old_topics(false);
+    fill(&broker, 0, 5..7);
+    assert_eq!(read(&mut consumer).await, [5, 6]);
+}
