@@ -18,7 +18,9 @@ mod task;
 
 use std::{
     collections::BTreeSet,
+    convert::Infallible,
     fmt,
+    future::pending,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -131,6 +133,17 @@ struct Shared {
 /// Ends with its consumer.
 struct Task(JoinHandle<()>);
 
+impl Task {
+    /// Never, but for a panic within an application's own function, such as its assignor: that is for the application.
+    async fn failed(&mut self) -> Infallible {
+        match (&mut self.0).await {
+            Err(error) if error.is_panic() => panic!("a group's member has ended: {error}"),
+            // The runtime ends.
+            _ => pending().await,
+        }
+    }
+}
+
 impl Drop for Task {
     fn drop(&mut self) {
         self.0.abort();
@@ -229,6 +242,9 @@ impl GroupConsumer {
     /// [`FencedInstanceId`] where another one uses its instance id, or
     /// [`GroupAuthorizationFailed`]: another poll joins again.
     ///
+    /// # Panics
+    /// After a panic in what the application has said of topics or assignors: its member is no more.
+    ///
     /// [`FencedInstanceId`]: protocol::ErrorCode::FencedInstanceId
     /// [`GroupAuthorizationFailed`]: protocol::ErrorCode::GroupAuthorizationFailed
     pub async fn poll(&mut self, at_most: Duration) -> Result<Vec<ConsumerRecord>, Error> {
@@ -247,6 +263,7 @@ impl GroupConsumer {
             let wait = left.min(self.shared.options.max_poll_interval / 2);
             select! {
                 biased;
+                never = self.task.failed() => match never {},
                 () = self.shared.news.notified() => self.has_news = true,
                 records = self.consumer.poll(wait) => {
                     let records = records?;

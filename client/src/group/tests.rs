@@ -346,6 +346,15 @@ async fn topics_that_match_are_read_once_they_exist() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+#[should_panic = "a group's member has ended"]
+async fn a_panic_in_what_the_application_said_of_topics_reaches_who_polls() {
+    let broker = FakeBroker::with_topic("orders", 1);
+    let mut consumer = GroupConsumer::new(broker.cluster().await, options());
+    consumer.subscribe_matching(|_| panic!("the application's own"));
+    consumer.poll(SOON).await.unwrap();
+}
+
 /// Goes to the end of what it gets, if somebody waits for it.
 #[derive(Debug, Default)]
 struct Seeker(AtomicBool);
@@ -354,7 +363,7 @@ impl RebalanceListener for Seeker {
     fn assigned<'a>(&'a self, mut rebalance: Rebalance<'a>) -> Told<'a> {
         Box::pin(async move {
             if !self.0.swap(true, Ordering::Relaxed) {
-                std::future::pending::<()>().await;
+                pending::<()>().await;
             }
             for partition in rebalance.partitions().clone() {
                 rebalance.seek(&partition, Place::At(Offset(4)))?;
