@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    ops::Bound,
     sync::{Arc, MutexGuard, PoisonError},
 };
 
@@ -28,6 +29,9 @@ use crate::{
 };
 
 type Key = (TopicId, PartitionIndex);
+
+/// How many logs are tried again at a time.
+const REOPENED_AT_ONCE_MAX: usize = 8;
 
 /// The registry. Looking up takes no lock.
 #[derive(Debug, Default)]
@@ -161,6 +165,7 @@ impl Partitions {
             let missing = topic.partitions.iter().filter(|(index, partition)| {
                 partition.newer.replicas.contains(&broker.id())
                     && !held.contains_key(&(*id, **index))
+                    && !self.is_tried_later(&(*id, **index))
             });
             let mut missing = missing.peekable();
             if missing.peek().is_none() {
@@ -229,12 +234,24 @@ impl Partitions {
         }
     }
 
-    /// Tries again to open what couldn't be opened for a reason that may have passed.
+    /// Tries again to open what couldn't be opened for a reason that may have passed. To check a log may take long, and
+    /// the decisions of the controller don't wait for more than a few.
     pub(crate) async fn reopen(&self, broker: &Arc<Broker>) {
+        let mut last = None;
+        while let Some(key) = self.reopen_some(broker, last).await {
+            last = Some(key);
+        }
+    }
+
+    /// Tries the next few behind a partition. Returns the last of them.
+    async fn reopen_some(&self, broker: &Arc<Broker>, after: Option<Key>) -> Option<Key> {
         let _turn = self.changing.lock().await;
         let openings: Vec<_> = {
             let missing = self.missing();
-            let later = missing.values().filter(|(_, retry)| *retry == Retry::Later);
+            let next =
+                missing.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+            let later =
+                next.map(|(_, missing)| missing).filter(|(_, retry)| *retry == Retry::Later);
             let image = broker.image.load();
             let config = |opening: &Opening| {
                 // It may have changed since.
@@ -242,18 +259,22 @@ impl Partitions {
                 Arc::new(topic_config::resolve(&broker.config, &image, topic))
             };
             later
+                .take(REOPENED_AT_ONCE_MAX)
                 .map(|(opening, _)| Opening { config: config(opening), ..opening.clone() })
                 .collect()
         };
-        if openings.is_empty() {
-            return;
-        }
+        let last = openings.last().map(|opening| (opening.topic_id, opening.name.partition))?;
         let mut held = BTreeMap::clone(&self.held.load());
         self.open_all(broker, openings, &mut held).await;
         self.held.store(Arc::new(held));
         let (nothing, image) = (ClusterImage::default(), broker.image.load_full());
         self.assign(broker, &image, &nothing.delta(&image));
         broker.groups.follow(broker, &self.all());
+        Some(last)
+    }
+
+    fn is_tried_later(&self, key: &Key) -> bool {
+        self.missing().get(key).is_some_and(|(_, retry)| *retry == Retry::Later)
     }
 
     fn cannot_be_opened(&self, key: &Key) -> bool {
