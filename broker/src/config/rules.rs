@@ -23,7 +23,9 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
             settings.blame("authorizer.class.name")
         )));
     }
-    check_ordered(settings, "socket.request.max.bytes", "queued.max.request.bytes")?;
+    if settings.number("queued.max.request.bytes") > 0 {
+        check_ordered(settings, "socket.request.max.bytes", "queued.max.request.bytes")?;
+    }
     check_ordered(settings, "replica.fetch.wait.max.ms", "replica.socket.timeout.ms")?;
     check_ordered(settings, "replica.fetch.wait.max.ms", "replica.lag.time.max.ms")?;
     check_ordered(settings, "broker.heartbeat.interval.ms", "broker.session.timeout.ms")?;
@@ -72,7 +74,7 @@ pub(super) fn connections_per_ip(
         };
         let Some((address, limit)) = read() else {
             return Err(ConfigError::Rule(format!(
-                "{}: {pair} isn't of the form address:limit",
+                "{}: {pair} isn't of the form address:limit, with an IP address",
                 settings.blame(KEY)
             )));
         };

@@ -427,6 +427,7 @@ fn never_becomes_a_hundred_years_or_nothing() {
     let config = from_sets(&[
         "connections.max.idle.ms=-1",
         "max.connections.per.ip.overrides=127.0.0.1:5,[::1]:6",
+        "queued.max.request.bytes=0",
     ]);
     let config = config.unwrap().config;
     assert_eq!(config.connections_max_idle, FOREVER);
