@@ -9,13 +9,14 @@ use std::{
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use client::Admin;
 use metadata::config::{Overrides, TopicConfig};
 use protocol::{
     BrokerId, Offset, TopicPartition,
     records::{Batch, BatchHeader, Batches, validate},
 };
 use storage::disk::{Disk, Mode};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{cast::Cast, invariant::Violation, machine::Machine, world::World};
 
@@ -53,18 +54,18 @@ async fn until(world: &World, look: impl Fn(&World) -> Result<(), Violation>) ->
         }
         sleep(GLANCE).await;
     }
-    if !world.is_blind
-        && let Err(error) = world.until_everybody_knows().await
-    {
-        let details = format!("a broker shows what was so long ago: {error:#}");
-        return Err(Violation { property: "M5", partition: None, details }.into());
+    if !world.is_blind {
+        a_controller_is_active(world).await?;
+        if let Err(error) = world.until_everybody_knows().await {
+            let details = format!("a broker shows what was so long ago: {error:#}");
+            return Err(Violation { property: "M5", partition: None, details }.into());
+        }
     }
     world.trace.note("settled");
     Ok(())
 }
 
 fn look(world: &World) -> Result<(), Violation> {
-    a_controller_is_active(world)?;
     every_partition_has_a_leader(&world.cast)?;
     every_replica_is_in_sync(&world.cast)?;
     // What nobody minds needn't be read over and over.
@@ -75,10 +76,14 @@ fn look(world: &World) -> Result<(), Violation> {
     all_logs_are_equal(world)
 }
 
-fn a_controller_is_active(world: &World) -> Result<(), Violation> {
-    let details = "no controller is active".to_owned();
-    let violation = Violation { property: "V1", partition: None, details };
-    world.cast.active_controller().map(drop).ok_or(violation)
+/// One that has a quorum now: nobody else answers this.
+async fn a_controller_is_active(world: &World) -> Result<(), Violation> {
+    let asking = async { Ok(Admin::new(world.client().await?).describe_quorum().await?) };
+    let answer: Result<_> = timeout(TIME_MAX, asking).await.unwrap_or_else(|late| Err(late.into()));
+    answer.map(drop).map_err(|error| {
+        let details = format!("no controller is active: {error:#}");
+        Violation { property: "V1", partition: None, details }
+    })
 }
 
 fn every_partition_has_a_leader(cast: &Cast) -> Result<(), Violation> {

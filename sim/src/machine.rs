@@ -15,7 +15,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use broker::{
-    Doors, InitialControllers, Node,
+    Doors, Error, InitialControllers, Node,
     config::{BrokerConfig, Sources},
 };
 use client::door::Entropy;
@@ -95,6 +95,8 @@ struct Life {
     process: Option<Arc<Process>>,
     /// Why the last process ended by itself.
     last_words: Option<String>,
+    /// It found nobody who takes it into service.
+    found_no_controller: bool,
     power_losses: u32,
     power_lost_at: Option<Duration>,
     clean_stops: CleanStops,
@@ -168,6 +170,10 @@ impl Machine {
         let before = self.life().process.replace(Arc::clone(&process));
         assert!(before.is_none(), "a machine runs one process of the node at a time");
         self.note("start");
+        {
+            let mut life = self.life();
+            (life.last_words, life.found_no_controller) = (None, false);
+        }
         network.power_on(*address);
         let doors = self.doors(disk.reopen());
         Handle::current().restart(*node);
@@ -192,7 +198,11 @@ impl Machine {
             format(&config, &doors, initial).map_err(|error| error.to_string())?;
             self.life().is_formatted = true;
         }
-        let node = Node::start(config, doors).await.map_err(|error| error.to_string())?;
+        let node = Node::start(config, doors).await.map_err(|error| {
+            self.life().found_no_controller =
+                matches!(error, Error::NotRegistered { .. } | Error::NotInService(_));
+            error.to_string()
+        })?;
         self.note("serving");
         process.serves.store(true, Ordering::SeqCst);
         if self.shared.shape.is_broker {
@@ -448,6 +458,13 @@ impl Machine {
         self.life().last_words.take().context("the node stopped without an error")
     }
 
+    /// Why there is no process, if it has ended by itself for another reason than that it found no controller.
+    #[must_use]
+    pub fn gave_up(&self) -> Option<String> {
+        let life = self.life();
+        life.last_words.clone().filter(|_| !life.found_no_controller)
+    }
+
     /// Whether there is a process.
     #[must_use]
     pub fn is_running(&self) -> bool {
@@ -487,6 +504,12 @@ impl Machine {
     #[must_use]
     pub fn disk(&self) -> &SimDisk {
         &self.shared.disk
+    }
+
+    /// What its stores are on, to break.
+    #[must_use]
+    pub fn stores(&self) -> &SimStores {
+        &self.shared.stores
     }
 
     /// A handle on the disk as the process has it.

@@ -16,6 +16,7 @@ pub mod reset;
 pub mod restart;
 pub mod silence;
 pub mod slow_link;
+pub mod store_error;
 pub mod storm;
 pub mod wipe;
 
@@ -81,6 +82,8 @@ pub enum Chaos {
     IoError,
     /// A disk is full for a while.
     FullDisk,
+    /// A node's stores can't write any more.
+    StoreError,
 }
 
 /// All that leaves unsynced writes where they are, on a machine alone.
@@ -137,6 +140,7 @@ pub const OF_A_CLUSTER: &[Chaos] = &[
     Chaos::BitRot,
     Chaos::IoError,
     Chaos::FullDisk,
+    Chaos::StoreError,
 ];
 
 impl Chaos {
@@ -170,6 +174,7 @@ impl Chaos {
             Self::BitRot => bit_rot::strike(on).await?,
             Self::IoError => io_error::strike(on).await?,
             Self::FullDisk => full_disk::strike(on).await,
+            Self::StoreError => store_error::strike(on).await,
         }
         Ok(())
     }
@@ -228,6 +233,7 @@ impl Chaos {
                 | Self::KillWithinChange
                 | Self::KillWhileJoining
                 | Self::FullDisk
+                | Self::StoreError
         );
         is_kill || self.loses_unsynced() || self.loses_synced()
     }

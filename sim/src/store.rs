@@ -42,6 +42,8 @@ struct Volume {
     unsynced: Vec<Batch>,
     /// What the unsynced batches lead to; `None` = deleted.
     overlay: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    /// After how many more writes the device fails, if it does.
+    fails_after: Option<u32>,
 }
 
 impl SimStores {
@@ -81,6 +83,15 @@ impl SimStores {
             volume.unsynced.truncate(kept);
         }
         lost
+    }
+
+    /// Lets every store that is open write so many times more. Then it refuses, until it's opened again: as RocksDB does
+    /// when its write-ahead log can't be written.
+    pub fn fail_after(&self, writes: u32) {
+        for volume in locked(&self.volumes).values() {
+            let mut volume = locked(volume);
+            volume.fails_after = volume.base.is_some().then_some(writes);
+        }
     }
 
     /// The machine, which is off, gets a new disk.
@@ -138,7 +149,14 @@ impl Stores for SimStores {
 impl Volume {
     fn close(&mut self) {
         self.base = None;
+        self.fails_after = None;
         self.overlay.clear();
+    }
+
+    /// Whether the device fails at this write.
+    fn fails(&mut self) -> bool {
+        let left = self.fails_after.as_mut();
+        left.is_some_and(|left| left.checked_sub(1).map(|rest| *left = rest).is_none())
     }
 
     /// Hands what is unsynced down to the real store, which never loses anything.
@@ -244,6 +262,10 @@ impl Store for SimStore {
 
     fn write(&self, batch: Batch, durability: Durability) -> Result<(), Error> {
         let (mut volume, base) = self.alive("write")?;
+        if volume.fails() {
+            let reason = "the device has failed".to_owned();
+            return Err(Error::Failed { operation: "write", path: self.path.clone(), reason });
+        }
         match durability {
             Durability::Synced => {
                 volume.make_durable()?;

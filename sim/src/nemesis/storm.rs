@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use madsim::rand::{Rng, thread_rng};
 use tokio::{
     task::JoinHandle,
@@ -68,7 +68,7 @@ impl Storm {
                 wish = None;
                 world.trace.note(format_args!("nemesis: from now on {:?}", phase.repertoire));
             }
-            supervise(world);
+            supervise(world)?;
             under_way = still_under_way(under_way).await?;
             let wished = wish.filter(|_| thread_rng().gen_bool(0.5));
             if under_way.len() < self.at_once_max
@@ -125,15 +125,20 @@ impl Phase {
     }
 }
 
-/// Starts processes that ended by themselves, as a supervisor does.
-fn supervise(world: &World) {
+/// Starts processes that ended by themselves, as a supervisor does. Whoever damages a disk holds its machine until
+/// that's over: no other process has a reason to end but that it was started and found no controller.
+fn supervise(world: &World) -> Result<()> {
     for machine in world.machines() {
         if !machine.is_running()
             && let Some(_hold) = machine.take_hold()
         {
+            if let Some(words) = machine.gave_up() {
+                bail!("node {} has ended by itself: {words}", machine.id());
+            }
             machine.start();
         }
     }
+    Ok(())
 }
 
 async fn still_under_way(

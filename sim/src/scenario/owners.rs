@@ -54,6 +54,7 @@ pub(super) async fn a_partition_has_one_owner_at_a_time_among_members_that_are_w
     }
     let register = owners.open();
     demand(register.twins.is_empty(), "G1", &format!("{sharing:?}: {:?}", register.twins))?;
+    ensure!(register.lost.is_empty(), "{sharing:?}: members lost {:?}", register.lost);
     ensure!(register.handovers > 20, "only {} partitions were given out", register.handovers);
     Ok(())
 }
@@ -101,6 +102,8 @@ struct Register {
     handovers: usize,
     /// Partitions that were given to a member while another one had them.
     twins: Vec<(TopicPartition, MemberName, MemberName)>,
+    /// Partitions that were taken from a member without a word before: nobody here is ever given up.
+    lost: Vec<(TopicPartition, MemberName)>,
 }
 
 impl Owners {
@@ -138,6 +141,8 @@ impl RebalanceListener for Listener {
     }
 
     fn lost<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
+        let lost = rebalance.partitions().iter().map(|partition| (partition.clone(), self.member));
+        self.owners.open().lost.extend(lost);
         self.revoked(rebalance)
     }
 }

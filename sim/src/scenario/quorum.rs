@@ -77,21 +77,45 @@ pub(super) async fn a_controller_that_no_broker_reaches_lets_another_one_be_acti
     world: World,
 ) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
-    story.write(20).await?;
-    let unreachable = world.active_controller()?.clone();
-    world.network.make_unreachable(unreachable.address());
-    let active = || world.cast.active_controller();
-    let is_replaced = || active().is_some_and(|active| active != unreachable.id());
-    world.until("another active controller", is_replaced).await?;
+    for _ in 0..3 {
+        story.write(20).await?;
+        let unreachable = world.active_controller()?.clone();
+        world.network.make_unreachable(unreachable.address());
+        let active = || world.cast.active_controller();
+        let is_replaced = || active().is_some_and(|active| active != unreachable.id());
+        world.until("another active controller", is_replaced).await?;
 
-    let leader = world.leader(&story.partition).await?;
-    leader.kill();
-    world.until_led_by_another(&story.partition, leader.id()).await?;
-    story.write(20).await?;
-    leader.start();
-    leader.until_it_serves().await?;
-    world.until_in_sync(&story.partition, 3).await?;
-    nemesis::heal(&world).await?;
+        let leader = world.leader(&story.partition).await?;
+        leader.kill();
+        world.until_led_by_another(&story.partition, leader.id()).await?;
+        story.write(20).await?;
+        leader.start();
+        leader.until_it_serves().await?;
+        world.until_in_sync(&story.partition, 3).await?;
+        nemesis::heal(&world).await?;
+    }
+    story.expect_what_was_promised().await
+}
+
+/// The device fails that it keeps its log and its vote on. It can keep no promise any more: it ends, so that whoever
+/// started it hears of it, and the others go on.
+pub(super) async fn a_controller_that_cannot_write_gives_up(world: World) -> Result<()> {
+    let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
+    for round in 0..4 {
+        story.write(5).await?;
+        let controllers: Vec<_> = world.controllers().collect();
+        let unlucky = controllers[thread_rng().gen_range(0..controllers.len())];
+        unlucky.stores().fail_after(thread_rng().gen_range(0..4));
+        // What none of them can do without writing.
+        for topic in 0..4 {
+            let name = TopicName::from(format!("made-{round}-{topic}").as_str());
+            ensure!(create_topic(world.clone(), name).await?, "no topic is created any more");
+        }
+        unlucky.until_it_gives_up().await?;
+        unlucky.start();
+        unlucky.until_it_serves().await?;
+        world.until_in_sync(&story.partition, 3).await?;
+    }
     story.expect_what_was_promised().await
 }
 

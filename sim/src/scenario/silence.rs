@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use client::{Admin, admin::Election};
 use tokio::time::{sleep, timeout};
 
@@ -26,12 +26,15 @@ pub(super) async fn a_connection_that_fell_silent_keeps_no_replica_out_for_long(
     // The leader has a word with the controllers, and keeps the connection.
     restart(&follower).await?;
     world.until_in_sync(&story.partition, 3).await?;
+    let epoch = world.cast.leader_epoch_of(&story.partition);
     for controller in world.controllers() {
         world.network.silence(leader.address(), controller.address());
     }
     // Its heartbeats notice when half of its session is over, and go on over a connection of their own.
     sleep(KEPT_OUT_MAX).await;
     world.until_in_sync(&story.partition, 3).await?;
+    let is_kept = world.cast.leader_epoch_of(&story.partition) == epoch;
+    ensure!(is_kept, "the controller gave up a leader whose connection had fallen silent");
     Admin::new(world.client().await?).elect_leaders(Election::Preferred, None).await?;
     world.until_leads(&story.partition, &leader).await?;
 
