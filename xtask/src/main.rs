@@ -41,6 +41,8 @@ cargo xtask COMMAND
   sim --seeds A..B         a campaign over the seeds A to B, both included
       [--scenario NAME]    one scenario instead of the seed's own choice
       [--bug NAME]         with a bug of the museum planted: up to the first seed that notices
+      [--blind]            judged only by what clients saw
+      [--history FILE]     writes down what they saw, as Jepsen does; for one seed
   sim list                 the scenarios
   sim museum               plants every bug in turn, and tells how soon each is noticed
   soak [--minutes N] [--seed N] [--ottla FILE] [--base-port PORT]

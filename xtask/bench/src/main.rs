@@ -1,9 +1,4 @@
-//! Measures a node of Ottla beside the ceiling of the machine it runs on.
-//!
-//! The ceiling is a stub broker that does the least a broker can do, under the same load in the
-//! same run. `cargo xtask bench` builds everything and calls `bench run`; the other commands are
-//! its parts, for whoever profiles a node.
-
+#![doc = include_str!("../README.md")]
 // A developer's command is not simulated: it starts processes, reads files, and prints.
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::print_stderr)]
 
