@@ -44,6 +44,8 @@ struct Volume {
     overlay: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     /// After how many more writes the device fails, if it does.
     fails_after: Option<u32>,
+    /// How many writes it has refused, in all its life.
+    refusals: u64,
 }
 
 impl SimStores {
@@ -92,6 +94,12 @@ impl SimStores {
             let mut volume = locked(volume);
             volume.fails_after = volume.base.is_some().then_some(writes);
         }
+    }
+
+    /// How many writes the stores have refused because their device had failed.
+    #[must_use]
+    pub fn refusals(&self) -> u64 {
+        locked(&self.volumes).values().map(|volume| locked(volume).refusals).sum()
     }
 
     /// The machine, which is off, gets a new disk.
@@ -155,8 +163,10 @@ impl Volume {
 
     /// Whether the device fails at this write.
     fn fails(&mut self) -> bool {
-        let left = self.fails_after.as_mut();
-        left.is_some_and(|left| left.checked_sub(1).map(|rest| *left = rest).is_none())
+        let fails = self.fails_after == Some(0);
+        self.fails_after = self.fails_after.map(|left| left.saturating_sub(1));
+        self.refusals += u64::from(fails);
+        fails
     }
 
     /// Hands what is unsynced down to the real store, which never loses anything.

@@ -105,11 +105,14 @@ pub(super) async fn a_controller_that_cannot_write_gives_up(world: World) -> Res
         story.write(5).await?;
         let controllers: Vec<_> = world.controllers().collect();
         let unlucky = controllers[thread_rng().gen_range(0..controllers.len())];
+        let refusals = unlucky.stores().refusals();
         unlucky.stores().fail_after(thread_rng().gen_range(0..4));
-        // What none of them can do without writing.
-        for topic in 0..4 {
-            let name = TopicName::from(format!("made-{round}-{topic}").as_str());
-            ensure!(create_topic(world.clone(), name).await?, "no topic is created any more");
+        // None of them gets by without writing, but who catches up writes many entries at once.
+        let mut names = (0..50).map(|topic| format!("made-{round}-{topic}"));
+        while unlucky.stores().refusals() == refusals {
+            let name = names.next().context("a controller writes nothing down")?;
+            let is_created = create_topic(world.clone(), name.as_str().into()).await?;
+            ensure!(is_created, "no topic is created any more");
         }
         unlucky.until_it_gives_up().await?;
         unlucky.start();
