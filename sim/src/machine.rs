@@ -354,13 +354,14 @@ impl Machine {
     }
 
     /// Undoes what was done to the machine and would last. A process that can't go on is ended: one
-    /// whose disk has failed is about to give up by itself.
+    /// whose disk or store has failed is about to give up by itself.
     pub fn recover(&self) {
         self.go_on();
         self.clock().skew(0);
         let disk = self.disk();
-        let has_failed = disk.has_failed();
+        let has_failed = disk.has_failed() || self.stores().has_failed();
         disk.mend();
+        self.stores().mend();
         if has_failed || disk.is_down() {
             self.kill();
         }

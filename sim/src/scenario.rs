@@ -119,6 +119,7 @@ scenarios! {
         quorum::a_controller_without_followers_neither_commits_nor_keeps_its_brokers,
         quorum::a_controller_that_no_broker_reaches_lets_another_one_be_active,
         quorum::a_controller_that_cannot_write_gives_up,
+        quorum::a_device_that_was_mended_in_time_ends_no_controller,
         quorum::a_voter_that_comes_back_makes_nobody_active_beside_its_leader,
         recreation::a_topic_that_is_created_again_brings_nothing_back,
         deleted_records::deleted_records_are_gone_with_the_next_leader_too_and_no_others,

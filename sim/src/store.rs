@@ -44,8 +44,8 @@ struct Volume {
     overlay: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     /// After how many more writes the device fails, if it does.
     fails_after: Option<u32>,
-    /// How many writes it has refused, in all its life.
-    refusals: u64,
+    /// Whether it has refused a write since it was opened.
+    has_failed: bool,
 }
 
 impl SimStores {
@@ -96,10 +96,17 @@ impl SimStores {
         }
     }
 
-    /// How many writes the stores have refused because their device had failed.
+    /// Whether a store that is open has refused a write.
     #[must_use]
-    pub fn refusals(&self) -> u64 {
-        locked(&self.volumes).values().map(|volume| locked(volume).refusals).sum()
+    pub fn has_failed(&self) -> bool {
+        locked(&self.volumes).values().any(|volume| locked(volume).has_failed)
+    }
+
+    /// Lets no store fail that hasn't yet.
+    pub fn mend(&self) {
+        for volume in locked(&self.volumes).values() {
+            locked(volume).fails_after = None;
+        }
     }
 
     /// The machine, which is off, gets a new disk.
@@ -158,15 +165,15 @@ impl Volume {
     fn close(&mut self) {
         self.base = None;
         self.fails_after = None;
+        self.has_failed = false;
         self.overlay.clear();
     }
 
     /// Whether the device fails at this write.
     fn fails(&mut self) -> bool {
-        let fails = self.fails_after == Some(0);
+        self.has_failed |= self.fails_after == Some(0);
         self.fails_after = self.fails_after.map(|left| left.saturating_sub(1));
-        self.refusals += u64::from(fails);
-        fails
+        self.has_failed
     }
 
     /// Hands what is unsynced down to the real store, which never loses anything.

@@ -105,11 +105,10 @@ pub(super) async fn a_controller_that_cannot_write_gives_up(world: World) -> Res
         story.write(5).await?;
         let controllers: Vec<_> = world.controllers().collect();
         let unlucky = controllers[thread_rng().gen_range(0..controllers.len())];
-        let refusals = unlucky.stores().refusals();
         unlucky.stores().fail_after(thread_rng().gen_range(0..4));
         // None of them gets by without writing, but who catches up writes many entries at once.
         let mut names = (0..50).map(|topic| format!("made-{round}-{topic}"));
-        while unlucky.stores().refusals() == refusals {
+        while unlucky.is_running() && !unlucky.stores().has_failed() {
             let name = names.next().context("a controller writes nothing down")?;
             let is_created = create_topic(world.clone(), name.as_str().into()).await?;
             ensure!(is_created, "no topic is created any more");
@@ -119,6 +118,20 @@ pub(super) async fn a_controller_that_cannot_write_gives_up(world: World) -> Res
         unlucky.until_it_serves().await?;
         world.until_in_sync(&story.partition, 3).await?;
     }
+    story.expect_what_was_promised().await
+}
+
+/// Everything is mended just before the controllers' devices would have failed. They don't do so afterwards, when
+/// nobody starts a process any more (found by seed 73, and by seed 100704 of the groups' swarm).
+pub(super) async fn a_device_that_was_mended_in_time_ends_no_controller(
+    world: World,
+) -> Result<()> {
+    let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
+    world.controllers().for_each(|controller| controller.stores().fail_after(0));
+    nemesis::heal(&world).await?;
+    ensure!(create_topic(world.clone(), "later".into()).await?, "no topic is created any more");
+    story.write(5).await?;
+    ensure!(world.controllers().all(Machine::serves), "a controller has ended");
     story.expect_what_was_promised().await
 }
 
