@@ -7,10 +7,8 @@ use std::{
 };
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use tokio::{
-    net::{TcpListener, TcpStream, lookup_host},
-    time::timeout,
-};
+use system_tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
+use tokio::time::timeout;
 
 use super::{Listener, Net, Stream};
 
@@ -18,8 +16,7 @@ use super::{Listener, Net, Stream};
 ///
 /// Both ends of every connection send without delay: Nagle's algorithm and delayed
 /// acknowledgements together cost 40 to 90 ms per small write. A listener binds with
-/// `SO_REUSEADDR` (a restarted node need not wait for old connections to time out) and a backlog
-/// of 1024 connections or what the system allows, whichever is less: both by tokio's own bind.
+/// `SO_REUSEADDR`: a restarted node need not wait for old connections to time out.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tcp;
 
@@ -28,9 +25,9 @@ impl Net for Tcp {
         let host = host.to_owned();
         async move {
             let listener = if host.is_empty() {
-                everywhere(port).await?
+                everywhere(port)?
             } else {
-                TcpListener::bind((host.as_str(), port)).await?
+                listen_at_any(lookup_host((host.as_str(), port)).await?)?
             };
             let local_addr = listener.local_addr()?;
             Ok(Box::new(Accepting { listener, local_addr }) as Box<dyn Listener>)
@@ -55,7 +52,7 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// Connects to the first of a name's addresses that answers. One that is silent would take minutes.
 async fn connect_to_any(addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
     let (mut addresses, mut attempts) = (addresses.fuse(), FuturesUnordered::new());
-    let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut failure = no_address();
     loop {
         let next = addresses.next();
         let head_start = next.map_or(Duration::MAX, |_| HEAD_START);
@@ -69,12 +66,39 @@ async fn connect_to_any(addresses: impl Iterator<Item = SocketAddr>) -> io::Resu
     }
 }
 
+fn no_address() -> io::Error {
+    io::Error::new(io::ErrorKind::NotFound, "the name has no address")
+}
+
+/// How many connections may wait to be accepted, if the system allows as many. One more is dropped without a word, and
+/// tries again a second later: all members of a group come at once, and all clients of a broker that is back.
+const BACKLOG: u32 = 4096;
+
+fn listen_at(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
+/// Listens at the first of a name's addresses that can be had.
+fn listen_at_any(addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpListener> {
+    let mut failure = no_address();
+    for address in addresses {
+        match listen_at(address) {
+            Ok(listener) => return Ok(listener),
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
+}
+
 /// All addresses of the machine: both kinds with one socket, or those of IPv4 where there is no
 /// other.
-async fn everywhere(port: u16) -> io::Result<TcpListener> {
-    match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
+fn everywhere(port: u16) -> io::Result<TcpListener> {
+    match listen_at((Ipv6Addr::UNSPECIFIED, port).into()) {
         Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
-            TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await
+            listen_at((Ipv4Addr::UNSPECIFIED, port).into())
         }
         bound => bound,
     }
@@ -103,10 +127,7 @@ impl Listener for Accepting {
 
 #[cfg(test)]
 mod tests {
-    use tokio::{
-        io::{AsyncReadExt, AsyncWriteExt},
-        net::TcpSocket,
-    };
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
 
@@ -151,6 +172,18 @@ mod tests {
         connected.expect("in time").unwrap();
         listener.accept().await.unwrap();
         assert!(connect_to_any(std::iter::empty()).await.is_err());
+    }
+
+    /// Other systems allow no more than 128.
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn hundreds_of_connections_may_wait_to_be_accepted() {
+        let listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
+        let mut waiting = Vec::new();
+        for _ in 0..200 {
+            let connecting = TcpStream::connect(listener.local_addr());
+            waiting.push(timeout(HEAD_START * 40, connecting).await.expect("room").unwrap());
+        }
     }
 
     #[tokio::test]

@@ -26,7 +26,7 @@ metadata::config_keys! {
     /// The largest request that is read, in bytes. A larger one closes its connection.
     "socket.request.max.bytes": Int = "104857600", at_least(1), high;
     /// How many connections may wait to be accepted.
-    "socket.listen.backlog.size": Int = "50", at_least(1), ignored("the runtime sets the backlog");
+    "socket.listen.backlog.size": Int = "50", at_least(1), ignored("the backlog is always 4096");
     /// How many connections each listener holds at once. Further ones wait until another ends.
     "max.connections": Int = "2147483647", at_least(0);
     /// How many connections one address may hold.
