@@ -102,6 +102,21 @@ impl Cast {
         partitions.filter_map(|(_, partition)| partition.leader).collect()
     }
 
+    /// The leaders of all partitions that another replica could lead, each with the one that would: the
+    /// first that is in sync.
+    #[must_use]
+    pub fn successions(&self) -> Vec<(BrokerId, BrokerId)> {
+        let succession = |partition: &metadata::Partition| {
+            let leader = partition.leader?;
+            let may_lead =
+                |replica: &&BrokerId| **replica != leader && partition.isr.contains(replica);
+            Some((leader, *partition.replicas.iter().find(may_lead)?))
+        };
+        let image = self.image();
+        let partitions = image.topics().iter().flat_map(|topic| topic.partitions());
+        partitions.filter_map(|(_, partition)| succession(partition)).collect()
+    }
+
     /// The replicas of all partitions that aren't in sync: they may be about to be.
     #[must_use]
     pub fn stragglers(&self) -> Vec<BrokerId> {

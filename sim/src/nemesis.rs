@@ -4,6 +4,7 @@
 pub mod bit_rot;
 pub mod budget;
 pub mod clock;
+pub mod double_failover;
 pub mod election;
 pub mod full_disk;
 pub mod io_error;
@@ -66,6 +67,8 @@ pub enum Chaos {
     Cut,
     /// The active controller reaches no other, while other brokers still reach it.
     QuorumLoss,
+    /// Leadership moves twice, while no follower fetches.
+    DoubleFailover,
     /// Connections break.
     Reset,
     /// Connections fall silent, and nobody is told.
@@ -132,6 +135,7 @@ pub const OF_A_CLUSTER: &[Chaos] = &[
     Chaos::Pause,
     Chaos::Cut,
     Chaos::QuorumLoss,
+    Chaos::DoubleFailover,
     Chaos::Reset,
     Chaos::Silence,
     Chaos::Slowness,
@@ -166,6 +170,7 @@ impl Chaos {
             Self::Pause => pause::strike(on).await,
             Self::Cut => partition::strike(world, on).await,
             Self::QuorumLoss => partition::strike_active_controller(world).await,
+            Self::DoubleFailover => double_failover::strike(world).await,
             Self::Reset => reset::strike(world, on),
             Self::Silence => silence::strike(world, on),
             Self::Slowness => slow_link::strike(world, on).await,
@@ -201,6 +206,7 @@ impl Chaos {
             Self::Election
                 | Self::Cut
                 | Self::QuorumLoss
+                | Self::DoubleFailover
                 | Self::Reset
                 | Self::Silence
                 | Self::Slowness
