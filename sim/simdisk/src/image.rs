@@ -23,6 +23,15 @@ enum Change {
     Truncate(usize),
 }
 
+impl Change {
+    fn apply(self, image: &mut Vec<u8>) {
+        match self {
+            Self::Write { position, bytes } => write(image, &bytes, position),
+            Self::Truncate(len) => image.resize(len, 0),
+        }
+    }
+}
+
 impl Image {
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.current
@@ -56,10 +65,7 @@ impl Image {
 
     pub(crate) fn sync(&mut self) {
         for change in self.pending.drain(..) {
-            match change {
-                Change::Write { position, bytes } => write(&mut self.durable, &bytes, position),
-                Change::Truncate(len) => self.durable.resize(len, 0),
-            }
+            change.apply(&mut self.durable);
         }
     }
 
@@ -82,7 +88,7 @@ impl Image {
     /// Power is lost: of what was not synced the dice decide what the device got.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng) {
         let pending = std::mem::take(&mut self.pending);
-        match rng.below(4) {
+        match rng.below(5) {
             0 => {}
             1 => pending.into_iter().for_each(|change| self.keep(change, rng, 100)),
             2 => {
@@ -93,6 +99,7 @@ impl Image {
                     self.keep(change, rng, percent);
                 }
             }
+            3 => self.write_back(pending, rng),
             _ => {
                 let percent = 1 + rng.below(99);
                 pending.into_iter().for_each(|change| self.keep(change, rng, percent));
@@ -107,6 +114,22 @@ impl Image {
         }
         self.current.clone_from(&self.durable);
         self.is_resident = false;
+    }
+
+    /// The cache was being written back, in no order, and most of it got there. It knows sectors and no writes: what is
+    /// missing begins wherever a sector does, mostly in the middle of a write.
+    fn write_back(&mut self, changes: Vec<Change>, rng: &mut Rng) {
+        let mut cached = self.durable.clone();
+        for change in changes {
+            change.apply(&mut cached);
+        }
+        self.durable.resize(cached.len(), 0);
+        let percent = 50 + rng.below(50);
+        for (sector, cached) in self.durable.chunks_mut(SECTOR).zip(cached.chunks(SECTOR)) {
+            if sector != cached && rng.percent(percent) {
+                sector.copy_from_slice(cached);
+            }
+        }
     }
 
     /// Lets a change reach the device, each of its sectors with a probability.
@@ -139,4 +162,33 @@ fn write(image: &mut Vec<u8>, bytes: &[u8], position: usize) {
         image.resize(end, 0);
     }
     image[position..end].copy_from_slice(bytes);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cache_that_was_being_written_back_leaves_holes_of_whole_sectors_across_writes() {
+        const WRITE: usize = 100;
+        let mut holes = 0;
+        for seed in 0..20 {
+            let mut image = Image::default();
+            image.write(&[1; SECTOR], 0);
+            image.sync();
+            for position in (SECTOR..8 * SECTOR).step_by(WRITE) {
+                image.write(&[2; WRITE], position);
+            }
+            let pending = std::mem::take(&mut image.pending);
+            image.write_back(pending, &mut Rng::new(seed));
+
+            assert_eq!(image.durable.len(), image.current.len());
+            assert_eq!(image.durable[..SECTOR], [1; SECTOR], "what was synced stays");
+            for sector in image.durable[SECTOR..].chunks(SECTOR) {
+                assert!(sector.iter().all(|byte| *byte == sector[0]), "a sector is torn");
+                holes += usize::from(sector[0] == 0);
+            }
+        }
+        assert!((1..80).contains(&holes), "{holes} of 160 sectors are missing");
+    }
 }
