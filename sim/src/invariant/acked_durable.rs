@@ -138,6 +138,21 @@ mod tests {
     }
 
     #[test]
+    fn after_an_unclean_election_one_power_loss_is_enough_until_another_replica_is_in_sync() {
+        for (has_joined, violated) in [(false, None), (true, Some("L1"))] {
+            let mut story = Story::new();
+            story.append(1, 5).replicate_to_all().acknowledge(1, 5);
+            story.decide(&[1, 2], None).kill(1).request_unclean().decide(&[3], Some(3)).assign(3);
+            if has_joined {
+                story.fetched(3, 2).propose(3, &[2, 3]).decide(&[2, 3], None).assign(3);
+            }
+            story.lose_power(3, 0).decide_last_known(3);
+            story.opens(3).register(3).decide(&[3], Some(3)).assign(3);
+            assert_eq!(story.violated(), violated, "another one has joined: {has_joined}");
+        }
+    }
+
+    #[test]
     fn a_topic_that_is_synced_first_is_synced_everywhere_when_it_acknowledges() {
         let mut story = Story::synced_first();
         story.append(1, 5).sync(1, 5).replicate_to_all();

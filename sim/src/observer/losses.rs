@@ -7,6 +7,9 @@
 //! - the election of the last known leader (KIP-966), if at least as many replicas as must be in
 //!   sync have stopped uncleanly since they were last in sync, and one of them has really forgotten
 //!   something: killing processes alone must not cost anything.
+//!
+//! Either election passes over all other replicas, whatever they have. Until enough of them are in sync
+//! again, fewer than the minimum hold what was committed, and it's enough that those stop.
 
 use std::collections::BTreeMap;
 
@@ -33,6 +36,8 @@ pub(crate) struct Losses {
     stopped_uncleanly: BTreeMap<BrokerId, bool>,
     /// The dangerous election whose leader hasn't come to lead yet.
     dangerous: Option<(LeaderEpoch, Election)>,
+    /// The most that were in sync at once since the last dangerous election, if there was one.
+    in_sync_since: Option<usize>,
     /// What leaders of earlier epochs do is worth nothing: they were passed over.
     pub(crate) void_before: LeaderEpoch,
 }
@@ -42,8 +47,10 @@ impl Losses {
         *self.stopped_uncleanly.entry(broker).or_default() |= may_have_forgotten;
     }
 
-    pub(crate) fn is_in_sync_again(&mut self, broker: BrokerId) {
+    /// A broker has joined those in sync, who are so many with it.
+    pub(crate) fn is_in_sync_again(&mut self, broker: BrokerId, in_sync: usize) {
         self.stopped_uncleanly.remove(&broker);
+        self.in_sync_since = self.in_sync_since.map(|most| most.max(in_sync));
     }
 
     pub(crate) fn elected(&mut self, leader_epoch: LeaderEpoch, election: Election) {
@@ -64,10 +71,11 @@ impl Losses {
 
     /// Whether a leader of that epoch may lack what was committed.
     pub(crate) fn permit(&self, leader_epoch: LeaderEpoch, min_insync_replicas: usize) -> bool {
+        let holders = min_insync_replicas.min(self.in_sync_since.unwrap_or(usize::MAX));
         self.dangerous.is_some_and(|(since, election)| {
             leader_epoch >= since
                 && (election == Election::Unclean
-                    || self.stopped_uncleanly.len() >= min_insync_replicas
+                    || self.stopped_uncleanly.len() >= holders
                         && self
                             .stopped_uncleanly
                             .values()
@@ -81,6 +89,7 @@ impl Losses {
             self.dangerous = None;
             self.void_before = self.void_before.max(leader_epoch);
             self.stopped_uncleanly.clear();
+            self.in_sync_since = Some(1);
         }
     }
 }

@@ -477,7 +477,7 @@ impl Model {
         self.coverage.reach_if(is > was, place::ISR_EXPANDED);
         if after.leader_epoch == before.leader_epoch {
             let joined = after.isr.iter().filter(|broker| !before.isr.contains(broker));
-            joined.for_each(|broker| partition.losses.is_in_sync_again(*broker));
+            joined.for_each(|broker| partition.losses.is_in_sync_again(*broker, is));
         } else if let Some(election) = step.election() {
             partition.losses.elected(after.leader_epoch, election);
             match election {

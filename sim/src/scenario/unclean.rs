@@ -93,6 +93,40 @@ pub(super) async fn with_an_unclean_election_a_partition_is_available_and_its_lo
     story.expect_what_was_promised().await
 }
 
+/// An unclean election passes over all other replicas, whatever they have. Until they are in sync again, the power loss
+/// of one machine is enough to lose what was committed before: that machine leads again, as the last known leader.
+pub(super) async fn who_was_elected_uncleanly_has_the_only_copy_until_others_are_in_sync(
+    world: World,
+) -> Result<()> {
+    let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
+    world.history.pledge(&story.partition.topic, Pledge::Nothing);
+    story.write(50).await?;
+    let heir = world.followers(&story.partition).await?.remove(0);
+    let others: Vec<_> = world.brokers().filter(|other| other.id() != heir.id()).collect();
+    // Its process lives on, and the end of its log stays unsynced.
+    let isolation = world.cut(&heir, others.iter().copied());
+    story.write(1).await?;
+    for other in &others {
+        other.kill();
+    }
+    drop(isolation);
+    ask_for_an_unclean_election(&world, &story.partition).await?;
+    world.until_leads(&story.partition, &heir).await?;
+    story.write_to_the_leader_alone(1).await;
+
+    heir.lose_power();
+    moments(10).await;
+    heir.start();
+    heir.until_it_serves().await?;
+    for other in &others {
+        other.start();
+    }
+    world.until_in_sync(&story.partition, 3).await?;
+    story.take_what_is_lost().await?;
+    story.write(10).await?;
+    story.expect_what_was_promised().await
+}
+
 /// Retention has deleted all that the others had. What they know of their last leader has to outlive that: who
 /// leads next ends before them, and gives their offsets to other records.
 pub(super) async fn a_replica_whose_log_retention_has_emptied_follows_from_where_the_logs_part(
