@@ -185,7 +185,7 @@ impl Controller {
             net: doors.net.clone(),
             published: published.clone(),
             events: events.clone(),
-            witness: doors.witness,
+            witness: doors.witness.clone(),
         };
         let quorum = Quorum::start(quorum_config, parts).await?;
         let quorum = Arc::new(quorum);
@@ -203,6 +203,7 @@ impl Controller {
             node: config.node_id,
             clock: doors.clock.clone(),
             entropy: doors.entropy,
+            witness: doors.witness,
             cluster_id: cluster_id.clone(),
             settings: settings.clone(),
             bootstrap,

@@ -23,6 +23,7 @@ use crate::{
     decision_counts::DecisionCounter,
     published::Published,
     raft::{Outcome, Proposal, Quorum, Rejected, Stamp},
+    witness::Witness,
 };
 
 /// How many requests wait for the loop; whoever comes next waits for room.
@@ -116,6 +117,7 @@ pub(crate) struct QuorumLoop {
     pub node: BrokerId,
     pub clock: Arc<dyn Clock>,
     pub entropy: Arc<dyn Entropy>,
+    pub witness: Arc<dyn Witness>,
     pub cluster_id: Arc<str>,
     pub settings: Arc<Settings>,
     /// What the first entry of a new cluster holds.
@@ -169,6 +171,8 @@ struct Decided {
     requests: Requests,
     proposal: Proposal,
     events: Vec<Event>,
+    /// The last entry that was applied when it was decided; none if it changes nothing.
+    after: Option<i64>,
 }
 
 /// The queue's two ends.
@@ -195,18 +199,25 @@ impl QuorumLoop {
         if self.quorum.active().is_none() {
             return answer(std::mem::take(requests), Err(ErrorCode::NotController));
         }
-        let Decided { requests: mut decided, proposal, events } = self.decide(requests);
+        let Decided { requests: mut decided, proposal, events, after } = self.decide(requests);
         if bug!(Q11) {
-            answer(std::mem::take(&mut decided), Ok(()));
+            self.acknowledge(std::mem::take(&mut decided), after);
         }
-        let outcome = self.propose(proposal).await;
-        if outcome.is_ok() {
-            for event in &events {
-                self.decided.count(event);
-                tell(event);
-            }
+        if let Err(error) = self.propose(proposal).await {
+            return answer(decided, Err(error));
         }
-        answer(decided, outcome);
+        for event in &events {
+            self.decided.count(event);
+            tell(event);
+        }
+        self.acknowledge(decided, after);
+    }
+
+    fn acknowledge(&self, requests: Requests, after: Option<i64>) {
+        if let Some(after) = after {
+            self.witness.acknowledged(self.node, after);
+        }
+        answer(requests, Ok(()));
     }
 
     fn decide(&self, requests: &mut Requests) -> Decided {
@@ -236,8 +247,9 @@ impl QuorumLoop {
         }
         let Draft { batch, events, .. } = draft;
         let stamp = Stamp { at: self.clock.now(), by: self.node };
+        let after = (!batch.records.is_empty()).then(|| applied.index());
         let proposal = Proposal { base: applied.changed, batch, stamp };
-        Decided { requests: decided, proposal, events }
+        Decided { requests: decided, proposal, events, after }
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<(), ErrorCode> {

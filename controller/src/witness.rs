@@ -80,6 +80,12 @@ pub trait Witness: Debug + Send + Sync + 'static {
     fn active(&self, node: BrokerId, term: u64) {
         let _ = (node, term);
     }
+
+    /// A controller tells those who asked that a change is made. When it decided that change, it had applied the log up
+    /// to the entry `after`; -1 is none of it.
+    fn acknowledged(&self, node: BrokerId, after: i64) {
+        let _ = (node, after);
+    }
 }
 
 /// Looks on nothing.

@@ -299,6 +299,10 @@ impl controller::Witness for Usher {
         self.observer.reached(node, milestone, index);
     }
 
+    fn acknowledged(&self, node: BrokerId, after: i64) {
+        self.observer.acknowledged(node, after);
+    }
+
     fn active(&self, node: BrokerId, term: u64) {
         {
             let mut roles = self.cast.roles();

@@ -12,6 +12,7 @@ pub mod records;
 pub mod shared_topics;
 pub mod topics;
 
+pub mod acked_change;
 pub mod acked_durable;
 pub mod election_safety;
 pub mod epoch_unique;

@@ -269,6 +269,10 @@ impl controller::Witness for Seat {
     fn active(&self, node: BrokerId, term: u64) {
         self.judge(|model| model.active(node, term));
     }
+
+    fn acknowledged(&self, node: BrokerId, after: i64) {
+        self.judge(|model| model.acknowledged(node, after));
+    }
 }
 
 impl fmt::Debug for Seat {

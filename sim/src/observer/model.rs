@@ -304,6 +304,12 @@ impl Model {
         Ok(())
     }
 
+    /// A controller says that a change is made.
+    pub(crate) fn acknowledged(&self, node: BrokerId, after: i64) -> Judged {
+        invariant::acked_change::check(&self.quorum, node, after)
+            .map_err(|finding| self.violation(finding, None))
+    }
+
     /// A voter answers for something from now on.
     pub(crate) fn vowed(&mut self, node: BrokerId, vow: Vow) -> Judged {
         invariant::voter_memory::check_vow(&self.quorum, node, vow)

@@ -263,6 +263,12 @@ impl Story {
         self.note(judged)
     }
 
+    /// A controller says that a change is made which it decided after that entry.
+    pub(crate) fn acknowledges_change(&mut self, node: i32, after: u64) -> &mut Self {
+        let judged = self.model.acknowledged(BrokerId(node), after.cast_signed());
+        self.note(judged)
+    }
+
     /// An entry without records, which these have when the first of them applies it.
     pub(crate) fn commit_on(&mut self, have_it: &[i32]) -> &mut Self {
         self.apply_with(have_it, have_it[0], TERM, Vec::new())

@@ -1,0 +1,44 @@
+//! M2, as the observer sees it: a controller says that a change is made only when it has applied it, and so only when
+//! a quorum has it (Q-S2).
+//!
+//! Clients notice an answer that came too early only if the entry is lost afterwards, which `topics` judges.
+//! `correctness.md` 4.2; museum Q11.
+
+use protocol::BrokerId;
+
+use super::{Verdict, demand};
+use crate::observer::quorum::Quorum;
+
+const M2: &str = "M2";
+
+/// Judges the answer to a change that was decided after that entry.
+pub(crate) fn check(quorum: &Quorum, node: BrokerId, after: i64) -> Verdict {
+    let applied = quorum.progress_of(node).applied;
+    demand!(
+        applied > u64::try_from(after).ok(),
+        M2,
+        "controller {node} acknowledges a change that it decided after entry {after}, and has applied nothing since"
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::observer::story::Story;
+
+    #[test]
+    fn a_change_that_is_acknowledged_when_it_is_applied_is_fine() {
+        let mut story = Story::new();
+        let after = story.last_entry();
+        story.decide(&[1, 2], None).acknowledges_change(1, after);
+        assert_eq!(story.violated(), None);
+    }
+
+    #[test]
+    fn a_change_that_is_acknowledged_before_is_caught() {
+        let mut story = Story::new();
+        let after = story.last_entry();
+        story.acknowledges_change(1, after);
+        assert_eq!(story.violated(), Some("M2"));
+    }
+}
