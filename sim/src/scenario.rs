@@ -131,6 +131,7 @@ scenarios! {
         compaction::a_record_stays_when_what_replaced_it_is_lost,
         compaction::a_deleted_key_stays_deleted_though_a_replica_was_away,
         unclean::who_was_elected_uncleanly_has_the_only_copy_until_others_are_in_sync,
+        unclean::replicas_that_were_elected_uncleanly_by_turns_find_where_their_logs_part,
         unclean::a_replica_keeps_nothing_that_it_cannot_compare,
         unclean::a_replica_whose_log_retention_has_emptied_follows_from_where_the_logs_part,
         unclean::a_replica_that_began_behind_what_was_deleted_begins_again_with_another_leader,

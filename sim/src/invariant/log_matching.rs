@@ -23,8 +23,10 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
         Event::Appended { header, as_leader, .. } => {
             appended(scene, &scene.mark(header), *as_leader)
         }
+        // Whoever an unclean election has passed over may have to cut its log several times (KIP-279). Until the
+        // last time, what is left of its high watermark covers records that are lost.
         Event::HighWatermark { high_watermark, leader_epoch, .. }
-            if scene.partition.counts(*leader_epoch) =>
+            if scene.partition.counts(scene.replica.epoch_of(*high_watermark, *leader_epoch)) =>
         {
             below_both(scene, *high_watermark)
         }
@@ -170,6 +172,19 @@ mod tests {
         story.decide(&[1, 3], Some(3)).assign(3).append(3, 5);
         story.assign(1).truncate(1, 0).copies(1, 3, 0).fetched(3, 1).claim_high_watermark(3, 5);
         story.follower_high_watermark(2, 5);
+        assert_eq!(story.violated(), Some("L2"));
+    }
+
+    #[test]
+    fn who_was_passed_over_may_lower_its_high_watermark_within_what_is_lost_but_not_raise_it() {
+        let mut story = Story::unclean_allowed();
+        story.decide(&[1], None).assign(1);
+        story.append(1, 2).append(1, 2).append(1, 2).claim_high_watermark(1, 6);
+        story.decide(&[2], Some(2)).assign(2).append(2, 3).append(2, 3).claim_high_watermark(2, 6);
+        story.assign(1).truncate(1, 4).follower_high_watermark(1, 4);
+        story.follower_high_watermark(1, 2);
+        assert_eq!(story.violated(), None);
+        story.follower_high_watermark(1, 4);
         assert_eq!(story.violated(), Some("L2"));
     }
 }

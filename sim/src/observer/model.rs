@@ -557,7 +557,7 @@ impl Model {
                 replica.synced_end = replica.synced_end.max(synced_end);
             }
             Event::HighWatermark { high_watermark, as_leader, leader_epoch } => {
-                replica.high_watermark = high_watermark;
+                replica.move_high_watermark(high_watermark, leader_epoch);
                 if as_leader {
                     coverage.reach_if(leader_epoch < decided_epoch, place::ZOMBIE_COMMITS);
                     if partition.counts(leader_epoch) {

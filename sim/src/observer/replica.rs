@@ -19,6 +19,8 @@ pub(crate) struct Replica {
     /// Where the log ended when it was opened: recovery may have synced it, and doesn't say.
     pub(crate) recovered_end: Offset,
     pub(crate) high_watermark: Offset,
+    /// The epoch in which it rose last, in this process or an earlier one.
+    high_watermark_epoch: LeaderEpoch,
     /// Whether a living process has it open.
     pub(crate) is_open: bool,
     pub(crate) role: Role,
@@ -95,6 +97,7 @@ impl Replica {
             last_by_producer: producers_of(&log),
             log,
             high_watermark,
+            high_watermark_epoch: self.high_watermark_epoch,
             is_open: true,
             role: Role::None,
             power_lost: false,
@@ -126,6 +129,17 @@ impl Replica {
                 proposed_in: BTreeMap::new(),
             }),
         };
+    }
+
+    /// On the word of which epoch's leader a high watermark rests that is shown in this epoch. One that doesn't
+    /// rise is what is left of an older one.
+    pub(crate) fn epoch_of(&self, high_watermark: Offset, shown_in: LeaderEpoch) -> LeaderEpoch {
+        if high_watermark > self.high_watermark { shown_in } else { self.high_watermark_epoch }
+    }
+
+    pub(crate) fn move_high_watermark(&mut self, high_watermark: Offset, shown_in: LeaderEpoch) {
+        self.high_watermark_epoch = self.epoch_of(high_watermark, shown_in);
+        self.high_watermark = high_watermark;
     }
 
     pub(crate) fn append(&mut self, mark: Mark) {

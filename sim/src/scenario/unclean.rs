@@ -127,6 +127,45 @@ pub(super) async fn who_was_elected_uncleanly_has_the_only_copy_until_others_are
     story.expect_what_was_promised().await
 }
 
+/// Two replicas lead by turns, each without what the other wrote. The last leader has never heard of its follower's
+/// last epoch, so that one cuts its log twice (KIP-279). In between, its high watermark still covers records that are
+/// lost: that is how it knows to tell of them.
+pub(super) async fn replicas_that_were_elected_uncleanly_by_turns_find_where_their_logs_part(
+    world: World,
+) -> Result<()> {
+    let topic = topic(Flush::Sometime).config("min.insync.replicas", "1");
+    let mut story = Story::begin_with(world.clone(), topic).await?;
+    world.history.pledge(&story.partition.topic, Pledge::Nothing);
+    story.write(20).await?;
+    let parting = story.end();
+    let [winner, loser, other] = leave_one_behind(&mut story).await?;
+    let first_end = story.end();
+    other.kill();
+
+    loser.kill();
+    let_lead_uncleanly(&story, &winner).await?;
+    story.write(80).await?;
+    winner.kill();
+    let_lead_uncleanly(&story, &loser).await?;
+    story.write(10).await?;
+    let second_end = story.last_promised().context("something was promised")?.plus(1);
+    // Its process lives on, and so does its high watermark.
+    let isolation = world.isolate(&loser);
+    let_lead_uncleanly(&story, &winner).await?;
+    story.write(10).await?;
+
+    drop(isolation);
+    world.until_in_sync(&story.partition, 2).await?;
+    let told = logs::truncations_of(&story.partition);
+    let expected = [first_end..second_end, parting..first_end];
+    ensure!(told == expected, "{expected:?} should be cut off, and by the logs {told:?} is");
+    other.start();
+    let lost = story.take_what_is_lost().await?;
+    let expected: Vec<_> = (parting.0..second_end.0).map(Offset).collect();
+    ensure!(lost == expected, "{parting}..{second_end} should be lost, and {lost:?} are");
+    story.expect_what_was_promised().await
+}
+
 /// Retention has deleted all that the others had. What they know of their last leader has to outlive that: who
 /// leads next ends before them, and gives their offsets to other records.
 pub(super) async fn a_replica_whose_log_retention_has_emptied_follows_from_where_the_logs_part(
@@ -159,10 +198,7 @@ async fn expect_an_heir_without_gaps(world: World, has_a_new_disk: bool) -> Resu
     }
     heir.kill();
     other.kill();
-    behind.start();
-    behind.until_it_serves().await?;
-    ask_for_an_unclean_election(&world, &story.partition).await?;
-    world.until_leads(&story.partition, &behind).await?;
+    let_lead_uncleanly(&story, &behind).await?;
     // Each in a batch of its own, so that one begins wherever the others ended.
     for _ in 0..80 {
         story.write(1).await?;
@@ -192,10 +228,7 @@ pub(super) async fn a_replica_keeps_nothing_that_it_cannot_compare(world: World)
     let [behind, leader, other] = leave_one_behind(&mut story).await?;
     leader.kill();
     other.kill();
-    behind.start();
-    behind.until_it_serves().await?;
-    ask_for_an_unclean_election(&world, &story.partition).await?;
-    world.until_leads(&story.partition, &behind).await?;
+    let_lead_uncleanly(&story, &behind).await?;
     let [_, parting] = bounds(&story).await?;
     for _ in 0..20 {
         story.write(1).await?;
@@ -255,6 +288,14 @@ async fn leave_one_behind(story: &mut Story) -> Result<[Machine; 3]> {
     world.until_in_sync(&story.partition, 2).await?;
     story.write(50).await?;
     Ok([behind, leader, followers.remove(0)])
+}
+
+/// Starts a replica that isn't in sync, and has it elected.
+async fn let_lead_uncleanly(story: &Story, heir: &Machine) -> Result<()> {
+    heir.start();
+    heir.until_it_serves().await?;
+    ask_for_an_unclean_election(&story.world, &story.partition).await?;
+    story.world.until_leads(&story.partition, heir).await
 }
 
 /// Asks for it until there is somebody to elect.
