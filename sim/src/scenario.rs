@@ -187,6 +187,7 @@ scenarios! {
         directed::a_full_disk_refuses_produce_and_serves_reads,
         directed::a_failed_fsync_ends_all_acknowledging,
         directed::a_flipped_bit_is_never_served,
+        directed::a_batch_whose_offset_is_damaged_is_not_served_after_a_restart,
     }
 }
 

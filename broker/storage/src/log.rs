@@ -6,6 +6,7 @@
 
 mod append;
 mod cleaning;
+mod places;
 mod read;
 mod recovery;
 mod retention;

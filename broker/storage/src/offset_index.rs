@@ -44,6 +44,11 @@ impl IndexEntry for OffsetEntry {
     }
 }
 
+/// Whether an offset is near enough to a segment's base for its indexes.
+pub(crate) fn is_in_reach(base_offset: Offset, offset: Offset) -> bool {
+    i32::try_from(offset.0 - base_offset.0).is_ok()
+}
+
 /// An offset as an index stores it. A segment is rolled before an offset gets too far from its base.
 pub(crate) fn relative(base_offset: Offset, offset: Offset) -> i32 {
     i32::try_from(offset.0 - base_offset.0).expect("a segment spans at most 2^31 offsets")

@@ -86,6 +86,14 @@ impl Scan {
         Ok(Step::Batch(position, header))
     }
 
+    /// What the next step will find.
+    pub(crate) fn peek(&mut self) -> Result<Step, Error> {
+        let position = self.position;
+        let step = self.next();
+        self.position = position;
+        step
+    }
+
     /// The bytes of a batch that a step found, checked to be what was written. `None` when memory
     /// doesn't hold them.
     pub(crate) fn validated(

@@ -13,7 +13,7 @@ use protocol::{Offset, Timestamp, bug, records::BatchHeader};
 use crate::{
     Error, LogConfig, LogDir,
     disk::Mode,
-    offset_index::{OffsetEntry, OffsetIndex},
+    offset_index::{OffsetEntry, OffsetIndex, is_in_reach},
     scan::{Scan, Step},
     segment_file::{SegmentFile, Touch},
     sparse_index::{Floor, IndexEntry as _},
@@ -204,7 +204,7 @@ impl Segment {
         now: Timestamp,
     ) -> bool {
         let last = headers.last().expect("an append has a batch").last_offset();
-        if last.0 - self.base_offset.0 > i64::from(i32::MAX) {
+        if !is_in_reach(self.base_offset, last) {
             return true;
         }
         if self.size == 0 {
@@ -468,7 +468,10 @@ impl Segment {
         self.time_index = TimeIndex::empty(time_index.temporary()?, self.base_offset);
         self.max_timestamp = OnceLock::from(no_timestamp(self.base_offset));
         let mut scan = Scan::new(&self.log, 0, self.size);
-        while let Step::Batch(position, header) = scan.next()? {
+        // What is damaged is left to whoever reads it.
+        while let Step::Batch(position, header) = scan.next()?
+            && is_in_reach(self.base_offset, header.last_offset())
+        {
             self.note(position, &header, index_interval_bytes)?;
         }
         self.finish_indexes()?;

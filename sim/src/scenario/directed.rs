@@ -1,14 +1,17 @@
 //! Stories with a plot: one thing goes wrong, at the worst moment.
 
-use std::{path::Path, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use client::{Cluster, ProducerOptions};
 use madsim::rand::{Rng, thread_rng};
-use protocol::{Offset, TopicPartition};
+use protocol::{Offset, TopicPartition, records::Batches};
 use simdisk::{Call, Crash};
-use storage::disk::Disk;
+use storage::disk::{Disk, read_file};
 use tokio::time::sleep;
 
 use super::story::send;
@@ -132,30 +135,79 @@ pub(super) async fn a_flipped_bit_is_never_served(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::Sometime).await?;
     let written = write(&world, &cluster, &partition, 0..100).await?;
-    let directory = Path::new("/data").join(partition.to_string());
-    let files = world.lone().files();
-    let mut logs: Vec<_> = files.list(&directory)?.into_iter().map(|entry| entry.name).collect();
-    logs.retain(|name| Path::new(name).extension().is_some_and(|extension| extension == "log"));
-    let log = directory.join(&logs[thread_rng().gen_range(0..logs.len())]);
-    let bits = files.file_len(&log)? * 8;
-    let bit = usize::try_from(thread_rng().gen_range(0..bits))?;
-    world.trace.note(format_args!("bit {bit} of {} is flipped", log.display()));
-    world.lone().disk_is_damaged();
-    world.lone().disk().flip_bit(&log, bit)?;
+    let log = any_segment(&world, &partition)?;
+    let bits = world.lone().files().file_len(&log)? * 8;
+    flip(&world, &log, usize::try_from(thread_rng().gen_range(0..bits))?)?;
     let is_recovered = thread_rng().gen_bool(0.5);
     if is_recovered {
         world.lone().kill();
-        sleep(Duration::from_millis(10)).await;
-        world.lone().start();
-        if let Err(error) = world.lone().until_it_serves().await {
-            world.trace.note(format_args!("not started: {error}"));
+        if !starts_again(&world).await {
             return Ok(());
         }
     }
+    let count = expect_nothing_false(&world, &cluster, &partition, &written).await?;
+    // Recovery cuts a log that was never synced where the damage is: maybe at its beginning.
+    ensure!(is_recovered || count > 0, "one bit, and nothing is left");
+    Ok(())
+}
+
+/// No checksum covers a batch's offset. One that has grown looks like what compaction leaves, and whoever opens the log
+/// takes the log's end from it.
+pub(super) async fn a_batch_whose_offset_is_damaged_is_not_served_after_a_restart(
+    world: World,
+) -> Result<()> {
+    world.start().await?;
+    let (cluster, partition) = one_partition(&world, Flush::Sometime).await?;
+    let written = write(&world, &cluster, &partition, 0..100).await?;
+    if thread_rng().gen_bool(0.5) {
+        world.lone().kill();
+    } else {
+        world.lone().stop().await?;
+    }
+    let log = any_segment(&world, &partition)?;
+    let bytes = read_file(&world.lone().files(), &log)?.context("it was listed")?;
+    let (_, last) = Batches::new(&bytes).last().context("a segment without a batch")??;
+    let base_offset = (bytes.len() - last.len()) * 8;
+    flip(&world, &log, base_offset + thread_rng().gen_range(0..64))?;
+    if starts_again(&world).await {
+        expect_nothing_false(&world, &cluster, &partition, &written).await?;
+    }
+    Ok(())
+}
+
+fn any_segment(world: &World, partition: &TopicPartition) -> Result<PathBuf> {
+    let directory = Path::new("/data").join(partition.to_string());
+    let entries = world.lone().files().list(&directory)?;
+    let mut logs: Vec<_> = entries.into_iter().map(|entry| directory.join(entry.name)).collect();
+    logs.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
+    Ok(logs.swap_remove(thread_rng().gen_range(0..logs.len())))
+}
+
+fn flip(world: &World, file: &Path, bit: usize) -> Result<()> {
+    world.trace.note(format_args!("bit {bit} of {} is flipped", file.display()));
+    world.lone().disk_is_damaged();
+    Ok(world.lone().disk().flip_bit(file, bit)?)
+}
+
+/// Whether the node serves again: on a damaged disk it needn't.
+async fn starts_again(world: &World) -> bool {
+    sleep(Duration::from_millis(10)).await;
+    world.lone().start();
+    let served = world.lone().until_it_serves().await;
+    served.inspect_err(|error| world.trace.note(format_args!("not started: {error}"))).is_ok()
+}
+
+/// Whatever can be read is what was sent, and where it was put. Returns how many records were read.
+async fn expect_nothing_false(
+    world: &World,
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    written: &Written,
+) -> Result<usize> {
     // From the beginning, and from every offset: the index may lead past the damage.
     let mut count = 0;
     for from in (0..written.len()).step_by(7) {
-        let read = read_some(&cluster, &partition, from).await;
+        let read = read_some(cluster, partition, from).await;
         count += read.len();
         for (offset, value) in read {
             let sent = usize::try_from(offset.0).ok().and_then(|index| written.get(index));
@@ -163,9 +215,7 @@ pub(super) async fn a_flipped_bit_is_never_served(world: World) -> Result<()> {
         }
     }
     world.trace.note(format_args!("{count} records were read"));
-    // Recovery cuts a log that was never synced where the damage is: maybe at its beginning.
-    ensure!(is_recovered || count > 0, "one bit, and nothing is left");
-    Ok(())
+    Ok(count)
 }
 
 async fn one_partition(world: &World, flush: Flush) -> Result<(Cluster, TopicPartition)> {

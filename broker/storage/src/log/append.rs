@@ -3,7 +3,7 @@
 use protocol::{Offset, ProducerStateEntry, Timestamp, records::BatchHeader};
 
 use super::Log;
-use crate::{Error, segment::Segment};
+use crate::{Error, offset_index::is_in_reach, segment::Segment};
 
 impl Log {
     /// Appends one batch, whose base offset and leader epoch are set already: a leader's append.
@@ -95,7 +95,7 @@ impl Log {
         let (first, last) = first.zip(last).expect("an append has a batch");
         // Usually the log's end. A fetched batch may lie so far behind it, in a compacted log, that
         // its offset would not fit in the index.
-        let fits = last.last_offset().0 - self.log_end_offset.0 <= i64::from(i32::MAX);
+        let fits = is_in_reach(self.log_end_offset, last.last_offset());
         let base_offset = if fits { self.log_end_offset } else { first.base_offset };
         self.roll_to(base_offset, now, producers)
     }

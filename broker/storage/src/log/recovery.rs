@@ -19,7 +19,7 @@ use std::{
 
 use protocol::{Offset, Timestamp, TopicId, TopicPartition, bug};
 
-use super::{Log, read::OVERLAP, swap};
+use super::{Log, places::Places, swap};
 use crate::{
     Error, LogConfig, LogDir, Replay,
     disk::{TEMPORARY_SUFFIX, read_file},
@@ -111,10 +111,7 @@ impl Log {
                 if clean { Offset(i64::MAX) } else { log.first_to_scan(recovery_point) };
             log.rebuild_indexes(files.without_index.range(..first_scanned))?;
             if clean {
-                let active = log.active();
-                let damaged = (!active.has_its_indexes()?).then_some(active.base_offset);
-                log.rebuild_indexes(damaged.iter())?;
-                log.reopen()?;
+                log.reopen(recovery_point)?;
             } else {
                 log.recover(recovery_point, now)?;
             }
@@ -150,23 +147,34 @@ impl Log {
     }
 
     /// Takes up a log that was closed cleanly.
-    fn reopen(&mut self) -> Result<(), Error> {
-        let active = self.active_mut();
-        active.activate()?;
-        let mut end = active.base_offset;
+    fn reopen(&mut self, recovery_point: Offset) -> Result<(), Error> {
+        // First of all: an index that is built anew would vouch for a damaged offset.
+        let end = self.find_end(recovery_point)?;
+        let active = self.active();
+        let damaged = (!active.has_its_indexes()?).then_some(active.base_offset);
+        self.rebuild_indexes(damaged.iter())?;
+        self.active_mut().activate()?;
+        self.log_end_offset = end;
+        self.synced_end = end;
+        Ok(())
+    }
+
+    /// Where a log ends that was closed cleanly.
+    fn find_end(&self, recovery_point: Offset) -> Result<Offset, Error> {
+        let active = self.active();
+        let mut places = Places::of(self, active.base_offset, recovery_point);
         let mut scan = active.scan_from(Offset(i64::MAX))?;
         loop {
             let position = scan.position();
             match scan.next()? {
-                Step::Batch(_, header) => end = header.next_offset(),
-                Step::End => break,
+                Step::Batch(_, header) => places
+                    .check(&mut scan, position, &header)?
+                    .map_err(|reason| corrupt(&active.log, position, &reason))?,
+                Step::End => return Ok(places.end()),
                 Step::Broken(error) => return Err(corrupt(&active.log, position, &error)),
                 Step::Blocked => unreachable!("a walk that may touch the disk never blocks"),
             }
         }
-        self.log_end_offset = end;
-        self.synced_end = end;
-        Ok(())
     }
 
     /// Checks what is above the recovery point, and cuts the log where that ends.
@@ -252,9 +260,9 @@ impl Log {
         recovery_point: Offset,
         now: Timestamp,
     ) -> Result<RecoveredSegment, Error> {
+        let mut places = Places::of(self, base_offset, recovery_point);
         let segment = self.segments.get_mut(&base_offset).expect("it is in the list");
         let mut scan = segment.salvage(recovery_point, now)?;
-        let mut next_offset = None;
         let broken = loop {
             let position = scan.position();
             let header = match scan.next()? {
@@ -263,26 +271,21 @@ impl Log {
                 Step::Broken(error) => break Some((position, error.to_string())),
                 Step::Blocked => unreachable!("a walk that may touch the disk never blocks"),
             };
-            // A walk that starts inside the segment starts with a batch that the index vouches for.
-            let expected = next_offset.or_else(|| (position == 0).then_some(base_offset));
-            // There may be gaps, if the topic is or was compacted: what is lost in the middle of a
-            // file reads as zeros, and leaves none.
-            if expected.is_some_and(|expected| header.base_offset < expected) {
-                break Some((position, OVERLAP.into()));
-            }
             if header.next_offset() > recovery_point
                 && !bug!(S1)
                 && let Err(error) = scan.validate(position, &header)?
             {
                 break Some((position, error.to_string()));
             }
+            if let Err(reason) = places.check(&mut scan, position, &header)? {
+                break Some((position, reason.into()));
+            }
             segment.note(position, &header, self.config.index_interval_bytes)?;
             if header.base_offset >= recovery_point {
                 self.epochs.assign(header.partition_leader_epoch, header.base_offset);
             }
-            next_offset = Some(header.next_offset());
         };
-        let end = next_offset.unwrap_or(base_offset);
+        let end = places.end();
         let Some((position, reason)) = broken else {
             return Ok(RecoveredSegment { end, is_cut: false });
         };

@@ -293,6 +293,26 @@ fn batches_of_followers_may_have_gaps_between_them() {
 }
 
 #[test]
+fn a_log_that_is_compacted_no_longer_keeps_its_gaps() {
+    for is_closed in [false, true] {
+        let mut fixture = Fixture::new(small(300));
+        // The last of a segment, the first of one, and the last of all if it's known to be that.
+        for base_offset in [5, 20, 30].into_iter().chain([if is_closed { 40 } else { 32 }]) {
+            let batch = batch(Offset(base_offset), 1, 10, 30);
+            let header = BatchHeader::parse(&batch).unwrap();
+            fixture.log.append_fetched(&batch, &[header], Timestamp(0), Vec::new).unwrap();
+        }
+        assert_eq!(fixture.segments(), [0, 22]);
+        let end = fixture.log.log_end_offset();
+        if is_closed {
+            fixture.log.close(&[]).unwrap();
+            fixture.log.log_dir().close(BrokerEpoch(5)).unwrap();
+        }
+        assert_eq!(fixture.reopen(small(300), &mut ()).log.log_end_offset(), end);
+    }
+}
+
+#[test]
 fn a_log_without_its_indexes_and_epochs_gets_them_again() {
     let mut fixture = Fixture::new(small(600));
     for at in 0..9 {
@@ -317,6 +337,26 @@ fn a_log_without_its_indexes_and_epochs_gets_them_again() {
     for (name, bytes) in derived.iter().zip(before) {
         assert_eq!(fixture.bytes(name), bytes, "{name}");
     }
+}
+
+#[test]
+fn an_index_is_built_as_far_as_offsets_can_be_true() {
+    use crate::disk::Disk as _;
+    let mut fixture = Fixture::new(small(600));
+    for at in 0..6 {
+        fixture.append(at, 100).unwrap();
+    }
+    fixture.log.close(&[]).unwrap();
+    fixture.log.log_dir().close(BrokerEpoch(5)).unwrap();
+    let mut bytes = fixture.bytes("00000000000000000000.log");
+    let last = bytes.len() / 3 * 2;
+    bytes[last] ^= 1;
+    crate::disk::replace_file(&OsDisk, &fixture.path("00000000000000000000.log"), &bytes).unwrap();
+    OsDisk.remove_file(&fixture.path("00000000000000000000.index")).unwrap();
+    let fixture = fixture.reopen(small(600), &mut ());
+    let read = |from| fixture.log.locate(Offset(from), 1, Offset(12), FirstBatch::Whole)?.read();
+    assert_eq!(read(2).unwrap(), batch(Offset(2), 0, 1, 100));
+    assert!(matches!(read(4), Err(Error::Corrupt { .. })));
 }
 
 #[test]

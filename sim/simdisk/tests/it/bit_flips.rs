@@ -4,9 +4,12 @@ use std::{ops::Range, path::PathBuf};
 
 use protocol::{BrokerEpoch, LeaderEpoch, Offset, Timestamp};
 use simdisk::{Crash, Rng, SimDisk};
-use storage::{Error, FirstBatch, Log};
+use storage::{Error, FirstBatch, Log, LogConfig};
 
 use crate::model::{DIR, Model, append, config, open_log, read};
+
+/// As many as fill more than one segment.
+const BATCHES: usize = 20;
 
 fn log_file(base_offset: Offset) -> PathBuf {
     PathBuf::from(DIR).join("orders-0").join(format!("{:020}.log", base_offset.0))
@@ -87,6 +90,54 @@ fn a_flipped_bit_in_a_batch_is_never_served() {
             disk.flip_bit(&path, bit).unwrap();
         }
         assert!(!serves_nothing_false(&log, &model, Offset(0)..model.end()));
+    }
+}
+
+/// Opens a log with one bit of a batch's base offset flipped. What wasn't durable ends before that batch; in what
+/// was, the damage is found, by opening or by reading.
+fn open_with_a_damaged_offset(is_closed: bool, compact: bool, batch: usize, bit: usize) {
+    let config = || LogConfig { compact, ..config() };
+    let disk = SimDisk::new(1);
+    let mut rng = Rng::new(7);
+    let mut model = Model { epoch: LeaderEpoch(3), ..Model::default() };
+    let (mut log, _) = open_log(&disk, config()).unwrap();
+    for _ in 0..BATCHES {
+        append(&mut log, &mut model, &mut rng).unwrap();
+    }
+    let segments: Vec<_> = log.segment_base_offsets().collect();
+    assert!(segments.len() > 1);
+    if is_closed {
+        log.close(&model.snapshot()).unwrap();
+        log.log_dir().close(BrokerEpoch(1)).unwrap();
+    }
+    disk.crash(Crash::Process);
+    let disk = disk.reopen();
+    let damaged = *model.batches.keys().nth(batch).unwrap();
+    let segment = *segments.iter().rfind(|base| **base <= damaged).unwrap();
+    let position: usize = model.batches.range(segment..damaged).map(|(_, batch)| batch.len()).sum();
+    disk.flip_bit(&log_file(segment), position * 8 + bit).unwrap();
+
+    let log = match open_log(&disk, config()) {
+        Ok((log, _)) => log,
+        Err(Error::Corrupt { .. }) if is_closed => return,
+        Err(error) => panic!("{error}"),
+    };
+    let end = log.log_end_offset();
+    assert_eq!(end, if is_closed { model.end() } else { damaged }, "batch {batch}, bit {bit}");
+    let is_found = serves_nothing_false(&log, &model, Offset(0)..end);
+    assert_eq!(is_found, is_closed, "batch {batch}, bit {bit}");
+}
+
+#[test]
+fn a_damaged_base_offset_does_not_pass_for_a_gap() {
+    for (is_closed, compact) in [(true, true), (true, false), (false, true), (false, false)] {
+        for batch in 0..BATCHES {
+            // The last batch of a compacted log that wasn't closed may stand wherever its segment reaches.
+            let is_in_doubt = compact && !is_closed && batch == BATCHES - 1;
+            for bit in 0..if is_in_doubt { 32 } else { 64 } {
+                open_with_a_damaged_offset(is_closed, compact, batch, bit);
+            }
+        }
     }
 }
 
