@@ -184,6 +184,7 @@ scenarios! {
     SINGLE_STORIES on (Shape::single) {
         directed::a_crash_during_recovery_loses_nothing,
         directed::a_crash_while_formatting_is_overcome_by_the_next_start,
+        directed::a_log_directory_that_was_there_already_survives_a_power_loss,
         directed::a_full_disk_refuses_produce_and_serves_reads,
         directed::a_failed_fsync_ends_all_acknowledging,
         directed::a_flipped_bit_is_never_served,

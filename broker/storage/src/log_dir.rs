@@ -596,19 +596,24 @@ impl Removal {
     }
 }
 
-/// Creates a directory where it is missing, and its parents, durably.
+/// Creates a directory where it is missing, and its parents, durably. Until it's formatted that includes those that are
+/// there: an operator may have made them a moment ago, or a process that died before it synced.
 fn create_dir(disk: &dyn Disk, path: &Path) -> io::Result<()> {
-    let mut missing = Vec::new();
-    for ancestor in path.ancestors().filter(|ancestor| !ancestor.as_os_str().is_empty()) {
-        if disk.exists(ancestor)? {
-            break;
-        }
-        missing.push(ancestor);
+    use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
+
+    if disk.exists(&path.join(meta_properties::FILE_NAME))? {
+        return Ok(());
     }
     disk.create_dir_all(path)?;
-    for created in missing.into_iter().rev() {
-        let parent = created.parent().filter(|parent| !parent.as_os_str().is_empty());
-        disk.sync_dir(parent.unwrap_or_else(|| Path::new(".")))?;
+    for parent in path.ancestors().skip(1) {
+        let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
+        match disk.sync_dir(parent) {
+            // Further up are directories that we may only pass, and file systems that nobody writes to.
+            Err(error)
+                if matches!(error.kind(), PermissionDenied | ReadOnlyFilesystem | InvalidInput) => {
+            }
+            synced => synced?,
+        }
     }
     Ok(())
 }

@@ -67,6 +67,20 @@ pub(super) async fn a_crash_while_formatting_is_overcome_by_the_next_start(
     expect(&world, &cluster, &partition, &written).await
 }
 
+/// An operator has made it, or a first start that was killed in the next moment. Its name is in memory alone, and all
+/// that is synced in it hangs on that.
+pub(super) async fn a_log_directory_that_was_there_already_survives_a_power_loss(
+    world: World,
+) -> Result<()> {
+    world.lone().files().create_dir_all(Path::new("/data"))?;
+    world.start().await?;
+    let (cluster, partition) = one_partition(&world, Flush::BeforeAcknowledging).await?;
+    let written = write(&world, &cluster, &partition, 0..10).await?;
+    world.lone().lose_power();
+    world.start().await?;
+    expect(&world, &cluster, &partition, &written).await
+}
+
 /// Space comes back, and nothing that was acknowledged went meanwhile.
 pub(super) async fn a_full_disk_refuses_produce_and_serves_reads(world: World) -> Result<()> {
     world.start().await?;
