@@ -9,6 +9,7 @@ use crate::{
     Error, LogDir,
     disk::read_file,
     log::Truncations,
+    offset_index::is_in_reach,
     segment::{CLEANED, Segment, file_name},
     segment_file::SegmentFile,
     txn_index,
@@ -63,7 +64,7 @@ impl Group {
         let (mut sources, mut size) = (Vec::new(), 0);
         while let Some(next) = log.segments.front() {
             let fits = size + next.size <= log.config.segment_bytes.into()
-                && next.end_offset.0 - base_offset.0 <= i64::from(i32::MAX);
+                && is_in_reach(base_offset, next.end_offset);
             if next.base_offset >= end || !(fits || sources.is_empty()) {
                 break;
             }
