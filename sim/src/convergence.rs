@@ -106,7 +106,8 @@ fn every_replica_is_in_sync(cast: &Cast) -> Result<(), Violation> {
     Ok(())
 }
 
-fn everything_is_committed(cast: &Cast) -> Result<(), Violation> {
+/// Every replica knows all that it has to be committed.
+pub(crate) fn everything_is_committed(cast: &Cast) -> Result<(), Violation> {
     for (at, partition) in partitions(cast) {
         let mut replicas = partition.replicas.iter();
         if let Some(behind) = replicas.find(|broker| !cast.is_committed_on(&at, **broker)) {

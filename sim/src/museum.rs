@@ -26,6 +26,9 @@ const DENIED: &str = "a_leader_that_was_deposed_denies_nothing_that_its_successo
 /// The one in which a leader's request comes once more after it was refused.
 const REFUSED: &str = "a_replica_that_was_refused_is_not_let_in_by_the_same_request";
 
+/// The one in which a follower is left alone soon after the last record.
+const LEFT_ALONE: &str = "a_follower_that_is_left_alone_shows_what_was_acknowledged_just_before";
+
 /// The one whose members have nothing to fear but each other.
 const OWNERS: &str = "a_partition_has_one_owner_at_a_time_among_members_that_are_well";
 
@@ -104,7 +107,7 @@ macro_rules! exhibits {
 }
 
 exhibits! {
-    r1, r2, r3, r4, r5, r6, r7, r8, r9, r10, r12, r16, r17, r18, r19, q1, q2, q8, q10, q11,
+    r1, r2, r3, r4, r5, r6, r7, r8, r9, r10, r12, r16, r17, r18, r19, r20, q1, q2, q8, q10, q11,
     q12, q13, q14, s1, s2, s3, s5, s7, s8, s9, t3, t4, g1, g2, g3, g4, g5, g6, g8,
 }
 

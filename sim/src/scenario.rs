@@ -114,6 +114,7 @@ scenarios! {
         epochs::a_replica_that_was_refused_is_not_let_in_by_the_same_request,
         epochs::who_led_without_a_word_still_knows_whose_the_records_before_are,
         minimum::an_eligible_replica_leads_when_the_last_one_in_sync_has_lost_its_memory,
+        minimum::a_follower_that_is_left_alone_shows_what_was_acknowledged_just_before,
         minimum::what_waits_while_too_few_are_in_sync_is_not_acknowledged,
         minimum::a_lower_minimum_acknowledges_nothing_where_nobody_leads_any_more,
         quorum::a_controller_without_followers_neither_commits_nor_keeps_its_brokers,

@@ -9,6 +9,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use protocol::{
     BrokerId, ErrorCode, Offset, TopicId, TopicName,
     api::fetch::{
@@ -19,7 +20,7 @@ use protocol::{
     records::Batches,
 };
 use storage::FirstBatch;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     api::{Incoming, current_leaders::CurrentLeaders},
@@ -38,6 +39,10 @@ const TOPIC_ID_FROM: i16 = 13;
 
 /// How soon a fetch reads again that still lacks bytes, while more are appended.
 const READING_INTERVAL: Duration = Duration::from_millis(5);
+
+/// How long a follower's fetch still waits for records when it has a newer high watermark to tell. Where they keep coming
+/// they take it along: answered at once, a follower would ask twice for each batch (KAFKA-9952).
+const HIGH_WATERMARK_LINGER: Duration = Duration::from_millis(2);
 
 /// How many partitions a request may name: far more than a broker leads.
 const PARTITIONS_MAX: usize = 200_000;
@@ -210,7 +215,7 @@ struct Fetch<'a> {
 
 impl Fetch<'_> {
     /// Reads until there is enough, or something urgent, or no time left.
-    async fn read_until(&self, deadline: Instant) -> Round {
+    async fn read_until(&self, mut deadline: Instant) -> Round {
         // A follower acknowledges once, when its request comes.
         let mut acknowledges = self.follower;
         let mut has_read_anew = false;
@@ -227,12 +232,7 @@ impl Fetch<'_> {
             let missing = self.limits.bytes_min - round.bytes;
             let waiter = FetchWaiter::new(i64::try_from(missing).expect("a message's size"));
             // What was appended since the reading shows as another end: then there is no waiting.
-            let changed = round.answers.iter().any(|(_, answered)| {
-                let partition = answered.partition.as_ref();
-                partition.is_some_and(|partition| {
-                    partition.enroll(&waiter, self.limits.isolation, answered.readable_end)
-                })
-            });
+            let changed = self.enroll(&waiter, &round);
             // What was read is read anew: it isn't held while the fetch waits.
             drop(round);
             if changed && !std::mem::replace(&mut has_read_anew, true) {
@@ -244,8 +244,27 @@ impl Fetch<'_> {
                 biased;
                 () = self.broker.shutdown.requested() => {}
                 _in_time = timeout(at_most, waiter.woken()) => {}
+                // One that is left alone with too few in sync shows consumers what it has heard to be committed.
+                () = waiter.outdated().then(|()| sleep(HIGH_WATERMARK_LINGER)), if !bug!(R20) => {
+                    deadline = Instant::now();
+                }
             }
         }
+    }
+
+    /// Lets the fetch wait at all its partitions. Returns whether one has more by now than was read.
+    fn enroll(&self, waiter: &Arc<FetchWaiter>, round: &Round) -> bool {
+        let mut both = self.begun.partitions.iter().zip(&round.answers);
+        both.any(|(wanted, (_, Answered { partition, readable_end, .. }))| {
+            partition.as_ref().is_some_and(|partition| {
+                partition.enroll(
+                    waiter,
+                    self.limits.isolation,
+                    *readable_end,
+                    wanted.high_watermark,
+                )
+            })
+        })
     }
 
     /// Whether a limit or a segment's end cut the reading short. To wait for more bytes would then

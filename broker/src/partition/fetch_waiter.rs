@@ -3,6 +3,8 @@
 //! A waiting fetch is known to each partition it reads. An append takes its bytes off the waiter's
 //! count; the one that brings it to zero wakes the fetch, which then reads anew. What decides is
 //! that reading: a wake-up too many costs time, never correctness.
+//!
+//! A follower's fetch also hears that the high watermark has moved. Its wait is then soon over, whatever it lacks.
 
 use std::sync::{
     Arc, Weak,
@@ -17,17 +19,29 @@ use tokio::sync::Notify;
 pub(crate) struct FetchWaiter {
     missing_bytes: AtomicI64,
     wake: Notify,
+    high_watermark_moved: Notify,
 }
 
 impl FetchWaiter {
     /// A fetch that has to see at least `missing_bytes` more.
     pub(crate) fn new(missing_bytes: i64) -> Arc<Self> {
-        Arc::new(Self { missing_bytes: AtomicI64::new(missing_bytes), wake: Notify::new() })
+        let missing_bytes = AtomicI64::new(missing_bytes);
+        Arc::new(Self { missing_bytes, wake: Notify::new(), high_watermark_moved: Notify::new() })
     }
 
     /// Returns once enough bytes became readable, or something else is worth a look.
     pub(crate) async fn woken(&self) {
         self.wake.notified().await;
+    }
+
+    /// Returns once there is a high watermark that the follower doesn't know.
+    pub(crate) async fn outdated(&self) {
+        self.high_watermark_moved.notified().await;
+    }
+
+    /// There is one.
+    pub(crate) fn outdate(&self) {
+        self.high_watermark_moved.notify_one();
     }
 
     fn progress(&self, bytes: i64) {
@@ -64,6 +78,11 @@ impl FetchWaiters {
             let waiter = waiter.upgrade();
             waiter.as_ref().inspect(|waiter| waiter.progress(bytes)).is_some()
         });
+    }
+
+    /// The high watermark has moved. They go on waiting for bytes.
+    pub(crate) fn outdate_all(&mut self) {
+        self.waiters.retain(|waiter| waiter.upgrade().inspect(|waiter| waiter.outdate()).is_some());
     }
 
     /// The partition changed in a way that every waiter has to hear of at once.

@@ -204,13 +204,13 @@ impl Partition {
 
     /// Lets a fetch wait for records here. Returns whether there are other ones already than those that were seen.
     ///
-    /// A replica isn't told at once that the high watermark has moved: it would ask twice for each batch. It hears of it
-    /// with its next records, or when its wait is over (KAFKA-9952).
+    /// A replica also waits for a newer high watermark than the one that it knows.
     pub(crate) fn enroll(
         &self,
         waiter: &Arc<FetchWaiter>,
         isolation: Isolation,
         seen_end: Offset,
+        known_high_watermark: Offset,
     ) -> bool {
         let mut state = self.state();
         let bounds = state.replica.read_bounds(isolation.up_to());
@@ -218,6 +218,9 @@ impl Partition {
             return true;
         }
         let is_replica = isolation == Isolation::LogEnd;
+        if is_replica && bounds.high_watermark > known_high_watermark {
+            waiter.outdate();
+        }
         let waiters = if is_replica { &mut state.followers } else { &mut state.consumers };
         waiters.enroll(waiter);
         false

@@ -389,7 +389,7 @@ impl State {
         self.advanced(advance);
     }
 
-    /// Consumers may see more: those who wait are looked at.
+    /// Consumers may see more, and followers are to know: those who wait are looked at.
     fn advanced(&mut self, advance: Option<Advance>) {
         let before = self.shown_high_watermark;
         if advance.is_some() {
@@ -411,6 +411,7 @@ impl State {
             // Who waits looks for itself.
             None => self.consumers.wake_all(),
         }
+        self.followers.outdate_all();
     }
 
     fn show_high_watermark(&mut self) {

@@ -58,6 +58,8 @@ bugs! {
     R18,
     /// A replica that was refused is let in by a request from before.
     R19,
+    /// A follower that waits for records isn't told that the high watermark has moved.
+    R20,
     /// A vote is answered before it's synced.
     Q1,
     /// An entry of the quorum's log is acknowledged before it's synced.

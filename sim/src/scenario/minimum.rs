@@ -2,16 +2,27 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use client::{Admin, ConfigResource, ProducerOptions, admin::ConfigChange};
 use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::ErrorCode;
+use tokio::time::sleep;
 
 use super::story::{SHORTLY, Story, moments, patiently};
 use crate::{
-    workload::{Flush, consume::ends, sender::Sender},
+    convergence,
+    machine::Machine,
+    workload::{
+        Flush,
+        consume::{ends, read_log},
+        sender::Sender,
+    },
     world::World,
 };
+
+/// Enough for an answer, a fetch and its answer where each is as late as it can be, and less than
+/// `replica.fetch.wait.max.ms`.
+const WORD_OF_A_COMMIT: Duration = Duration::from_millis(350);
 
 /// Who left when too few were in sync has all that was ever committed: nothing was, since then. So
 /// it leads when the last one has lost its memory, and not the one that left before (KIP-966).
@@ -55,6 +66,24 @@ pub(super) async fn an_eligible_replica_leads_when_the_last_one_in_sync_has_lost
     world.until_in_sync(&story.partition, 3).await?;
     story.write(20).await?;
     story.expect_what_was_promised().await
+}
+
+/// Followers hear that the last records are committed though no more come, and long before their fetches have waited
+/// enough. One that is left alone commits nothing itself: it shows consumers what it has heard of by then.
+pub(super) async fn a_follower_that_is_left_alone_shows_what_was_acknowledged_just_before(
+    world: World,
+) -> Result<()> {
+    let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
+    let followers = world.followers(&story.partition).await?;
+    for _ in 0..5 {
+        story.write(thread_rng().gen_range(1..10)).await?;
+        sleep(WORD_OF_A_COMMIT).await;
+        convergence::everything_is_committed(&world.cast)?;
+    }
+    let last = followers.choose(&mut thread_rng()).context("no follower")?;
+    world.brokers().filter(|other| other.id() != last.id()).for_each(Machine::kill);
+    world.until_leads(&story.partition, last).await?;
+    story.expect_it_in(&read_log(&world.history, &story.cluster, &story.partition).await?)
 }
 
 /// A producer waits for all in-sync replicas, and too few of them are left: it isn't told that its
