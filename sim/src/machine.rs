@@ -25,7 +25,7 @@ use madsim::{
     task::NodeId,
 };
 use protocol::{BrokerId, Timestamp};
-use simdisk::{Crash, SimDisk};
+use simdisk::{Call, Crash, SimDisk};
 use storage::disk::Disk;
 use store::RocksStores;
 use tokio::{
@@ -97,6 +97,8 @@ struct Life {
     last_words: Option<String>,
     /// It found nobody who takes it into service.
     found_no_controller: bool,
+    /// Until the process ends.
+    may_fail_to_sync: bool,
     power_losses: u32,
     power_lost_at: Option<Duration>,
     clean_stops: CleanStops,
@@ -260,7 +262,9 @@ impl Machine {
     /// From this instant nothing of the process has any effect: not its destructors either.
     fn end_process(&self, ending: Ending) {
         let Shared { node, disk, stores, network, address, observer, .. } = &*self.shared;
-        observer.process_ended(self.id(), ending);
+        // What a failed sync was to write is gone as if the power had failed.
+        let may_have_lost = std::mem::take(&mut self.life().may_fail_to_sync);
+        observer.process_ended(self.id(), if may_have_lost { Ending::PowerLost } else { ending });
         disk.crash(match ending {
             Ending::PowerLost => Crash::Power,
             Ending::Clean | Ending::Killed => Crash::Process,
@@ -271,6 +275,13 @@ impl Machine {
         let mut life = self.life();
         life.process = None;
         life.is_paused = false;
+    }
+
+    /// Lets a sync fail, the one after so many more. What it was to write is lost, and the device is sound otherwise.
+    pub fn fail_a_sync_after(&self, syncs: u64) {
+        self.note(format_args!("a sync is going to fail, after {syncs} more"));
+        self.life().may_fail_to_sync = true;
+        self.shared.disk.fail_after(Call::Sync, syncs);
     }
 
     /// The device fails, or damages something: the node isn't to blame.

@@ -41,6 +41,9 @@ const QUIET: &str = "the_offsets_of_a_group_with_members_do_not_expire";
 /// The one whose heir knows of a compacted log what its batches tell.
 const COMPACTED: &str = "a_compacted_log_still_tells_where_every_epoch_began";
 
+/// The one whose node is started again after a failed sync.
+const STARTED_AGAIN: &str = "the_next_process_builds_on_nothing_that_a_failed_fsync_has_lost";
+
 /// A bug on show.
 #[derive(Clone, Copy, Debug)]
 pub struct Exhibit {
@@ -108,7 +111,7 @@ macro_rules! exhibits {
 
 exhibits! {
     r1, r2, r3, r4, r5, r6, r7, r8, r9, r10, r12, r16, r17, r18, r19, r20, q1, q2, q8, q10, q11,
-    q12, q13, q14, s1, s2, s3, s5, s7, s8, s9, t3, t4, g1, g2, g3, g4, g5, g6, g8,
+    q12, q13, q14, s1, s2, s3, s5, s7, s8, s9, s10, t3, t4, g1, g2, g3, g4, g5, g6, g8,
 }
 
 /// The bug of that id.

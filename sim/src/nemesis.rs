@@ -177,7 +177,7 @@ impl Chaos {
             Self::LateDuplicates => late_duplicate::strike(world).await,
             Self::ClockJump => clock::strike(on),
             Self::BitRot => bit_rot::strike(on).await?,
-            Self::IoError => io_error::strike(on).await?,
+            Self::IoError => io_error::strike(on).await,
             Self::FullDisk => full_disk::strike(on).await,
             Self::StoreError => store_error::strike(on).await,
         }

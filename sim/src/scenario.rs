@@ -188,6 +188,7 @@ scenarios! {
         directed::a_log_directory_that_was_there_already_survives_a_power_loss,
         directed::a_full_disk_refuses_produce_and_serves_reads,
         directed::a_failed_fsync_ends_all_acknowledging,
+        directed::the_next_process_builds_on_nothing_that_a_failed_fsync_has_lost,
         directed::a_flipped_bit_is_never_served,
         directed::a_batch_whose_offset_is_damaged_is_not_served_after_a_restart,
     }

@@ -15,6 +15,8 @@ use std::{
 
 pub use os::OsDisk;
 
+use crate::error::lacks_space;
+
 /// How a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
@@ -161,6 +163,12 @@ pub trait File: Send + Sync + std::fmt::Debug {
     /// What the system says. The bytes' durability is then unknown for ever: the kernel may have
     /// dropped them and call the next sync a success. Stop, never retry.
     fn sync_data(&self) -> io::Result<()>;
+
+    /// Lets memory forget the bytes that it takes for written, so that the device is asked for them.
+    ///
+    /// # Errors
+    /// What the system says.
+    fn evict(&self) -> io::Result<()>;
 }
 
 /// A lock that ends when it is dropped.
@@ -187,10 +195,16 @@ pub fn read_file(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
 /// a temporary file is written and synced, renamed over the old one, and the directory synced.
 ///
 /// # Errors
-/// What the system says. After a failed sync the directory's durability is unknown.
+/// What the system says. Lack of space means that the old file stays. After a failed sync of the directory nobody knows
+/// which one does, and that is never told as lack of space.
 pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
     replace_file_unsynced(disk, path, bytes)?;
-    disk.sync_dir(path.parent().expect("a file has a directory"))
+    disk.sync_dir(path.parent().expect("a file has a directory")).map_err(
+        |error| match lacks_space(&error) {
+            true => io::Error::other(format!("sync failed: {error}")),
+            false => error,
+        },
+    )
 }
 
 /// Like [`replace_file`], without the sync of the directory: until somebody does that, a crash may

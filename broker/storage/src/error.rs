@@ -78,8 +78,13 @@ impl Error {
 /// Whether a call failed only for lack of space or of file descriptors. What was there before it is as
 /// good as ever.
 pub(crate) fn is_shortage(error: &io::Error) -> bool {
+    lacks_space(error) || lacks_descriptors(error)
+}
+
+/// Whether the disk is full, or the part of it that may be used.
+pub(crate) fn lacks_space(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
-    matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge) || lacks_descriptors(error)
+    matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
 
 /// Whether a file couldn't be opened because too many are open: nothing was done to it.

@@ -9,6 +9,8 @@ use std::{
     },
 };
 
+use protocol::bug;
+
 use crate::{
     Error, LogDir,
     disk::{File, Mode, TEMPORARY_SUFFIX},
@@ -141,6 +143,12 @@ impl SegmentFile {
     pub(crate) fn sync(&self) -> Result<(), Error> {
         self.dir.online()?;
         let handle = self.handle()?;
-        self.dir.check_sync(&self.path, handle.sync_data())
+        self.dir.check_sync(&self.path, handle.sync_data()).inspect_err(|_| {
+            // Linux goes on showing the pages that it couldn't write, and calls them clean. The next process would
+            // recover them, sync nothing, and append behind a hole. The fault to tell is the first one.
+            if !bug!(S10) {
+                let _evicted = handle.evict();
+            }
+        })
     }
 }

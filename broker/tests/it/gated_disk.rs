@@ -165,6 +165,10 @@ impl File for GatedFile {
         self.disk.gate.pass();
         self.file.sync_data()
     }
+
+    fn evict(&self) -> io::Result<()> {
+        self.file.evict()
+    }
 }
 
 impl Stores for GatedStores {

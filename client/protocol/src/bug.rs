@@ -90,6 +90,8 @@ bugs! {
     S8,
     /// Compaction leaves nothing of an epoch all of whose records were replaced.
     S9,
+    /// What a failed sync has lost stays in memory, for the next process to find.
+    S10,
     /// Only the last batch of a producer is remembered.
     T3,
     /// What is known of producers isn't rebuilt from the log.

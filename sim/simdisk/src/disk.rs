@@ -11,7 +11,7 @@ use std::{
 use storage::disk::{Disk, Entry, File, Lock, Mode, Space};
 
 use crate::{
-    fault::{Call, Faults, Verdict, machine_is_down},
+    fault::{Call, Faults, Verdict, device_error, machine_is_down},
     rng::Rng,
     tree::{InodeId, Tree},
 };
@@ -108,7 +108,12 @@ impl SimDisk {
     /// Lets one call of a kind fail with an I/O error, the one after `calls` more. A failed sync
     /// loses what it was to sync, as on Linux.
     pub fn fail_after(&self, call: Call, calls: u64) {
-        self.lock_state().faults.fail(call, calls);
+        self.lock_state().faults.fail(call, calls, device_error);
+    }
+
+    /// The same for lack of space, which some file systems notice only when they sync.
+    pub fn lack_space_after(&self, call: Call, calls: u64) {
+        self.lock_state().faults.fail(call, calls, || ErrorKind::StorageFull.into());
     }
 
     /// Whether a call has failed since the disk was last mended.
@@ -433,6 +438,11 @@ impl File for SimFile {
             Err(_) => image.lose_pending(),
         }
         result
+    }
+
+    fn evict(&self) -> io::Result<()> {
+        self.disk.alive()?.tree.file_mut(self.inode)?.evict();
+        Ok(())
     }
 }
 

@@ -15,11 +15,14 @@ pub enum Call {
     Name,
 }
 
+/// Makes the error that a call ends with.
+pub(crate) type Failure = fn() -> io::Error;
+
 /// What is going to happen.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Faults {
-    /// Calls that will fail once: how many of their kind come before.
-    errors: Vec<(Call, u64)>,
+    /// Calls that will fail once: how many of their kind come before, and how they fail.
+    errors: Vec<(Call, u64, Failure)>,
     /// How many more changes there are until the machine dies.
     crash_after: Option<u64>,
     /// Whether a call has failed.
@@ -36,8 +39,8 @@ pub(crate) enum Verdict {
 }
 
 impl Faults {
-    pub(crate) fn fail(&mut self, call: Call, after: u64) {
-        self.errors.push((call, after));
+    pub(crate) fn fail(&mut self, call: Call, after: u64, failure: Failure) {
+        self.errors.push((call, after, failure));
     }
 
     pub(crate) fn crash_after(&mut self, changes: u64) {
@@ -55,18 +58,20 @@ impl Faults {
             }
             *left -= 1;
         }
-        let mut fails = false;
-        self.errors.retain_mut(|(kind, left)| {
+        let mut fails = None;
+        self.errors.retain_mut(|(kind, left, failure)| {
             if *kind != call {
                 return true;
             }
             let due = *left == 0;
             *left = left.saturating_sub(1);
-            fails |= due;
+            if due {
+                fails = Some(*failure);
+            }
             !due
         });
-        self.have_struck |= fails;
-        if fails { Verdict::Fail(device_error()) } else { Verdict::Succeed }
+        self.have_struck |= fails.is_some();
+        fails.map_or(Verdict::Succeed, |failure| Verdict::Fail(failure()))
     }
 }
 

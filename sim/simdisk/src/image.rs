@@ -75,6 +75,20 @@ impl Image {
         self.pending.clear();
     }
 
+    /// Memory forgets what it takes for written. Where a sync has lost that, the file is as long as before, and has
+    /// what the device holds.
+    pub(crate) fn evict(&mut self) {
+        let len = self.current.len();
+        self.current.clone_from(&self.durable);
+        for change in &self.pending {
+            change.clone().apply(&mut self.current);
+        }
+        if self.current.len() != len {
+            self.truncate(len);
+        }
+        self.is_resident = false;
+    }
+
     /// Damages one bit on the device, and lets memory forget the file, so that it is read.
     pub(crate) fn flip_bit(&mut self, bit: usize) {
         for image in [&mut self.current, &mut self.durable] {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use client::{Cluster, ProducerOptions};
 use madsim::rand::{Rng, thread_rng};
 use protocol::{Offset, TopicPartition, records::Batches};
-use simdisk::{Call, Crash};
+use simdisk::Crash;
 use storage::disk::{Disk, read_file};
 use tokio::time::sleep;
 
@@ -122,8 +122,7 @@ pub(super) async fn a_failed_fsync_ends_all_acknowledging(world: World) -> Resul
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::BeforeAcknowledging).await?;
     let written = write(&world, &cluster, &partition, 0..50).await?;
-    world.lone().disk().fail_after(Call::Sync, 0);
-    world.trace.note("the next sync fails");
+    world.lone().fail_a_sync_after(0);
     let mut last_words = None;
     for attempt in 0..20 {
         if write(&world, &cluster, &partition, 100 + attempt..101 + attempt).await.is_ok() {
@@ -141,6 +140,28 @@ pub(super) async fn a_failed_fsync_ends_all_acknowledging(world: World) -> Resul
     let log = read_log(&world.history, &cluster, &partition).await?;
     let values: Vec<_> = log.into_iter().filter_map(|record| record.value).collect();
     ensure!(values.starts_with(&written), "what was acknowledged before isn't there");
+    Ok(())
+}
+
+/// Memory goes on showing what a failed sync was to write, and no later sync writes it. A process that is started
+/// on the running machine mustn't take that for its log: what it appends would stand behind a hole.
+pub(super) async fn the_next_process_builds_on_nothing_that_a_failed_fsync_has_lost(
+    world: World,
+) -> Result<()> {
+    world.start().await?;
+    let (cluster, partition) = one_partition(&world, Flush::BeforeAcknowledging).await?;
+    let mut written = write(&world, &cluster, &partition, 0..20).await?;
+    world.lone().fail_a_sync_after(0);
+    let answer = write(&world, &cluster, &partition, 100..101).await;
+    ensure!(answer.is_err(), "a record was acknowledged after a failed sync");
+    world.lone().until_it_gives_up().await?;
+    world.start().await?;
+    written.extend(write(&world, &cluster, &partition, 200..203).await?);
+    world.lone().lose_power();
+    world.start().await?;
+    let log = read_log(&world.history, &cluster, &partition).await?;
+    let is_there = |value: &Bytes| log.iter().any(|record| record.value.as_ref() == Some(value));
+    ensure!(written.iter().all(is_there), "what was acknowledged isn't there");
     Ok(())
 }
 

@@ -10,7 +10,7 @@ use protocol::{Offset, TopicPartition};
 use crate::{
     Error,
     disk::{Disk, read_file, replace_file},
-    error::{is_shortage, lacks_descriptors},
+    error::lacks_space,
     offset_checkpoint::{self, Offsets},
 };
 
@@ -131,7 +131,7 @@ impl Checkpoint {
         match &replaced {
             Ok(()) => *written = Some(current),
             // Without room for a new file the old one stays.
-            Err(error) if is_shortage(error) && !lacks_descriptors(error) => {}
+            Err(error) if lacks_space(error) => {}
             Err(_) => *written = None,
         }
         replaced

@@ -1,9 +1,9 @@
-//! Random work, a crash in the middle of any change, crashes during recovery, and the comparison.
+//! Random work, a crash in the middle of any change or a sync that fails, crashes during recovery, and the comparison.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use protocol::{BrokerEpoch, LeaderEpoch, Offset, Timestamp, records::BatchHeader};
-use simdisk::{Crash, Rng, SimDisk};
+use simdisk::{Call, Crash, Rng, SimDisk};
 use storage::{Error, Log};
 
 use crate::model::{Model, append, config, open_log};
@@ -222,12 +222,17 @@ fn run(seed: u64) {
     for _ in 0..4 {
         let changes = 1 + run.rng.below(150);
         run.disk.crash_after(changes);
-        while !run.disk.is_down() {
+        if run.rng.percent(30) {
+            run.disk.fail_after(Call::Sync, run.rng.below(20));
+        }
+        while !run.disk.is_down() && !run.disk.has_failed() {
             if let Err(error) = run.step(&mut log) {
-                assert!(run.disk.is_down(), "nothing but the crash fails: {error}");
+                let is_struck = run.disk.is_down() || run.disk.has_failed();
+                assert!(is_struck, "nothing but the crash and that sync fails: {error}");
             }
         }
         drop(log);
+        run.disk.mend();
         log = run.recover();
     }
 }

@@ -41,6 +41,21 @@ fn a_failed_sync_takes_the_log_directory_offline_and_is_never_retried() {
 }
 
 #[test]
+fn a_checkpoint_whose_name_finds_no_space_takes_the_log_directory_offline() {
+    // The new file is synced, and then its name.
+    for (syncs_before, is_unknown) in [(0, false), (1, true)] {
+        let disk = SimDisk::new(1);
+        let (mut log, ..) = some_appends(&disk);
+        let job = log.begin_sync().unwrap();
+        job.run().unwrap();
+        log.finish_sync(job);
+        disk.lack_space_after(Call::Sync, syncs_before);
+        assert!(log.log_dir().checkpoint().is_err());
+        assert_eq!(is_offline(log.log_dir().checkpoint()), is_unknown);
+    }
+}
+
+#[test]
 fn a_read_error_takes_the_log_directory_offline() {
     let disk = SimDisk::new(1);
     let (log, ..) = some_appends(&disk);
