@@ -2,7 +2,8 @@
 //!
 //! Most answers need no such thing. A leader that was deposed, and hasn't heard of it, reads out what was
 //! committed, and can't get anything new committed. But it doesn't know what its successor has written, and
-//! whoever is told that an offset isn't there begins to read anew somewhere else.
+//! whoever is told that an offset isn't there begins to read anew somewhere else. DescribeConfigs waits here too, so
+//! that it tells of every change that was acknowledged.
 
 use std::{sync::Arc, time::Duration};
 

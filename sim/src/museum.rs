@@ -20,6 +20,9 @@ const ASKED_FOR_ITS_VOTE: &str = "a_voter_that_comes_back_makes_nobody_active_be
 /// The one in which a controller loses its disk.
 const FORGETFUL: &str = "a_controller_that_lost_its_disk_makes_nobody_active_who_lacks_what_it_had";
 
+/// The one in which a broker hears late of every change.
+const LATE_NEWS: &str = "a_configuration_that_was_changed_through_one_broker_is_told_by_all";
+
 /// The one in which somebody reads on at a leader that was deposed.
 const DENIED: &str = "a_leader_that_was_deposed_denies_nothing_that_its_successor_has";
 
@@ -111,7 +114,7 @@ macro_rules! exhibits {
 
 exhibits! {
     r1, r2, r3, r4, r5, r6, r7, r8, r9, r10, r12, r16, r17, r18, r19, r20, q1, q2, q8, q10, q11,
-    q12, q13, q14, s1, s2, s3, s5, s7, s8, s9, s10, t3, t4, g1, g2, g3, g4, g5, g6, g8,
+    q12, q13, q14, q15, s1, s2, s3, s5, s7, s8, s9, s10, t3, t4, g1, g2, g3, g4, g5, g6, g8,
 }
 
 /// The bug of that id.

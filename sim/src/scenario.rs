@@ -119,6 +119,7 @@ scenarios! {
         minimum::a_lower_minimum_acknowledges_nothing_where_nobody_leads_any_more,
         quorum::a_controller_without_followers_neither_commits_nor_keeps_its_brokers,
         quorum::a_controller_that_no_broker_reaches_lets_another_one_be_active,
+        quorum::a_configuration_that_was_changed_through_one_broker_is_told_by_all,
         quorum::a_controller_that_cannot_write_gives_up,
         quorum::a_device_that_was_mended_in_time_ends_no_controller,
         quorum::a_voter_that_comes_back_makes_nobody_active_beside_its_leader,

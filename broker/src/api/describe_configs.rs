@@ -1,4 +1,7 @@
 //! DescribeConfigs: every key of a topic or of this broker, with where its value comes from.
+//!
+//! What was acknowledged before the request came is in the answer, through whichever broker it was changed. A broker that
+//! reaches no active controller tells what it knows, as Kafka's do: that is when operators need it.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -12,7 +15,9 @@ use protocol::{
         DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
         DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
     },
+    bug,
 };
+use tokio::time::Instant;
 
 use crate::{
     broker::{Broker, Operation, Resource},
@@ -26,6 +31,9 @@ pub(super) async fn handle(
     context: RequestContext,
     request: DescribeConfigsRequest,
 ) -> DescribeConfigsResponse {
+    if !bug!(Q15) {
+        let _is_current = broker.know_all_until(Instant::now()).await;
+    }
     // Named again, a resource isn't answered again: an answer is much longer than the question.
     let mut answered = BTreeSet::new();
     let results = request

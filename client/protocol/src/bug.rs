@@ -76,6 +76,8 @@ bugs! {
     Q13,
     /// A controller that lost its disk votes before the others have filled it.
     Q14,
+    /// A broker describes configurations without asking what was decided last.
+    Q15,
     /// Recovery believes in the length of a file.
     S1,
     /// The recovery point is ahead of what is synced.

@@ -25,6 +25,36 @@ pub(super) fn with_short_memory() -> Shape {
         .with("ottla.metadata.log.entries.kept=5")
 }
 
+/// One broker after the other hears late what the controllers say, and is asked at once.
+pub(super) async fn a_configuration_that_was_changed_through_one_broker_is_told_by_all(
+    world: World,
+) -> Result<()> {
+    const KEY: &str = "log.retention.ms";
+    const LATENESS: Duration = Duration::from_millis(200);
+    world.start().await?;
+    world.until_everybody_knows().await?;
+    let admin = Admin::new(world.client().await?);
+    for (hours, late) in (1..).zip(world.brokers()) {
+        for controller in world.controllers() {
+            world.network.slow_down(controller.address(), late.address(), LATENESS);
+        }
+        let value = (hours * 3_600_000).to_string();
+        let change = vec![ConfigChange::set(KEY, value.clone())];
+        let changes = BTreeMap::from([(ConfigResource::EveryBroker, change)]);
+        let altered = admin.incremental_alter_configs(&changes, false).await?;
+        altered.into_values().collect::<Result<(), _>>()?;
+        let told = admin.describe_configs(&ConfigResource::Broker(late.id())).await?;
+        let told =
+            told.iter().find(|entry| entry.name == KEY).and_then(|entry| entry.value.as_ref());
+        let details = format!("{KEY} is {value}, and node {} tells {told:?}", late.id());
+        demand(told == Some(&value), "M1", &details)?;
+        for controller in world.controllers() {
+            world.network.speed_up(controller.address(), late.address());
+        }
+    }
+    Ok(())
+}
+
 /// Brokers reach it, and it reaches no other controller: it decides nothing any more, and they
 /// don't stay with it.
 pub(super) async fn a_controller_without_followers_neither_commits_nor_keeps_its_brokers(

@@ -18,6 +18,9 @@ use crate::cli::{
     output::{Output, Table},
 };
 
+/// Of how many topics one request asks for the configuration. Without a controller each request takes seconds.
+const TOPICS_AT_ONCE: usize = 500;
+
 const EXAMPLES: &str = "\
 Examples:
   ottla topic describe orders
@@ -67,17 +70,21 @@ struct ShownPartition {
 impl Describe {
     pub(super) async fn run(self, mut process: Process) -> Result<(), Error> {
         let admin = Admin::new(self.connect.cluster(false).await?);
+        let resource = |topic: &Arc<Described>| ConfigResource::Topic(topic.name.clone());
         let mut shown = Vec::new();
-        for topic in self.described(&admin).await? {
-            let resource = ConfigResource::Topic(topic.name.clone());
-            let configs = admin.describe_configs(&resource).await?;
-            let own = configs.into_iter().filter(|config| config.config_source == SOURCE_TOPIC);
-            shown.push(Shown {
-                topic: topic.name.to_string(),
-                id: topic.id.map(|id| id.to_string()),
-                partitions: topic.partitions.iter().map(ShownPartition::of).collect(),
-                configs: own.map(|config| (config.name, config.value)).collect(),
-            });
+        for topics in self.described(&admin).await?.chunks(TOPICS_AT_ONCE) {
+            let resources: Vec<_> = topics.iter().map(resource).collect();
+            let configs = admin.describe_resources(&resources).await?;
+            for topic in topics {
+                let configs = configs[&resource(topic)].clone()?;
+                let own = configs.into_iter().filter(|config| config.config_source == SOURCE_TOPIC);
+                shown.push(Shown {
+                    topic: topic.name.to_string(),
+                    id: topic.id.map(|id| id.to_string()),
+                    partitions: topic.partitions.iter().map(ShownPartition::of).collect(),
+                    configs: own.map(|config| (config.name, config.value)).collect(),
+                });
+            }
         }
         self.output.print(&mut *process.output, &shown, |topics| table(topics))
     }
