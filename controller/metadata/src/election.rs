@@ -118,11 +118,21 @@ impl ClusterImage {
         }
         let config = self.topic_config(topic, settings);
         concerned
-            .filter_map(|(index, partition)| {
-                let may_lead = |id| turn.may_lead(self.brokers(), partition, id);
-                let isr = without(&partition.isr, turn.leaver());
-                let election = Election::new(partition, &config, &may_lead);
-                election.hold(isr, turn.loser()).into_record(topic.id, index, partition)
+            .flat_map(|(index, partition)| {
+                let elect = |partition: &Partition| {
+                    let may_lead = |id| turn.may_lead(self.brokers(), partition, id);
+                    let isr = without(&partition.isr, turn.leaver());
+                    let election = Election::new(partition, &config, &may_lead);
+                    election.hold(isr, turn.loser()).into_record(topic.id, index, partition)
+                };
+                let first = elect(partition);
+                // Where that was the last one who might have had more, it's the last known leader's turn.
+                let second = first.as_ref().and_then(|first| {
+                    let mut after = partition.clone();
+                    after.change(first);
+                    after.leader.is_none().then(|| elect(&after))?
+                });
+                first.into_iter().chain(second)
             })
             .map(MetadataRecord::from)
             .collect()
@@ -222,9 +232,10 @@ impl<'a> Election<'a> {
     /// Who leads although records may be lost: whoever led last, when nobody else can have more; or
     /// anybody, where that is allowed.
     fn last_resort(&self, outcome: &Outcome) -> Option<BrokerId> {
-        // Whoever is being lost now has led after the last one that is known.
-        let is_last = self.partition.leader.is_none();
-        let nobody_has_more = is_last && outcome.isr.is_empty() && outcome.elr.is_empty();
+        // As the partition is, not as it's about to be: a record that elects somebody and drops who was eligible is
+        // that of an unclean election, to whoever reads it.
+        let Partition { leader, isr, elr, .. } = self.partition;
+        let nobody_has_more = leader.is_none() && isr.is_empty() && elr.is_empty();
         let last_known = outcome.last_known_elr.first().copied();
         let last_known = last_known.filter(|id| nobody_has_more && (self.may_lead)(*id));
         // Who has begun anew, with nothing, is the last of those that are known.

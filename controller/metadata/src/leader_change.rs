@@ -99,7 +99,7 @@ mod tests {
     use protocol::BrokerEpoch;
 
     use super::*;
-    use crate::test_cluster::TestCluster;
+    use crate::{election::Turn, test_cluster::TestCluster};
 
     /// The change of the only partition's leader, that some records mean.
     fn change(cluster: &mut TestCluster, records: &[MetadataRecord]) -> Option<LeaderChange> {
@@ -146,6 +146,23 @@ mod tests {
         cluster.register(2, BrokerEpoch(-1)).unwrap();
         assert_eq!(unfence(&mut cluster, 2), None);
         assert_eq!(to(unfence(&mut cluster, 1)), Some((1, Candidacy::LastKnownLeader)));
+    }
+
+    #[test]
+    fn the_last_known_leader_is_called_so_when_it_was_back_before_the_last_eligible_one() {
+        let mut cluster = TestCluster::of(2);
+        cluster.create_with("t", &[&[1, 2]], &[("min.insync.replicas", "2")]);
+        fence(&mut cluster, 2);
+        fence(&mut cluster, 1);
+        cluster.register(1, BrokerEpoch(-1)).unwrap();
+        assert_eq!(unfence(&mut cluster, 1), None);
+        let turn = Turn::OutUncleanly(BrokerId(2));
+        let mut elected = Vec::new();
+        for record in cluster.image.partition_changes(&turn, &cluster.settings) {
+            elected.extend(cluster.image.leader_change(&record).map(|change| change.to));
+            cluster.image.replay(&record);
+        }
+        assert_eq!(elected, [Some((BrokerId(1), Candidacy::LastKnownLeader))]);
     }
 
     #[test]
