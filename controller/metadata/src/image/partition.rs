@@ -44,10 +44,10 @@ impl Partition {
     }
 
     /// The effective minimum of in-sync replicas: `min.insync.replicas`, but never more than there
-    /// are replicas. Controller and brokers both ask here, so that they never disagree.
+    /// are replicas. Brokers ask the same function, so that they never disagree.
     #[must_use]
     pub fn effective_min_insync_replicas(&self, config: &TopicConfig) -> usize {
-        config.min_insync_replicas.min(self.replicas.len())
+        protocol::effective_min_insync_replicas(config.min_insync_replicas, self.replicas.len())
     }
 
     /// Whether the first replica leads.
