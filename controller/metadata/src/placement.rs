@@ -5,8 +5,9 @@
 //! 1, 2, 3. A topic starts at the broker that fewest partitions prefer, so that many small topics
 //! come out as evenly as a large one. The followers come after the leader in the row, one step
 //! further each time round, so that the partitions of one leader don't all have the same followers.
-//! Racks that hold no replica yet come first. Brokers that are away come last, and never lead: those that
-//! have left in good order after the others, since some never come back.
+//! Racks that hold no replica yet come first, as in Kafka also those whose brokers are all away: a replica stays where it
+//! is placed. Otherwise brokers that are away come last, and they never lead: those that have left in good order after
+//! the others, since some never come back.
 
 use std::collections::BTreeMap;
 
@@ -115,17 +116,17 @@ impl Row {
         let (away, left) = (rotated(&self.away, position), rotated(&self.left, position));
 
         let mut chosen = vec![&self.active[leader]];
-        for mut candidates in [active.collect(), away, left] {
-            while chosen.len() < replication_factor && !candidates.is_empty() {
-                let in_rack =
-                    |place: &&Place| chosen.iter().filter(|other| other.rack == place.rack).count();
-                let (best, _) = candidates
-                    .iter()
-                    .enumerate()
-                    .min_by_key(|(_, place)| in_rack(place))
-                    .expect("candidates are left");
-                chosen.push(candidates.remove(best));
-            }
+        let mut candidates: Vec<_> = active.chain(away).chain(left).collect();
+        while chosen.len() < replication_factor {
+            let in_rack =
+                |place: &&Place| chosen.iter().filter(|other| other.rack == place.rack).count();
+            // The first of those that are equal.
+            let (best, _) = candidates
+                .iter()
+                .enumerate()
+                .min_by_key(|(_, place)| in_rack(place))
+                .expect("there are enough brokers");
+            chosen.push(candidates.remove(best));
         }
         chosen.into_iter().map(|place| place.broker).collect()
     }

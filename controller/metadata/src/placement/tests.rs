@@ -77,11 +77,18 @@ fn replicas_go_to_racks_that_have_none() {
 #[test]
 fn a_broker_that_is_away_follows_where_it_must_and_never_leads() {
     let mut row = row(&[None; 2]);
-    row.away.push(Place { broker: BrokerId(9), rack: Some("far".to_owned()), preferred_by: 0 });
+    row.away.push(Place { broker: BrokerId(9), rack: None, preferred_by: 0 });
     assert!(place(&row, 4, 2).iter().flatten().all(|id| *id != 9));
     for replicas in place(&row, 4, 3) {
         assert_eq!(replicas.last(), Some(&9));
     }
+}
+
+#[test]
+fn a_rack_gets_its_replica_while_its_only_broker_restarts() {
+    let mut row = row(&[Some("a"); 2]);
+    row.left.push(Place { broker: BrokerId(9), rack: Some("b".to_owned()), preferred_by: 0 });
+    assert_eq!(place(&row, 2, 2), [[1, 9], [2, 9]]);
 }
 
 #[test]
