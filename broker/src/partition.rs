@@ -147,13 +147,18 @@ impl Partition {
         terms: ProduceTerms,
         now: Timestamp,
     ) -> Result<Append, RefusedBatch> {
+        // Before anything else that is wrong here: the leader may well take it.
+        let config = {
+            let state = self.state();
+            state.replica.leader()?;
+            Arc::clone(&state.config)
+        };
         if self.log_dir.has_room_for() < RoomFor::Everybody {
             // Reading, replicating and deleting go on: that is how room comes back.
             let message =
                 "The disk of this broker is almost full: nothing is taken until it has space.";
             return Err(RefusedBatch::new(ErrorCode::KafkaStorageError, message));
         }
-        let config = Arc::clone(&self.state().config);
         let batch = ProducedBatch::check(batch, &config, terms.zstd_allowed, now)?;
         let mut state = self.state();
         self.append_checked(&mut state, batch, acks, terms, now)

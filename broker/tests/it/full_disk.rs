@@ -120,6 +120,8 @@ async fn a_broker_that_is_almost_full_goes_on_following_and_lets_others_lead() {
         let (leads, isr) = leader_and_isr(&nodes[0], &topic, index).await.unwrap();
         assert_eq!((usize::try_from(leads), isr), (Ok(leader), vec![1, 2, 3]));
     }
+    let answer = produce(&nodes[1], &topic, 1, "misdirected", SHORTLY).await;
+    assert_eq!(answer.error_code, ErrorCode::NotLeaderOrFollower);
     disk.make_room();
     nodes[1].log().line(&["INFO", "has room again"]).await;
     assert_healed(&nodes, &topic, [1, 3, 3]).await;
