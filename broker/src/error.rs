@@ -94,6 +94,9 @@ pub enum Error {
          (server.max.startup.time.ms)"
     )]
     NotInService(std::time::Duration),
+    /// A controller has told of a record that this version doesn't know.
+    #[error("this version of ottla can't read the cluster's metadata: {0}; start one that can")]
+    UnreadableMetadata(protocol::DecodeError),
     /// A bug has ended a task without which the node is none.
     #[error("a bug ended {0}: its report is above")]
     Bug(&'static str),

@@ -21,9 +21,10 @@ use controller::{
 use metadata::{ClusterImage, MetadataRecord, RecordBatch};
 use protocol::{DecodeError, Stored, Uuid};
 use tokio::time::{Instant, sleep};
-use tracing::{debug, warn};
+use tracing::debug;
 
 use crate::{
+    Error,
     broker::Broker,
     clock_check::ClockCheck,
     controller_channel::{ChannelError, ControllerChannel},
@@ -44,9 +45,6 @@ const OWN_CONTROLLER_INTERVAL: Duration = Duration::from_millis(250);
 
 /// After a failed poll, or one that brought nothing before its time.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-
-/// After an answer that can't be read: only an upgrade helps.
-const UNREADABLE_PAUSE: Duration = Duration::from_secs(5);
 
 pub(crate) struct MetadataFollower {
     broker: Arc<Broker>,
@@ -74,14 +72,17 @@ impl MetadataFollower {
     }
 
     /// Follows until shutdown.
-    pub(crate) async fn run(mut self) {
+    ///
+    /// # Errors
+    /// [`Error::UnreadableMetadata`]. A broker that went on without it would seem to live, and hear of no election.
+    pub(crate) async fn run(mut self) -> Result<(), Error> {
         let shutdown = self.broker.shutdown.clone();
         loop {
             let clock = self.broker.doors.clock.clone();
             let (asked_at, wall_clock) = (Instant::now(), clock.now());
             let polled = tokio::select! {
                 biased;
-                () = shutdown.requested() => return,
+                () = shutdown.requested() => return Ok(()),
                 polled = self.poll() => polled,
                 never = hear_own_controller(&self.broker) => never,
             };
@@ -101,7 +102,7 @@ impl MetadataFollower {
             let (is_active, latest) = (response.is_active, response.controller_index);
             let has_news = response.index != self.index;
             if has_news {
-                self.take(response).await;
+                self.take(response).await.map_err(Error::UnreadableMetadata)?;
             }
             // What isn't about this process was read, and not done.
             if is_active && self.broker.image_index() >= latest {
@@ -144,18 +145,10 @@ impl MetadataFollower {
         Ok(response)
     }
 
-    async fn take(&mut self, response: MetadataPollResponse) {
+    async fn take(&mut self, response: MetadataPollResponse) -> Result<(), DecodeError> {
         let is_snapshot = response.snapshot.is_some();
         let batches = response.entries.into_iter().map(|entry| entry.batch);
-        let records = match decode(response.snapshot.into_iter().chain(batches)) {
-            Ok(records) => records,
-            Err(error) => {
-                // A newer controller wrote what this version can't read: it stays at what it has.
-                warn!(%error, "metadata that this version can't read");
-                sleep(UNREADABLE_PAUSE).await;
-                return;
-            }
-        };
+        let records = decode(response.snapshot.into_iter().chain(batches))?;
         if is_snapshot {
             self.image = ClusterImage::default();
         }
@@ -168,6 +161,7 @@ impl MetadataFollower {
             let image = Arc::new(self.image.clone());
             self.broker.partitions.apply(&self.broker, &image, self.index).await;
         }
+        Ok(())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{
     net::SocketAddr,
-    sync::{Arc, OnceLock},
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
@@ -45,11 +45,11 @@ pub struct Node {
     vital: Vital,
 }
 
-/// Tasks without which the node is none. A bug in one of them ends the process, rather than leave a
+/// Tasks without which the node is none. A fault or a bug in one of them ends the process, rather than leave a
 /// broker that seems to live.
 #[derive(Clone, Debug, Default)]
 struct Vital {
-    ended: Arc<OnceLock<&'static str>>,
+    failure: Arc<Mutex<Option<Error>>>,
     wake: Arc<Notify>,
 }
 
@@ -57,23 +57,24 @@ impl Vital {
     fn spawn(
         &self,
         task: &'static str,
-        future: impl Future<Output = ()> + Send + 'static,
+        future: impl Future<Output = Result<(), Error>> + Send + 'static,
     ) -> JoinHandle<()> {
         let vital = self.clone();
         let running = tokio::spawn(future);
         tokio::spawn(async move {
-            if running.await.is_err() {
-                vital.ended.get_or_init(|| task);
+            if let Err(error) = running.await.unwrap_or(Err(Error::Bug(task))) {
+                vital.failure.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(error);
                 vital.wake.notify_one();
             }
         })
     }
 
-    /// Returns the first task that a bug has ended.
-    async fn ended(&self) -> &'static str {
+    /// Returns what has ended the first of them, once.
+    async fn failed(&self) -> Error {
         loop {
-            if let Some(task) = self.ended.get() {
-                return task;
+            if let Some(error) = self.failure.lock().unwrap_or_else(PoisonError::into_inner).take()
+            {
+                return error;
             }
             self.wake.notified().await;
         }
@@ -124,11 +125,12 @@ impl Node {
             node.acceptors.for_nodes.push(node.broker.doors.quorum_runtime.spawn(running));
         }
         if node.broker.config.roles.broker {
-            let controller = node.controller.clone();
+            let (controller, vital) = (node.controller.clone(), node.vital.clone());
             let started = tokio::select! {
                 biased;
                 // It may be refused while the broker waits for it.
                 error = refused(controller) => Err(error),
+                error = vital.failed() => Err(error),
                 started = Box::pin(node.start_broker(bound.brokers)) => started,
             };
             if let Err(error) = started {
@@ -213,7 +215,7 @@ impl Node {
         tokio::select! {
             biased;
             error = quorum => error,
-            task = self.vital.ended() => Error::Bug(task),
+            error = self.vital.failed() => error,
             () = self.broker.replaced.requested() => Error::Replaced(self.broker.id()),
             error = log_dirs => error,
         }

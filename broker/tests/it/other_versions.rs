@@ -6,6 +6,7 @@ use std::{io, sync::Arc};
 use broker::InitialControllers;
 use bytes::{Bytes, BytesMut};
 use client::net::{Listener, Net, Stream, Tcp};
+use controller::metadata_poll::MetadataPollResponse;
 use futures_util::future::BoxFuture;
 use metadata::MetadataVersion;
 use protocol::{
@@ -195,15 +196,17 @@ async fn a_broker_without_the_clusters_metadata_version_is_not_registered() {
     until_brokers_are(&nodes[1], &[1, 2, 3]).await;
 }
 
-/// A controller of another version: it answers what it is asked about versions as an Ottla would,
-/// and refuses every registration.
-async fn refusing_controller(listener: TcpListener) -> io::Result<()> {
+/// What a controller of another version says to a request of a kind and a version: a header's id goes before it.
+type Answers = fn(ApiKey, i16) -> Option<BytesMut>;
+
+/// It answers what it is asked about versions as an Ottla would.
+async fn other_controller(listener: TcpListener, answers: Answers) -> io::Result<()> {
     loop {
         let (mut stream, _) = listener.accept().await?;
         tokio::spawn(async move {
             loop {
                 let request = read_frame(&mut stream).await?;
-                answer(&mut stream, &request).await?;
+                answer(&mut stream, &request, answers).await?;
             }
             #[allow(unreachable_code)] // It says what the block returns.
             io::Result::Ok(())
@@ -211,38 +214,72 @@ async fn refusing_controller(listener: TcpListener) -> io::Result<()> {
     }
 }
 
-async fn answer(stream: &mut TcpStream, request: &[u8]) -> io::Result<()> {
+async fn answer(stream: &mut TcpStream, request: &[u8], answers: Answers) -> io::Result<()> {
     let key = i16::from_be_bytes([request[0], request[1]]);
     let version = i16::from_be_bytes([request[2], request[3]]);
     let id = &request[4..8];
-    if key == ApiKey::ApiVersions as i16 {
-        let key = ApiKey::BrokerRegistration as i16;
-        let registers = ApiVersion { api_key: key, min_version: 0, max_version: 4 };
-        let versions = ApiVersionsResponse { api_keys: vec![registers], ..Default::default() };
-        return stream.write_all(&frame(&with_header(id, version, &versions))).await;
-    }
-    let error_code = ErrorCode::UnsupportedVersion;
-    let refusal = BrokerRegistrationResponse { error_code, ..Default::default() };
-    // A flexible header: the id, and no tagged fields.
-    let header = [id, &[0]].concat();
-    stream.write_all(&frame(&with_header(&header, version, &refusal))).await
+    let served = [(ApiKey::BrokerRegistration, 4), (ApiKey::MetadataPoll, 1)];
+    let answer = match served.into_iter().find(|(served, _)| *served as i16 == key) {
+        Some((key, _)) => answers(key, version),
+        None => {
+            let range = |(key, max_version)| ApiVersion {
+                api_key: key as i16,
+                min_version: 0,
+                max_version,
+            };
+            let versions =
+                ApiVersionsResponse { api_keys: served.map(range).into(), ..Default::default() };
+            Some(with_header(&[], version, &versions))
+        }
+    };
+    let Some(answer) = answer else { return Ok(()) };
+    stream.write_all(&frame(&[id, &answer].concat())).await
 }
 
-#[tokio::test]
-async fn a_broker_that_is_refused_for_its_version_says_what_it_lacks() {
+/// A flexible header has tagged fields behind its id: none.
+const NO_TAGS: &[u8] = &[0];
+
+/// Why a broker doesn't start that has such a controller.
+async fn refusal_with(answers: Answers) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let controller = listener.local_addr().unwrap();
-    let serving = tokio::spawn(refusing_controller(listener));
+    let serving = tokio::spawn(other_controller(listener, answers));
     let mut site = Site::new(&["process.roles=broker", "node.id=11"]);
     site.set(&format!("controller.quorum.bootstrap.servers={controller}"));
     site.set(&format!("listeners=PLAINTEXT://127.0.0.1:{}", site.broker_port()));
     site.format(CLUSTER, &InitialControllers::Configured).unwrap();
     let line = site.refusal().await;
+    serving.abort();
+    line
+}
+
+#[tokio::test]
+async fn a_broker_that_is_refused_for_its_version_says_what_it_lacks() {
+    let line = refusal_with(|key, version| {
+        let error_code = ErrorCode::UnsupportedVersion;
+        let refusal = BrokerRegistrationResponse { error_code, ..Default::default() };
+        (key == ApiKey::BrokerRegistration).then(|| with_header(NO_TAGS, version, &refusal))
+    })
+    .await;
     let (min, latest) = (MetadataVersion::MIN, MetadataVersion::LATEST);
     let expected = format!(
         "the controller refuses to register this broker: the cluster has finalized features that \
          this version of ottla lacks: it has group.version 0 to 1, metadata.version {min} to {latest}"
     );
     assert!(line.starts_with(&expected), "{line}");
-    serving.abort();
+}
+
+#[tokio::test]
+async fn a_broker_that_cannot_read_the_metadata_does_not_start() {
+    let line = refusal_with(|key, version| {
+        // Of a type that there is none of.
+        let snapshot = Some(Bytes::from_static(&[0x7f; 8]));
+        let news = MetadataPollResponse { index: 7, snapshot, ..Default::default() };
+        (key == ApiKey::MetadataPoll).then(|| with_header(NO_TAGS, version, &news))
+    })
+    .await;
+    assert!(
+        line.starts_with("this version of ottla can't read the cluster's metadata: "),
+        "{line}"
+    );
 }
