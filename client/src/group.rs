@@ -30,7 +30,7 @@ use protocol::TopicName;
 use tokio::{
     select,
     sync::Notify,
-    task::JoinHandle,
+    task::{JoinError, JoinHandle},
     time::{Instant, timeout},
 };
 
@@ -131,13 +131,20 @@ struct Shared {
 }
 
 /// Ends with its consumer.
-struct Task(JoinHandle<()>);
+struct Task {
+    handle: JoinHandle<()>,
+    /// Why it has ended: a handle says so only once.
+    end: Option<Result<(), JoinError>>,
+}
 
 impl Task {
     /// Never, but for a panic within an application's own function, such as its assignor: that is for the application.
     async fn failed(&mut self) -> Infallible {
-        match (&mut self.0).await {
-            Err(error) if error.is_panic() => panic!("a group's member has ended: {error}"),
+        if self.end.is_none() {
+            self.end = Some((&mut self.handle).await);
+        }
+        match &self.end {
+            Some(Err(error)) if error.is_panic() => panic!("a group's member has ended: {error}"),
             // The runtime ends.
             _ => pending().await,
         }
@@ -146,7 +153,7 @@ impl Task {
 
 impl Drop for Task {
     fn drop(&mut self) {
-        self.0.abort();
+        self.handle.abort();
     }
 }
 
@@ -176,7 +183,7 @@ impl GroupConsumer {
             cluster,
             options,
         });
-        let task = Task(tokio::spawn(task::run(shared.clone())));
+        let task = Task { handle: tokio::spawn(task::run(shared.clone())), end: None };
         Self {
             shared,
             consumer,
@@ -302,7 +309,7 @@ impl GroupConsumer {
             });
         // What the application commits now may have to wait for the group's next generation.
         let told = self.give_up_all().await;
-        self.task.0.abort();
+        self.task.handle.abort();
         let left = self.shared.membership().leave("it closes");
         if let Step::Leave(farewell) = left {
             let leaving = self.shared.coordinator.ask(async |to| farewell.say(&to).await);

@@ -355,6 +355,17 @@ async fn a_panic_in_what_the_application_said_of_topics_reaches_who_polls() {
     consumer.poll(SOON).await.unwrap();
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_member_whose_runtime_has_ended_is_polled_without_a_panic() {
+    let broker = FakeBroker::with_topic("orders", 1);
+    let mut consumer = member(&broker, options()).await;
+    // That is what a runtime does to its tasks.
+    consumer.task.handle.abort();
+    for _ in 0..2 {
+        assert!(consumer.poll(AT_ONCE).await.unwrap().is_empty());
+    }
+}
+
 /// Goes to the end of what it gets, if somebody waits for it.
 #[derive(Debug, Default)]
 struct Seeker(AtomicBool);
