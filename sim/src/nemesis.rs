@@ -318,6 +318,14 @@ fn anybody(world: &World) -> &Machine {
     }
 }
 
+/// Waits for a moment that is worth striking at, which may never come.
+async fn lurk(patience: Duration, glance: Duration, has_come: impl Fn() -> bool) {
+    let deadline = Instant::now() + patience;
+    while !has_come() && Instant::now() < deadline {
+        sleep(glance).await;
+    }
+}
+
 /// How long something stays as it is: mostly shortly, at times for long.
 fn a_while() -> Duration {
     let mut rng = thread_rng();

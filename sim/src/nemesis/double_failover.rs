@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures_util::future::join;
 use madsim::rand::{seq::SliceRandom, thread_rng};
 use protocol::BrokerId;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use super::{between, partition::Partition};
+use super::{between, lurk, partition::Partition};
 use crate::{machine::Machine, shape::BROKER_PORT, world::World};
 
 /// For how long the other followers still fetch when the heir no longer does: less than any session.
@@ -46,8 +46,5 @@ fn stop_fetching<'a>(world: &World, followers: impl IntoIterator<Item = &'a Mach
 /// can't have anybody taken out of sync.
 async fn depose(world: &World, leader: BrokerId) {
     let _muted = Partition::of_questions(world, world.machine(leader));
-    let deadline = Instant::now() + PATIENCE;
-    while world.cast.leaders().contains(&leader) && Instant::now() < deadline {
-        sleep(GLANCE).await;
-    }
+    lurk(PATIENCE, GLANCE, || !world.cast.leaders().contains(&leader)).await;
 }

@@ -7,9 +7,9 @@ use anyhow::Result;
 use futures_util::future::join;
 use madsim::rand::{Rng, thread_rng};
 use simdisk::Crash;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use super::{a_while, between, partition::Partition};
+use super::{a_while, between, lurk, partition::Partition};
 use crate::{machine::Machine, world::World};
 
 /// How many changes to the disk a node makes while it starts, about.
@@ -50,10 +50,7 @@ pub(super) async fn strike_within_a_change(on: &Machine) {
 /// replaced when it arrives.
 pub(super) async fn strike_while_joining(world: &World, on: &Machine) {
     strike(on).await;
-    let deadline = Instant::now() + PATIENCE;
-    while world.cast.proposer_of(on.id()).is_none() && Instant::now() < deadline {
-        sleep(GLANCE).await;
-    }
+    lurk(PATIENCE, GLANCE, || world.cast.proposer_of(on.id()).is_some()).await;
     let Some(leader) = world.cast.proposer_of(on.id()) else { return };
     let cut = Partition::of_questions(world, world.machine(leader));
     let arriving = async {

@@ -7,10 +7,11 @@ use anyhow::Result;
 use futures_util::future::join_all;
 use madsim::rand::{Rng, thread_rng};
 use simdisk::Crash;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::{
     kill::{crash_while_starting, crash_within_a_change, start_later},
+    lurk,
     partition::Partition,
 };
 use crate::{machine::Machine, world::World};
@@ -43,10 +44,7 @@ pub(super) async fn strike_after_a_vote(world: &World, on: &Machine) {
     let active = world.cast.active_controller().filter(|active| *active != on.id());
     let _cut = active.map(|active| Partition::around(world, world.machine(active)));
     let votes = world.cast.votes_of(on.id());
-    let deadline = Instant::now() + PATIENCE;
-    while world.cast.votes_of(on.id()) == votes && Instant::now() < deadline {
-        sleep(GLANCE).await;
-    }
+    lurk(PATIENCE, GLANCE, || world.cast.votes_of(on.id()) != votes).await;
     sleep(GLANCE * thread_rng().gen_range(0..4)).await;
     strike(on).await;
 }
