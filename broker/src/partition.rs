@@ -2,8 +2,8 @@
 //!
 //! A shell. The replica decides, the log stores, and this file joins the two: what is appended in
 //! which order, and who is woken. An append under the lock touches memory and the page cache; disk
-//! reads and syncs happen outside of it. Retention and a segment's end don't yet: they remove and
-//! create files under the lock.
+//! reads and syncs happen outside of it. Retention, cuts and a segment's end don't yet: they remove and
+//! create files under the lock, and sync what has to come before.
 
 mod ack_queue;
 mod cleaning;
