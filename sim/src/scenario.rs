@@ -95,6 +95,7 @@ scenarios! {
         failover::what_all_replicas_have_survives_the_power_loss_of_one,
         failover::a_leader_that_was_deposed_cannot_acknowledge,
         failover::a_leader_that_was_deposed_denies_nothing_that_its_successor_has,
+        failover::a_producer_leaves_a_deposed_leader_that_does_not_know_it,
         failover::what_hangs_at_a_lost_leader_is_acknowledged_by_the_next,
         failover::leadership_that_moves_twice_leaves_equal_logs,
         interregnum::whoever_led_in_between_keeps_nothing_that_only_it_had,

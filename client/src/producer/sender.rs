@@ -325,7 +325,7 @@ impl Sender {
                 let error = Error::answer(code, of, message);
                 // KIP-951: the answer may name the leader, which saves the question.
                 let leader = &answer.current_leader;
-                if error.is_of_stale_metadata() {
+                if error.is_of_stale_metadata() || may_come_from_a_deposed_leader(code) {
                     cluster.forget_leader(of, broker);
                     cluster.learn_leader(of, leader.leader_id, leader.leader_epoch);
                 }
@@ -347,6 +347,13 @@ impl Sender {
         }
         self.shared.settled.notify_waiters();
     }
+}
+
+/// A leader that is cut off from its controllers doesn't hear of its successor, and so never says that it doesn't
+/// lead. It only misses its followers, for as long as it's asked.
+fn may_come_from_a_deposed_leader(code: ErrorCode) -> bool {
+    use ErrorCode::{NotEnoughReplicas, NotEnoughReplicasAfterAppend, RequestTimedOut};
+    matches!(code, NotEnoughReplicas | NotEnoughReplicasAfterAppend | RequestTimedOut)
 }
 
 /// Sends one request and reads its answer.

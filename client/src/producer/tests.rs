@@ -271,6 +271,24 @@ async fn without_retries_the_first_failure_counts() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_leader_that_misses_its_followers_is_asked_again_only_if_it_is_still_said_to_lead() {
+    use ErrorCode::{NotEnoughReplicas, NotEnoughReplicasAfterAppend, RequestTimedOut};
+    for code in [NotEnoughReplicas, NotEnoughReplicasAfterAppend, RequestTimedOut] {
+        let broker = FakeBroker::with_topic("orders", 1);
+        let producer = producer(&broker, options()).await;
+        producer.send(numbered(0)).await.unwrap();
+        broker.set_leaderless(&at(0), true);
+        broker.fail_produce([Fault::Refuse(code)]);
+        let sent = producer.queue(numbered(1)).await.unwrap();
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        assert_eq!(broker.produce_requests(), 2, "{code:?}");
+        broker.set_leaderless(&at(0), false);
+        sent.delivery().await.unwrap();
+        assert_eq!(broker.values(&at(0)), numbers(0..2));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn batches_that_the_broker_finds_too_large_arrive_in_parts() {
     for idempotence in [true, false] {
         let broker = FakeBroker::with_topic("orders", 1);

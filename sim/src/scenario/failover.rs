@@ -149,6 +149,25 @@ pub(super) async fn a_leader_that_was_deposed_denies_nothing_that_its_successor_
     story.expect_what_was_promised().await
 }
 
+/// Its clients reach it, and it reaches nobody else: it never says that it doesn't lead, only that its followers
+/// didn't answer in time. Nothing else sends a producer to look for its successor. Found by seed 2768.
+pub(super) async fn a_producer_leaves_a_deposed_leader_that_does_not_know_it(
+    world: World,
+) -> Result<()> {
+    let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
+    let leader = world.leader(&story.partition).await?;
+    story.cluster = world.client_of(&leader).await?;
+    let sender = Sender::new(&world.history, story.cluster.clone(), patiently());
+    // It has its id and knows the leader: it has nothing left to ask.
+    story.begin_to_send(&sender).await?.delivery().await?;
+    let isolation = world.isolate_from_nodes(&leader);
+    let delivery = story.begin_to_send(&sender).await?.delivery().await;
+    delivery.context("the successor wasn't found")?;
+    drop(isolation);
+    story.write(1).await?;
+    story.expect_what_was_promised().await
+}
+
 /// Where a place is, as the leader says that a client knows.
 async fn find(cluster: &Cluster, of: &TopicPartition, place: Place) -> Result<Found> {
     let places = BTreeMap::from([(of.clone(), place)]);
