@@ -92,18 +92,21 @@ pub(super) async fn a_leader_that_was_deposed_cannot_acknowledge(world: World) -
     story.write(20).await?;
     let leader = world.leader(&story.partition).await?;
     let isolation = world.isolate_from_nodes(&leader);
-    // Its clients don't hear of the new leader from it, and send to it for as long as they wait.
+    // Its clients hear nobody else, or they would find its successor: whatever is acknowledged, is by it.
+    let others = world.brokers().filter(|other| other.id() != leader.id());
+    let muteness: Vec<_> = others.map(|other| world.mute_towards_clients(other)).collect();
     let lonely = world.client_of(&leader).await?;
-    let shortly =
-        || ProducerOptions { delivery_timeout: SHORTLY, block_max: SHORTLY, ..patiently() };
-    let sent = story.send_through(lonely.clone(), 10, shortly()).await;
+    // It may have no producer ids to give.
+    let once = ProducerOptions { idempotence: false, retries: 0, ..patiently() };
+    let sent = story.send_through(lonely.clone(), 10, once.clone()).await;
     let taken = acknowledged(sent).count();
     ensure!(taken == 0, "a leader without followers acknowledged {taken} records");
     world.until_led_by_another(&story.partition, leader.id()).await?;
-    let sent = story.send_through(lonely.clone(), 10, shortly()).await;
-    let taken = acknowledged(sent).count();
-    ensure!(taken == 0, "a deposed leader acknowledged {taken} records");
-    drop(isolation);
+    for (_, answer) in story.send_through(lonely, 10, once).await {
+        let is_refused = answer.as_ref().is_err_and(|error| error.code().is_some());
+        ensure!(is_refused, "a deposed leader answered {answer:?}");
+    }
+    drop((isolation, muteness));
     story.write(20).await?;
     story.expect_what_was_promised().await
 }
