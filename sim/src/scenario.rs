@@ -135,6 +135,7 @@ scenarios! {
         compaction::a_deleted_key_stays_deleted_though_a_replica_was_away,
         unclean::who_was_elected_uncleanly_has_the_only_copy_until_others_are_in_sync,
         unclean::replicas_that_were_elected_uncleanly_by_turns_find_where_their_logs_part,
+        unclean::who_is_elected_again_voids_its_rivals_records_also_where_it_has_deleted_its_own,
         unclean::a_replica_keeps_nothing_that_it_cannot_compare,
         unclean::a_replica_whose_log_retention_has_emptied_follows_from_where_the_logs_part,
         unclean::a_replica_that_began_behind_what_was_deleted_begins_again_with_another_leader,

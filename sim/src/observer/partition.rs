@@ -1,6 +1,6 @@
 //! One partition: its replicas, and the truth about it that no replica knows whole.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, iter::successors};
 
 use metadata::{Partition as Decided, record::PartitionChangeRecord};
 use protocol::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
@@ -97,7 +97,13 @@ impl Partition {
         self.losses.settled(leader_epoch);
         let Some(replica) = self.replicas.get(&leader) else { return 0 };
         let before = self.committed.end();
-        if replica.log.has_prefix(&self.committed, before) {
+        // Where the leader has deleted its records, the way to its first batch tells what they were.
+        let first = replica.log.marks().next();
+        let had = first.and_then(|first| self.batches.on_the_way_to(first, before));
+        let had_another = had
+            .zip(self.committed.before(before))
+            .is_some_and(|(had, committed)| had.epoch != committed.epoch);
+        if replica.log.has_prefix(&self.committed, before) && !had_another {
             return 0;
         }
         let kept = self.committed.common_end(&replica.log);
@@ -142,6 +148,13 @@ impl Batches {
     /// The one that has a batch's place.
     pub(crate) fn get(&self, mark: &Mark) -> Option<&Known> {
         self.0.get(&(mark.base, mark.epoch))
+    }
+
+    /// The batch that the record before an offset is in, of those that lead up to a batch.
+    fn on_the_way_to(&self, last: &Mark, offset: Offset) -> Option<&Mark> {
+        let way = successors(self.get(last), |known| self.0.get(&known.previous?));
+        let mut marks = way.map(|known| &known.mark);
+        marks.find(|mark| mark.base < offset).filter(|mark| offset <= mark.end)
     }
 
     /// Takes note of a batch behind another one.

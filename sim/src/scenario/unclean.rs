@@ -166,6 +166,40 @@ pub(super) async fn replicas_that_were_elected_uncleanly_by_turns_find_where_the
     story.expect_what_was_promised().await
 }
 
+/// A leader is passed over and elected again, and has deleted the offsets that its rival used in between. Its log
+/// doesn't show that the rival's records are lost; a follower that still has the older ones is right to take those for
+/// committed. Found by seed 4394.
+pub(super) async fn who_is_elected_again_voids_its_rivals_records_also_where_it_has_deleted_its_own(
+    world: World,
+) -> Result<()> {
+    let topic = topic(Flush::Sometime).config("min.insync.replicas", "1");
+    let mut story = Story::begin_with(world.clone(), topic).await?;
+    world.history.pledge(&story.partition.topic, Pledge::Nothing);
+    story.write(20).await?;
+    let [rival, leader, follower] = leave_one_behind(&mut story).await?;
+    let before = BTreeMap::from([(story.partition.clone(), story.end())]);
+    follower.kill();
+    world.until_in_sync(&story.partition, 1).await?;
+    story.write(20).await?;
+    let deleted = Admin::new(story.cluster.clone()).delete_records(&before).await?;
+    deleted.into_values().try_for_each(|answer| answer.map(drop))?;
+
+    // Its process lives on, so its high watermark won't have to move when it leads again.
+    let isolation = world.isolate(&leader);
+    let_lead_uncleanly(&story, &rival).await?;
+    story.write(10).await?;
+    rival.kill();
+    drop(isolation);
+    ask_for_an_unclean_election(&world, &story.partition).await?;
+    world.until_leads(&story.partition, &leader).await?;
+
+    follower.start();
+    world.until_in_sync(&story.partition, 2).await?;
+    rival.start();
+    world.until_in_sync(&story.partition, 3).await?;
+    story.write(10).await
+}
+
 /// Retention has deleted all that the others had. What they know of their last leader has to outlive that: who
 /// leads next ends before them, and gives their offsets to other records.
 pub(super) async fn a_replica_whose_log_retention_has_emptied_follows_from_where_the_logs_part(
