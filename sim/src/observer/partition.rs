@@ -97,10 +97,12 @@ impl Partition {
         self.losses.settled(leader_epoch);
         let Some(replica) = self.replicas.get(&leader) else { return 0 };
         let before = self.committed.end();
-        // Where the leader has deleted its records, the way to its first batch tells what they were.
+        // Where the leader has deleted its records, the way to its first batch tells what they were. No way
+        // leads to an empty log, nor to a batch that began one.
         let first = replica.log.marks().next();
         let had = first.and_then(|first| self.batches.on_the_way_to(first, before));
         let had_another = had
+            .or_else(|| replica.deleted.before(before))
             .zip(self.committed.before(before))
             .is_some_and(|(had, committed)| had.epoch != committed.epoch);
         if replica.log.has_prefix(&self.committed, before) && !had_another {

@@ -12,6 +12,8 @@ use super::log::{Log, Mark};
 pub(crate) struct Replica {
     /// What is there, or was there when the process died.
     pub(crate) log: Log,
+    /// What it had before the first batch of that log, as far back as there is no gap.
+    pub(crate) deleted: Log,
     /// Where the last batch of each idempotent producer ends.
     pub(crate) last_by_producer: BTreeMap<ProducerId, Offset>,
     /// Everything before survives a power loss, as was said.
@@ -96,12 +98,14 @@ impl Replica {
             recovered_end: log.end(),
             last_by_producer: producers_of(&log),
             log,
+            deleted: std::mem::take(&mut self.deleted),
             high_watermark,
             high_watermark_epoch: self.high_watermark_epoch,
             is_open: true,
             role: Role::None,
             power_lost: false,
         };
+        self.join_deleted_to_log();
     }
 
     pub(crate) fn closed(&mut self) {
@@ -157,18 +161,64 @@ impl Replica {
 
     pub(crate) fn truncate(&mut self, end: Offset) {
         self.log.truncate(end);
+        self.join_deleted_to_log();
         self.last_by_producer = producers_of(&self.log);
         self.unsync(end);
         self.high_watermark = self.high_watermark.min(end);
     }
 
     pub(crate) fn move_start(&mut self, start: Offset) {
+        for gone in self.log.marks().take_while(|mark| mark.end <= start) {
+            self.deleted.append(*gone);
+        }
         self.log.move_start(start);
+        self.join_deleted_to_log();
         self.high_watermark = self.high_watermark.max(start);
+    }
+
+    /// Forgets what was deleted, as far as the log doesn't go on from it: it may have begun anew, on either side.
+    fn join_deleted_to_log(&mut self) {
+        let first = self.log.marks().next();
+        self.deleted.truncate(first.map_or_else(|| self.log.end(), |first| first.base));
     }
 }
 
 fn producers_of(log: &Log) -> BTreeMap<ProducerId, Offset> {
     let numbered = log.marks().filter(|mark| mark.is_numbered());
     numbered.map(|mark| (mark.producer, mark.end)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observer::log::header;
+
+    /// It had batches 0..2 of epoch 0 and 2..5 of epoch 1.
+    fn emptied() -> Replica {
+        let mut replica = Replica::default();
+        replica.append(Mark::from(&header(0, 2, 0)));
+        replica.append(Mark::from(&header(2, 5, 1)));
+        replica.move_start(Offset(5));
+        replica
+    }
+
+    fn deleted_epochs(replica: &Replica) -> Vec<i32> {
+        replica.deleted.marks().map(|mark| mark.epoch.0).collect()
+    }
+
+    #[test]
+    fn what_was_deleted_is_known_after_a_restart() {
+        let mut replica = emptied();
+        replica.opened(Log::empty_at(Offset(5)), Offset(5));
+        assert_eq!(deleted_epochs(&replica), [0, 1]);
+    }
+
+    #[test]
+    fn what_was_deleted_is_forgotten_as_far_as_the_log_does_not_go_on_from_it() {
+        let [mut cut, mut ahead, mut wiped] = [emptied(), emptied(), emptied()];
+        cut.truncate(Offset(2));
+        ahead.move_start(Offset(9));
+        wiped.opened(Log::default(), Offset(0));
+        assert_eq!([&cut, &ahead, &wiped].map(deleted_epochs), [vec![0], vec![], vec![]]);
+    }
 }

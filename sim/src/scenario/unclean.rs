@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use client::{
-    Admin, ConfigResource, Isolation, Place,
+    Admin, ConfigResource, Isolation, NewTopic, Place,
     admin::{ConfigChange, Election},
 };
 use madsim::rand::{Rng, thread_rng};
@@ -54,13 +54,11 @@ pub(super) async fn with_an_unclean_election_a_partition_is_available_and_its_lo
     world: World,
 ) -> Result<()> {
     let is_asked_for = thread_rng().gen_bool(0.5);
-    let mut topic = topic(Flush::Sometime).config("min.insync.replicas", "1");
+    let mut topic = topic(Flush::Sometime);
     if !is_asked_for {
         topic = topic.config("unclean.leader.election.enable", "true");
     }
-    let mut story = Story::begin_with(world.clone(), topic).await?;
-    world.history.pledge(&story.partition.topic, Pledge::Nothing);
-    story.write(20).await?;
+    let mut story = begin_unpledged(&world, topic).await?;
     let end = story.last_promised().context("something was promised")?.plus(1);
     let [behind, leader, other] = leave_one_behind(&mut story).await?;
     let lost_end = story.last_promised().context("something was promised")?.plus(1);
@@ -133,10 +131,7 @@ pub(super) async fn who_was_elected_uncleanly_has_the_only_copy_until_others_are
 pub(super) async fn replicas_that_were_elected_uncleanly_by_turns_find_where_their_logs_part(
     world: World,
 ) -> Result<()> {
-    let topic = topic(Flush::Sometime).config("min.insync.replicas", "1");
-    let mut story = Story::begin_with(world.clone(), topic).await?;
-    world.history.pledge(&story.partition.topic, Pledge::Nothing);
-    story.write(20).await?;
+    let mut story = begin_unpledged(&world, topic(Flush::Sometime)).await?;
     let parting = story.end();
     let [winner, loser, other] = leave_one_behind(&mut story).await?;
     let first_end = story.end();
@@ -172,17 +167,17 @@ pub(super) async fn replicas_that_were_elected_uncleanly_by_turns_find_where_the
 pub(super) async fn who_is_elected_again_voids_its_rivals_records_also_where_it_has_deleted_its_own(
     world: World,
 ) -> Result<()> {
-    let topic = topic(Flush::Sometime).config("min.insync.replicas", "1");
-    let mut story = Story::begin_with(world.clone(), topic).await?;
-    world.history.pledge(&story.partition.topic, Pledge::Nothing);
-    story.write(20).await?;
+    let mut story = begin_unpledged(&world, topic(Flush::Sometime)).await?;
     let [rival, leader, follower] = leave_one_behind(&mut story).await?;
     let before = BTreeMap::from([(story.partition.clone(), story.end())]);
     follower.kill();
     world.until_in_sync(&story.partition, 1).await?;
-    story.write(20).await?;
+    // What it has left: records that follow the deleted ones, records that began an empty log, or none.
+    let (earlier, later) = [(20, 0), (0, 20), (0, 0)][thread_rng().gen_range(0..3)];
+    story.write(earlier).await?;
     let deleted = Admin::new(story.cluster.clone()).delete_records(&before).await?;
     deleted.into_values().try_for_each(|answer| answer.map(drop))?;
+    story.write(later).await?;
 
     // Its process lives on, so its high watermark won't have to move when it leads again.
     let isolation = world.isolate(&leader);
@@ -217,10 +212,7 @@ pub(super) async fn a_replica_that_began_behind_what_was_deleted_begins_again_wi
 }
 
 async fn expect_an_heir_without_gaps(world: World, has_a_new_disk: bool) -> Result<()> {
-    let topic = topic(Flush::Sometime).config("min.insync.replicas", "1");
-    let mut story = Story::begin_with(world.clone(), topic).await?;
-    world.history.pledge(&story.partition.topic, Pledge::Nothing);
-    story.write(20).await?;
+    let mut story = begin_unpledged(&world, topic(Flush::Sometime)).await?;
     let end = story.last_promised().context("something was promised")?.plus(1);
     let [behind, heir, other] = leave_one_behind(&mut story).await?;
     delete(&story, "retention.ms", |[first, end]| first == end).await?;
@@ -253,12 +245,8 @@ async fn expect_an_heir_without_gaps(world: World, has_a_new_disk: bool) -> Resu
 /// Whoever was elected without having everything has deleted where the logs part. What the others have from
 /// there on can't be told from what was written since, so they keep nothing of it.
 pub(super) async fn a_replica_keeps_nothing_that_it_cannot_compare(world: World) -> Result<()> {
-    let topic = topic(Flush::Sometime)
-        .config("min.insync.replicas", "1")
-        .config("internal.segment.bytes", "400");
-    let mut story = Story::begin_with(world.clone(), topic).await?;
-    world.history.pledge(&story.partition.topic, Pledge::Nothing);
-    story.write(20).await?;
+    let topic = topic(Flush::Sometime).config("internal.segment.bytes", "400");
+    let mut story = begin_unpledged(&world, topic).await?;
     let [behind, leader, other] = leave_one_behind(&mut story).await?;
     leader.kill();
     other.kill();
@@ -274,6 +262,15 @@ pub(super) async fn a_replica_keeps_nothing_that_it_cannot_compare(world: World)
     world.until_all_serve().await?;
     world.until_in_sync(&story.partition, 3).await?;
     story.write(10).await
+}
+
+/// Begins with a few records in a topic that one replica may write alone, and that so may lose any of them.
+async fn begin_unpledged(world: &World, topic: NewTopic) -> Result<Story> {
+    let topic = topic.config("min.insync.replicas", "1");
+    let mut story = Story::begin_with(world.clone(), topic).await?;
+    world.history.pledge(&story.partition.topic, Pledge::Nothing);
+    story.write(20).await?;
+    Ok(story)
 }
 
 /// Has retention delete as much as it can by one of its keys, and then no more.
