@@ -14,6 +14,7 @@ use std::{
 };
 
 pub use os::OsDisk;
+use protocol::Timestamp;
 
 use crate::error::lacks_space;
 
@@ -87,6 +88,23 @@ pub trait Disk: Send + Sync + std::fmt::Debug + 'static {
     /// # Errors
     /// `NotFound`, and what the system says.
     fn file_len(&self, path: &Path) -> io::Result<u64>;
+
+    /// When a file was last written; `None` on a disk that keeps no modification times. A disk that
+    /// wraps another must forward this and [`Disk::set_modified`].
+    ///
+    /// # Errors
+    /// `NotFound`, and what the system says.
+    fn modified(&self, _path: &Path) -> io::Result<Option<Timestamp>> {
+        Ok(None)
+    }
+
+    /// Sets a file's modification time, on a disk that keeps one.
+    ///
+    /// # Errors
+    /// `NotFound`, and what the system says.
+    fn set_modified(&self, _path: &Path, _time: Timestamp) -> io::Result<()> {
+        Ok(())
+    }
 
     /// Makes the names in a directory durable.
     ///

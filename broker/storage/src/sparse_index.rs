@@ -36,7 +36,7 @@ pub(crate) trait IndexEntry: Copy + Debug + PartialEq + Send + Sync + 'static {
 }
 
 /// The index of a segment.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct SparseIndex<E> {
     base_offset: Offset,
     file: Arc<SegmentFile>,

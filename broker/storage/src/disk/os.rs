@@ -6,8 +6,10 @@ use std::{
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
     sync::Arc,
+    time::{Duration, UNIX_EPOCH},
 };
 
+use protocol::Timestamp;
 use rustix::fs::FlockOperation;
 
 use super::{Disk, Entry, File, Lock, Mode, Space};
@@ -70,6 +72,17 @@ impl Disk for OsDisk {
 
     fn file_len(&self, path: &Path) -> io::Result<u64> {
         Ok(fs::metadata(path)?.len())
+    }
+
+    fn modified(&self, path: &Path) -> io::Result<Option<Timestamp>> {
+        let since_epoch = fs::metadata(path)?.modified()?.duration_since(UNIX_EPOCH);
+        let millis = since_epoch.unwrap_or_default().as_millis();
+        Ok(Some(Timestamp(i64::try_from(millis).unwrap_or(i64::MAX))))
+    }
+
+    fn set_modified(&self, path: &Path, time: Timestamp) -> io::Result<()> {
+        let since_epoch = Duration::from_millis(u64::try_from(time.0).unwrap_or(0));
+        fs::OpenOptions::new().write(true).open(path)?.set_modified(UNIX_EPOCH + since_epoch)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
