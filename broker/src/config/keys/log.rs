@@ -69,6 +69,8 @@ metadata::config_keys! {
     "log.initial.task.delay.ms": Long = "30000", at_least(0), low, internal, ignored(NOT_YET);
     /// The default of topics' `max.message.bytes`.
     "message.max.bytes": Int = "1048588", at_least(0), high, cluster_wide;
+    /// The default of topics' `max.decompressed.message.bytes`.
+    "max.decompressed.message.bytes": Int = "2147483639", between(1, 2_147_483_639), cluster_wide;
     /// The default of topics' `compression.type`.
     "compression.type": String = "producer",
         one_of(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), high, cluster_wide;

@@ -31,6 +31,7 @@ fn a_topic_has_kafkas_keys() {
         ("local.retention.bytes", "-2"),
         ("local.retention.ms", "-2"),
         ("max.compaction.lag.ms", "9223372036854775807"),
+        ("max.decompressed.message.bytes", "2147483639"),
         ("max.message.bytes", "1048588"),
         ("message.timestamp.after.max.ms", "3600000"),
         ("message.timestamp.before.max.ms", "9223372036854775807"),

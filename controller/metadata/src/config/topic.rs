@@ -26,6 +26,8 @@ pub struct TopicConfig {
     pub index_interval_bytes: u32,
     /// The longest that a record may stay uncompacted.
     pub max_compaction_lag_ms: i64,
+    /// The largest record that is accepted in a compressed batch, as decompressed.
+    pub max_decompressed_message_bytes: u32,
     /// The largest record batch that is accepted.
     pub max_message_bytes: u32,
     /// How far a record's timestamp may lie ahead.
@@ -133,6 +135,7 @@ impl TopicConfig {
             flush_interval: limited(long("flush.ms")).map(Duration::from_millis),
             index_interval_bytes: bytes("index.interval.bytes"),
             max_compaction_lag_ms: long("max.compaction.lag.ms"),
+            max_decompressed_message_bytes: bytes("max.decompressed.message.bytes"),
             max_message_bytes: bytes("max.message.bytes"),
             message_timestamp_after_max_ms: long("message.timestamp.after.max.ms"),
             message_timestamp_before_max_ms: long("message.timestamp.before.max.ms"),

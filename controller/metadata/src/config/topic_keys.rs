@@ -63,6 +63,9 @@ crate::config_keys! {
     /// The longest that a record may stay uncompacted, in milliseconds.
     "max.compaction.lag.ms": Long = "9223372036854775807", at_least(1),
         from_broker(&[BrokerSynonym("log.cleaner.max.compaction.lag.ms", Same, Some(MAX))]);
+    /// The largest record that is accepted in a compressed batch, in bytes, as decompressed.
+    "max.decompressed.message.bytes": Int = "2147483639", between(1, 2_147_483_639),
+        from_broker(&[BrokerSynonym("max.decompressed.message.bytes", Same, Some("2147483639"))]);
     /// The largest record batch that is accepted, in bytes, as compressed.
     "max.message.bytes": Int = "1048588", at_least(0),
         from_broker(&[BrokerSynonym("message.max.bytes", Same, Some("1048588"))]);
