@@ -1,9 +1,9 @@
 //! Record batches of magic 2: what producers send, logs store and consumers get.
 //!
 //! A batch is a header of [`HEADER_SIZE`] bytes and its records, compressed or not. Bytes pass
-//! through a broker untouched: it reads the header ([`BatchHeader`]), checks it ([`validate`]) and
-//! patches the base offset and the leader epoch, which lie outside the checksum. Only who needs
-//! the records themselves decodes them ([`Batch`], [`Records`]).
+//! through a broker unchanged: it checks the header ([`BatchHeader`], [`validate`]) and the records
+//! ([`RecordStream`]), and patches the base offset and the leader epoch, which lie outside the
+//! checksum. A consumer decodes the records in memory ([`Batch`], [`Records`]).
 //!
 //! The older formats, magic 0 and 1, are not here: Kafka 4 neither accepts nor converts them
 //! (KIP-724, KIP-896).
@@ -19,6 +19,8 @@ mod error;
 mod header;
 mod recompressed;
 mod record;
+mod rewrite;
+mod stream;
 mod validate;
 mod varint;
 
@@ -34,6 +36,8 @@ pub use header::{
     set_log_append_time, set_max_timestamp, set_partition_leader_epoch,
 };
 pub use record::{HeaderRefs, Record, RecordHeader, RecordRef, Records};
+pub use rewrite::{Retained, recompress};
+pub use stream::{DECOMPRESSED_BYTES_MAX, RECORD_TOO_LARGE, RecordInfo, RecordStream};
 pub use validate::{RecordsSummary, check_records, validate, validate_produced};
 
 #[cfg(test)]

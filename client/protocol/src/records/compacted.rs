@@ -6,8 +6,7 @@ use bytes::Bytes;
 use crate::{
     Timestamp,
     records::{
-        Batch, BatchHeader, Compression, HEADER_SIZE, LOG_OVERHEAD, RecordRef, builder::length,
-        compress, header::update_crc,
+        Batch, BatchHeader, Compression, RecordRef, builder::length, compress, rewrite::assemble,
     },
 };
 
@@ -44,9 +43,7 @@ impl Batch {
             records = compress(codec, None, &records);
         }
 
-        let mut batch = Vec::with_capacity(HEADER_SIZE + records.len());
-        BatchHeader {
-            batch_length: length(HEADER_SIZE - LOG_OVERHEAD + records.len()),
+        let header = BatchHeader {
             attributes: header
                 .attributes
                 .with_compression(codec)
@@ -55,11 +52,8 @@ impl Batch {
             max_timestamp,
             record_count: length(retained.len()),
             ..*header
-        }
-        .write(&mut batch);
-        batch.extend_from_slice(&records);
-        update_crc(&mut batch);
-        Bytes::from(batch)
+        };
+        Bytes::from(assemble(&header, &records))
     }
 }
 
@@ -68,7 +62,7 @@ mod tests {
     use super::*;
     use crate::{
         LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence,
-        records::{BatchBuilder, BatchOptions, Record},
+        records::{BatchBuilder, BatchOptions, HEADER_SIZE, Record},
     };
 
     fn batch(compression: Compression, log_append_time: Option<Timestamp>) -> Batch {

@@ -3,12 +3,15 @@
 //! Decompression never yields more than it is allowed to, however small its input: it stops there
 //! with [`BatchError::TooLarge`].
 
+mod decoder;
+mod encoder;
 mod gzip;
 mod lz4;
 mod snappy;
 mod zstd;
 
-use std::io::{self, Read};
+pub(super) use decoder::{Decoder, Origin};
+pub(super) use encoder::Encoder;
 
 use crate::records::BatchError;
 
@@ -67,6 +70,26 @@ impl Compression {
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|compression| compression.name() == name)
     }
+
+    /// The most memory that a streaming pass over so many compressed bytes takes, in bytes.
+    #[must_use]
+    pub fn decoder_bytes_max(self, compressed: usize) -> usize {
+        match self {
+            Self::None => 0,
+            Self::Gzip => 128 << 10,
+            // A raw block is decoded at once, and may be the whole batch.
+            Self::Snappy => compressed.saturating_mul(snappy::GROWTH_MAX),
+            Self::Lz4 => lz4::BLOCK_BYTES_MAX,
+            Self::Zstd => zstd::DECODER_BYTES_MAX,
+        }
+    }
+
+    /// The most memory that streaming compression takes besides its output, in bytes.
+    #[must_use]
+    pub fn encoder_bytes_max(self, level: Option<i32>) -> usize {
+        let tables = if self == Self::Zstd { zstd::encoder_bytes_max(level) } else { 1 << 20 };
+        encoder::PIECE_BYTES + tables
+    }
 }
 
 impl std::fmt::Display for Compression {
@@ -98,24 +121,14 @@ pub fn decompress(
     compressed: &[u8],
     limit: usize,
 ) -> Result<Vec<u8>, BatchError> {
-    let read = match compression {
-        Compression::None => read_bounded(compressed, limit),
-        Compression::Gzip => gzip::decompress(compressed, limit),
-        Compression::Snappy => snappy::decompress(compressed, limit),
-        Compression::Lz4 => lz4::decompress(compressed, limit),
-        Compression::Zstd => zstd::decompress(compressed, limit),
-    };
-    match read {
-        Ok(Some(records)) => Ok(records),
-        Ok(None) => Err(BatchError::TooLarge { limit }),
-        Err(error) => Err(BatchError::Decompression { compression, reason: error.to_string() }),
-    }
-}
-
-/// Reads to the end, growing as bytes come; `None` if there are more than `limit`.
-fn read_bounded(source: impl Read, limit: usize) -> io::Result<Option<Vec<u8>>> {
-    let limit = u64::try_from(limit).unwrap_or(u64::MAX);
     let mut records = Vec::new();
-    let read = source.take(limit.saturating_add(1)).read_to_end(&mut records)?;
-    Ok((u64::try_from(read).unwrap_or(u64::MAX) <= limit).then_some(records))
+    Decoder::new(compression, compressed, Origin::Log, limit)?.drain(|chunk| {
+        // The decoder's own limit does not apply to uncompressed bytes.
+        if chunk.len() > limit {
+            return Err(BatchError::TooLarge { limit });
+        }
+        records.extend_from_slice(chunk);
+        Ok(())
+    })?;
+    Ok(records)
 }

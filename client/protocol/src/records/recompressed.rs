@@ -1,10 +1,7 @@
 //! A batch as another codec stores it. Its records' bytes stay as they are: only what is around them
 //! changes.
 
-use crate::records::{
-    Batch, BatchHeader, Compression, HEADER_SIZE, LOG_OVERHEAD, builder::length, compress,
-    header::update_crc,
-};
+use crate::records::{Batch, BatchHeader, Compression, compress, rewrite::assemble};
 
 impl Batch {
     /// This batch, compressed with that codec. `None` is the codec's default level.
@@ -15,15 +12,7 @@ impl Batch {
     pub fn recompressed(&self, compression: Compression, level: Option<i32>) -> Vec<u8> {
         let header = self.header();
         let records = compress(compression, level, self.bytes());
-        let mut batch = Vec::with_capacity(HEADER_SIZE + records.len());
-        BatchHeader {
-            batch_length: length(HEADER_SIZE - LOG_OVERHEAD + records.len()),
-            attributes: header.attributes.with_compression(compression),
-            ..*header
-        }
-        .write(&mut batch);
-        batch.extend_from_slice(&records);
-        update_crc(&mut batch);
-        batch
+        let attributes = header.attributes.with_compression(compression);
+        assemble(&BatchHeader { attributes, ..*header }, &records)
     }
 }

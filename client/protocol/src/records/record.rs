@@ -19,6 +19,12 @@ use crate::{
     },
 };
 
+pub(super) const NEGATIVE_LENGTH: BatchError = BatchError::Record("its length is negative");
+pub(super) const UNUSED_BYTES: BatchError = BatchError::Record("it is longer than its fields");
+pub(super) const NULL_HEADER_KEY: BatchError = BatchError::Record("a header has no key");
+pub(super) const NEGATIVE_HEADER_COUNT: BatchError =
+    BatchError::Record("the number of headers is negative");
+
 /// A header of a record: its key and its value, which may be null.
 pub type RecordHeader = (String, Option<Bytes>);
 
@@ -99,7 +105,12 @@ impl<'a> RecordRef<'a> {
     /// Takes a record off the front.
     #[inline]
     fn take(from: &mut &'a [u8]) -> Result<Self, BatchError> {
-        let mut body = take_block(from)?.ok_or(BatchError::Record("its length is negative"))?;
+        Self::parse(take_block(from)?.ok_or(NEGATIVE_LENGTH)?)
+    }
+
+    /// Parses the bytes that a record's length covers.
+    #[inline]
+    pub(super) fn parse(mut body: &'a [u8]) -> Result<Self, BatchError> {
         let record = Self {
             attributes: take_byte(&mut body)?,
             timestamp_delta: take_varlong(&mut body)?,
@@ -109,23 +120,18 @@ impl<'a> RecordRef<'a> {
             headers: HeaderRefs::take(&mut body)?,
         };
         if !body.is_empty() {
-            return Err(BatchError::Record("it is longer than its fields"));
+            return Err(UNUSED_BYTES);
         }
         Ok(record)
     }
 }
 
-/// Takes a length and as many bytes off the front; `None` for a null.
+/// Takes a length and as many bytes off the front; `None` for a null, which in Kafka is any
+/// negative length.
 #[inline]
 fn take_block<'a>(from: &mut &'a [u8]) -> Result<Option<&'a [u8]>, BatchError> {
-    match take_varint(from)? {
-        -1 => Ok(None),
-        length => {
-            let length =
-                usize::try_from(length).map_err(|_| BatchError::Record("a length is negative"))?;
-            take_bytes(from, length).map(Some)
-        }
-    }
+    let Ok(length) = usize::try_from(take_varint(from)?) else { return Ok(None) };
+    take_bytes(from, length).map(Some)
 }
 
 /// The headers of a record: keys, which ought to be UTF-8 but are anybody's, and values.
@@ -141,7 +147,7 @@ impl<'a> HeaderRefs<'a> {
     fn take(from: &mut &'a [u8]) -> Result<Self, BatchError> {
         let count = take_varint(from)?;
         if count < 0 {
-            return Err(BatchError::Record("the number of headers is negative"));
+            return Err(NEGATIVE_HEADER_COUNT);
         }
         let start = *from;
         // A header takes at least two bytes, so that a hostile count ends with the bytes.
@@ -153,7 +159,7 @@ impl<'a> HeaderRefs<'a> {
 }
 
 fn take_header<'a>(from: &mut &'a [u8]) -> Result<(&'a [u8], Option<&'a [u8]>), BatchError> {
-    let key = take_block(from)?.ok_or(BatchError::Record("a header has no key"))?;
+    let key = take_block(from)?.ok_or(NULL_HEADER_KEY)?;
     Ok((key, take_block(from)?))
 }
 

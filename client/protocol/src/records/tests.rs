@@ -10,6 +10,7 @@ use crate::{
 
 mod hostile;
 mod oracle;
+mod streaming;
 
 /// Enough for every batch that these tests make.
 const LIMIT: usize = 1 << 20;

@@ -3,7 +3,7 @@
 
 use crate::records::BatchError;
 
-const TRUNCATED: BatchError = BatchError::Record("it ends too early");
+pub(super) const TRUNCATED: BatchError = BatchError::Record("it ends too early");
 const TOO_LONG: BatchError = BatchError::Record("a varint is too long");
 
 /// Takes a number of 32 bits off the front.

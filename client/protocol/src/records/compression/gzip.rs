@@ -1,23 +1,60 @@
 //! Gzip (RFC 1952), through flate2.
+//!
+//! Streams are read as Java's `GZIPInputStream` reads them: members in a row are one stream, bytes
+//! after a member that start no other are ignored, and so are the reserved flags of a header.
 
-use std::io::{self, Write};
+use std::io::{self, Chain, Cursor, Read, Write};
 
-use flate2::{bufread::MultiGzDecoder, write::GzEncoder};
+use flate2::{bufread::GzDecoder, write::GzEncoder};
 
-use super::read_bounded;
+use super::decoder::{Codec, read_chunk};
+
+/// The flags of a member's header that RFC 1952 defines.
+const DEFINED_FLAGS: u8 = 0x1f;
+
+/// A member's fixed header and trailer: no member fits in so few bytes.
+const FRAMING_BYTES: usize = 18;
+
+/// A decoder of one member: its first bytes with the reserved flags cleared, then the rest.
+type Member<'a> = GzDecoder<Chain<Cursor<[u8; 4]>, &'a [u8]>>;
 
 pub(super) fn compress(records: &[u8], level: Option<i32>) -> io::Result<Vec<u8>> {
+    let mut encoder = encoder(level);
+    encoder.write_all(records)?;
+    encoder.finish()
+}
+
+pub(super) fn encoder(level: Option<i32>) -> GzEncoder<Vec<u8>> {
     // Levels are 1 to 9; Kafka's -1 is zlib's own default.
     let level = match level.and_then(|level| u32::try_from(level).ok()) {
         Some(level) => flate2::Compression::new(level.min(9)),
         None => flate2::Compression::default(),
     };
-    let mut encoder = GzEncoder::new(Vec::new(), level);
-    encoder.write_all(records)?;
-    encoder.finish()
+    GzEncoder::new(Vec::new(), level)
 }
 
-/// Several members in a row are one stream, as in Java.
-pub(super) fn decompress(compressed: &[u8], limit: usize) -> io::Result<Option<Vec<u8>>> {
-    read_bounded(MultiGzDecoder::new(compressed), limit)
+pub(super) fn decoder(compressed: &[u8]) -> io::Result<Box<dyn Codec + '_>> {
+    let first = member(compressed).ok_or_else(|| io::Error::other("invalid gzip header"))?;
+    Ok(Box::new(first))
+}
+
+/// The member that the bytes start with, if they start with a valid header.
+fn member(bytes: &[u8]) -> Option<Member<'_>> {
+    let (&[id1, id2, method, flags], rest) = bytes.split_first_chunk()?;
+    let start = Cursor::new([id1, id2, method, flags & DEFINED_FLAGS]);
+    Some(GzDecoder::new(start.chain(rest))).filter(|member| member.header().is_some())
+}
+
+impl Codec for Member<'_> {
+    fn next_chunk(&mut self, buffer: &mut Vec<u8>, _limit: usize) -> io::Result<usize> {
+        loop {
+            let size = read_chunk(self, buffer)?;
+            let rest = *self.get_ref().get_ref().1;
+            if size > 0 || rest.len() <= FRAMING_BYTES {
+                return Ok(size);
+            }
+            let Some(next) = member(rest) else { return Ok(0) };
+            *self = next;
+        }
+    }
 }

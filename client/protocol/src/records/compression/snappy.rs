@@ -4,22 +4,32 @@
 //! its length. librdkafka and others send one plain block. Both are read; frames are written, as
 //! Java's consumers expect them and all others understand them.
 
-use std::io;
+use std::{io, mem};
 
 use snap::raw::{Decoder, Encoder, decompress_len};
+
+use super::decoder::{Codec, OVER_LIMIT};
 
 /// What a framed stream starts with; no plain block does, for its first bytes are a length.
 const MAGIC: [u8; 8] = *b"\x82SNAPPY\0";
 /// The version, and the oldest one that can read it.
 const VERSIONS: [u8; 8] = [0, 0, 0, 1, 0, 0, 0, 1];
 /// No block grows by more than this: the densest element makes 64 bytes of 3.
-const GROWTH_MAX: usize = 22;
+pub(super) const GROWTH_MAX: usize = 22;
 /// How much of the input goes into one block.
 const BLOCK_SIZE: usize = 32 * 1024;
 
 pub(super) fn compress(records: &[u8]) -> io::Result<Vec<u8>> {
-    let mut out = Vec::from(MAGIC);
-    out.extend_from_slice(&VERSIONS);
+    let mut out = stream_header();
+    append_blocks(records, &mut out)?;
+    Ok(out)
+}
+
+pub(super) fn stream_header() -> Vec<u8> {
+    [MAGIC, VERSIONS].concat()
+}
+
+pub(super) fn append_blocks(records: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     let mut encoder = Encoder::new();
     for chunk in records.chunks(BLOCK_SIZE) {
         let block = encoder.compress_vec(chunk).map_err(io::Error::other)?;
@@ -27,40 +37,59 @@ pub(super) fn compress(records: &[u8]) -> io::Result<Vec<u8>> {
         out.extend_from_slice(&length.to_be_bytes());
         out.extend_from_slice(&block);
     }
-    Ok(out)
+    Ok(())
 }
 
-pub(super) fn decompress(compressed: &[u8], limit: usize) -> io::Result<Option<Vec<u8>>> {
-    let mut records = Vec::new();
-    let Some(framed) = compressed.strip_prefix(&MAGIC) else {
-        return Ok(append_block(compressed, limit, &mut records)?.then_some(records));
-    };
-    let mut rest = framed.get(VERSIONS.len()..).ok_or(io::ErrorKind::UnexpectedEof)?;
-    while !rest.is_empty() {
-        let (length, after) = rest.split_first_chunk::<4>().ok_or(io::ErrorKind::UnexpectedEof)?;
+pub(super) fn decoder(compressed: &[u8]) -> Box<dyn Codec + '_> {
+    Box::new(match after_stream_header(compressed) {
+        Some(rest) => Blocks { rest, is_framed: true },
+        None => Blocks { rest: compressed, is_framed: false },
+    })
+}
+
+fn after_stream_header(bytes: &[u8]) -> Option<&[u8]> {
+    bytes.strip_prefix(&MAGIC)?.get(VERSIONS.len()..)
+}
+
+/// The blocks that are not decoded yet.
+struct Blocks<'a> {
+    rest: &'a [u8],
+    is_framed: bool,
+}
+
+impl<'a> Blocks<'a> {
+    /// As in Java's `SnappyInputStream`, another stream may follow, and a partial length or stream
+    /// header is the end.
+    fn next_block(&mut self) -> io::Result<Option<&'a [u8]>> {
+        if !self.is_framed {
+            return Ok(Some(mem::take(&mut self.rest)).filter(|block| !block.is_empty()));
+        }
+        while self.rest.starts_with(&MAGIC[..4]) {
+            self.rest = after_stream_header(self.rest).unwrap_or_default();
+        }
+        let Some((length, after)) = self.rest.split_first_chunk() else { return Ok(None) };
         let length = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
         let (block, after) = after.split_at_checked(length).ok_or(io::ErrorKind::UnexpectedEof)?;
-        if !append_block(block, limit, &mut records)? {
-            return Ok(None);
-        }
-        rest = after;
+        self.rest = after;
+        Ok(Some(block))
     }
-    Ok(Some(records))
 }
 
-/// Appends a decompressed block; false if that would exceed the limit.
-fn append_block(block: &[u8], limit: usize, records: &mut Vec<u8>) -> io::Result<bool> {
-    let start = records.len();
-    let length = decompress_len(block).map_err(io::Error::other)?;
-    if length > limit - start {
-        return Ok(false);
+impl Codec for Blocks<'_> {
+    fn next_chunk(&mut self, buffer: &mut Vec<u8>, limit: usize) -> io::Result<usize> {
+        while let Some(block) = self.next_block()? {
+            let size = decompress_len(block).map_err(io::Error::other)?;
+            if size > limit {
+                return Err(OVER_LIMIT.into());
+            }
+            if size > block.len().saturating_mul(GROWTH_MAX) {
+                return Err(io::Error::other("a block declares more bytes than it can hold"));
+            }
+            buffer.resize(size, 0);
+            if Decoder::new().decompress(block, buffer).map_err(io::Error::other)? > 0 {
+                return Ok(size);
+            }
+        }
+        Ok(0)
     }
-    if length > block.len() * GROWTH_MAX {
-        return Err(io::ErrorKind::InvalidData.into());
-    }
-    records.resize(start + length, 0);
-    let written =
-        Decoder::new().decompress(block, &mut records[start..]).map_err(io::Error::other)?;
-    records.truncate(start + written);
-    Ok(true)
 }

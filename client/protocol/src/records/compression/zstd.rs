@@ -1,25 +1,46 @@
-//! Zstandard, through the zstd crate.
+//! Zstandard, through the zstd crate. Frames in a row are one stream.
 
 use std::io;
 
-use ::zstd::stream::read::Decoder;
+use ::zstd::{Decoder, Encoder};
 
-use super::read_bounded;
+use super::decoder::{Codec, read_chunk};
 
 /// Kafka's `compression.zstd.level`.
 const LEVEL_DEFAULT: i32 = 3;
-/// The decoder reserves its window before it reads a byte, on the frame's word. Windows up to
-/// 8 MiB, which the levels up to 19 need, are always granted, and never more than the library's
-/// own limit of 128 MiB; in between the caller's limit decides.
-const WINDOW_LOG: std::ops::RangeInclusive<u32> = 23..=27;
+
+/// The largest window, 128 MiB: the library's default, and therefore Kafka's limit. The decoder
+/// allocates the window that a frame declares, but touches only as much as it decodes.
+const WINDOW_LOG_MAX: u32 = 27;
+
+/// The most that a decoder holds: its window, its tables and a few blocks.
+pub(super) const DECODER_BYTES_MAX: usize = (1 << WINDOW_LOG_MAX) + (1 << 20);
 
 pub(super) fn compress(records: &[u8], level: Option<i32>) -> io::Result<Vec<u8>> {
     ::zstd::bulk::compress(records, level.unwrap_or(LEVEL_DEFAULT))
 }
 
-pub(super) fn decompress(compressed: &[u8], limit: usize) -> io::Result<Option<Vec<u8>>> {
+pub(super) fn encoder(level: Option<i32>) -> io::Result<Encoder<'static, Vec<u8>>> {
+    Encoder::new(Vec::new(), level.unwrap_or(LEVEL_DEFAULT))
+}
+
+/// The most that an encoder's window and tables take, rounded up from the library's parameters.
+pub(super) fn encoder_bytes_max(level: Option<i32>) -> usize {
+    match level.unwrap_or(LEVEL_DEFAULT) {
+        ..=8 => 16 << 20,
+        9..=19 => 128 << 20,
+        _ => 896 << 20,
+    }
+}
+
+pub(super) fn decoder(compressed: &[u8]) -> io::Result<Box<dyn Codec + '_>> {
     let mut decoder = Decoder::with_buffer(compressed)?;
-    let limit_log = limit.checked_ilog2().map_or(0, |log| log + 1);
-    decoder.window_log_max(limit_log.clamp(*WINDOW_LOG.start(), *WINDOW_LOG.end()))?;
-    read_bounded(decoder, limit)
+    decoder.window_log_max(WINDOW_LOG_MAX)?;
+    Ok(Box::new(decoder))
+}
+
+impl Codec for Decoder<'_, &[u8]> {
+    fn next_chunk(&mut self, buffer: &mut Vec<u8>, _limit: usize) -> io::Result<usize> {
+        read_chunk(self, buffer)
+    }
 }

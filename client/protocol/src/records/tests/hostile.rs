@@ -15,7 +15,7 @@ fn with_header(change: impl FnOnce(&mut BatchHeader)) -> Vec<u8> {
 }
 
 /// A valid batch with these bytes for its records.
-fn with_records(record_count: i32, compression: Compression, records: &[u8]) -> Bytes {
+pub(super) fn with_records(record_count: i32, compression: Compression, records: &[u8]) -> Bytes {
     let length = i32::try_from(HEADER_SIZE - LOG_OVERHEAD + records.len()).unwrap();
     let mut batch = with_header(|header| {
         header.batch_length = length;
@@ -34,6 +34,7 @@ fn read(bytes: &Bytes) {
     let _ = BatchHeader::parse(bytes);
     let _ = validate_produced(bytes);
     for (header, batch) in Batches::new(bytes).flatten() {
+        let _ = RecordStream::produced(&header, batch, LIMIT).map(Iterator::count);
         let batch = bytes.slice_ref(batch);
         if let Ok(batch) = Batch::decode_validated(header, &batch, LIMIT) {
             let _ = check_records(&header, batch.bytes());

@@ -1,0 +1,136 @@
+//! Streaming decompression: the bytes of a batch's records, one chunk at a time.
+
+use std::{
+    io::{self, Read},
+    ops::Range,
+};
+
+use super::{Compression, gzip, lz4, snappy, zstd};
+use crate::records::BatchError;
+
+/// The chunk size of codecs that have no blocks of their own to decode at once.
+const CHUNK_BYTES: usize = 16 << 10;
+
+/// The error of a codec whose next block would exceed the limit that it was given.
+pub(super) const OVER_LIMIT: io::ErrorKind = io::ErrorKind::QuotaExceeded;
+
+/// The decoder of one compression format.
+pub(super) trait Codec {
+    /// Decodes the next chunk into the front of `buffer`, which it may grow. Returns the chunk's
+    /// size, 0 at the end. A codec fails with [`OVER_LIMIT`] before it decodes a large block
+    /// beyond `limit` bytes.
+    fn next_chunk(&mut self, buffer: &mut Vec<u8>, limit: usize) -> io::Result<usize>;
+}
+
+/// [`Codec::next_chunk`] for a library's reader.
+pub(super) fn read_chunk(source: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<usize> {
+    buffer.resize(CHUNK_BYTES, 0);
+    source.read(buffer)
+}
+
+/// Where compressed bytes come from, which decides the formats that are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::records) enum Origin {
+    /// A produce request: only what Kafka's Java client can read.
+    Producer,
+    /// A log, which may hold batches that were never validated: also linked LZ4 blocks.
+    Log,
+}
+
+/// A cursor over decompressed bytes. Uncompressed bytes are read in place.
+pub(in crate::records) enum Decoder<'a> {
+    Plain(&'a [u8]),
+    Compressed(Chunks<'a>),
+}
+
+/// The current chunk of a compressed stream, and the codec that decodes the next.
+pub(in crate::records) struct Chunks<'a> {
+    compression: Compression,
+    codec: Box<dyn Codec + 'a>,
+    buffer: Vec<u8>,
+    unread: Range<usize>,
+    decoded: usize,
+    limit: usize,
+}
+
+impl<'a> Decoder<'a> {
+    /// A decoder that fails with [`BatchError::TooLarge`] beyond `limit` decompressed bytes.
+    pub(in crate::records) fn new(
+        compression: Compression,
+        bytes: &'a [u8],
+        origin: Origin,
+        limit: usize,
+    ) -> Result<Self, BatchError> {
+        let codec = match compression {
+            Compression::None => return Ok(Self::Plain(bytes)),
+            Compression::Gzip => gzip::decoder(bytes),
+            Compression::Snappy => Ok(snappy::decoder(bytes)),
+            Compression::Lz4 => lz4::decoder(bytes, origin),
+            Compression::Zstd => zstd::decoder(bytes),
+        };
+        let codec = codec.map_err(|error| batch_error(compression, limit, &error))?;
+        let (buffer, unread) = (Vec::new(), 0..0);
+        Ok(Self::Compressed(Chunks { compression, codec, buffer, unread, decoded: 0, limit }))
+    }
+
+    /// The next bytes, without consuming them. Empty only at the end.
+    #[inline]
+    pub(in crate::records) fn peek(&mut self) -> Result<&[u8], BatchError> {
+        match self {
+            Self::Plain(bytes) => Ok(bytes),
+            Self::Compressed(chunks) => {
+                if chunks.unread.is_empty() {
+                    chunks.refill()?;
+                }
+                Ok(&chunks.buffer[chunks.unread.clone()])
+            }
+        }
+    }
+
+    /// Consumes bytes that [`Self::peek`] has returned.
+    #[inline]
+    pub(in crate::records) fn consume(&mut self, count: usize) {
+        match self {
+            Self::Plain(bytes) => *bytes = &bytes[count..],
+            Self::Compressed(chunks) => chunks.unread.start += count,
+        }
+    }
+
+    /// Passes all remaining bytes to `sink`, in pieces.
+    pub(in crate::records) fn drain(
+        mut self,
+        mut sink: impl FnMut(&[u8]) -> Result<(), BatchError>,
+    ) -> Result<(), BatchError> {
+        loop {
+            let chunk = self.peek()?;
+            let count = chunk.len();
+            if count == 0 {
+                return Ok(());
+            }
+            sink(chunk)?;
+            self.consume(count);
+        }
+    }
+}
+
+impl Chunks<'_> {
+    fn refill(&mut self) -> Result<(), BatchError> {
+        let Self { compression, limit, .. } = *self;
+        let allowed = limit - self.decoded;
+        let size = self.codec.next_chunk(&mut self.buffer, allowed);
+        let size = size.map_err(|error| batch_error(compression, limit, &error))?;
+        if size > allowed {
+            return Err(BatchError::TooLarge { limit });
+        }
+        self.decoded += size;
+        self.unread = 0..size;
+        Ok(())
+    }
+}
+
+fn batch_error(compression: Compression, limit: usize, error: &io::Error) -> BatchError {
+    match error.kind() {
+        OVER_LIMIT => BatchError::TooLarge { limit },
+        _ => BatchError::Decompression { compression, reason: error.to_string() },
+    }
+}

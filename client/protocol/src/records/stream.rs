@@ -1,0 +1,301 @@
+//! Reads the records of a batch in one pass, without holding them decompressed.
+//!
+//! Memory does not depend on the number or the size of the records: values and headers are checked
+//! and skipped, and keys are kept only on request, one at a time.
+
+use std::fmt;
+
+use crate::{
+    Offset, Timestamp,
+    records::{
+        BatchError, BatchHeader, Compression, HEADER_SIZE, RecordRef,
+        compression::{Decoder, Origin},
+        record::{NEGATIVE_HEADER_COUNT, NEGATIVE_LENGTH, NULL_HEADER_KEY, UNUSED_BYTES},
+        varint::{TRUNCATED, take_varint, take_varlong},
+    },
+};
+
+/// The most that the records of a produced batch may decompress to: 2 GiB, which is also the most
+/// that a batch can hold uncompressed.
+pub const DECOMPRESSED_BYTES_MAX: usize = i32::MAX as usize;
+
+/// The error for a record beyond [`RecordStream::with_record_bytes_max`].
+pub const RECORD_TOO_LARGE: BatchError = BatchError::Record("it exceeds the maximum record size");
+
+/// The most bytes that a varlong takes.
+const VARLONG_BYTES_MAX: usize = 10;
+
+/// A record without its key, value and headers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RecordInfo {
+    /// Its offset, which lies in the batch's range and after the previous record's.
+    pub offset: Offset,
+    /// Its timestamp, by the batch's timestamp type.
+    pub timestamp: Timestamp,
+    /// Whether its key is not null.
+    pub has_key: bool,
+    /// Whether its value is not null.
+    pub has_value: bool,
+}
+
+/// Iterates over the records of one batch.
+///
+/// Yields as many as the header says, or one error and then nothing more. Bytes after the last
+/// record are an error too, so a batch is valid only once the iterator has ended.
+pub struct RecordStream<'a> {
+    header: BatchHeader,
+    decoder: Decoder<'a>,
+    /// How many records remain; `None` after the end or an error.
+    left: Option<i32>,
+    last_offset_delta: i32,
+    record_bytes_max: usize,
+    /// The last record's key, if keys are kept.
+    key: Option<Vec<u8>>,
+}
+
+/// The fields of a record that a [`RecordInfo`] is made from.
+struct Parsed {
+    timestamp_delta: i64,
+    offset_delta: i32,
+    has_key: bool,
+    has_value: bool,
+}
+
+impl<'a> RecordStream<'a> {
+    /// Opens a batch from a produce request, given with its header. Only compression formats that
+    /// Kafka accepts are read, up to `limit` decompressed bytes.
+    ///
+    /// # Errors
+    /// [`BatchError::UnknownCompression`], [`BatchError::Decompression`].
+    pub fn produced(
+        header: &BatchHeader,
+        batch: &'a [u8],
+        limit: usize,
+    ) -> Result<Self, BatchError> {
+        Ok(Self::new(header, open(header, batch, Origin::Producer, limit)?))
+    }
+
+    /// Opens a batch from a log, given with its header.
+    ///
+    /// # Errors
+    /// [`BatchError::UnknownCompression`], [`BatchError::Decompression`].
+    pub fn stored(header: &BatchHeader, batch: &'a [u8]) -> Result<Self, BatchError> {
+        Ok(Self::new(header, open(header, batch, Origin::Log, usize::MAX)?))
+    }
+
+    fn new(header: &BatchHeader, decoder: Decoder<'a>) -> Self {
+        let left = Some(header.record_count.max(0));
+        Self {
+            header: *header,
+            decoder,
+            left,
+            last_offset_delta: -1,
+            record_bytes_max: usize::MAX,
+            key: None,
+        }
+    }
+
+    /// Fails with [`RECORD_TOO_LARGE`] at a record whose length is larger, before it is read.
+    #[must_use]
+    pub fn with_record_bytes_max(self, record_bytes_max: usize) -> Self {
+        Self { record_bytes_max, ..self }
+    }
+
+    /// Keeps each record's key for [`Self::key`].
+    #[must_use]
+    pub fn with_keys(self) -> Self {
+        Self { key: Some(Vec::new()), ..self }
+    }
+
+    /// The key of the last record. Empty if it is null, or without [`Self::with_keys`].
+    #[must_use]
+    pub fn key(&self) -> &[u8] {
+        self.key.as_deref().unwrap_or_default()
+    }
+
+    #[inline]
+    fn read(&mut self) -> Result<RecordInfo, BatchError> {
+        if let Some(key) = &mut self.key {
+            key.clear();
+        }
+        let parsed = match self.parse_in_chunk()? {
+            Some(parsed) => parsed,
+            None => self.parse_across_chunks()?,
+        };
+        let Parsed { timestamp_delta, offset_delta, has_key, has_value } = parsed;
+        if offset_delta <= self.last_offset_delta || offset_delta > self.header.last_offset_delta {
+            return Err(BatchError::Record("offsets don't count up from the base offset"));
+        }
+        self.last_offset_delta = offset_delta;
+        let offset = self.header.base_offset.plus(offset_delta.into());
+        let timestamp = self.header.timestamp(timestamp_delta);
+        Ok(RecordInfo { offset, timestamp, has_key, has_value })
+    }
+
+    /// The fast path. `None`, with nothing consumed, unless the current chunk holds the record.
+    #[inline]
+    fn parse_in_chunk(&mut self) -> Result<Option<Parsed>, BatchError> {
+        let chunk = self.decoder.peek()?;
+        let mut rest = chunk;
+        let size = take_varint(&mut rest).ok().and_then(|size| usize::try_from(size).ok());
+        let size = size.filter(|size| *size <= self.record_bytes_max);
+        let Some(body) = size.and_then(|size| rest.split_off(..size)) else { return Ok(None) };
+        let record = RecordRef::parse(body)?;
+        if let (Some(kept), Some(key)) = (&mut self.key, record.key) {
+            kept.extend_from_slice(key);
+        }
+        let parsed = Parsed {
+            timestamp_delta: record.timestamp_delta,
+            offset_delta: record.offset_delta,
+            has_key: record.key.is_some(),
+            has_value: record.value.is_some(),
+        };
+        let consumed = chunk.len() - rest.len();
+        self.decoder.consume(consumed);
+        Ok(Some(parsed))
+    }
+
+    fn parse_across_chunks(&mut self) -> Result<Parsed, BatchError> {
+        let mut body = Body::open(&mut self.decoder)?;
+        if body.left > self.record_bytes_max {
+            return Err(RECORD_TOO_LARGE);
+        }
+        let _attributes = body.byte()?;
+        let timestamp_delta = body.varlong()?;
+        let offset_delta = body.varint()?;
+        let has_key = body.block(self.key.as_mut())?;
+        let has_value = body.block(None)?;
+        let headers = body.varint()?;
+        if headers < 0 {
+            return Err(NEGATIVE_HEADER_COUNT);
+        }
+        for _ in 0..headers {
+            if !body.block(None)? {
+                return Err(NULL_HEADER_KEY);
+            }
+            body.block(None)?;
+        }
+        if body.left > 0 {
+            return Err(UNUSED_BYTES);
+        }
+        Ok(Parsed { timestamp_delta, offset_delta, has_key, has_value })
+    }
+}
+
+impl Iterator for RecordStream<'_> {
+    type Item = Result<RecordInfo, BatchError>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Self::Item> {
+        let left = self.left.take()?;
+        if left == 0 {
+            // Reading to the end also verifies the codec's trailer.
+            return match self.decoder.peek() {
+                Ok([]) => None,
+                Ok(_) => Some(Err(BatchError::Record("there are more bytes than records"))),
+                Err(error) => Some(Err(error)),
+            };
+        }
+        let record = self.read();
+        self.left = record.is_ok().then_some(left - 1);
+        Some(record)
+    }
+}
+
+impl fmt::Debug for RecordStream<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut stream = f.debug_struct("RecordStream");
+        stream.field("header", &self.header).field("left", &self.left).finish_non_exhaustive()
+    }
+}
+
+/// A decoder of the records of a batch.
+pub(super) fn open<'a>(
+    header: &BatchHeader,
+    batch: &'a [u8],
+    origin: Origin,
+    limit: usize,
+) -> Result<Decoder<'a>, BatchError> {
+    let records = batch.get(HEADER_SIZE..).ok_or(TRUNCATED)?;
+    let compression = header.attributes.compression()?;
+    // Compaction may leave nothing but the header, whatever codec it names.
+    if header.record_count == 0 && compression != Compression::None {
+        return Ok(Decoder::Plain(&[]));
+    }
+    Decoder::new(compression, records, origin, limit)
+}
+
+/// The unread part of one record, which may span chunks.
+pub(super) struct Body<'d, 'a> {
+    decoder: &'d mut Decoder<'a>,
+    pub(super) left: usize,
+}
+
+impl<'d, 'a> Body<'d, 'a> {
+    /// Reads the length of the next record.
+    pub(super) fn open(decoder: &'d mut Decoder<'a>) -> Result<Self, BatchError> {
+        let mut body = Self { decoder, left: usize::MAX };
+        body.left = usize::try_from(body.varint()?).map_err(|_| NEGATIVE_LENGTH)?;
+        Ok(body)
+    }
+
+    /// Passes the next `count` bytes to `sink`, in pieces.
+    pub(super) fn copy(
+        &mut self,
+        mut count: usize,
+        mut sink: impl FnMut(&[u8]) -> Result<(), BatchError>,
+    ) -> Result<(), BatchError> {
+        self.left = self.left.checked_sub(count).ok_or(TRUNCATED)?;
+        while count > 0 {
+            let chunk = self.decoder.peek()?;
+            let size = chunk.len().min(count);
+            if size == 0 {
+                return Err(TRUNCATED);
+            }
+            sink(&chunk[..size])?;
+            self.decoder.consume(size);
+            count -= size;
+        }
+        Ok(())
+    }
+
+    pub(super) fn byte(&mut self) -> Result<u8, BatchError> {
+        self.left = self.left.checked_sub(1).ok_or(TRUNCATED)?;
+        let byte = *self.decoder.peek()?.first().ok_or(TRUNCATED)?;
+        self.decoder.consume(1);
+        Ok(byte)
+    }
+
+    pub(super) fn varlong(&mut self) -> Result<i64, BatchError> {
+        take_varlong(&mut &self.number()?[..])
+    }
+
+    fn varint(&mut self) -> Result<i32, BatchError> {
+        take_varint(&mut &self.number()?[..])
+    }
+
+    /// The bytes of a varint or varlong, padded with zeros.
+    fn number(&mut self) -> Result<[u8; VARLONG_BYTES_MAX], BatchError> {
+        let mut bytes = [0; VARLONG_BYTES_MAX];
+        for byte in &mut bytes {
+            *byte = self.byte()?;
+            if *byte & 0x80 == 0 {
+                break;
+            }
+        }
+        Ok(bytes)
+    }
+
+    /// Reads a length and as many bytes, into `kept` if given. Returns false for a null.
+    fn block(&mut self, mut kept: Option<&mut Vec<u8>>) -> Result<bool, BatchError> {
+        let Ok(length) = usize::try_from(self.varint()?) else { return Ok(false) };
+        self.copy(length, |piece| {
+            if let Some(kept) = &mut kept {
+                kept.extend_from_slice(piece);
+            }
+            Ok(())
+        })?;
+        Ok(true)
+    }
+}
