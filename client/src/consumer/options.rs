@@ -70,7 +70,8 @@ pub struct ConsumerOptions {
     /// for the next. Beyond it go a batch that is larger, and of each partition the batch that is
     /// being handed out, decompressed.
     pub read_ahead_bytes: usize,
-    /// How large a batch may be when it's decompressed, in bytes.
+    /// How large a batch may be when it's decompressed, in bytes. The default is the most that an
+    /// Ottla broker accepts, 2 GiB.
     pub batch_bytes_max: usize,
     /// How many records one poll returns at most.
     pub poll_records_max: usize,
@@ -86,7 +87,7 @@ impl Default for ConsumerOptions {
             max_bytes: 50 << 20,
             partition_max_bytes: 1 << 20,
             read_ahead_bytes: 64 << 20,
-            batch_bytes_max: 256 << 20,
+            batch_bytes_max: protocol::records::DECOMPRESSED_BYTES_MAX,
             poll_records_max: 500,
         }
     }

@@ -4,13 +4,16 @@
 //! transactions replace nothing, for they may not count; they are replaced by later ones as all are,
 //! and the markers that end transactions stay for ever. Kafka drops aborted records at once, and
 //! markers when no record of their transaction is left.
+//!
+//! A batch with a valid checksum and malformed records was stored without validation. It is kept as
+//! it is and replaces nothing, so that the rest of the log can still be cleaned.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use protocol::{
     Offset, ProducerId, ProducerStateEntry, Timestamp, bug,
-    records::{BatchError, BatchHeader, RecordRef},
+    records::{BatchError, BatchHeader, RecordInfo, Retained},
 };
 
 use super::{LogToClean, OffsetMap, segment_reader::StoredBatch};
@@ -70,12 +73,15 @@ impl Round {
         if header.next_offset() <= self.mapped_end {
             return Ok(false);
         }
-        if !header.attributes.is_control() && !header.attributes.is_transactional() {
-            for record in batch.decode()?.records() {
-                let record = record?;
-                let offset = offset_of(header, &record);
-                let Some(key) = record.key.filter(|_| offset >= self.mapped_end) else { continue };
-                if !self.last_offsets.insert(key, offset) {
+        let attributes = header.attributes;
+        if !attributes.is_control() && !attributes.is_transactional() && batch.is_well_formed() {
+            let mut records = batch.records()?;
+            while let Some(record) = records.next() {
+                let RecordInfo { offset, has_key, .. } = record?;
+                if !has_key || offset < self.mapped_end {
+                    continue;
+                }
+                if !self.last_offsets.insert(records.key(), offset) {
                     return Ok(true);
                 }
                 self.mapped_end = offset.plus(1);
@@ -96,44 +102,45 @@ impl Round {
         if header.attributes.is_control() || header.base_offset >= self.mapped_end {
             return Ok(Some(batch.bytes.clone()));
         }
-        let decoded = batch.decode()?;
-        let drops_tombstones = self.drops_tombstones(header);
-        let (mut retained, mut count) = (Vec::new(), 0);
-        for record in decoded.records() {
-            let record = record?;
-            count += 1;
-            if self.retains(header, &record, drops_tombstones) {
-                retained.push(record);
-            }
-        }
+        let Ok((retained, has_tombstones)) = self.select(batch) else {
+            return Ok(Some(batch.bytes.clone()));
+        };
+        let rewrite = |horizon| retained.rewrite(header, &batch.bytes, horizon).map(Bytes::from);
         if retained.is_empty() {
             // An empty batch still tells what the producer's last sequence was, or where an epoch began.
             let is_kept =
                 is_needed || self.is_last_of_producer(header) || self.begins_epoch(header);
-            return Ok(is_kept.then(|| decoded.compacted(&[], None)));
+            return is_kept.then(|| rewrite(None)).transpose();
         }
-        let has_tombstones = retained.iter().any(|record| record.value.is_none());
         let delete_horizon = self.delete_horizon(header, has_tombstones);
-        if retained.len() == count && delete_horizon == header.delete_horizon() {
+        if retained.is_all() && delete_horizon == header.delete_horizon() {
             return Ok(Some(batch.bytes.clone()));
         }
-        Ok(Some(decoded.compacted(&retained, delete_horizon)))
+        rewrite(delete_horizon).map(Some)
     }
 
-    fn retains(
-        &self,
-        header: &BatchHeader,
-        record: &RecordRef<'_>,
-        drops_tombstones: bool,
-    ) -> bool {
-        let offset = offset_of(header, record);
-        if offset >= self.mapped_end {
+    /// The records of a batch that stay, and whether one of them is a tombstone.
+    fn select(&self, batch: &StoredBatch) -> Result<(Retained, bool), BatchError> {
+        let drops_tombstones = self.drops_tombstones(&batch.header);
+        let (mut retained, mut has_tombstones) = (Retained::default(), false);
+        let mut records = batch.records()?;
+        while let Some(record) = records.next() {
+            let record = record?;
+            let is_retained = self.retains(&record, records.key(), drops_tombstones);
+            retained.push(&record, is_retained);
+            has_tombstones |= is_retained && !record.has_value;
+        }
+        Ok((retained, has_tombstones))
+    }
+
+    fn retains(&self, record: &RecordInfo, key: &[u8], drops_tombstones: bool) -> bool {
+        if record.offset >= self.mapped_end {
             return true;
         }
-        // Without a key a record can't be asked for: it's from before the topic was compacted.
-        let Some(key) = record.key else { return false };
-        let is_last = self.last_offsets.get(key).is_none_or(|last| last <= offset);
-        is_last && (record.value.is_some() || !drops_tombstones)
+        // A record without a key is from before the topic was compacted.
+        record.has_key
+            && self.last_offsets.get(key).is_none_or(|last| last <= record.offset)
+            && (record.has_value || !drops_tombstones)
     }
 
     /// Whether the tombstones of a batch have been there for long enough.
@@ -172,8 +179,4 @@ impl Round {
         header.has_producer_id()
             && self.producers.get(&header.producer_id) == Some(&header.last_offset())
     }
-}
-
-fn offset_of(header: &BatchHeader, record: &RecordRef<'_>) -> Offset {
-    header.base_offset.plus(record.offset_delta.into())
 }

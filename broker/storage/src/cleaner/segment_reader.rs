@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::{
     Offset,
-    records::{Batch, BatchError, BatchHeader, Batches, validate},
+    records::{BatchError, BatchHeader, Batches, RecordStream, validate},
 };
 
 use super::SourceSegment;
@@ -19,9 +19,6 @@ use crate::{
 /// The bytes of one piece, unless a batch has more.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// The most that one batch may hold decompressed before a log is called uncleanable.
-const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
-
 /// A batch as it's stored, with a checksum that holds.
 #[derive(Debug)]
 pub(super) struct StoredBatch {
@@ -31,9 +28,15 @@ pub(super) struct StoredBatch {
 }
 
 impl StoredBatch {
-    /// The batch with its records, decompressed.
-    pub(super) fn decode(&self) -> Result<Batch, BatchError> {
-        Batch::decode_validated(self.header, &self.bytes, DECOMPRESSED_BYTES_MAX)
+    /// The records with their keys, decompressed one at a time.
+    pub(super) fn records(&self) -> Result<RecordStream<'_>, BatchError> {
+        Ok(RecordStream::stored(&self.header, &self.bytes)?.with_keys())
+    }
+
+    /// Whether all records can be read. A batch that was stored without validation may hold anything.
+    pub(super) fn is_well_formed(&self) -> bool {
+        RecordStream::stored(&self.header, &self.bytes)
+            .is_ok_and(|mut records| records.all(|record| record.is_ok()))
     }
 }
 

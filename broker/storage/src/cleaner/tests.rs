@@ -528,3 +528,26 @@ fn compressed_batches_stay_compressed() {
     let bytes = read_file(&OsDisk, &fixture.path("00000000000000000000.log")).unwrap().unwrap();
     assert_eq!(Batches::new(&bytes).count(), 5);
 }
+
+#[test]
+fn a_batch_stored_without_validation_is_kept_and_replaces_nothing() {
+    let mut fixture = Fixture::new(compacted());
+    fixture.write(&[("a", Some("1")), ("b", Some("1"))]);
+    let mut builder = BatchBuilder::new();
+    builder.append(fixture.now, Some(b"a"), Some(b"2"), &[]);
+    builder.append(fixture.now, Some(b"c"), Some(b"2"), &[]);
+    let (compression, base_offset) = (Compression::Gzip, Offset(2));
+    let options = BatchOptions { compression, base_offset, ..BatchOptions::default() };
+    let mut malformed = builder.finish(&options).to_vec();
+    // The header counts one of the two records.
+    malformed[57..61].copy_from_slice(&1_i32.to_be_bytes());
+    let crc = protocol::records::crc32c(&malformed[21..]);
+    malformed[17..21].copy_from_slice(&crc.to_be_bytes());
+    fixture.append(&Bytes::from(malformed));
+    fixture.write(&[("b", Some("3"))]);
+    assert!(fixture.clean());
+    let batches = fixture.batches();
+    let records = batches.iter().flat_map(|batch| batch.owned_records());
+    let offsets: Vec<_> = records.map(|record| record.ok().map(|record| record.offset.0)).collect();
+    assert_eq!(offsets, [Some(0), Some(2), None, Some(4)]);
+}
