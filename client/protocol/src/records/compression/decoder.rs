@@ -46,7 +46,8 @@ pub(in crate::records) enum Decoder<'a> {
 /// The current chunk of a compressed stream, and the codec that decodes the next.
 pub(in crate::records) struct Chunks<'a> {
     compression: Compression,
-    codec: Box<dyn Codec + 'a>,
+    /// `None` after the end, so that nothing behind an end mark is ever decoded.
+    codec: Option<Box<dyn Codec + 'a>>,
     buffer: Vec<u8>,
     unread: Range<usize>,
     decoded: usize,
@@ -68,7 +69,7 @@ impl<'a> Decoder<'a> {
             Compression::Lz4 => lz4::decoder(bytes, origin),
             Compression::Zstd => zstd::decoder(bytes),
         };
-        let codec = codec.map_err(|error| batch_error(compression, limit, &error))?;
+        let codec = Some(codec.map_err(|error| batch_error(compression, limit, &error))?);
         let (buffer, unread) = (Vec::new(), 0..0);
         Ok(Self::Compressed(Chunks { compression, codec, buffer, unread, decoded: 0, limit }))
     }
@@ -117,10 +118,14 @@ impl Chunks<'_> {
     fn refill(&mut self) -> Result<(), BatchError> {
         let Self { compression, limit, .. } = *self;
         let allowed = limit - self.decoded;
-        let size = self.codec.next_chunk(&mut self.buffer, allowed);
+        let Some(codec) = &mut self.codec else { return Ok(()) };
+        let size = codec.next_chunk(&mut self.buffer, allowed);
         let size = size.map_err(|error| batch_error(compression, limit, &error))?;
         if size > allowed {
             return Err(BatchError::TooLarge { limit });
+        }
+        if size == 0 {
+            self.codec = None;
         }
         self.decoded += size;
         self.unread = 0..size;

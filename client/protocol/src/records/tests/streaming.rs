@@ -125,6 +125,7 @@ fn lz4_is_accepted_as_kafka_accepts_it() {
             ("wrong descriptor checksum", false, &[&plain[..6], &[!plain[6]], &block, end]),
             ("reserved flag", false, &[&flags(0x62), &block, end]),
             ("blocks of 16 KiB", false, &[&lz4_header(&[0x60, 0x30]), &block, end]),
+            ("blocks after an end mark", false, &[&plain, &lz4_stored(&[]), &block, end]),
             ("no end mark", false, &[&plain, &block]),
             ("two frames", false, &[&plain, &first, end, &plain, &second, end]),
         ],
