@@ -5,14 +5,17 @@
 
 #![allow(clippy::disallowed_methods)] // What people send from isn't the broker's disk.
 
+mod text;
+
 use std::{
     fs::{self, File},
     io::{self, Read},
     path::{Path, PathBuf},
 };
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use tokio::sync::mpsc::{self, Receiver, Sender};
+use tracing::warn;
 
 use crate::{blocking, cli::Error};
 
@@ -95,10 +98,12 @@ impl Input {
         blocking::begin(move || {
             for source in &self.sources {
                 let read = match source {
-                    Source::Standard => self.read_source(io::stdin().lock(), &blocks),
+                    Source::Standard => {
+                        self.read_source("the standard input", io::stdin().lock(), &blocks)
+                    }
                     Source::File(path) => File::open(path)
                         .map_err(Error::Input)
-                        .and_then(|file| self.read_source(file, &blocks))
+                        .and_then(|file| self.read_source(&path.to_string_lossy(), file, &blocks))
                         .map_err(|error| match error {
                             Error::Input(error) => at(path, &error),
                             other => other,
@@ -120,10 +125,11 @@ impl Input {
 
     fn read_source(
         &self,
+        name: &str,
         mut source: impl Read,
         blocks: &Sender<Result<Block, Error>>,
     ) -> Result<Wanted, Error> {
-        let mut cutter = Cutter::new(&self.framing, self.record_bytes_max);
+        let mut cutter = Cutter::new(name, &self.framing, self.record_bytes_max);
         loop {
             let (block, is_end) = cutter.read(&mut source)?;
             let is_news = !block.records.is_empty() || block.bytes > 0;
@@ -150,17 +156,32 @@ fn at(path: &Path, error: &io::Error) -> Error {
 
 /// Cuts one source into records.
 struct Cutter<'a> {
+    /// The source's name in errors.
+    name: &'a str,
     framing: &'a Framing,
     record_bytes_max: usize,
     /// What was read of records that aren't complete.
     rest: BytesMut,
     /// How much of that is known to hold no delimiter's beginning.
     searched: usize,
+    /// Whether a first line is still to be checked.
+    is_at_first_line: bool,
+    /// Whether a line had a CR inside, which is reported once.
+    saw_lone_cr: bool,
 }
 
 impl<'a> Cutter<'a> {
-    fn new(framing: &'a Framing, record_bytes_max: usize) -> Self {
-        Self { framing, record_bytes_max, rest: BytesMut::new(), searched: 0 }
+    fn new(name: &'a str, framing: &'a Framing, record_bytes_max: usize) -> Self {
+        let is_at_first_line = *framing == Framing::Line;
+        Self {
+            name,
+            framing,
+            record_bytes_max,
+            rest: BytesMut::new(),
+            searched: 0,
+            saw_lone_cr: false,
+            is_at_first_line,
+        }
     }
 
     /// Reads once. Returns the records that are complete, and whether it was the end.
@@ -180,11 +201,22 @@ impl<'a> Cutter<'a> {
             Framing::Whole => Vec::new(),
         };
         let is_end = read == 0;
+        if self.is_at_first_line {
+            self.check_first_line(records.first_mut(), is_end)?;
+        }
         // A whole file is a record even where it's empty.
         if is_end && (!self.rest.is_empty() || *self.framing == Framing::Whole) {
             records.push(self.rest.split().freeze());
         }
         if *self.framing == Framing::Line {
+            if !self.saw_lone_cr && records.iter().any(|line| text::has_lone_carriage_return(line))
+            {
+                self.saw_lone_cr = true;
+                let name = self.name;
+                warn!(
+                    r"{name}: a CR without LF stays in its record; --delimiter '\r' splits there"
+                );
+            }
             records.iter_mut().for_each(strip_carriage_return);
         }
         if self.rest.len() > self.record_bytes_max {
@@ -193,7 +225,26 @@ impl<'a> Cutter<'a> {
                        does; --delimiter says what ends a record";
             return Err(Error::Usage(format!("a record of more than {max} bytes")).with_tip(tip));
         }
-        Ok((Block { records, bytes: u64::try_from(read).unwrap_or(u64::MAX) }, is_end))
+        let bytes = u64::try_from(read).unwrap_or(u64::MAX);
+        Ok((Block { records, bytes }, is_end))
+    }
+
+    /// Checks the first line once it is complete or too long, before any record of the source is
+    /// sent, and removes a UTF-8 byte order mark.
+    fn check_first_line(&mut self, line: Option<&mut Bytes>, is_end: bool) -> Result<(), Error> {
+        let bom =
+            |line: &[u8]| if line.starts_with(text::UTF8_BOM) { text::UTF8_BOM.len() } else { 0 };
+        if let Some(line) = line {
+            text::check_first_line(self.name, line, true)?;
+            line.advance(bom(line));
+            self.is_at_first_line = false;
+        } else if is_end || self.rest.len() > self.record_bytes_max {
+            text::check_first_line(self.name, &self.rest, false)?;
+            if is_end {
+                self.rest.advance(bom(&self.rest));
+            }
+        }
+        Ok(())
     }
 
     /// Takes what stands before delimiters.

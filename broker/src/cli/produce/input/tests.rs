@@ -20,7 +20,7 @@ impl Read for Drip<'_> {
 
 fn cut(framing: &Framing, bytes: &[u8], steps: Vec<usize>) -> Result<Vec<Bytes>, Error> {
     let mut source = Drip { bytes, steps };
-    let mut cutter = Cutter::new(framing, 1 << 20);
+    let mut cutter = Cutter::new("input", framing, 1 << 20);
     let (mut records, mut total) = (Vec::new(), 0);
     loop {
         let (block, is_end) = cutter.read(&mut source)?;
@@ -44,6 +44,46 @@ fn lines_may_end_either_way_and_the_last_needs_no_end() {
     assert_eq!(lines("one\n\n"), ["one", ""]);
     assert_eq!(lines("one\r"), ["one"]);
     assert!(lines("").is_empty());
+}
+
+#[test]
+fn cr_only_line_ends_are_refused() {
+    let long = "a line\r".repeat(200_000);
+    for text in ["one\rtwo\rthree\r", "one\rtwo", &long] {
+        let error = cut(&Framing::Line, text.as_bytes(), vec![2]).unwrap_err();
+        assert_eq!(error.to_string(), "input has CR-only line ends");
+    }
+    assert_eq!(cut(&delimited("\r"), b"one\rtwo\r", vec![]).unwrap(), ["one", "two"]);
+}
+
+#[test]
+fn a_cr_inside_a_line_is_kept_and_reported() {
+    for (mut text, expected) in [(&b"one\ntwo\rthree\n"[..], true), (b"one\r\ntwo\r\n", false)] {
+        let mut cutter = Cutter::new("input", &Framing::Line, 100);
+        let (block, _) = cutter.read(&mut text).unwrap();
+        assert_eq!((block.records.len(), cutter.saw_lone_cr), (2, expected));
+    }
+}
+
+#[test]
+fn utf_16_is_refused_with_and_without_a_byte_order_mark() {
+    for text in ["\u{feff}one\r\ntwo\r\n", "\u{feff}één", "one\ntwo\n"] {
+        for encode in [u16::to_le_bytes, u16::to_be_bytes] {
+            let bytes: Vec<_> = text.encode_utf16().flat_map(encode).collect();
+            let error = cut(&Framing::Line, &bytes, vec![1, 1]).unwrap_err().to_string();
+            assert!(error.starts_with("input is UTF-16"), "{error}");
+            assert_eq!(cut(&Framing::Whole, &bytes, vec![]).unwrap(), [bytes]);
+        }
+    }
+    assert_eq!(cut(&Framing::Line, b"\0\0\0\x01a\0\n", vec![]).unwrap(), ["\0\0\0\x01a\0"]);
+}
+
+#[test]
+fn a_utf_8_byte_order_mark_is_not_part_of_the_first_line() {
+    let lines = |text: &str| cut(&Framing::Line, text.as_bytes(), vec![1, 1]).unwrap();
+    assert_eq!(lines("\u{feff}one\n\u{feff}two"), ["one", "\u{feff}two"]);
+    assert_eq!(lines("\u{feff}one"), ["one"]);
+    assert!(lines("\u{feff}").is_empty());
 }
 
 #[test]
