@@ -34,6 +34,7 @@ use crate::{
     group_coordinator::GroupCoordinators,
     log_dirs::LogDirs,
     metrics::Metrics,
+    partition::BatchValidator,
     partitions::Partitions,
     producer_ids::ProducerIds,
     server::{
@@ -78,6 +79,7 @@ pub(crate) struct Broker {
     /// For requests that are answered soon; see [`ControllerChannel`].
     pub(crate) channel: ControllerChannel,
     pub(crate) producer_ids: ProducerIds,
+    pub(crate) batch_validator: BatchValidator,
     pub(crate) metrics: Arc<Metrics>,
     fetch_sessions: Mutex<FetchSessions>,
     request_memory: MemoryBudget,
@@ -119,6 +121,7 @@ impl Broker {
             partitions: Partitions::default(),
             groups: GroupCoordinators::default(),
             producer_ids: ProducerIds::default(),
+            batch_validator: BatchValidator::new(true),
             metrics: Arc::default(),
             fetch_sessions: Mutex::new(FetchSessions::new(config.fetch_sessions_max)),
             request_memory: MemoryBudget::new(config.request_bytes_queued_max),

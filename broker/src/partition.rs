@@ -41,7 +41,7 @@ use fetched_batches::FetchedBatches;
 pub(crate) use following::{FollowerFetch, NoFetch, Taken};
 pub(crate) use leading::Follower;
 use produced_batch::ProducedBatch;
-pub(crate) use produced_batch::{DECOMPRESSED_BYTES_MAX, RefusedBatch};
+pub(crate) use produced_batch::{BatchValidator, RecordError, RefusedBatch};
 pub(crate) use reading::{Isolation, OffsetAt, OffsetFound, Read, ReadSpec};
 pub(crate) use sight::Sight;
 pub(crate) use standing::Standing;
@@ -140,8 +140,9 @@ impl Partition {
     }
 
     /// Appends what a producer sent: the one place where offsets are given.
-    pub(crate) fn append(
+    pub(crate) async fn append(
         self: &Arc<Self>,
+        validator: &BatchValidator,
         batch: BytesMut,
         acks: Acks,
         terms: ProduceTerms,
@@ -159,7 +160,7 @@ impl Partition {
                 "The disk of this broker is almost full: nothing is taken until it has space.";
             return Err(RefusedBatch::new(ErrorCode::KafkaStorageError, message));
         }
-        let batch = ProducedBatch::check(batch, &config, terms.zstd_allowed, now)?;
+        let batch = validator.check(batch, config, terms.zstd_allowed, now).await?;
         let mut state = self.state();
         self.append_checked(&mut state, batch, acks, terms, now)
     }

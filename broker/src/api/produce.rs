@@ -3,7 +3,8 @@
 //! The appends happen while the request starts, on the connection's own task and in the order of
 //! its requests; acks=all answers later, when the high watermark has passed. A batch's bytes are
 //! never copied: the frame they arrived in becomes mutable again, and twelve of its bytes are
-//! patched in place.
+//! patched in place. Only the validation of a large compressed batch leaves the task, which waits
+//! for it, so the order holds.
 
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ use tokio::{
 use crate::{
     api::{Incoming, current_leaders::CurrentLeaders, metadata::is_internal},
     broker::{Broker, Operation, Resource},
-    partition::{Acks, Append, Appended, ProduceTerms, RefusedBatch},
+    partition::{Acks, Append, Appended, ProduceTerms, RecordError, RefusedBatch},
     server::{answer::Answer, connection::Outcome, request_context::RequestContext},
     turn::Turn,
 };
@@ -61,7 +62,7 @@ pub(super) async fn start(mut incoming: Incoming) -> Outcome {
                         partition: partition.index,
                         transactional_id: request.transactional_id.as_deref(),
                     };
-                    append(&broker, &context, &to, batch, acks)
+                    append(&broker, &context, &to, batch, acks).await
                 }
                 Err(error) => Err(RefusedBatch::from(error)),
             };
@@ -132,7 +133,7 @@ struct Destination<'a> {
 }
 
 /// Appends a batch, and sees to it that none overtakes one that was refused.
-fn append(
+async fn append(
     broker: &Broker,
     context: &RequestContext,
     to: &Destination<'_>,
@@ -141,13 +142,13 @@ fn append(
 ) -> Result<Append, RefusedBatch> {
     let header = batch.as_ref().and_then(|batch| BatchHeader::parse(batch).ok());
     let Some(header) = header.filter(BatchHeader::has_producer_id) else {
-        return try_append(broker, context, to, batch, acks, false);
+        return try_append(broker, context, to, batch, acks, false).await;
     };
     let lane = (to.topic.clone(), to.topic_id, to.partition, header.producer_id);
     let refused =
         || context.connection.refused_batches.lock().expect("no panic while it's looked at");
     let follows_refused = refused().precede(&lane, &header, Instant::now());
-    let appended = try_append(broker, context, to, batch, acks, follows_refused);
+    let appended = try_append(broker, context, to, batch, acks, follows_refused).await;
     match &appended {
         Ok(_) => refused().accepted(&lane),
         Err(refusal) if refusal.error.is_retriable() => {
@@ -160,7 +161,7 @@ fn append(
     appended
 }
 
-fn try_append(
+async fn try_append(
     broker: &Broker,
     context: &RequestContext,
     to: &Destination<'_>,
@@ -186,7 +187,7 @@ fn try_append(
     };
     refuse_transactions(broker, context, to.transactional_id, &batch)?;
     let terms = ProduceTerms { zstd_allowed: context.api_version >= ZSTD_FROM, follows_refused };
-    partition.append(batch, acks, terms, broker.doors.clock.now())
+    partition.append(&broker.batch_validator, batch, acks, terms, broker.doors.clock.now()).await
 }
 
 /// A transaction that was begun here could never end: there is no coordinator yet to begin one at.
@@ -227,16 +228,16 @@ fn respond(
             (response, wait)
         }
         Err(RefusedBatch { error, message, records }) => {
-            let spoils = |batch_index| BatchIndexAndErrorMessage {
-                batch_index,
-                ..BatchIndexAndErrorMessage::default()
+            let record_error = |RecordError { index, message }| BatchIndexAndErrorMessage {
+                batch_index: index,
+                batch_index_error_message: message,
             };
             let response = PartitionProduceResponse {
                 index,
                 error_code: error,
                 base_offset: Offset(-1),
                 error_message: message,
-                record_errors: records.into_iter().map(spoils).collect(),
+                record_errors: records.into_iter().map(record_error).collect(),
                 ..PartitionProduceResponse::default()
             };
             (response, None)

@@ -3,11 +3,10 @@
 use bytes::Bytes;
 use protocol::{
     Offset,
-    records::{Batch, BatchError, Batches},
+    records::{Batch, BatchError, Batches, DECOMPRESSED_BYTES_MAX},
 };
 
 use super::view::{RawRecord, Stamp};
-use crate::partition::DECOMPRESSED_BYTES_MAX;
 
 /// What a piece of the log says, and up to where it goes.
 #[derive(Debug, Default, PartialEq)]

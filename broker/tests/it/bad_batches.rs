@@ -73,6 +73,43 @@ async fn a_malformed_batch_is_refused_and_leaves_no_trace() {
 }
 
 #[tokio::test]
+async fn the_records_of_a_compressed_batch_are_validated() {
+    let node = TestNode::start(&[]).await;
+    let mut client = node.connect().await;
+    let topic = client.create_topic("t", 1, &[]).await;
+    let mut cases = Vec::new();
+    // Small batches are validated inline, large ones on the blocking pool.
+    for value in ["small".to_owned(), "large".repeat(60_000)] {
+        for codec in Compression::ALL.into_iter().skip(1) {
+            let good = compressed(&[&value, &value], codec);
+            let with_count = |count: i32| {
+                let forged = forge(&good, RECORD_COUNT, &count.to_be_bytes());
+                forge(&forged, LAST_OFFSET_DELTA, &(count - 1).to_be_bytes())
+            };
+            let length = i32::try_from(good.len() - 12 - 3).unwrap();
+            let truncated = forge(&good.slice(..good.len() - 3), LENGTH, &length.to_be_bytes());
+            cases.push(("more than there are", with_count(3), ErrorCode::InvalidRecord));
+            cases.push(("fewer than there are", with_count(1), ErrorCode::InvalidRecord));
+            cases.push(("truncated stream", truncated, ErrorCode::InvalidRecord));
+        }
+    }
+    assert_refused(&mut client, &topic, cases).await;
+}
+
+#[tokio::test]
+async fn a_topic_overrides_the_brokers_limit_of_decompressed_records() {
+    let node = TestNode::start(&["max.decompressed.message.bytes=1000"]).await;
+    let mut client = node.connect().await;
+    let large = compressed(&[&"x".repeat(500_000)], Compression::Zstd);
+    let topic = client.create_topic("brokers-limit", 1, &[]).await;
+    let cases = vec![("too large", large.clone(), ErrorCode::InvalidRecord)];
+    assert_refused(&mut client, &topic, cases).await;
+    let configs = [("max.decompressed.message.bytes", "600000")];
+    let topic = client.create_topic("own-limit", 1, &configs).await;
+    assert_eq!(client.append(&topic, large).await, Offset(0));
+}
+
+#[tokio::test]
 async fn a_request_without_records_is_refused() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;

@@ -1,5 +1,6 @@
 //! ListOffsets over the wire: the ends by name, and the first record at or after a time.
 
+use bytes::Bytes;
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp,
     api::list_offsets::{
@@ -11,7 +12,7 @@ use protocol::{
 
 use crate::{
     client::FIRST_EPOCH,
-    node::TestNode,
+    node::{TestNode, files},
     records::{batch, batch_at, compressed, forge, now},
 };
 
@@ -72,16 +73,22 @@ async fn a_time_leads_into_compressed_batches() {
     assert_eq!(client.list_offset(11, &topic, MAX_TIMESTAMP).await.error_code, ErrorCode::None);
 }
 
-/// What a client compressed badly is its own business: others still find their way by time.
+/// A malformed batch that was stored without validation does not break the search.
 #[tokio::test]
 async fn a_time_leads_to_a_batch_that_cannot_be_decompressed() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
-    client.append(&topic, batch_at(Timestamp(now().0 - 1000), "a")).await;
-    client
-        .append(&topic, forge(&compressed(&["b"], Compression::Gzip), HEADER_SIZE, &[0; 8]))
-        .await;
+    let sound = batch_at(Timestamp(now().0 - 1000), "a");
+    client.append(&topic, sound.clone()).await;
+    client.append(&topic, compressed(&["b"], Compression::Gzip)).await;
+    let log = files(&node.partition_dir("t", 0), ".log").remove(0);
+    let site = node.stop().await;
+    let stored = Bytes::from(std::fs::read(&log).unwrap());
+    let malformed = forge(&stored.slice(sound.len()..), HEADER_SIZE, &[0; 8]);
+    std::fs::write(&log, [&stored[..sound.len()], &malformed].concat()).unwrap();
+    let node = site.start().await;
+    let mut client = node.connect().await;
     let first = client.list_offset(11, &topic, Timestamp(0)).await;
     assert_eq!((first.error_code, first.offset), (ErrorCode::None, Offset(0)));
     let after = client.list_offset(11, &topic, Timestamp(first.timestamp.0 + 1)).await;

@@ -1,11 +1,14 @@
+use std::sync::Arc;
+
+use futures_util::FutureExt;
 use metadata::config::{Layers, Overrides};
 use proptest::prelude::*;
 use protocol::{
     Offset, ProducerEpoch, ProducerId, Sequence,
-    records::{BatchBuilder, BatchOptions, Batches, TimestampType as Stamped},
+    records::{Batch, BatchBuilder, BatchOptions, Batches, TimestampType as Stamped},
 };
 
-use super::*;
+use super::{record_rules::RECORD_ERRORS_MAX, *};
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
 
@@ -33,14 +36,25 @@ fn error(checked: Result<ProducedBatch, RefusedBatch>) -> ErrorCode {
     refused.error
 }
 
-// KIP-467: whoever sent one of the others isn't blamed.
+fn indexes(refused: &RefusedBatch) -> Vec<i32> {
+    refused.records.iter().map(|record| record.index).collect()
+}
+
+/// A batch of one record with so many zeros as its value.
+fn zeros(size: usize, compression: Compression) -> BytesMut {
+    let mut builder = BatchBuilder::new();
+    builder.append(NOW, Some(b"key"), Some(&vec![0; size]), &[]);
+    BytesMut::from(builder.finish(&BatchOptions { compression, ..Default::default() }))
+}
+
+// KIP-467.
 #[test]
-fn the_records_that_spoil_a_batch_are_named() {
+fn the_invalid_records_of_a_batch_are_named() {
     let early = NOW.0 - 5000;
     let settings = [("message.timestamp.before.max.ms", "1000")];
     let sent = batch(&[NOW.0, early, NOW.0, early], &BatchOptions::default());
-    assert_eq!(check(&sent, &settings).unwrap_err().records, [1, 3]);
-    let sent = batch(&[early; SPOILING_RECORDS_MAX + 1], &BatchOptions::default());
+    assert_eq!(indexes(&check(&sent, &settings).unwrap_err()), [1, 3]);
+    let sent = batch(&[early; RECORD_ERRORS_MAX + 1], &BatchOptions::default());
     assert!(check(&sent, &settings).unwrap_err().records.is_empty(), "too many to name");
 
     let mut builder = BatchBuilder::new();
@@ -51,7 +65,24 @@ fn the_records_that_spoil_a_batch_are_named() {
         let options = BatchOptions { compression, ..Default::default() };
         let sent = BytesMut::from(builder.clone().finish(&options));
         let refused = check(&sent, &[("cleanup.policy", "compact")]).unwrap_err();
-        assert_eq!((refused.error, refused.records), (ErrorCode::InvalidRecord, vec![1, 3]));
+        assert_eq!((refused.error, indexes(&refused)), (ErrorCode::InvalidRecord, vec![1, 3]));
+    }
+}
+
+#[test]
+fn every_record_is_checked_and_a_timestamp_error_takes_precedence() {
+    let mut builder = BatchBuilder::new();
+    builder.append(NOW, None, None, &[]);
+    builder.append(Timestamp(NOW.0 - 5000), Some(b"key"), None, &[]);
+    builder.append(NOW, Some(b"key"), None, &[]);
+    let bound = ("message.timestamp.before.max.ms", "1000");
+    for compression in Compression::ALL {
+        let options = BatchOptions { compression, ..Default::default() };
+        let sent = BytesMut::from(builder.clone().finish(&options));
+        assert_eq!(indexes(&check(&sent, &[bound]).unwrap_err()), [1]);
+        let refused = check(&sent, &[bound, ("cleanup.policy", "compact")]).unwrap_err();
+        assert_eq!((refused.error, indexes(&refused)), (ErrorCode::InvalidTimestamp, vec![0, 1]));
+        assert!(refused.records[0].message.as_ref().unwrap().contains("without key"));
     }
 }
 
@@ -76,7 +107,7 @@ fn the_largest_timestamp_is_what_the_records_say_and_not_the_header() {
     assert!(protocol::records::validate(&checked.bytes).is_ok(), "the checksum fits");
 }
 
-/// Sarama's said -1 until 2025, and a compressed batch isn't opened otherwise.
+/// Sarama's said -1 until 2025.
 #[test]
 fn a_largest_timestamp_that_cannot_be_true_is_corrected() {
     for compression in Compression::ALL {
@@ -180,16 +211,23 @@ fn zstd_is_refused_where_the_request_is_too_old_for_it() {
 }
 
 #[test]
-fn a_compressed_batch_of_a_plain_topic_is_not_opened() {
+fn skipping_validation_applies_only_where_the_records_are_not_needed() {
     let lz4 = BatchOptions { compression: Compression::Lz4, ..Default::default() };
     let mut sent = batch(&[NOW.0], &lz4);
     let last = sent.len() - 1;
     sent[last] ^= 0xff;
     let crc = protocol::records::crc32c(&sent[21..]);
     sent[17..21].copy_from_slice(&crc.to_be_bytes());
-    assert!(check(&sent, &[]).is_ok(), "its checksum holds");
-    assert_eq!(error(check(&sent, &[("cleanup.policy", "compact")])), ErrorCode::InvalidRecord);
-    assert_eq!(error(check(&sent, &[("compression.type", "gzip")])), ErrorCode::InvalidRecord);
+    let skipping = |sent: &BytesMut, settings: &[(&str, &str)]| {
+        let validator = BatchValidator::new(false);
+        let checking = validator.check(sent.clone(), Arc::new(config(settings)), true, NOW);
+        checking.now_or_never().expect("a small batch is validated inline")
+    };
+    assert_eq!(error(check(&sent, &[])), ErrorCode::InvalidRecord);
+    assert_eq!(skipping(&sent, &[]).unwrap().bytes, sent);
+    assert_eq!(error(skipping(&sent, &[("cleanup.policy", "compact")])), ErrorCode::InvalidRecord);
+    set_max_timestamp(&mut sent, Stamped::CreateTime, Timestamp(-1));
+    assert_eq!(error(skipping(&sent, &[])), ErrorCode::InvalidRecord, "an implausible header");
 }
 
 /// A few bytes would fill one segment after the other.
@@ -238,16 +276,39 @@ proptest! {
 }
 
 #[test]
-fn a_batch_that_grows_beyond_measure_is_refused_where_it_has_to_be_decompressed() {
-    let limit = 1024 * DECOMPRESSED_TIMES_MAX;
-    for (size, refused) in [(limit / 2, false), (limit + 1, true)] {
-        let mut builder = BatchBuilder::new();
-        builder.append(NOW, Some(b"key"), Some(&vec![0; size]), &[]);
-        let options = BatchOptions { compression: Compression::Gzip, ..Default::default() };
-        let sent = BytesMut::from(builder.finish(&options));
-        assert!(sent.len() <= 1024);
-        let small = ("max.message.bytes", "1024");
-        assert!(check(&sent, &[small]).is_ok(), "nobody needs its records");
-        assert_eq!(check(&sent, &[small, ("cleanup.policy", "compact")]).is_err(), refused);
+fn the_compression_ratio_is_not_limited() {
+    let sent = zeros(4 << 20, Compression::Zstd);
+    assert!(check(&sent, &[("max.message.bytes", "1024"), ("cleanup.policy", "compact")]).is_ok());
+}
+
+#[test]
+fn the_limit_of_decompressed_records_is_exact_and_named() {
+    // Besides the value, the record has 3 bytes of key and 7 of other fields.
+    let limit = [("max.decompressed.message.bytes", "1000")];
+    for compression in Compression::ALL.into_iter().skip(1) {
+        assert!(check(&zeros(990, compression), &limit).is_ok());
+        let refused = check(&zeros(991, compression), &limit).unwrap_err();
+        assert_eq!(refused.error, ErrorCode::InvalidRecord);
+        assert!(refused.message.unwrap().contains("1000 bytes (max.decompressed.message.bytes)"));
     }
+    assert!(check(&zeros(991, Compression::None), &limit).is_ok(), "as in Kafka");
+}
+
+#[test]
+fn a_batch_that_decompresses_to_much_leaves_the_async_worker() {
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build();
+    runtime.unwrap().block_on(async {
+        let (release, held) = std::sync::mpsc::channel::<()>();
+        let _occupied = crate::blocking::begin(move || held.recv());
+        let validator = BatchValidator::new(true);
+        let check = |size| {
+            let sent = zeros(size, Compression::Zstd);
+            Box::pin(validator.check(sent, Arc::new(config(&[])), true, NOW))
+        };
+        assert!(check(1000).now_or_never().unwrap().is_ok());
+        let mut large = check(1 << 20);
+        assert!((&mut large).now_or_never().is_none(), "it waits for the blocking pool");
+        drop(release);
+        assert!(large.await.is_ok());
+    });
 }
