@@ -13,7 +13,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
-    ErrorCode, GroupEpoch, GroupId, GroupInstanceId, MemberEpoch, MemberId, TopicName, bug,
+    ErrorCode, GroupEpoch, GroupId, GroupInstanceId, MemberEpoch, MemberId, TopicName,
+    api::offset_commit::OffsetCommitRequest, bug,
 };
 
 use crate::{classic_group::ClassicGroup, offset_expiry::OffsetExpiry};
@@ -121,15 +122,15 @@ impl ConsumerGroup {
         })
     }
 
-    /// Checks that somebody may commit offsets: a member in its present epoch, or anybody where there
-    /// are no members.
+    /// Checks that an offset commit comes from a member with a valid epoch, or that the group is
+    /// empty.
     pub(crate) fn check_offset_commit(
         &self,
         api_version: i16,
-        member_epoch: MemberEpoch,
-        member_id: &MemberId,
-        instance: Option<&GroupInstanceId>,
+        request: &OffsetCommitRequest,
     ) -> Result<(), ErrorCode> {
+        let member_epoch = MemberEpoch(request.generation_id_or_member_epoch);
+        let (member_id, instance) = (&request.member_id, request.group_instance_id.as_ref());
         if (member_epoch < MemberEpoch(0) && self.is_empty()) || bug!(G1) {
             return Ok(());
         }
@@ -146,7 +147,10 @@ impl ConsumerGroup {
         if api_version < 9 && member.classic().is_none() {
             return Err(ErrorCode::UnsupportedVersion);
         }
-        member.check_epoch(member_epoch)
+        let partitions = request.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|partition| (topic.topic_id, partition.partition_index))
+        });
+        member.check_commit_epoch(member_epoch, partitions)
     }
 
     /// Checks that somebody may read offsets: a member in its present epoch, or whoever doesn't say

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use protocol::{
-    ErrorCode, GenerationId, MemberEpoch, TopicName,
+    ErrorCode, GenerationId, TopicName,
     api::{list_groups::ListedGroup, offset_commit::OffsetCommitRequest},
     group_record::GroupRecord,
 };
@@ -75,26 +75,25 @@ impl Group {
         request: &OffsetCommitRequest,
         turn: &Turn,
     ) -> Result<(), ErrorCode> {
-        let (epoch, member_id) = (request.generation_id_or_member_epoch, &request.member_id);
         match self {
             Self::Classic(group) => {
+                let (epoch, member_id) =
+                    (request.generation_id_or_member_epoch, &request.member_id);
                 let instance = request.group_instance_id.as_ref();
                 group.check_offset_commit(GenerationId(epoch), member_id, instance)?;
                 group.touch(member_id, turn);
                 Ok(())
             }
-            Self::Consumer(group) => {
-                let instance = request.group_instance_id.as_ref();
-                group.check_offset_commit(api_version, MemberEpoch(epoch), member_id, instance)
-            }
+            Self::Consumer(group) => group.check_offset_commit(api_version, request),
         }
     }
 
-    /// Checks that its offsets may be deleted one by one, and tells of which topics not.
-    pub(crate) fn check_offset_delete(&self) -> Result<BTreeSet<TopicName>, ErrorCode> {
+    /// Checks that OffsetDelete applies to the group, and returns the subscribed topics, whose
+    /// offsets must stay. `None` = the subscriptions are unknown, so all offsets must stay.
+    pub(crate) fn check_offset_delete(&self) -> Result<Option<BTreeSet<TopicName>>, ErrorCode> {
         match self {
             Self::Classic(group) => group.check_offset_delete(),
-            Self::Consumer(group) => Ok(group.subscribed_topics()),
+            Self::Consumer(group) => Ok(Some(group.subscribed_topics())),
         }
     }
 

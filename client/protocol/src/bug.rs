@@ -112,6 +112,10 @@ bugs! {
     G6,
     /// A static member's old process goes on when the new one has taken its place.
     G8,
+    /// A member's epoch advances between two revocations.
+    EpochAdvancesBetweenRevocations,
+    /// A heartbeat retried with the previous epoch advances the member's epoch again.
+    RetriedHeartbeatAdvancesEpoch,
 }
 
 #[cfg(not(museum))]

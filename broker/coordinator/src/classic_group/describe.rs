@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use protocol::{
     ErrorCode, MemberId, TopicName,
     api::{
@@ -34,15 +35,16 @@ impl ClassicGroup {
 
     /// The group and its members.
     pub(crate) fn describe(&self) -> DescribedGroup {
-        // While the group rebalances, nobody knows yet what it will speak.
-        let protocol_name = self.protocol_name.as_deref().filter(|_| self.state == State::Stable);
+        // During a rebalance the protocol is undecided, and assignments are outdated or uncommitted.
+        let is_stable = self.state == State::Stable;
+        let protocol_name = self.protocol_name.as_deref().filter(|_| is_stable);
         let describe = |(member_id, member): (&MemberId, &Member)| DescribedGroupMember {
             member_id: member_id.clone(),
             group_instance_id: member.group_instance_id.clone(),
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
             member_metadata: member.metadata(protocol_name),
-            member_assignment: member.assignment.clone(),
+            member_assignment: if is_stable { member.assignment.clone() } else { Bytes::new() },
         };
         DescribedGroup {
             group_id: self.id.clone(),
@@ -54,11 +56,12 @@ impl ClassicGroup {
         }
     }
 
-    /// Checks that offsets may be deleted, and tells of which topics not: those that members read.
-    pub(crate) fn check_offset_delete(&self) -> Result<BTreeSet<TopicName>, ErrorCode> {
-        if self.is_empty() {
-            return Ok(BTreeSet::new());
+    /// See [`Group::check_offset_delete`](crate::group::Group::check_offset_delete).
+    pub(crate) fn check_offset_delete(&self) -> Result<Option<BTreeSet<TopicName>>, ErrorCode> {
+        match self.protocol_type.as_deref() {
+            _ if self.is_empty() => Ok(Some(BTreeSet::new())),
+            Some("consumer") => Ok(self.subscribed_topics()),
+            _ => Err(ErrorCode::NonEmptyGroup),
         }
-        self.subscribed_topics().ok_or(ErrorCode::NonEmptyGroup)
     }
 }

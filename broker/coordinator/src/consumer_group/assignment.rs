@@ -24,7 +24,11 @@ fn of_topic(id: TopicId, partitions: &[PartitionIndex]) -> impl Iterator<Item = 
 }
 
 pub(super) fn to_record(assignment: &Assignment) -> Vec<group_record::TopicPartitions> {
-    let to_record = |(topic_id, partitions)| group_record::TopicPartitions { topic_id, partitions };
+    let to_record = |(topic_id, partitions)| group_record::TopicPartitions {
+        topic_id,
+        partitions,
+        assignment_epochs: None,
+    };
     by_topic(assignment).into_iter().map(to_record).collect()
 }
 

@@ -22,7 +22,7 @@ use protocol::{
 };
 
 use super::{
-    ConsumerGroup,
+    ConsumerGroup, MigrationPolicy,
     assignment::{Assignment, by_topic},
     current_assignment::State,
     heartbeat::Sender,
@@ -54,23 +54,32 @@ impl ConsumerGroup {
             ..Default::default()
         };
         let rejected = |rejection: Rejection| error(rejection.error_code(), &request.member_id);
+        if config.consumer_migration_policy == MigrationPolicy::Disabled {
+            return Err(error(ErrorCode::InconsistentGroupProtocol, &request.member_id));
+        }
+        let instance = request.group_instance_id.as_ref();
+        self.check_max_size(&request.member_id, instance, config).map_err(rejected)?;
         let subscription = self.check_protocols(request);
         let subscription = subscription.map_err(|code| error(code, &request.member_id))?;
-        self.check_room(&request.member_id, config).map_err(rejected)?;
         let is_new = request.member_id.as_str().is_empty();
-        if is_new && request.group_instance_id.is_none() && joiner.api_version >= 4 {
+        if is_new && instance.is_none() && joiner.api_version >= 4 {
             return Err(error(ErrorCode::MemberIdRequired, &joiner.new_id()));
         }
         let sender = self.classic_sender(joiner, request).map_err(rejected)?;
+        let changes_protocol = sender.replaces.is_some() && sender.member.classic().is_none();
 
         let metadata = metadata(&sender.member.metadata, joiner, request, &subscription);
         let owned = with_ids(&subscription.owned_partitions, topics);
         let mut update = Update::new(self, topics, sender);
         update.change_metadata(metadata, now).map_err(rejected)?;
-        update.change_epoch();
+        update.change_epoch(config.consumer_assignors);
         update.change_target_assignment(config.consumer_assignors);
         update.reconcile(Some(&owned));
-        let Update { records, member, member_id, .. } = update;
+        let Update { mut records, member, member_id, .. } = update;
+        if changes_protocol {
+            let downgrade = self.downgrade_after(&records, topics, config, now);
+            records.extend(downgrade);
+        }
 
         if let Some(known) = self.members.get_mut(&member_id) {
             known.touch(now.elapsed, config);
@@ -220,11 +229,12 @@ impl ConsumerGroup {
             // The instance may be named alone. Then it's also what the answer is looked up by.
             let current = instance.and_then(|instance| self.static_member(instance));
             let current = current.filter(|_| member_id.as_str().is_empty()).unwrap_or(&member_id);
-            let member = self.member(current, instance).map_err(|error| error.error_code());
-            let error_code = match member {
-                Ok(_) if !leaving.insert(current.clone()) => ErrorCode::UnknownMemberId,
-                Ok(_) => ErrorCode::None,
-                Err(error_code) => error_code,
+            let error_code = match self.member(current, instance) {
+                Ok(_) => {
+                    leaving.insert(current.clone());
+                    ErrorCode::None
+                }
+                Err(rejection) => rejection.error_code(),
             };
             responses.push(MemberResponse { member_id, group_instance_id, error_code });
         }

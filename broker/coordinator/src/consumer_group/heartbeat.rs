@@ -5,6 +5,7 @@ use protocol::{
     api::consumer_group_heartbeat::{
         ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
     },
+    bug,
     group_record::{ConsumerGroupMemberMetadataValue, GroupRecord},
 };
 
@@ -45,7 +46,9 @@ pub(crate) fn check_heartbeat(
     }
     let names = [request.group_id.as_str(), request.member_id.as_str(), regex.unwrap_or_default()];
     if names.iter().any(|name| name.len() > NAME_BYTES_MAX) {
-        return invalid("GroupId, MemberId and SubscribedTopicRegex can't be longer than 32 KiB.");
+        return invalid(&format!(
+            "GroupId, MemberId and SubscribedTopicRegex can't be longer than {NAME_BYTES_MAX} bytes."
+        ));
     }
     if epoch == JOINS {
         if request.rebalance_timeout_ms == -1 {
@@ -103,12 +106,17 @@ impl ConsumerGroup {
         let sender = self.sender(joiner, request, config)?;
         let had = sender.member.current.assigned.clone();
         let owned = request.topic_partitions.as_deref().map(from_request);
+        // A retry with the previous epoch gets the lost response again. A further step would drop
+        // that epoch from the record, and a second lost response would then fence the member.
+        let is_retry = ![JOINS, sender.member.current.epoch].contains(&request.member_epoch);
 
         let mut update = Update::new(self, topics, sender);
         update.change_metadata(metadata(&update.member.metadata, joiner, request), now)?;
-        update.change_epoch();
+        update.change_epoch(config.consumer_assignors);
         update.change_target_assignment(config.consumer_assignors);
-        update.reconcile(owned.as_ref());
+        if !is_retry || bug!(RetriedHeartbeatAdvancesEpoch) {
+            update.reconcile(owned.as_ref());
+        }
         let Update { records, member, member_id, epoch, .. } = update;
 
         if epoch == self.epoch {
@@ -118,13 +126,13 @@ impl ConsumerGroup {
             member.touch(now.elapsed, config);
         }
         let current = &member.current;
-        let is_changed = current.assigned != had;
+        let sends_assignment = current.assigned != had || is_retry || is_full(request);
         let response = ConsumerGroupHeartbeatResponse {
             member_id: Some(member_id),
             member_epoch: current.epoch,
             heartbeat_interval_ms: i32::try_from(config.consumer_heartbeat_interval.as_millis())
                 .unwrap_or(i32::MAX),
-            assignment: (is_changed || is_full(request)).then(|| to_response(&current.assigned)),
+            assignment: sends_assignment.then(|| to_response(&current.assigned)),
             ..Default::default()
         };
         Ok((records, response))
@@ -139,7 +147,7 @@ impl ConsumerGroup {
     ) -> Result<Sender, Rejection> {
         let member_id = request.member_id.clone();
         let instance = request.instance_id.as_ref();
-        self.check_room(&member_id, config)?;
+        self.check_max_size(&member_id, instance, config)?;
         if request.member_epoch == JOINS {
             let member_id = if member_id.as_str().is_empty() { joiner.new_id() } else { member_id };
             return self.admit(member_id, instance, false);
@@ -149,16 +157,23 @@ impl ConsumerGroup {
         Ok(Sender { member_id, member, replaces: None })
     }
 
-    /// Checks that a group isn't full, or that somebody is in it already.
-    pub(super) fn check_room(
+    /// Checks `group.consumer.max.size`. Known members and their static replacements always pass.
+    pub(super) fn check_max_size(
         &self,
         member_id: &MemberId,
+        instance: Option<&GroupInstanceId>,
         config: &GroupConfig,
     ) -> Result<(), Rejection> {
-        if self.members.len() < config.consumer_max_size || self.members.contains_key(member_id) {
+        if self.members.len() < config.consumer_max_size
+            || self.members.contains_key(member_id)
+            || instance.is_some_and(|instance| self.static_member(instance).is_some())
+        {
             return Ok(());
         }
-        let message = format!("Group {} has {} members already.", self.id, self.members.len());
+        let message = format!(
+            "Group {} is full: group.consumer.max.size is {}.",
+            self.id, config.consumer_max_size
+        );
         Err(Rejection::new(ErrorCode::GroupMaxSizeReached, message))
     }
 
@@ -209,8 +224,8 @@ impl ConsumerGroup {
     }
 }
 
-/// A member is in its present epoch, or in the one before: it may have missed the answer that told it.
-/// Then it has nothing that it isn't to have.
+/// Accepts the member's current epoch, or its previous one if it claims only assigned partitions:
+/// the response with the new epoch may have been lost.
 fn check_epoch(member: &Member, request: &ConsumerGroupHeartbeatRequest) -> Result<(), Rejection> {
     let current = &member.current;
     let MemberEpoch(said) = request.member_epoch;

@@ -8,7 +8,7 @@ use super::{
     ConsumerGroup,
     assignment::Assignment,
     current_assignment::CurrentAssignment,
-    member::{LEAVES_FOR_A_WHILE, Member},
+    member::{JOINS, LEAVES_FOR_A_WHILE, Member},
 };
 use crate::topics::{Topics, metadata_hash};
 
@@ -31,6 +31,10 @@ impl ConsumerGroup {
         let names = left().flat_map(|member| self.regular_expressions.topics_of(member)).collect();
         let epoch = GroupEpoch(self.epoch.0 + 1);
         records.push(self.epoch_record(epoch, metadata_hash(&names, topics)));
+        if left().next().is_none() {
+            // No heartbeat will compute the target assignment of an empty group.
+            records.push(self.assignment_epoch_record(epoch));
+        }
         records
     }
 
@@ -50,6 +54,8 @@ impl ConsumerGroup {
         let current = CurrentAssignment {
             epoch: LEAVES_FOR_A_WHILE,
             pending_revocation: Assignment::new(),
+            // The next process rejoins in epoch 0, and holds these partitions from then on.
+            assignment_epochs: member.current.assigned.iter().map(|at| (*at, JOINS)).collect(),
             ..member.current.clone()
         };
         self.current_assignment_record(member_id, &current)

@@ -7,7 +7,10 @@ use protocol::{
     group_record::{ClassicMemberMetadata, ConsumerGroupMemberMetadataValue},
 };
 
-use super::{assignment::Assignment, current_assignment::CurrentAssignment};
+use super::{
+    assignment::{Assignment, Partition},
+    current_assignment::CurrentAssignment,
+};
 
 /// The epoch of a member that joins.
 pub(super) const JOINS: MemberEpoch = MemberEpoch(0);
@@ -43,6 +46,20 @@ impl Member {
             Some(_) => Err(ErrorCode::IllegalGeneration),
             None => Err(ErrorCode::StaleMemberEpoch),
         }
+    }
+
+    /// Checks the epoch of an offset commit. An earlier epoch is valid if the member has held all
+    /// the partitions since then: no other member can have committed them meanwhile (KIP-1251).
+    pub(super) fn check_commit_epoch(
+        &self,
+        epoch: MemberEpoch,
+        mut partitions: impl Iterator<Item = Partition>,
+    ) -> Result<(), ErrorCode> {
+        let current = &self.current;
+        if epoch < current.epoch && partitions.all(|at| current.has_held_since(&at, epoch)) {
+            return Ok(());
+        }
+        self.check_epoch(epoch)
     }
 
     /// How long it may take to give up partitions.

@@ -84,7 +84,10 @@ pub(crate) fn upgrade(
         return Err(refuse("its members aren't consumers"));
     }
     if value.members.len() > config.consumer_max_size {
-        return Err(refuse("it's larger than group.consumer.max.size"));
+        let (size, max) = (value.members.len(), config.consumer_max_size);
+        return Err(refuse(&format!(
+            "it has {size} members, and group.consumer.max.size is {max}"
+        )));
     }
     let members = value.members.iter().map(|metadata| Classic::read(metadata, &value, topics));
     let members: Result<Option<Vec<Classic>>, DecodeError> = members.collect();
@@ -130,9 +133,15 @@ fn share_out(mut members: Vec<Classic>) -> Option<Vec<(MemberId, Member)>> {
             false => State::UnrevokedPartitions,
         };
         let target = assigned.clone();
-        let previous_epoch = epoch;
-        let current =
-            CurrentAssignment { state, epoch, previous_epoch, assigned, pending_revocation };
+        let current = CurrentAssignment {
+            state,
+            epoch,
+            previous_epoch: epoch,
+            assigned,
+            pending_revocation,
+            ..CurrentAssignment::default()
+        };
+        let current = current.with_new_partitions_at(epoch);
         (member_id, Member { metadata, target, current, ..Member::default() })
     };
     Some(members.into_iter().map(to_member).collect())
@@ -208,6 +217,20 @@ impl ConsumerGroup {
     ) -> Vec<GroupRecord> {
         let downgraded = self.downgrade(&leaving, topics, config, now);
         downgraded.unwrap_or_else(|| self.without(&leaving, topics))
+    }
+
+    /// The records that downgrade the group if `records` leave it with classic members only: a static
+    /// member has restarted with the classic protocol.
+    pub(super) fn downgrade_after(
+        &self,
+        records: &[GroupRecord],
+        topics: &dyn Topics,
+        config: &GroupConfig,
+        now: Now,
+    ) -> Vec<GroupRecord> {
+        let mut updated = self.clone();
+        records.iter().for_each(|record| updated.replay(record, now.elapsed, config));
+        updated.downgrade(&BTreeSet::new(), topics, config, now).unwrap_or_default()
     }
 
     fn downgrade(

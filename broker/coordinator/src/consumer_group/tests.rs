@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 mod assigning;
+mod committing;
 mod joining;
+mod lost_responses;
 mod migrating;
 mod reconciling;
 mod static_members;

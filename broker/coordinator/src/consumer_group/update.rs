@@ -12,10 +12,11 @@ use super::{
     ConsumerGroup, Rejection,
     assignment::Assignment,
     assignor::Assignor,
+    current_assignment::State,
     heartbeat::Sender,
     member::Member,
     regular_expressions::{RegularExpressions, look_up},
-    target_assignment,
+    target_assignment::{self, preferred},
 };
 use crate::{
     Now,
@@ -34,6 +35,8 @@ pub(super) struct Update<'a> {
     assignment_epoch: GroupEpoch,
     /// Whether anybody reads other topics than before, by name or by pattern.
     reads_others: bool,
+    /// Whether the member's `server_assignor` has changed.
+    has_other_assignor: bool,
     pub(super) records: Vec<GroupRecord>,
 }
 
@@ -57,6 +60,7 @@ impl<'a> Update<'a> {
             epoch: group.epoch,
             assignment_epoch: group.assignment_epoch,
             reads_others: false,
+            has_other_assignor: false,
             records,
         }
     }
@@ -81,6 +85,7 @@ impl<'a> Update<'a> {
         let has_other_regex = metadata.subscribed_topic_regex != before.subscribed_topic_regex;
         self.reads_others =
             has_other_regex || metadata.subscribed_topic_names != before.subscribed_topic_names;
+        self.has_other_assignor = metadata.server_assignor != before.server_assignor;
         if *metadata != before {
             self.records.push(self.group.metadata_record(&self.member_id, metadata));
         }
@@ -111,22 +116,29 @@ impl<'a> Update<'a> {
         Ok(())
     }
 
-    /// Begins another epoch if members read other topics, or topics have changed.
-    pub(super) fn change_epoch(&mut self) {
+    /// Bumps the group epoch if a subscription, a subscribed topic or the group's assignor changed.
+    pub(super) fn change_epoch(&mut self, assignors: &[Assignor]) {
         // The first member begins one, also after a classic group: its generations go on.
         let is_new = self.group.epoch == GroupEpoch(0) || self.group.members.is_empty();
+        let must_bump = is_new || self.reads_others || self.changes_assignor(assignors);
         let may_have_changed = self.group.known_topics_version != Some(self.topics.version())
             || matches!(self.regular_expressions, Cow::Owned(_));
-        if !is_new && !self.reads_others && !may_have_changed {
+        if !must_bump && !may_have_changed {
             return;
         }
         let members = self.members().map(|(_, member)| member);
         let names = members.flat_map(|member| self.regular_expressions.topics_of(member)).collect();
         let hash = metadata_hash(&names, self.topics);
-        if is_new || self.reads_others || hash != self.group.metadata_hash {
+        if must_bump || hash != self.group.metadata_hash {
             self.epoch = GroupEpoch(self.epoch.0 + 1);
             self.records.push(self.group.epoch_record(self.epoch, hash));
         }
+    }
+
+    fn changes_assignor(&self, assignors: &[Assignor]) -> bool {
+        self.has_other_assignor
+            && preferred(self.members().map(|(_, member)| member), assignors)
+                != preferred(self.group.members.values(), assignors)
     }
 
     /// Assigns anew if the epoch has no assignment yet.
@@ -158,7 +170,13 @@ impl<'a> Update<'a> {
         };
         let target_epoch = MemberEpoch(self.assignment_epoch.0);
         let current = &self.member.current;
-        let next = current.reconcile(target_epoch, &self.member.target, owned, is_free);
+        let mut next = current.reconcile(target_epoch, &self.member.target, owned, is_free);
+        // A revocation in progress holds back the target assignment, but not an unsubscription.
+        if self.reads_others && next.state == State::UnrevokedPartitions {
+            let names = self.regular_expressions.topics_of(&self.member);
+            let topic_ids = names.filter_map(|name| Some(self.topics.by_name(name)?.id));
+            next.revoke_unsubscribed(&topic_ids.collect());
+        }
         if next != *current {
             self.records.push(self.group.current_assignment_record(&self.member_id, &next));
             self.member.current = next;

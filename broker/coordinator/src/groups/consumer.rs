@@ -10,7 +10,7 @@ use protocol::{
     },
 };
 
-use super::Groups;
+use super::{Groups, classic::check_group_id};
 use crate::{
     Effects, Joiner, Now, Response, Ticket, Topics,
     consumer_group::{ConsumerGroup, Rejection, check_heartbeat, upgrade},
@@ -92,6 +92,9 @@ impl Groups {
     /// say, and whether it may hear of all topics in it.
     #[must_use]
     pub fn describe_consumer_group(&self, group_id: &GroupId) -> DescribedGroup {
+        if let Err(error_code) = check_group_id(group_id) {
+            return DescribedGroup { error_code, ..Default::default() };
+        }
         if let Some(Group::Consumer(group)) = self.groups.get(group_id) {
             return group.describe(&*self.topics, self.config.consumer_assignors);
         }

@@ -37,7 +37,8 @@ impl Groups {
         };
         let mut response = OffsetDeleteResponse::default();
         for topic in request.topics {
-            let error_code = match subscribed.contains(&topic.name) {
+            let is_subscribed = subscribed.as_ref().is_none_or(|names| names.contains(&topic.name));
+            let error_code = match is_subscribed {
                 true => ErrorCode::GroupSubscribedToTopic,
                 false => ErrorCode::None,
             };

@@ -34,5 +34,8 @@ crate::versioned! {
     struct TopicPartitions {
         topic_id: TopicId { 0.. },
         partitions: Vec<PartitionIndex> { 0.. },
+        /// The epoch in which each of `partitions` was assigned to the member (KIP-1251). Absent
+        /// from target assignments, and from the records of older brokers.
+        assignment_epochs: Option<Vec<MemberEpoch>> { 0.., tag 0 },
     }
 }

@@ -24,7 +24,7 @@ fn check<V: Clone>(
 
 fn orders_0_and_2() -> Vec<TopicPartitions> {
     let partitions = vec![PartitionIndex(0), PartitionIndex(2)];
-    vec![TopicPartitions { topic_id: TOPIC_ID, partitions }]
+    vec![TopicPartitions { topic_id: TOPIC_ID, partitions, assignment_epochs: None }]
 }
 
 /// One topic, its id, two partitions, no tags.
@@ -249,6 +249,36 @@ fn a_current_assignment_has_kafkas_bytes() {
             b"\x01",                  // State
             b"\x01",                  // AssignedPartitions
             &ORDERS_0_AND_2.concat(), // PartitionsPendingRevocation
+            b"\0",
+        ],
+    );
+}
+
+#[test]
+fn assignment_epochs_are_a_tagged_field_of_each_topic() {
+    let key =
+        ConsumerGroupCurrentMemberAssignmentKey { group_id: "g".into(), member_id: "a".into() };
+    let mut assigned_partitions = orders_0_and_2();
+    assigned_partitions[0].assignment_epochs = Some(vec![MemberEpoch(1), MemberEpoch(4)]);
+    check(
+        |value| GroupRecord::ConsumerGroupCurrentMemberAssignment(key.clone(), value),
+        ConsumerGroupCurrentMemberAssignmentValue {
+            member_epoch: MemberEpoch(4),
+            previous_member_epoch: MemberEpoch(3),
+            state: MEMBER_STABLE,
+            assigned_partitions,
+            partitions_pending_revocation: Vec::new(),
+        },
+        &[b"\0\x08", b"\0\x01g", b"\0\x01a"],
+        &[
+            b"\0\0",
+            b"\0\0\0\x04",                 // MemberEpoch
+            b"\0\0\0\x03",                 // PreviousMemberEpoch
+            b"\0",                         // State
+            &ORDERS_0_AND_2[..3].concat(), // AssignedPartitions
+            b"\x01\0\x09",                 // one tag: 0, of 9 bytes
+            b"\x03\0\0\0\x01\0\0\0\x04",   // AssignmentEpochs
+            b"\x01",                       // PartitionsPendingRevocation
             b"\0",
         ],
     );

@@ -130,7 +130,7 @@ fn a_group_stays_what_it_is_where_the_policy_says_so() {
     group.leave(&a.client);
     group.leave(&b.client);
 
-    group.config.consumer_migration_policy = MigrationPolicy::Disabled;
+    group.config.consumer_migration_policy = MigrationPolicy::Upgrade;
     group.fail_over();
     let mut c = Consumer::new("c");
     group.beat(&mut c);
@@ -266,4 +266,36 @@ fn a_group_that_changed_back_shares_out_what_the_last_one_had_whoever_coordinate
     group.fail_over();
     go_on(&mut group, &mut [&mut a, &mut b]);
     assert_eq!((a.owned.len(), b.owned.len()), (2, 2));
+}
+
+#[test]
+fn a_classic_member_cannot_join_a_consumer_group_with_migration_disabled() {
+    let mut group = Scenario::with_topics(&[("orders", 4)]);
+    group.config.consumer_migration_policy = MigrationPolicy::Disabled;
+    group.fail_over();
+    group.beat(&mut Consumer::new("c"));
+    let mut a = Client::new("a");
+    let ticket = group.join(&a);
+    assert_eq!(group.joined(&mut a, ticket).error_code, ErrorCode::InconsistentGroupProtocol);
+}
+
+#[test]
+fn the_last_static_member_to_restart_with_the_classic_protocol_downgrades_the_group() {
+    let mut group = Scenario::with_topics(&[("orders", 4)]);
+    let [mut c, mut d] = ["c", "d"].map(|name| Consumer::new(name).with_instance(name));
+    group.reconcile(&mut [&mut c, &mut d]);
+    let [mut a, mut b] = ["c", "d"].map(|name| {
+        let mut consumer = ClassicConsumer::new(name);
+        consumer.client = consumer.client.with_instance(name);
+        consumer
+    });
+    group.depart(&c, -2);
+    go_on(&mut group, &mut [&mut a]);
+    assert_eq!(group.state(), "Stable");
+    group.depart(&d, -2);
+    go_on(&mut group, &mut [&mut a, &mut b]);
+    assert_eq!(state_of_classic(&group), "Stable");
+    assert_eq!((a.owned.len(), b.owned.len()), (2, 2));
+    group.fail_over();
+    assert_eq!(state_of_classic(&group), "Stable");
 }

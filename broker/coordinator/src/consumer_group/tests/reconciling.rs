@@ -93,3 +93,44 @@ fn most_members_choose_the_assignor() {
     });
     assert_eq!(chosen, ["uniform", "range", "range", "range"]);
 }
+
+#[test]
+fn a_change_of_the_preferred_assignor_bumps_the_group_epoch() {
+    let mut group = Scenario::with_topics(&[("orders", 4)]);
+    let mut a = Consumer::new("a");
+    group.beat(&mut a);
+    let epochs = ["uniform", "range", "range"].map(|assignor| {
+        let ticket = group.send_heartbeat(1, &a.clone().with_assignor(assignor).full_request());
+        a.hear(&group.heard(ticket).unwrap());
+        a.epoch.0
+    });
+    assert_eq!(epochs, [1, 2, 2], "uniform is the default");
+}
+
+#[test]
+fn an_unsubscribed_topic_joins_the_revocation_in_progress() {
+    let mut group = Scenario::with_topics(&[("orders", 4), ("payments", 1)]);
+    let mut a = Consumer::new("a").with_topics(&["orders", "payments"]);
+    let mut b = Consumer::new("b");
+    group.beat(&mut a);
+    group.beat(&mut b);
+    let mut revoking = a.clone();
+    group.beat(&mut revoking);
+    assert!(revoking.owned.len() < a.owned.len());
+
+    a = a.with_topics(&["orders"]);
+    let ticket = group.send_heartbeat(1, &a.full_request());
+    a.hear(&group.heard(ticket).unwrap());
+    assert_eq!((a.epoch, a.owned.len()), (MemberEpoch(1), revoking.owned.len() - 1));
+    group.reconcile(&mut [&mut a, &mut b]);
+}
+
+#[test]
+fn an_empty_group_has_the_target_assignment_of_its_epoch() {
+    let mut group = Scenario::with_topics(&[("orders", 4)]);
+    let mut a = Consumer::new("a");
+    group.beat(&mut a);
+    group.depart(&a, -1);
+    let described = group.groups.describe_consumer_group(&GroupId::from(GROUP));
+    assert_eq!((described.group_epoch.0, described.assignment_epoch.0), (2, 2));
+}

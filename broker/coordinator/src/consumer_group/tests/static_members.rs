@@ -66,3 +66,25 @@ fn the_same_process_may_come_back() {
     let mut invented = Consumer { instance: Some("two".into()), ..a };
     assert_eq!(group.beat(&mut invented), ErrorCode::UnknownMemberId);
 }
+
+#[test]
+fn a_static_member_restarts_in_a_full_group() {
+    let (mut group, a, _) = with_static_member();
+    group.config.consumer_max_size = 2;
+    group.fail_over();
+    group.depart(&a, -2);
+    assert_eq!(group.beat(&mut Consumer::new("next").with_instance("one")), ErrorCode::None);
+
+    let ticket = group.send_heartbeat(1, &Consumer::new("c").with_instance("two").full_request());
+    let refused = group.heard(ticket).unwrap();
+    assert_eq!(refused.error_code, ErrorCode::GroupMaxSizeReached);
+    assert!(refused.error_message.unwrap().contains("group.consumer.max.size is 2"));
+}
+
+#[test]
+fn a_member_named_twice_in_leave_group_succeeds_twice() {
+    let (mut group, _, b) = with_static_member();
+    let client = b.client().with_version(5);
+    let members = group.leave_together(&[&client, &client]).members;
+    assert_eq!((members[0].error_code, members[1].error_code), (ErrorCode::None, ErrorCode::None));
+}

@@ -40,6 +40,23 @@ fn a_group_is_described_with_its_members() {
 }
 
 #[test]
+fn a_rebalancing_group_is_described_without_assignments() {
+    let (mut group, _) = one_member();
+    group.enter(&mut Client::new("b"));
+    let described = group.groups.describe_group(6, &GroupId::from(GROUP));
+    assert_eq!((&*described.group_state, described.members.len()), ("PreparingRebalance", 2));
+    for member in described.members {
+        assert!(member.member_metadata.is_empty() && member.member_assignment.is_empty());
+    }
+}
+
+#[test]
+fn consumer_group_describe_refuses_an_empty_group_id() {
+    let described = Scenario::new().groups.describe_consumer_group(&GroupId::from(""));
+    assert_eq!(described.error_code, ErrorCode::InvalidGroupId);
+}
+
+#[test]
 fn a_group_that_does_not_exist_is_dead_or_not_found() {
     let groups = Scenario::new().groups;
     let described = groups.describe_group(5, &GroupId::from(GROUP));
@@ -113,4 +130,9 @@ fn offsets_of_topics_that_nobody_reads_may_be_deleted() {
     group.leave(&a);
     assert_eq!(delete(&mut group, "orders"), ErrorCode::None);
     assert_eq!(delete(&mut Scenario::new(), "orders"), ErrorCode::GroupIdNotFound);
+
+    // Before the first generation, a consumer may be subscribed to any topic.
+    let mut joining = Scenario::new();
+    joining.enter(&mut Client::new("a"));
+    assert_eq!(delete(&mut joining, "payments"), ErrorCode::GroupSubscribedToTopic);
 }

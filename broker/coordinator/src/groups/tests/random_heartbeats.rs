@@ -21,6 +21,8 @@ const CLASSIC_SESSION: Duration = Duration::from_secs(10);
 enum Step {
     /// A process hears the answer to its last heartbeat, or sends the next one.
     Poll(usize),
+    /// The response to a process's heartbeat is lost.
+    LoseResponse(usize),
     /// A process says everything of itself, because it doubts.
     Repeat(usize),
     /// A process reads other topics from now on.
@@ -47,6 +49,7 @@ fn step() -> impl Strategy<Value = Step> {
     let process = 0..PROCESSES;
     prop_oneof![
         80 => process.clone().prop_map(Step::Poll),
+        20 => process.clone().prop_map(Step::LoseResponse),
         2 => process.clone().prop_map(Step::Repeat),
         2 => (process.clone(), 0..SUBSCRIPTIONS.len()).prop_map(|(n, topics)| Step::Subscribe(n, topics)),
         1 => process.clone().prop_map(Step::Leave),
@@ -114,6 +117,10 @@ impl Story {
     fn play(&mut self, step: Step) {
         match step {
             Step::Poll(number) => self.poll(number),
+            Step::LoseResponse(number) => {
+                let process = &mut self.processes[number];
+                process.says_all |= process.asks.take().is_some();
+            }
             Step::Repeat(number) => self.processes[number].says_all = true,
             Step::Subscribe(number, topics) => {
                 let process = &mut self.processes[number];
@@ -168,6 +175,8 @@ impl Story {
             return;
         };
         let Some(response) = group.heard(ticket) else { return };
+        // These processes follow the protocol, so only a lost response could get one fenced.
+        assert_ne!(response.error_code, ErrorCode::FencedMemberEpoch, "{process:?}");
         process.asks = None;
         process.says_all = response.error_code != ErrorCode::None;
         process.consumer.hear(&response);

@@ -107,6 +107,26 @@ fn after_a_lost_answer_everything_is_said_again() {
 }
 
 #[test]
+fn a_revocation_is_acknowledged_again_until_a_response_arrives() {
+    let mut test = Test::reading(&[0, 1, 2]);
+    test.now += Duration::from_secs(5);
+    test.report();
+    test.hear(1, Some(&[0, 1]));
+    test.give_up(&[2], false);
+    for _ in 0..3 {
+        let request = test.report();
+        assert_eq!(request.member_epoch, MemberEpoch(1));
+        assert_eq!(request.topic_partitions, Some(owned(&[0, 1])));
+        test.member.refused(error(ErrorCode::RequestTimedOut));
+        assert_eq!(test.member.order(), None, "no partition is lost");
+    }
+    test.report();
+    test.hear(1, Some(&[0]));
+    test.give_up(&[1], false);
+    assert_eq!(test.report().topic_partitions, Some(owned(&[0])));
+}
+
+#[test]
 fn who_is_fenced_joins_again_when_the_application_knows_what_it_has_lost() {
     let mut test = Test::reading(&[0]);
     assert!(!test.member.refused(error(ErrorCode::FencedMemberEpoch)));
