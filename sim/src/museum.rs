@@ -35,6 +35,9 @@ const LEFT_ALONE: &str = "a_follower_that_is_left_alone_shows_what_was_acknowled
 /// The one whose members have nothing to fear but each other.
 const OWNERS: &str = "a_partition_has_one_owner_at_a_time_among_members_that_are_well";
 
+/// The scenario that loses ConsumerGroupHeartbeat responses.
+const LOST_HEARTBEATS: &str = "lost_heartbeat_responses_fence_no_member";
+
 /// The one whose new coordinator knows less than it has.
 const TRAILING: &str = "a_new_coordinator_tells_nothing_before_it_knows_everything";
 
@@ -115,6 +118,7 @@ macro_rules! exhibits {
 exhibits! {
     r1, r2, r3, r4, r5, r6, r7, r8, r9, r10, r12, r16, r17, r18, r19, r20, q1, q2, q8, q10, q11,
     q12, q13, q14, q15, s1, s2, s3, s5, s7, s8, s9, s10, t3, t4, g1, g2, g3, g4, g5, g6, g8,
+    epoch_advances_between_revocations, retried_heartbeat_advances_epoch,
 }
 
 /// The bug of that id.

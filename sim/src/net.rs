@@ -5,7 +5,7 @@
 //! each other's deaths is what TCP tells: a process that dies closes its ends; a machine that loses
 //! its power falls silent, and resets the connections that it doesn't remember once it's back. What
 //! TCP never does, and clients that try again do: a request that was sent may come once more, much
-//! later, on another connection.
+//! later, on another connection. A connection may also break between a request and its response.
 
 mod connection;
 mod requests;
@@ -70,6 +70,9 @@ struct State {
     without_power: BTreeSet<IpAddr>,
     last_port: Option<u16>,
     recent: Recent,
+    /// The probability with which a response is lost, by API key.
+    response_loss: BTreeMap<i16, f64>,
+    responses_lost: u64,
     /// How often everything was mended.
     mends: u64,
 }
@@ -142,6 +145,18 @@ impl Network {
         self.state().slowness.remove(&(from, to));
     }
 
+    /// Loses responses of an API with the given probability, until [`Network::mend`]. The server
+    /// handles the request, and the connection is reset in place of the response.
+    pub fn lose_responses(&self, api: ApiKey, probability: f64) {
+        self.state().response_loss.insert(api as i16, probability);
+    }
+
+    /// How many responses [`Network::lose_responses`] has picked so far.
+    #[must_use]
+    pub fn responses_lost(&self) -> u64 {
+        self.state().responses_lost
+    }
+
     /// Mends all links. What was to come once more doesn't any more.
     pub fn mend(&self) {
         let mut state = self.state();
@@ -149,6 +164,7 @@ impl Network {
         state.port_cuts.clear();
         state.unreachable.clear();
         state.slowness.clear();
+        state.response_loss.clear();
         state.mends += 1;
     }
 
@@ -257,6 +273,15 @@ impl Network {
 
     fn is_blocked(&self, link: Link, service: Service) -> bool {
         self.state().is_blocked(link, service)
+    }
+
+    /// Decides whether the response to this request is lost.
+    fn loses_response(&self, request: &Request) -> bool {
+        let mut state = self.state();
+        let probability = request.api_key().and_then(|key| state.response_loss.get(&key));
+        let is_lost = probability.is_some_and(|probability| thread_rng().gen_bool(*probability));
+        state.responses_lost += u64::from(is_lost);
+        is_lost
     }
 
     fn note_request(&self, request: Request) {

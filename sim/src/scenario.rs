@@ -167,6 +167,9 @@ scenarios! {
     STORIES_OF_QUIET_GROUPS on (group_members::with_short_memory_for_offsets) {
         group_members::the_offsets_of_a_group_with_members_do_not_expire,
     }
+    LOST_RESPONSES on (owners::with_long_sessions) {
+        owners::lost_heartbeat_responses_fence_no_member,
+    }
     STORIES_OF_FIVE on (power::five_brokers) {
         power::what_all_replicas_have_survives_the_power_loss_of_all_but_one_of_the_minimum,
     }
@@ -234,6 +237,7 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
                 GROUP_STORIES_WITH_CONTROLLERS_APART,
                 STORIES_OF_THE_OFFSETS,
                 STORIES_OF_QUIET_GROUPS,
+                LOST_RESPONSES,
                 STORIES_OF_FIVE,
                 STORIES_OF_FIVE_CONTROLLERS,
                 STORIES_OF_INTRODUCED_CONTROLLERS,

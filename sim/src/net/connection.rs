@@ -42,6 +42,8 @@ pub(super) struct Connection {
     reset: Notify,
     /// Nothing gets through any more, and neither end knows.
     is_silent: AtomicBool,
+    /// The connection is reset in place of the next bytes from the server.
+    loses_response: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -71,6 +73,7 @@ impl Connection {
             is_reset: AtomicBool::new(false),
             reset: Notify::new(),
             is_silent: AtomicBool::new(false),
+            loses_response: AtomicBool::new(false),
         });
         let (near_end, near) = tokio::io::duplex(WINDOW_BYTES);
         let (far_end, far) = tokio::io::duplex(WINDOW_BYTES);
@@ -168,8 +171,14 @@ async fn carry_one_way(
             let _already_closed = to.shutdown().await;
             return Ok(());
         }
-        if let Some(requests) = &mut requests {
-            requests.take(&buffer[..read], |request| network.note_request(request));
+        match &mut requests {
+            Some(requests) => requests.take(&buffer[..read], |request| {
+                let is_lost = network.loses_response(&request);
+                connection.loses_response.fetch_or(is_lost, Ordering::SeqCst);
+                network.note_request(request);
+            }),
+            None if connection.loses_response.load(Ordering::SeqCst) => return Err(Reset),
+            None => {}
         }
         to.write_all(&buffer[..read]).await.map_err(|_| Reset)?;
     }

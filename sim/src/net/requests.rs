@@ -29,12 +29,26 @@ pub struct Request {
     pub(super) frame: Vec<u8>,
 }
 
+impl Request {
+    pub(super) fn api_key(&self) -> Option<i16> {
+        self.frame[4..].first_chunk::<2>().map(|key| i16::from_be_bytes(*key))
+    }
+
+    fn may_be_duplicated(&self) -> bool {
+        self.frame.len() <= FRAME_BYTES_MAX
+            && self.api_key().is_some_and(|key| !WISHES.contains(&key))
+    }
+}
+
 /// The last requests.
 #[derive(Debug, Default)]
 pub(super) struct Recent(VecDeque<Request>);
 
 impl Recent {
     pub(super) fn note(&mut self, request: Request) {
+        if !request.may_be_duplicated() {
+            return;
+        }
         if self.0.len() == RECENT_MAX {
             self.0.pop_front();
         }
@@ -49,7 +63,7 @@ impl Recent {
 
     /// The last one of a machine to an API.
     pub(super) fn last(&self, from: IpAddr, api: ApiKey) -> Option<Request> {
-        let is_it = |it: &&Request| it.from == from && api_key(&it.frame) == Some(api as i16);
+        let is_it = |it: &&Request| it.from == from && it.api_key() == Some(api as i16);
         self.0.iter().rev().find(is_it).cloned()
     }
 }
@@ -74,9 +88,7 @@ impl Framing {
         while let Some(len) = self.next_frame_len() {
             let rest = self.partial.split_off(len);
             let frame = std::mem::replace(&mut self.partial, rest);
-            if may_come_again(&frame) {
-                hand_on(Request { from: self.from, to: self.to, frame });
-            }
+            hand_on(Request { from: self.from, to: self.to, frame });
         }
     }
 
@@ -86,14 +98,6 @@ impl Framing {
         let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
         (rest.len() >= length).then_some(4 + length)
     }
-}
-
-fn api_key(frame: &[u8]) -> Option<i16> {
-    frame[4..].first_chunk::<2>().map(|key| i16::from_be_bytes(*key))
-}
-
-fn may_come_again(frame: &[u8]) -> bool {
-    frame.len() <= FRAME_BYTES_MAX && api_key(frame).is_some_and(|key| !WISHES.contains(&key))
 }
 
 #[cfg(test)]
@@ -123,7 +127,9 @@ mod tests {
     }
 
     #[test]
-    fn a_wish_comes_once() {
-        assert!(requests_of(&[&[0, 0, 0, 3, 0, 19, 7]]).is_empty());
+    fn create_topics_is_never_duplicated() {
+        let mut recent = Recent::default();
+        framing().take(&[0, 0, 0, 3, 0, 19, 7], |request| recent.note(request));
+        assert!(recent.0.is_empty());
     }
 }

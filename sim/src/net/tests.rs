@@ -229,3 +229,20 @@ fn a_slow_link_delivers_late_until_it_is_mended() {
         }
     });
 }
+
+#[test]
+fn a_lost_response_resets_the_connection_after_the_request_arrived() {
+    simulate(0, async |network| {
+        network.lose_responses(ApiKey::Heartbeat, 1.0);
+        let (mut far, mut near) = connected(&network).await;
+        for (api, is_lost) in [(ApiKey::Metadata, false), (ApiKey::Heartbeat, true)] {
+            near.write_u32(2).await.unwrap();
+            near.write_i16(api as i16).await.unwrap();
+            far.read_exact(&mut [0; 6]).await.unwrap();
+            far.write_u8(7).await.unwrap();
+            let received = near.read_u8().await.map_err(|error| error.kind());
+            assert_eq!(received, if is_lost { Err(io::ErrorKind::ConnectionReset) } else { Ok(7) });
+        }
+        assert_eq!(network.responses_lost(), 1);
+    });
+}

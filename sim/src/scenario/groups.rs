@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 use anyhow::{Result, ensure};
 use client::{Admin, Cluster, ConfigResource, admin::ConfigChange};
 use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
+use protocol::ApiKey;
 use tokio::time::sleep;
 
 use super::cluster::named;
@@ -32,6 +33,18 @@ const CHAOS_TIME: Duration = Duration::from_secs(60);
 
 /// How long everybody works on when nothing goes wrong any more.
 const PEACE_TIME: Duration = Duration::from_secs(2);
+
+/// The requests of group members, whose responses half of the seeds lose.
+const MEMBER_APIS: [ApiKey; 5] = [
+    ApiKey::JoinGroup,
+    ApiKey::SyncGroup,
+    ApiKey::Heartbeat,
+    ApiKey::ConsumerGroupHeartbeat,
+    ApiKey::OffsetCommit,
+];
+
+/// The probability with which each of those responses is lost.
+const RESPONSE_LOSS: f64 = 0.05;
 
 const WRITERS: &[Writer] =
     &[PATIENT, Writer { number: 2, addressing: Addressing::Keyed, ..PATIENT }];
@@ -99,6 +112,11 @@ async fn swarm(world: World, storm: &Storm) -> Result<()> {
     }
     let registers = Registers::start(&world, &partitions[0], &curtain).await?;
 
+    if !storm.repertoire.is_empty() && thread_rng().gen_bool(0.5) {
+        for api in MEMBER_APIS {
+            world.network.lose_responses(api, RESPONSE_LOSS);
+        }
+    }
     storm.rage(&world, CHAOS_TIME).await?;
     nemesis::heal(&world).await?;
     members.settle();

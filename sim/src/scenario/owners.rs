@@ -1,5 +1,5 @@
-//! The story of members that are all well, in a cluster that is: among them a partition has one owner at a time,
-//! from the moment on at which the member is told, until it's told otherwise.
+//! Healthy members that join and leave a group in a healthy cluster. Their rebalance listeners
+//! must show one owner per partition at a time, and no member is ever fenced.
 
 use std::{
     collections::BTreeMap,
@@ -11,17 +11,18 @@ use anyhow::{Context, Result, ensure};
 use client::{GroupConsumer, GroupOptions, Rebalance, RebalanceListener, Told};
 use futures_util::future::ready;
 use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
-use protocol::{TopicName, TopicPartition};
+use protocol::{ApiKey, TopicName, TopicPartition};
 use tokio::time::{sleep, timeout};
 
-use super::ledger::demand;
+use super::{ledger::demand, three_nodes};
 use crate::{
+    shape::Shape,
     workload::{Curtain, Flush, create, members::Sharing, small_topic},
     world::World,
 };
 
-const PARTITIONS: i32 = 6;
-const SEATS: u32 = 4;
+/// The probability with which a ConsumerGroupHeartbeat response is lost.
+const RESPONSE_LOSS: f64 = 0.3;
 
 /// How long members come and go.
 const COMING_AND_GOING: Duration = Duration::from_secs(40);
@@ -31,20 +32,61 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 const POLL_TIME_MAX: Duration = Duration::from_millis(100);
 
+/// The group whose members join and leave.
+#[derive(Clone, Copy, Debug)]
+struct Workload {
+    sharing: Sharing,
+    partitions: i32,
+    seats: u32,
+    /// How long a rebalance listener may take to revoke partitions.
+    revocation_time_max: Duration,
+}
+
+/// Sessions outlast any plausible run of lost responses, so a fenced member is a bug.
+pub(super) fn with_long_sessions() -> Shape {
+    three_nodes()
+        .with("offsets.topic.replication.factor=3")
+        .with("offsets.topic.num.partitions=1")
+        .with("group.consumer.min.heartbeat.interval.ms=100")
+        .with("group.consumer.heartbeat.interval.ms=400")
+}
+
 /// They come and leave as applications do that are started and stopped.
 pub(super) async fn a_partition_has_one_owner_at_a_time_among_members_that_are_well(
     world: World,
 ) -> Result<()> {
-    world.start().await?;
-    let cluster = world.client().await?;
-    let topic = create(&cluster, small_topic("orders", PARTITIONS, Flush::Sometime)).await?;
-    let topic = topic[0].topic.clone();
     let ways = [Sharing::Eager, Sharing::Cooperative, Sharing::Assigned, Sharing::Changing];
     let sharing = *ways.choose(&mut thread_rng()).expect("there are some");
+    let revocation_time_max = Duration::ZERO;
+    run(&world, Workload { sharing, partitions: 6, seats: 4, revocation_time_max }).await
+}
+
+/// Slow revocations let the target assignment change at every step of a reconciliation, and the
+/// response of any step may be lost.
+pub(super) async fn lost_heartbeat_responses_fence_no_member(world: World) -> Result<()> {
+    world.network.lose_responses(ApiKey::ConsumerGroupHeartbeat, RESPONSE_LOSS);
+    let workload = Workload {
+        sharing: Sharing::Assigned,
+        partitions: 24,
+        seats: 6,
+        revocation_time_max: Duration::from_secs(2),
+    };
+    run(&world, workload).await?;
+    let lost = world.network.responses_lost();
+    ensure!(lost > 20, "only {lost} responses were lost");
+    Ok(())
+}
+
+async fn run(world: &World, workload: Workload) -> Result<()> {
+    let Workload { sharing, partitions, seats, .. } = workload;
+    world.start().await?;
+    let cluster = world.client().await?;
+    let topic = create(&cluster, small_topic("orders", partitions, Flush::Sometime)).await?;
+    let topic = topic[0].topic.clone();
     let (owners, curtain) = (Arc::<Owners>::default(), Curtain::default());
-    let seats = (0..SEATS).map(|seat| {
+    let seats = (0..seats).map(|seat| {
         let (world, topic) = (world.clone(), topic.clone());
-        tokio::spawn(come_and_go(world, topic, seat, sharing, owners.clone(), curtain.clone()))
+        tokio::spawn(come_and_go(world, topic, seat, workload, owners.clone(), curtain.clone()))
     });
     let seats: Vec<_> = seats.collect();
     sleep(COMING_AND_GOING).await;
@@ -53,8 +95,9 @@ pub(super) async fn a_partition_has_one_owner_at_a_time_among_members_that_are_w
         timeout(PATIENCE, seat).await.context("a member doesn't leave")?.context("cancelled")??;
     }
     let register = owners.open();
+    let fenced = format!("{sharing:?}: members lost {:?}", register.lost);
+    demand(register.lost.is_empty(), "live member fenced", &fenced)?;
     demand(register.twins.is_empty(), "G1", &format!("{sharing:?}: {:?}", register.twins))?;
-    ensure!(register.lost.is_empty(), "{sharing:?}: members lost {:?}", register.lost);
     ensure!(register.handovers > 20, "only {} partitions were given out", register.handovers);
     Ok(())
 }
@@ -63,7 +106,7 @@ async fn come_and_go(
     world: World,
     topic: TopicName,
     seat: u32,
-    sharing: Sharing,
+    Workload { sharing, revocation_time_max, .. }: Workload,
     owners: Arc<Owners>,
     curtain: Curtain,
 ) -> Result<()> {
@@ -71,7 +114,8 @@ async fn come_and_go(
         if curtain.has_fallen() {
             break;
         }
-        let listener = Listener { member: (seat, life), owners: owners.clone() };
+        let listener =
+            Listener { member: (seat, life), owners: owners.clone(), revocation_time_max };
         let options = sharing.options(GroupOptions {
             heartbeat_interval: Duration::from_millis(300),
             listener: Some(Arc::new(listener)),
@@ -116,6 +160,7 @@ impl Owners {
 struct Listener {
     member: MemberName,
     owners: Arc<Owners>,
+    revocation_time_max: Duration,
 }
 
 impl RebalanceListener for Listener {
@@ -131,13 +176,17 @@ impl RebalanceListener for Listener {
     }
 
     fn revoked<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
-        let mut register = self.owners.open();
-        for partition in rebalance.partitions() {
-            if register.owners.get(partition) == Some(&self.member) {
-                register.owners.remove(partition);
+        let time = thread_rng().gen_range(Duration::ZERO..=self.revocation_time_max);
+        Box::pin(async move {
+            sleep(time).await;
+            let mut register = self.owners.open();
+            for partition in rebalance.partitions() {
+                if register.owners.get(partition) == Some(&self.member) {
+                    register.owners.remove(partition);
+                }
             }
-        }
-        Box::pin(ready(Ok(())))
+            Ok(())
+        })
     }
 
     fn lost<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {

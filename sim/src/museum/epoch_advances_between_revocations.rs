@@ -1,0 +1,17 @@
+//! A member's epoch advances between two revocations.
+//!
+//! The member acknowledges one revocation, and the response carries both a new epoch and the next
+//! revocation. If that response is lost, the retry claims revoked partitions in the previous epoch.
+//! The member is fenced, and its uncommitted records are processed twice (KAFKA-19974).
+
+use protocol::Bug;
+
+use super::{Exhibit, LOST_HEARTBEATS, Tier};
+
+pub(super) const EXHIBIT: Exhibit = Exhibit {
+    bug: Bug::EpochAdvancesBetweenRevocations,
+    title: "A member's epoch advances between two revocations",
+    tier: Tier::A,
+    hunting_ground: LOST_HEARTBEATS,
+    properties: &["live member fenced"],
+};

@@ -1,0 +1,17 @@
+//! A retried heartbeat advances the member's epoch again.
+//!
+//! The coordinator remembers one previous epoch. If it reconciles a member that retries with that
+//! epoch, it overwrites the only epoch that the member knows, and a second lost response gets the
+//! member fenced. The retry must get the lost response again.
+
+use protocol::Bug;
+
+use super::{Exhibit, LOST_HEARTBEATS, Tier};
+
+pub(super) const EXHIBIT: Exhibit = Exhibit {
+    bug: Bug::RetriedHeartbeatAdvancesEpoch,
+    title: "A retried heartbeat advances the member's epoch again",
+    tier: Tier::A,
+    hunting_ground: LOST_HEARTBEATS,
+    properties: &["live member fenced"],
+};
