@@ -79,7 +79,7 @@ impl Acceptor {
                     continue;
                 }
             };
-            // A listener for both takes IPv4 clients for IPv6 ones.
+            // Any dual-stack `Net` may report IPv4 peers as IPv4-mapped IPv6 addresses.
             let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
             let Some(seat) = seats.take(peer.ip()) else {
                 warn!(%peer, "too many connections from this address (max.connections.per.ip)");

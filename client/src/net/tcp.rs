@@ -7,6 +7,7 @@ use std::{
 };
 
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use socket2::SockRef;
 use system_tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::time::timeout;
 
@@ -16,7 +17,8 @@ use super::{Listener, Net, Stream};
 ///
 /// Both ends of every connection send without delay: Nagle's algorithm and delayed
 /// acknowledgements together cost 40 to 90 ms per small write. A listener binds with
-/// `SO_REUSEADDR`: a restarted node need not wait for old connections to time out.
+/// `SO_REUSEADDR`: a restarted node need not wait for old connections to time out. As in Kafka, a
+/// wildcard host (empty, `0.0.0.0` or `::`) accepts IPv4 and, where the system has it, IPv6.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tcp;
 
@@ -25,7 +27,7 @@ impl Net for Tcp {
         let host = host.to_owned();
         async move {
             let listener = if host.is_empty() {
-                everywhere(port)?
+                listen_dual_stack(port)?
             } else {
                 listen_at_any(lookup_host((host.as_str(), port)).await?)?
             };
@@ -76,6 +78,10 @@ const BACKLOG: u32 = 4096;
 
 fn listen_at(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    if address.is_ipv6() {
+        // The default depends on the system (`net.ipv6.bindv6only`).
+        SockRef::from(&socket).set_only_v6(false)?;
+    }
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.listen(BACKLOG)
@@ -85,7 +91,11 @@ fn listen_at(address: SocketAddr) -> io::Result<TcpListener> {
 fn listen_at_any(addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpListener> {
     let mut failure = no_address();
     for address in addresses {
-        match listen_at(address) {
+        let bound = match address.ip().is_unspecified() {
+            true => listen_dual_stack(address.port()),
+            false => listen_at(address),
+        };
+        match bound {
             Ok(listener) => return Ok(listener),
             Err(error) => failure = error,
         }
@@ -93,9 +103,8 @@ fn listen_at_any(addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpL
     Err(failure)
 }
 
-/// All addresses of the machine: both kinds with one socket, or those of IPv4 where there is no
-/// other.
-fn everywhere(port: u16) -> io::Result<TcpListener> {
+/// Listens on all IPv4 and IPv6 addresses with one socket, or on IPv4 only where IPv6 is missing.
+fn listen_dual_stack(port: u16) -> io::Result<TcpListener> {
     match listen_at((Ipv6Addr::UNSPECIFIED, port).into()) {
         Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
             listen_at((Ipv4Addr::UNSPECIFIED, port).into())
@@ -115,6 +124,8 @@ impl Listener for Accepting {
         async move {
             let (stream, from) = self.listener.accept().await?;
             stream.set_nodelay(true)?;
+            // A dual-stack socket reports IPv4 peers as `::ffff:a.b.c.d`.
+            let from = SocketAddr::new(from.ip().to_canonical(), from.port());
             Ok((Box::new(stream) as Stream, from))
         }
         .boxed()
@@ -132,12 +143,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn no_host_means_all_of_the_machines_addresses() {
-        let mut listener = Tcp.listen("", 0).await.unwrap();
-        let port = listener.local_addr().port();
-        let connected = Tcp.connect("127.0.0.1", port).await;
-        assert!(connected.is_ok());
-        listener.accept().await.unwrap();
+    async fn wildcard_listeners_are_dual_stack_and_report_ipv4_peers_as_ipv4() {
+        let has_ipv6 = Tcp.listen("::1", 0).await.is_ok();
+        for wildcard in ["", "0.0.0.0", "::"] {
+            let mut listener = Tcp.listen(wildcard, 0).await.unwrap();
+            let port = listener.local_addr().port();
+            for host in ["127.0.0.1"].into_iter().chain(has_ipv6.then_some("::1")) {
+                let _client = Tcp.connect(host, port).await.unwrap();
+                let (_, peer) = listener.accept().await.unwrap();
+                assert_eq!(peer.ip().to_string(), host, "listening on {wildcard:?}");
+            }
+        }
     }
 
     #[tokio::test]
