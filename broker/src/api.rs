@@ -56,7 +56,7 @@ pub(crate) use error::of_storage;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use protocol::{ApiKey, Message, Reader, Request, RequestHeader, api as message};
+use protocol::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader, api as message};
 
 use crate::{
     broker::Broker,
@@ -290,8 +290,16 @@ impl Incoming {
 
     /// Decodes the body. Kafka has no answer to a body that is none: it ends the connection.
     pub(crate) fn decode<M: Message>(&mut self) -> Result<M, Outcome> {
-        M::read(&mut self.body, self.header.api_version)
-            .map_err(|error| Outcome::Close(format!("no {}: {error}", M::NAME)))
+        M::read(&mut self.body, self.header.api_version).map_err(|error| {
+            Outcome::Close(match error {
+                DecodeError::TooManyElements(length) => format!(
+                    "an array of {length} elements takes the {} past the limit of \
+                     {REQUEST_ELEMENTS_MAX} elements per request",
+                    M::NAME
+                ),
+                error => format!("malformed {}: {error}", M::NAME),
+            })
+        })
     }
 }
 

@@ -154,6 +154,11 @@ impl Draft {
         let packed = RecordBatch::pack(records, self.scratch.metadata_version());
         let bytes: usize = packed.records.iter().map(|record| record.len()).sum();
         if bytes > BYTES_PER_REQUEST_MAX {
+            tracing::warn!(
+                bytes,
+                limit = BYTES_PER_REQUEST_MAX,
+                "request refused: its metadata records exceed the size limit"
+            );
             return Err(ErrorCode::PolicyViolation);
         }
         self.bytes += bytes;

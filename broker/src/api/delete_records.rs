@@ -13,6 +13,7 @@ use protocol::{
     },
 };
 use tokio::time::{Instant, sleep};
+use tracing::warn;
 
 use crate::{
     api::metadata::is_internal,
@@ -43,6 +44,15 @@ pub(super) async fn handle(
     let patience = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let deadline = Instant::now() + patience.min(WAIT_MAX);
     let mut begun: Vec<(TopicName, Vec<(DeleteRecordsPartition, Begun)>)> = Vec::new();
+    let partitions: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+    if partitions > PARTITIONS_MAX {
+        warn!(
+            peer = %context.connection.peer,
+            partitions,
+            limit = PARTITIONS_MAX,
+            "DeleteRecords request names too many partitions: ignoring those past the limit"
+        );
+    }
     let mut left = PARTITIONS_MAX;
     for topic in request.topics {
         let mut partitions = Vec::new();

@@ -28,6 +28,9 @@ use crate::{
 /// After a failed accept (out of file descriptors, say) the listener pauses, so as not to spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
+/// The minimum time between two warnings that a listener is at its connection limit.
+const LIMIT_WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
 /// After a shutdown was requested, open connections may take this long to answer what they have
 /// read. Then they are cut off.
 const CONNECTIONS_END_TIME_MAX: Duration = Duration::from_secs(5);
@@ -56,11 +59,27 @@ impl Acceptor {
             ListenerKind::Controller => (Seats::unlimited(), broker.doors.connections_max / 2),
         };
         let max = broker.config.connections_max.min(room).min(Semaphore::MAX_PERMITS);
+        let limited_by = match max == broker.config.connections_max {
+            true => "max.connections",
+            false => "this listener's share of the open file limit (ulimit -n)",
+        };
         let free = Arc::new(Semaphore::new(max));
+        let mut warned_at: Option<Instant> = None;
         let mut connections = Connections::default();
         info!(listener = self.name, address = %self.listener.local_addr(), "accepting connections");
         loop {
             // Beyond the limit nobody is refused: connections wait until another one ends.
+            if free.available_permits() == 0
+                && warned_at.is_none_or(|at| at.elapsed() >= LIMIT_WARNING_INTERVAL)
+            {
+                warned_at = Some(Instant::now());
+                warn!(
+                    listener = self.name,
+                    limit = max,
+                    limited_by,
+                    "connection limit reached: new connections wait until one closes"
+                );
+            }
             let permit = tokio::select! {
                 biased;
                 () = shutdown.requested() => break,
@@ -82,7 +101,8 @@ impl Acceptor {
             // Any dual-stack `Net` may report IPv4 peers as IPv4-mapped IPv6 addresses.
             let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
             let Some(seat) = seats.take(peer.ip()) else {
-                warn!(%peer, "too many connections from this address (max.connections.per.ip)");
+                let (limit, limited_by) = seats.limit(peer.ip());
+                warn!(%peer, limit, limited_by, "connection refused: too many from this address");
                 continue;
             };
             let context = ConnectionContext {
@@ -163,8 +183,16 @@ impl Seats {
         Self { max: usize::MAX, ..Self::default() }
     }
 
+    /// The connection limit of an address, and the configuration key that sets it.
+    fn limit(&self, address: IpAddr) -> (usize, &'static str) {
+        match self.overrides.get(&address) {
+            Some(max) => (*max, "max.connections.per.ip.overrides"),
+            None => (self.max, "max.connections.per.ip"),
+        }
+    }
+
     fn take(&self, address: IpAddr) -> Option<Seat> {
-        let max = self.overrides.get(&address).copied().unwrap_or(self.max);
+        let (max, _) = self.limit(address);
         let mut taken = self.taken.lock().expect("no panic while counting");
         let count = taken.get(&address).copied().unwrap_or(0);
         if count >= max {

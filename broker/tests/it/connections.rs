@@ -23,6 +23,7 @@ async fn one_address_has_no_more_connections_than_it_may() {
     first.assert_served().await;
     second.assert_served().await;
     assert!(node.connect().await.is_closed().await);
+    node.log().line(&["WARN", "limit=2", "max.connections.per.ip"]).await;
     first.assert_served().await;
     drop(second);
     // Its end is noticed soon, and not at once.
@@ -47,6 +48,7 @@ async fn beyond_the_limit_of_all_connections_new_ones_wait() {
     let mut third = node.connect().await;
     let id = third.send(13, &MetadataRequest::default()).await;
     assert!(third.is_silent_for(Duration::from_millis(60)).await);
+    node.log().line(&["WARN", "limit=2", "max.connections"]).await;
     drop(first);
     third.receive::<MetadataRequest>(13, id).await;
     second.assert_served().await;

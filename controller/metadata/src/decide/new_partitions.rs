@@ -16,10 +16,14 @@ const PARTITIONS_PER_TOPIC_MAX: i32 = 100_000;
 
 /// Takes partitions off what is left of [`PARTITIONS_PER_REQUEST_MAX`].
 pub(super) fn spend(left: &mut usize, partitions: usize) -> Result<(), Refusal> {
+    let total = (PARTITIONS_PER_REQUEST_MAX - *left).saturating_add(partitions);
     *left = left.checked_sub(partitions).ok_or_else(|| {
         Refusal::new(
             ErrorCode::PolicyViolation,
-            "Excessively large number of partitions per request.",
+            format!(
+                "Excessively large number of partitions per request: {total} exceeds the limit \
+                 of {PARTITIONS_PER_REQUEST_MAX}."
+            ),
         )
     })?;
     Ok(())

@@ -46,7 +46,7 @@ fn what_is_wrong_is_said_in_kafkas_words() {
         (vec![wanted(-5, None)], InvalidPartitions,
             "The topic t currently has 2 partition(s); -5 would not be an increase."),
         (vec![wanted(i32::MAX, None)], PolicyViolation,
-            "Excessively large number of partitions per request."),
+            "Excessively large number of partitions per request: 2147483645 exceeds the limit of 10000."),
         (vec![unknown], UnknownTopicOrPartition, "This server does not host this topic-partition."),
         (vec![wanted(3, None), wanted(3, None)], InvalidRequest, "Duplicate topic name."),
         (vec![wanted(4, Some(&[&[1, 2]]))], InvalidReplicaAssignment,

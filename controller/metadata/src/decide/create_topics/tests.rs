@@ -50,7 +50,7 @@ fn what_is_wrong_is_said_in_kafkas_words() {
             "Unable to replicate the partition 3 time(s): The target replication factor of 3 cannot \
              be reached because only 2 broker(s) are registered."),
         (topic("t", 10_001, 1, &[]), PolicyViolation,
-            "Excessively large number of partitions per request."),
+            "Excessively large number of partitions per request: 10001 exceeds the limit of 10000."),
         (topic("t", 1, 1, &[("no.such.key", "1")]), InvalidConfig,
             "Unknown topic config name: no.such.key"),
         (topic("t", 1, 1, &[("retention.ms", "soon")]), InvalidConfig,
