@@ -3,6 +3,7 @@
 mod active_controller;
 mod advertised_check;
 mod api;
+mod assignment_log;
 mod auto_creation;
 mod barrier;
 mod blocking;
@@ -21,6 +22,7 @@ mod housekeeping;
 mod identity;
 mod initial_controllers;
 mod lifecycle;
+pub mod log_bursts;
 mod log_cleaner;
 mod log_dirs;
 mod metadata_follower;

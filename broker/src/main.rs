@@ -11,6 +11,7 @@ use std::{
 use broker::{
     cli::{Cli, Error, Exit, Process},
     descriptors,
+    log_bursts::LogBursts,
 };
 use clap::{CommandFactory as _, Parser as _};
 use tokio::{
@@ -18,7 +19,9 @@ use tokio::{
     signal::unix::{Signal, SignalKind, signal},
     sync::oneshot,
 };
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::{
+    EnvFilter, filter::LevelFilter, layer::SubscriberExt as _, util::SubscriberInitExt as _,
+};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -32,7 +35,7 @@ const QUORUM_THREADS: usize = 2;
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    match log_to_stderr(cli.log_filter()).and_then(|()| run(cli)) {
+    match log_to_stderr(cli.log_filter()).and_then(|bursts| run(cli, &bursts)) {
         Ok(()) => Exit::Done.into(),
         Err(error) => {
             // Nothing is left to do where standard error is gone too.
@@ -54,7 +57,7 @@ fn print(error: &Error) -> io::Result<()> {
     Ok(())
 }
 
-fn run(cli: Cli) -> Result<(), Error> {
+fn run(cli: Cli, bursts: &LogBursts) -> Result<(), Error> {
     // Where the system hands out huge pages unasked, a node that holds 20 MB would hold 60.
     #[cfg(target_os = "linux")]
     let _best_effort = rustix::thread::disable_transparent_huge_pages(true);
@@ -84,9 +87,11 @@ fn run(cli: Cli) -> Result<(), Error> {
         output_is_terminal: io::stdout().is_terminal(),
         warnings: Box::new(anstream::stderr()),
     };
+    runtime.spawn(bursts.clone().run());
     let done = runtime.block_on(cli.run(process));
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     quorum.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
+    bursts.flush();
     done
 }
 
@@ -125,9 +130,12 @@ async fn either(interrupt: &mut Signal, terminate: &mut Signal) {
     }
 }
 
-fn log_to_stderr(filter: &str) -> Result<(), Error> {
+fn log_to_stderr(filter: &str) -> Result<LogBursts, Error> {
     let filter = EnvFilter::try_new(filter)
         .map_err(|error| Error::Usage(format!("--log {filter}: {error}")))?;
+    let bursts = LogBursts::default();
+    // At debug level, every partition keeps its own line.
+    let summarises = filter.max_level_hint().is_some_and(|level| level < LevelFilter::DEBUG);
     // Colours on terminals only, and not where NO_COLOR is set.
     let choice = anstream::AutoStream::choice(&io::stderr());
     tracing_subscriber::fmt()
@@ -136,6 +144,8 @@ fn log_to_stderr(filter: &str) -> Result<(), Error> {
         .with_ansi(choice != anstream::ColorChoice::Never)
         // Nobody may read it any more: telling of that, on the same stream, would panic.
         .log_internal_errors(false)
+        .finish()
+        .with(summarises.then(|| bursts.clone()))
         .init();
-    Ok(())
+    Ok(bursts)
 }

@@ -19,7 +19,7 @@ use tokio::sync::Mutex;
 use tracing::info;
 
 use crate::{
-    blocking,
+    assignment_log, blocking,
     broker::Broker,
     directory_assignments::DirectoryAssignments,
     log_dirs::{Opening, Retry},
@@ -118,6 +118,7 @@ impl Partitions {
         self.open(broker, newer, &delta, &mut held).await;
         self.held.store(Arc::new(held));
         self.assign(broker, newer, &delta);
+        assignment_log::log_changes(broker.id(), &delta);
         self.configure(broker, newer, &delta);
         broker.groups.follow(broker, &self.all());
         let deleted: Vec<_> =

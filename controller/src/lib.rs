@@ -4,6 +4,7 @@ mod balancer;
 mod controller;
 mod decision_counts;
 mod downgrades;
+mod election_log;
 mod error;
 pub mod events;
 pub mod format;

@@ -13,14 +13,15 @@ use std::{collections::VecDeque, sync::Arc};
 
 use client::door::{Clock, Entropy};
 use metadata::{
-    ClusterImage, DecideContext, Decision, Event, LeaderChange, MetadataRecord, MetadataVersion,
-    RecordBatch, Settings,
+    ClusterImage, DecideContext, Decision, Event, MetadataRecord, MetadataVersion, RecordBatch,
+    Settings,
 };
 use protocol::{BrokerId, ErrorCode, bug};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
     decision_counts::DecisionCounter,
+    election_log::log_elections,
     published::Published,
     raft::{Outcome, Proposal, Quorum, Rejected, Stamp},
     witness::Witness,
@@ -213,8 +214,8 @@ impl QuorumLoop {
         }
         for event in &events {
             self.decided.count(event);
-            tell(event);
         }
+        log_elections(&events);
         self.acknowledge(decided, after);
     }
 
@@ -285,27 +286,5 @@ impl QuorumLoop {
 fn answer(requests: Requests, outcome: Result<(), ErrorCode>) {
     for request in requests {
         request.answer(outcome);
-    }
-}
-
-/// Says who leads now. An operator has to know of an election that may have lost records; which ones,
-/// the brokers tell that truncate their logs.
-fn tell(event: &Event) {
-    let Event::LeaderChanged(change) = event else { return };
-    let LeaderChange { topic, partition, from, to, leader_epoch, partition_epoch } = change;
-    let from = from.map_or(-1, |leader| leader.0);
-    match to {
-        Some((leader, candidacy)) if candidacy.may_lose_records() => tracing::warn!(
-            %topic, %partition, from, %leader, %candidacy, %leader_epoch, %partition_epoch,
-            "a leader was elected that may lack acknowledged records"
-        ),
-        Some((leader, candidacy)) => tracing::debug!(
-            %topic, %partition, from, %leader, %candidacy, %leader_epoch, %partition_epoch,
-            "another leader"
-        ),
-        None => tracing::warn!(
-            %topic, %partition, from, %leader_epoch, %partition_epoch,
-            "partition is offline: nobody may lead it"
-        ),
     }
 }

@@ -215,6 +215,7 @@ impl Partition {
             let had_records = before.log_start_offset < before.log_end_offset;
             if had_records && offset < committed_end {
                 warn!(
+                    name: crate::log_bursts::DATA_LOSS,
                     partition = %partition.name,
                     leader_epoch = %asked.leader_epoch,
                     from = %offset,

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch};
 use replica::{ActiveBrokers, Assignment, IsrProposal};
-use tracing::info;
+use tracing::debug;
 
 use super::Partition;
 use crate::witness::Event;
@@ -101,19 +101,19 @@ impl Partition {
             self.count_isr_change(&before.isr, isr);
         }
         if before.as_ref().is_none_or(|before| before.leader_epoch != *leader_epoch) {
-            info!(partition = %self.name, %leader, %leader_epoch, "leader changed");
+            debug!(partition = %self.name, %leader, %leader_epoch, "leader epoch started");
         } else if state.replica.leader().is_ok()
             && let Some(before) = before.filter(|before| before.isr != *isr)
         {
             let high_watermark = state.replica.high_watermark();
-            info!(
+            debug!(
                 partition = %self.name,
                 before = ?before.isr.iter().map(|broker| broker.0).collect::<Vec<_>>(),
                 isr = ?isr.iter().map(|broker| broker.0).collect::<Vec<_>>(),
                 %high_watermark,
                 %leader_epoch,
                 %partition_epoch,
-                "in-sync replicas changed"
+                "ISR changed"
             );
         }
     }

@@ -106,6 +106,10 @@ impl Connection {
         let peer = self.context.peer;
         match self.serve(&shutdown).await {
             Ok(()) => debug!(%peer, "connection closed"),
+            // Clients go away at any moment, also in the middle of a request.
+            Err(End::Frame(error @ (FrameError::Io(_) | FrameError::Truncated))) => {
+                debug!(%peer, %error, "connection lost");
+            }
             Err(End::Frame(error)) => warn!(%peer, %error, "closing connection"),
             Err(End::Refused(reason)) => warn!(%peer, reason, "closing connection"),
             Err(End::Io(error)) => debug!(%peer, %error, "connection lost"),
@@ -181,7 +185,11 @@ impl Connection {
     fn take(&mut self, frame: Result<Option<Frame>, FrameError>) -> Result<(), End> {
         self.idle_since = Instant::now();
         match frame {
-            Err(error @ (FrameError::Oversized { .. } | FrameError::Negative(_))) => {
+            Err(
+                error @ (FrameError::Oversized { .. }
+                | FrameError::Negative(_)
+                | FrameError::OtherProtocol(_)),
+            ) => {
                 self.reads = false;
                 self.end = Some(End::Frame(error));
             }

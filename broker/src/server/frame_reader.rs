@@ -42,6 +42,8 @@ pub(crate) struct Frame {
 pub(crate) enum FrameError {
     #[error("frame of {length} bytes, where at most {max} are allowed (socket.request.max.bytes)")]
     Oversized { length: i32, max: usize },
+    #[error("the client sent {0}, but this listener serves the Kafka protocol in plaintext")]
+    OtherProtocol(&'static str),
     #[error("frame of negative length {0}")]
     Negative(i32),
     #[error("the connection ended inside a frame")]
@@ -143,9 +145,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let claimed = i32::from_be_bytes(self.head.bytes);
         match usize::try_from(claimed) {
             Err(_) => Err(FrameError::Negative(claimed)),
-            Ok(length) if length > self.bytes_max => {
-                Err(FrameError::Oversized { length: claimed, max: self.bytes_max })
-            }
+            Ok(length) if length > self.bytes_max => Err(match other_protocol(self.head.bytes) {
+                Some(protocol) => FrameError::OtherProtocol(protocol),
+                None => FrameError::Oversized { length: claimed, max: self.bytes_max },
+            }),
             Ok(length) => Ok(Some(length)),
         }
     }
@@ -203,6 +206,17 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let read = in_time(self.deadline, limited.read_buf(&mut self.buffer)).await?;
         self.deadline = Some(Instant::now() + PAUSE_MAX);
         Ok(read)
+    }
+}
+
+/// Recognises the first bytes of a misdirected client. As a length, each is over 350 MiB.
+fn other_protocol(start: [u8; LENGTH_BYTES]) -> Option<&'static str> {
+    match &start {
+        [0x16, 0x03, 0x00..=0x04, _] => Some("a TLS handshake"),
+        b"GET " | b"HEAD" | b"POST" | b"PUT " | b"DELE" | b"OPTI" | b"PATC" | b"CONN" | b"PRI " => {
+            Some("an HTTP request")
+        }
+        _ => None,
     }
 }
 

@@ -10,6 +10,7 @@ mod image;
 mod leader_change;
 pub mod placement;
 pub mod record;
+mod summary;
 mod topic_name;
 mod version;
 
@@ -31,5 +32,6 @@ pub use image::{
 };
 pub use leader_change::{Candidacy, LeaderChange};
 pub use record::{LeaderRecoveryState, MetadataRecord, RecordBatch};
+pub use summary::PartitionSummary;
 pub use topic_name::{InvalidTopicName, TOPIC_NAME_LENGTH_MAX, validate_topic_name};
 pub use version::MetadataVersion;
