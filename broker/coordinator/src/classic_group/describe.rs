@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use protocol::{
     ErrorCode, MemberId, TopicName,
     api::{
@@ -35,16 +34,15 @@ impl ClassicGroup {
 
     /// The group and its members.
     pub(crate) fn describe(&self) -> DescribedGroup {
-        // During a rebalance the protocol is undecided, and assignments are outdated or uncommitted.
-        let is_stable = self.state == State::Stable;
-        let protocol_name = self.protocol_name.as_deref().filter(|_| is_stable);
+        // During a rebalance the protocol is undecided.
+        let protocol_name = self.protocol_name.as_deref().filter(|_| self.state == State::Stable);
         let describe = |(member_id, member): (&MemberId, &Member)| DescribedGroupMember {
             member_id: member_id.clone(),
             group_instance_id: member.group_instance_id.clone(),
             client_id: member.client_id.clone(),
             client_host: member.client_host.clone(),
             member_metadata: member.metadata(protocol_name),
-            member_assignment: if is_stable { member.assignment.clone() } else { Bytes::new() },
+            member_assignment: member.assignment.clone(),
         };
         DescribedGroup {
             group_id: self.id.clone(),

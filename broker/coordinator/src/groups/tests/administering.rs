@@ -40,14 +40,13 @@ fn a_group_is_described_with_its_members() {
 }
 
 #[test]
-fn a_rebalancing_group_is_described_without_assignments() {
-    let (mut group, _) = one_member();
+fn a_rebalancing_group_is_described_with_assignments_but_no_metadata() {
+    let (mut group, a) = one_member();
     group.enter(&mut Client::new("b"));
     let described = group.groups.describe_group(6, &GroupId::from(GROUP));
     assert_eq!((&*described.group_state, described.members.len()), ("PreparingRebalance", 2));
-    for member in described.members {
-        assert!(member.member_metadata.is_empty() && member.member_assignment.is_empty());
-    }
+    assert!(described.members.iter().all(|member| member.member_metadata.is_empty()));
+    assert_eq!(described.members[0].member_assignment, a.member_id.as_str());
 }
 
 #[test]
