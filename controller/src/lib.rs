@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 mod balancer;
+pub mod blocking;
 mod controller;
 mod decision_counts;
 mod downgrades;

@@ -11,6 +11,7 @@ pub mod door;
 mod format;
 pub mod invariant;
 pub mod judge;
+mod latency;
 pub mod logs;
 pub mod machine;
 pub mod museum;

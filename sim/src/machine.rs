@@ -38,6 +38,7 @@ use crate::{
     cast::Cast,
     door::{SeededEntropy, SkewedClock},
     format::format,
+    latency::{Delayed, Latency},
     net::{DELAY_MAX, Network},
     observer::{DiskFiles, Ending, Observer},
     shape::{NodeShape, Shape},
@@ -74,6 +75,7 @@ struct Shared {
     config: BrokerConfig,
     disk: SimDisk,
     stores: Arc<SimStores>,
+    latency: Arc<Latency>,
     clock: Arc<SkewedClock>,
     entropy: Arc<dyn Entropy>,
     network: Network,
@@ -153,6 +155,7 @@ impl Machine {
             config: configuration(shape, own)?,
             disk: SimDisk::new(random()),
             stores: SimStores::new(Arc::new(RocksStores::strict()), directory, random()),
+            latency: Latency::of(node.id()),
             clock: Arc::new(SkewedClock::new(Instant::now(), 0)),
             entropy: Arc::new(SeededEntropy::new(random())),
             network: network.clone(),
@@ -162,7 +165,19 @@ impl Machine {
             life: Mutex::default(),
             hand: Arc::default(),
         };
-        Ok(Self { shared: Arc::new(shared) })
+        let machine = Self { shared: Arc::new(shared) };
+        tokio::spawn(machine.clone().resume_blocked_workers());
+        Ok(machine)
+    }
+
+    /// Resumes the process whenever a worker has finished waiting for the device.
+    async fn resume_blocked_workers(self) {
+        loop {
+            self.shared.latency.worker_unblocked().await;
+            if !self.life().is_paused {
+                Handle::current().resume(self.shared.node);
+            }
+        }
     }
 
     /// Starts the node's process, with the machine if need be.
@@ -270,6 +285,7 @@ impl Machine {
             Ending::Clean | Ending::Killed => Crash::Process,
         });
         stores.crash_process();
+        self.latency().process_ended();
         network.process_ended(*address);
         Handle::current().kill(*node);
         let mut life = self.life();
@@ -369,6 +385,7 @@ impl Machine {
     pub fn recover(&self) {
         self.go_on();
         self.clock().skew(0);
+        self.latency().reset();
         let disk = self.disk();
         let has_failed = disk.has_failed() || self.stores().has_failed();
         disk.mend();
@@ -524,6 +541,11 @@ impl Machine {
         &self.shared.stores
     }
 
+    /// Its latencies, to lengthen.
+    pub(crate) fn latency(&self) -> &Latency {
+        &self.shared.latency
+    }
+
     /// A handle on the disk as the process has it.
     #[must_use]
     pub fn files(&self) -> SimDisk {
@@ -585,13 +607,14 @@ impl Machine {
 
     fn doors(&self, disk: SimDisk) -> Doors {
         let Shared { network, stores, clock, entropy, address, cast, observer, .. } = &*self.shared;
+        let latency = &self.shared.latency;
         let files = DiskFiles::new(disk.clone(), self.shared.config.log_dirs.clone());
         let seat = observer.process_started(self.id(), Arc::new(files));
         Doors {
-            net: network.door(*address),
+            net: Delayed::new(network.door(*address), latency),
             connections_max: usize::MAX,
-            disk: Arc::new(disk),
-            stores: Arc::clone(stores) as _,
+            disk: Delayed::new(Arc::new(disk), latency),
+            stores: Delayed::new(Arc::clone(stores), latency),
             clock: Arc::clone(clock) as _,
             entropy: Arc::clone(entropy),
             quorum_runtime: tokio::runtime::Handle::current(),

@@ -16,6 +16,7 @@ pub mod power_loss;
 pub mod reset;
 pub mod restart;
 pub mod silence;
+mod slow_disk;
 pub mod slow_link;
 pub mod store_error;
 pub mod storm;
@@ -73,7 +74,7 @@ pub enum Chaos {
     Reset,
     /// Connections fall silent, and nobody is told.
     Silence,
-    /// Some links are slow for a while.
+    /// Some links, or a disk, are slow for a while.
     Slowness,
     /// Requests come once more, much later.
     LateDuplicates,
@@ -173,6 +174,7 @@ impl Chaos {
             Self::DoubleFailover => double_failover::strike(world).await,
             Self::Reset => reset::strike(world, on),
             Self::Silence => silence::strike(world, on),
+            Self::Slowness if thread_rng().gen_bool(0.5) => slow_disk::strike(on).await,
             Self::Slowness => slow_link::strike(world, on).await,
             Self::LateDuplicates => late_duplicate::strike(world).await,
             Self::ClockJump => clock::strike(on),

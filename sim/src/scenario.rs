@@ -23,6 +23,7 @@ mod rebalances;
 mod recreation;
 mod replaced_disk;
 mod silence;
+mod slow_quorum;
 mod story;
 mod swarm;
 mod unclean;
@@ -179,6 +180,12 @@ scenarios! {
     STORIES_OF_INTRODUCED_CONTROLLERS on (quorum::three_introduced_controllers) {
         quorum::a_controller_that_lost_its_disk_makes_nobody_active_who_lacks_what_it_had,
     }
+    SLOW_QUORUM on (slow_quorum::three_controllers) {
+        slow_quorum::quorum_elects_and_keeps_a_leader_with_slow_syncs,
+        slow_quorum::quorum_elects_and_keeps_a_leader_with_slow_dns,
+        slow_quorum::quorum_elects_and_keeps_a_leader_with_slow_links,
+        slow_quorum::leader_with_a_hung_disk_is_replaced,
+    }
     STORIES_OF_SNAPSHOTS on (quorum::with_short_memory) {
         quorum::who_was_away_for_long_is_given_a_snapshot_while_clients_are_served,
     }
@@ -242,6 +249,7 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
                 STORIES_OF_FIVE_CONTROLLERS,
                 STORIES_OF_INTRODUCED_CONTROLLERS,
                 STORIES_OF_SNAPSHOTS,
+                SLOW_QUORUM,
             ],
             9 => &[SINGLE_STORIES],
             _ => return Ok(&CLUSTER_SWARMS[0]),

@@ -1,0 +1,62 @@
+//! The blocking pool: work that waits for a device runs here, never on an async worker.
+//!
+//! In production this is tokio's pool. A simulation has no threads, so it installs a [`DeviceModel`] that says how
+//! much simulated time each job takes; other tasks run meanwhile.
+
+use std::{cell::RefCell, sync::Arc, time::Duration};
+
+use tokio::{task::JoinHandle, time::sleep};
+
+/// The time that jobs take on the node of the current task.
+pub trait DeviceModel: Send + Sync {
+    /// How long a job waits before it takes effect.
+    fn queue_time(&self) -> Duration;
+
+    /// Runs a job, and returns how long it waited for devices.
+    fn run(&self, job: &mut dyn FnMut()) -> Duration;
+}
+
+thread_local! {
+    static MODEL: RefCell<Option<Arc<dyn DeviceModel>>> = const { RefCell::new(None) };
+}
+
+/// Applies a model to all jobs that this thread spawns from now on.
+pub fn install(model: Arc<dyn DeviceModel>) {
+    MODEL.set(Some(model));
+}
+
+/// Starts a job that blocks its thread. It runs to its end even if the handle is dropped.
+pub fn spawn<T: Send + 'static>(job: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    // One instance of the runtime's task code for each result type, not for each closure.
+    spawn_boxed(Box::new(job))
+}
+
+#[allow(deprecated, reason = "the simulator deprecates spawn_blocking, and installs a model")]
+fn spawn_boxed<T: Send + 'static>(job: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
+    let Some(model) = MODEL.with_borrow(Clone::clone) else {
+        return tokio::task::spawn_blocking(job);
+    };
+    tokio::spawn(async move {
+        wait(model.queue_time()).await;
+        let (mut job, mut result) = (Some(job), None);
+        let took = model.run(&mut || result = job.take().map(|job| job()));
+        wait(took).await;
+        result.expect("the model runs the job once")
+    })
+}
+
+/// Runs a job and waits for its result. A panic in the job continues in the caller.
+pub(crate) async fn run<T: Send + 'static>(job: impl FnOnce() -> T + Send + 'static) -> T {
+    match spawn(job).await {
+        Ok(result) => result,
+        Err(error) if error.is_panic() => panic!("a blocking job panicked"),
+        // The runtime is shutting down, and drops the caller next.
+        Err(_) => std::future::pending().await,
+    }
+}
+
+async fn wait(time: Duration) {
+    if !time.is_zero() {
+        sleep(time).await;
+    }
+}

@@ -1,0 +1,171 @@
+//! The time that a machine's disk, stores and name lookups take.
+//!
+//! Each operation that waits for the device adds its latency to the job that makes it. A job on the blocking pool takes
+//! effect at one instant, with simulated time passing before and after. An operation made outside the pool blocks an
+//! async worker, so the whole process stands still for that long.
+
+mod wrappers;
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use controller::blocking::{self, DeviceModel};
+use madsim::{
+    rand::{Rng, thread_rng},
+    runtime::Handle,
+    task::NodeId,
+};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout},
+};
+
+pub(crate) use wrappers::Delayed;
+
+/// The range of a healthy device's mean sync time, in microseconds.
+const HEALTHY_SYNC_MICROS: std::ops::Range<u64> = 50..2_000;
+/// Creating, renaming, truncating or removing a file takes this fraction of a healthy sync.
+const CHANGES_PER_SYNC: u32 = 8;
+
+thread_local! {
+    static MACHINES: RefCell<BTreeMap<NodeId, Arc<Latency>>> = RefCell::default();
+    /// The device time of the job that is running; none outside the blocking pool.
+    static JOB_TIME: Cell<Option<Duration>> = const { Cell::new(None) };
+}
+
+/// The latencies of one machine.
+#[derive(Debug)]
+pub(crate) struct Latency {
+    node: NodeId,
+    healthy_sync: Duration,
+    state: Mutex<State>,
+    worker_blocked: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// Added to every sync.
+    slow_sync: Duration,
+    /// Added to every connect.
+    slow_lookup: Duration,
+    /// The device completes nothing before this.
+    stalled_until: Option<Instant>,
+    /// The process stands still until then, because a worker waits for the device.
+    blocked_until: Option<Instant>,
+}
+
+impl Latency {
+    /// A healthy machine, whose speed the seed decides.
+    pub(crate) fn of(node: NodeId) -> Arc<Self> {
+        let latency = Arc::new(Self {
+            node,
+            healthy_sync: Duration::from_micros(thread_rng().gen_range(HEALTHY_SYNC_MICROS)),
+            state: Mutex::default(),
+            worker_blocked: Notify::new(),
+        });
+        MACHINES.with_borrow_mut(|machines| machines.insert(node, Arc::clone(&latency)));
+        blocking::install(Arc::new(Pool));
+        latency
+    }
+
+    /// Makes every sync take this much longer.
+    pub(crate) fn slow_down_syncs(&self, by: Duration) {
+        self.state().slow_sync = by;
+    }
+
+    /// Makes every name lookup take this long.
+    pub(crate) fn slow_down_lookups(&self, by: Duration) {
+        self.state().slow_lookup = by;
+    }
+
+    /// Lets the device complete nothing for a while.
+    pub(crate) fn stall(&self, time: Duration) {
+        self.state().stalled_until = Some(Instant::now() + time);
+    }
+
+    /// Makes the machine healthy again. Operations that have begun take their time.
+    pub(crate) fn reset(&self) {
+        let mut state = self.state();
+        *state = State { blocked_until: state.blocked_until, ..State::default() };
+    }
+
+    /// Waits until the process has been paused because a worker waits for the device, and until that wait is over.
+    pub(crate) async fn worker_unblocked(&self) {
+        self.worker_blocked.notified().await;
+        loop {
+            let left = time_until(self.state().blocked_until);
+            if left.is_zero() {
+                return;
+            }
+            let _ = timeout(left, self.worker_blocked.notified()).await;
+        }
+    }
+
+    /// The next process does not wait for the workers of the last one.
+    pub(crate) fn process_ended(&self) {
+        self.state().blocked_until = None;
+    }
+
+    fn lookup_time(&self) -> Duration {
+        self.state().slow_lookup
+    }
+
+    fn sync(&self) {
+        let slow = self.state().slow_sync;
+        self.wait(self.healthy_sync.mul_f64(thread_rng().gen_range(0.5..1.5)) + slow);
+    }
+
+    fn change(&self) {
+        self.wait(self.healthy_sync / CHANGES_PER_SYNC);
+    }
+
+    fn wait(&self, time: Duration) {
+        if let Some(so_far) = JOB_TIME.get() {
+            return JOB_TIME.set(Some(so_far.max(self.stall_left()) + time));
+        }
+        let mut state = self.state();
+        let from = state.blocked_until.max(state.stalled_until).max(Some(Instant::now()));
+        state.blocked_until = from.map(|from| from + time);
+        Handle::current().pause(self.node);
+        self.worker_blocked.notify_one();
+    }
+
+    fn stall_left(&self) -> Duration {
+        time_until(self.state().stalled_until)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn time_until(moment: Option<Instant>) -> Duration {
+    moment.map_or(Duration::ZERO, |moment| moment.saturating_duration_since(Instant::now()))
+}
+
+/// The blocking pools of all machines.
+struct Pool;
+
+impl DeviceModel for Pool {
+    fn queue_time(&self) -> Duration {
+        let node = madsim::plugin::node();
+        let Some(machine) = MACHINES.with_borrow(|machines| machines.get(&node).cloned()) else {
+            return Duration::ZERO;
+        };
+        // Either order occurs: the job takes effect and its result is late, or it takes effect late.
+        match thread_rng().gen_bool(0.5) {
+            true => Duration::ZERO,
+            false => machine.stall_left() + machine.healthy_sync,
+        }
+    }
+
+    fn run(&self, job: &mut dyn FnMut()) -> Duration {
+        JOB_TIME.set(Some(Duration::ZERO));
+        job();
+        JOB_TIME.take().unwrap_or_default()
+    }
+}

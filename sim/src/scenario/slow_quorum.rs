@@ -1,0 +1,77 @@
+//! Scenarios of a quorum on slow machines. With default settings it elects a leader, keeps it, and commits.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use client::{Admin, NewTopic};
+use tokio::time::sleep;
+
+use crate::{machine::Machine, shape::Shape, world::World};
+
+const SLOW_SYNC: Duration = Duration::from_secs(2);
+const SLOW_LOOKUP: Duration = Duration::from_secs(2);
+const SLOW_ONE_WAY: Duration = Duration::from_millis(150);
+/// Longer than any latency that the quorum remembers, so that each write finds it unprepared.
+const IDLE_TIME: Duration = Duration::from_secs(20);
+
+pub(super) fn three_controllers() -> Shape {
+    Shape::separate(3, 1)
+}
+
+pub(super) async fn quorum_elects_and_keeps_a_leader_with_slow_syncs(world: World) -> Result<()> {
+    world.start().await?;
+    world.controllers().for_each(|machine| machine.latency().slow_down_syncs(SLOW_SYNC));
+    fail_over_and_commit(&world).await
+}
+
+pub(super) async fn quorum_elects_and_keeps_a_leader_with_slow_dns(world: World) -> Result<()> {
+    world.start().await?;
+    world.machines().iter().for_each(|machine| machine.latency().slow_down_lookups(SLOW_LOOKUP));
+    fail_over_and_commit(&world).await
+}
+
+pub(super) async fn quorum_elects_and_keeps_a_leader_with_slow_links(world: World) -> Result<()> {
+    world.start().await?;
+    for from in world.controllers() {
+        for to in world.controllers().filter(|to| to.id() != from.id()) {
+            world.network.slow_down(from.address(), to.address(), SLOW_ONE_WAY);
+        }
+    }
+    fail_over_and_commit(&world).await
+}
+
+/// The followers could commit without it, but its queue of writes is bounded.
+pub(super) async fn leader_with_a_hung_disk_is_replaced(world: World) -> Result<()> {
+    world.start().await?;
+    let hung = world.active_controller()?.clone();
+    hung.latency().stall(Duration::from_secs(600));
+    create_topic(&world, "during").await?;
+    until_replaced(&world, &hung).await?;
+    create_topic(&world, "after").await
+}
+
+async fn fail_over_and_commit(world: &World) -> Result<()> {
+    let first = world.active_controller()?.clone();
+    first.kill();
+    until_replaced(world, &first).await?;
+    let leader = world.active_controller()?.id();
+    let votes = world.cast.votes_of(leader);
+    for topic in ["first", "second"] {
+        create_topic(world, topic).await?;
+        sleep(IDLE_TIME).await;
+    }
+    ensure!(world.cast.votes_of(leader) == votes, "controller {leader} did not keep its term");
+    Ok(())
+}
+
+async fn until_replaced(world: &World, leader: &Machine) -> Result<()> {
+    let is_replaced = || world.cast.active_controller().is_some_and(|id| id != leader.id());
+    world.until("another active controller", is_replaced).await
+}
+
+async fn create_topic(world: &World, name: &str) -> Result<()> {
+    let admin = Admin::new(world.client().await?);
+    let created = admin.create_topics(&[NewTopic::new(name).replication_factor(1)], false).await?;
+    ensure!(created.values().all(Result::is_ok), "topic {name} was not created: {created:?}");
+    Ok(())
+}
