@@ -71,6 +71,11 @@ impl Batch {
         self.operations
     }
 
+    /// Adds another batch's operations after this one's.
+    pub fn append(&mut self, mut other: Self) {
+        self.operations.append(&mut other.operations);
+    }
+
     /// Whether nothing changes.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -16,7 +16,7 @@ use std::{
     sync::Arc,
 };
 
-/// An open store: ordered keys and values of any bytes.
+/// An open store: ordered keys and values of any bytes. Keys that begin with 17 bytes of `0xff` are reserved.
 ///
 /// All methods block the caller, a synced write for as long as the disk takes. They may be called
 /// from any thread; writes take effect one after the other.

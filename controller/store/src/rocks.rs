@@ -3,17 +3,20 @@
 //! What it holds is small too (the metadata of a cluster, the tail of a raft log, the last offsets
 //! of consumer groups), so memory goes to the page cache of the partitions instead.
 
+mod integrity;
+
 use std::{
     ops::Range,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex, PoisonError},
 };
 
 use rocksdb::{
-    BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode, InfoLogger, IteratorMode,
-    LogLevel, Options, ReadOptions, WriteBatch, WriteOptions,
+    BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode, ErrorKind, InfoLogger,
+    IteratorMode, LogLevel, Options, ReadOptions, WriteBatch, WriteOptions,
 };
 
+use self::integrity::{Marker, RESERVED};
 use crate::{Batch, Durability, Entry, Error, Operation, Order, Store, Stores};
 
 /// Uncompressed blocks in memory, for reads.
@@ -39,8 +42,8 @@ impl RocksStores {
     ///
     /// In production a torn tail is what the loss of power leaves behind, and no damage: nothing in
     /// it was ever promised. There recovery stops at the first incomplete batch (RocksDB's
-    /// point-in-time mode), so that what is recovered is a prefix of what was written and holds
-    /// every synced batch. Where no tail can be torn, as in a simulation that drops whole batches
+    /// point-in-time mode), and [`RocksStores::open`] checks that no synced batch
+    /// was behind it. Where no tail can be torn, as in a simulation that drops whole batches
     /// above this store, one that is torn nevertheless is a bug, and this finds it.
     #[must_use]
     pub fn strict() -> Self {
@@ -77,15 +80,38 @@ impl RocksStores {
         options.set_manifest_preallocation_size(MANIFEST_BYTES);
         options
     }
+
+    /// Reads a store that has synced writes to its end, without changing a file: opening it for writing would make a loss
+    /// permanent. Returns the reason if it is not whole.
+    fn verify(self, path: &Path, synced: u64) -> Result<(), String> {
+        let as_damage = |error: rocksdb::Error| {
+            let is_missing = error.as_ref().contains("No such file");
+            match error.kind() {
+                ErrorKind::Corruption => error.into_string(),
+                ErrorKind::IOError if !is_missing => error.into_string(),
+                _ => format!("Corruption: {error}"),
+            }
+        };
+        let db = DB::open_for_read_only(&self.options(), path, false).map_err(as_damage)?;
+        db.iterator(IteratorMode::Start)
+            .try_for_each(|entry| entry.map(drop))
+            .map_err(as_damage)?;
+        integrity::last_write(&db, synced).map(drop)
+    }
 }
 
 impl Stores for RocksStores {
     fn open(&self, path: &Path) -> Result<Arc<dyn Store>, Error> {
-        match DB::open(&self.options(), path) {
-            Ok(db) => Ok(Arc::new(RocksStore { db, path: path.to_owned() })),
-            Err(error) if is_locked(&error) => Err(Error::InUse { path: path.to_owned() }),
-            Err(error) => Err(Error::Open { path: path.to_owned(), reason: error.into_string() }),
+        let failed = |reason| Error::Open { path: path.to_owned(), reason };
+        let marker = Marker::in_directory(path);
+        let synced = marker.read().map_err(|error| failed(error.to_string()))?;
+        if let Some(synced) = synced {
+            self.verify(path, synced).map_err(failed)?;
         }
+        let db = DB::open(&self.options(), path).map_err(|error| open_error(path, error))?;
+        let last = integrity::last_write(&db, synced.unwrap_or(0)).map_err(failed)?;
+        let writes = Mutex::new(Writes { last, marker });
+        Ok(Arc::new(RocksStore { db, path: path.to_owned(), writes }))
     }
 
     fn destroy(&self, path: &Path) -> Result<(), Error> {
@@ -93,11 +119,17 @@ impl Stores for RocksStores {
         if !path.exists() {
             return Ok(());
         }
-        match DB::destroy(&self.options(), path) {
-            Ok(()) => Ok(()),
-            Err(error) if is_locked(&error) => Err(Error::InUse { path: path.to_owned() }),
-            Err(error) => Err(Error::Open { path: path.to_owned(), reason: error.into_string() }),
-        }
+        DB::destroy(&self.options(), path).map_err(|error| open_error(path, error))?;
+        // Last, so that a store that is half destroyed counts as damaged.
+        let removed = Marker::in_directory(path).remove();
+        removed.map_err(|error| Error::Open { path: path.to_owned(), reason: error.to_string() })
+    }
+}
+
+fn open_error(path: &Path, error: rocksdb::Error) -> Error {
+    match is_locked(&error) {
+        true => Error::InUse { path: path.to_owned() },
+        false => Error::Open { path: path.to_owned(), reason: error.into_string() },
     }
 }
 
@@ -112,11 +144,19 @@ fn is_locked(error: &rocksdb::Error) -> bool {
 struct RocksStore {
     db: DB,
     path: PathBuf,
+    /// Held during a write, so that writes reach the log in the order of their numbers.
+    writes: Mutex<Writes>,
+}
+
+#[derive(Debug)]
+struct Writes {
+    last: u64,
+    marker: Marker,
 }
 
 impl RocksStore {
-    fn failed(&self, operation: &'static str, error: rocksdb::Error) -> Error {
-        Error::Failed { operation, path: self.path.clone(), reason: error.into_string() }
+    fn failed(&self, operation: &'static str, error: impl std::fmt::Display) -> Error {
+        Error::Failed { operation, path: self.path.clone(), reason: error.to_string() }
     }
 }
 
@@ -126,6 +166,7 @@ impl Store for RocksStore {
     }
 
     fn scan(&self, range: Range<&[u8]>, order: Order, limit: usize) -> Result<Vec<Entry>, Error> {
+        let range = range.start..range.end.min(RESERVED);
         if range.is_empty() {
             return Ok(Vec::new());
         }
@@ -148,18 +189,29 @@ impl Store for RocksStore {
         let mut writes = WriteBatch::default();
         for operation in batch.into_operations() {
             match operation {
+                Operation::Put { key, .. } | Operation::Delete { key } if *key >= *RESERVED => {
+                    return Err(self.failed("write", "the key is in the reserved range"));
+                }
                 Operation::Put { key, value } => writes.put(key, value),
                 Operation::Delete { key } => writes.delete(key),
                 // RocksDB refuses a range that ends before it starts, and with it the whole batch.
-                Operation::DeleteRange { start, end } if start < end => {
-                    writes.delete_range(start, end);
+                Operation::DeleteRange { start, end } if *start < *end.as_slice().min(RESERVED) => {
+                    writes.delete_range(&start[..], end.as_slice().min(RESERVED));
                 }
                 Operation::DeleteRange { .. } => {}
             }
         }
         let mut options = WriteOptions::default();
         options.set_sync(durability == Durability::Synced);
-        self.db.write_opt(writes, &options).map_err(|error| self.failed("write", error))
+        let mut state = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
+        let number = state.last + 1;
+        integrity::chain(&mut writes, number);
+        self.db.write_opt(writes, &options).map_err(|error| self.failed("write", error))?;
+        state.last = number;
+        match durability {
+            Durability::Synced => state.marker.write(number).map_err(|e| self.failed("write", e)),
+            Durability::Buffered => Ok(()),
+        }
     }
 }
 

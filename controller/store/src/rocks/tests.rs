@@ -1,3 +1,5 @@
+#![allow(clippy::disallowed_methods)] // Tests damage files behind the store's back.
+
 use std::process::Command;
 
 use proptest::prelude::*;
@@ -156,10 +158,10 @@ fn tear_the_log(dir: &Path) {
 
 fn two_batches_and_a_torn_tail(dir: &Path) {
     let store = open(dir);
-    for key in ["whole", "torn"] {
+    for (key, durability) in [("whole", Durability::Synced), ("torn", Durability::Buffered)] {
         let mut batch = Batch::new();
         batch.put(key, "value");
-        store.write(batch, Durability::Synced).unwrap();
+        store.write(batch, durability).unwrap();
     }
     drop(store);
     tear_the_log(dir);
@@ -188,4 +190,84 @@ fn a_path_that_is_a_file_is_an_error_that_names_it() {
     let error = RocksStores::default().open(file.path()).unwrap_err();
     assert!(matches!(error, Error::Open { .. }), "{error}");
     assert!(error.to_string().contains(&*file.path().to_string_lossy()), "{error}");
+}
+
+/// A store with two tables and a write-ahead log, each of three synced writes.
+fn written_in_three_runs(dir: &Path) {
+    for run in 0..3 {
+        let store = open(dir);
+        for write in 0..3 {
+            let mut batch = Batch::new();
+            batch.put(format!("key {run} {write}"), "value");
+            store.write(batch, Durability::Synced).unwrap();
+        }
+    }
+}
+
+fn files(dir: &Path) -> std::collections::BTreeMap<String, Vec<u8>> {
+    let entries = std::fs::read_dir(dir).unwrap().map(Result::unwrap);
+    let read = |entry: std::fs::DirEntry| {
+        (entry.file_name().into_string().unwrap(), std::fs::read(entry.path()).unwrap())
+    };
+    entries.map(read).collect()
+}
+
+#[test]
+fn damage_to_any_file_loses_nothing_or_is_reported_without_touching_the_files() {
+    let original = tempfile::tempdir().unwrap();
+    written_in_three_runs(original.path());
+    let whole = files(original.path());
+    let mut reported = std::collections::BTreeSet::new();
+    for (name, bytes) in whole.iter().filter(|(name, _)| !name.starts_with("OPTIONS")) {
+        let places =
+            || (0..8).map(|eighth| bytes.len() * eighth / 8).filter(|at| *at < bytes.len());
+        let flipped =
+            places().map(|at| [&bytes[..at], &[bytes[at] ^ 1], &bytes[at + 1..]].concat());
+        let truncated = places().map(|at| bytes[..at].to_vec());
+        for damaged in flipped.chain(truncated).map(Some).chain([None]) {
+            let dir = tempfile::tempdir().unwrap();
+            let others = whole.iter().filter(|(other, _)| *other != name);
+            for (name, bytes) in others.chain(damaged.iter().map(|bytes| (name, bytes))) {
+                std::fs::write(dir.path().join(name), bytes).unwrap();
+            }
+            let before = files(dir.path());
+            match RocksStores::default().open(dir.path()) {
+                Ok(store) => {
+                    let left = store.scan(b"".as_slice()..b"z", Order::Ascending, 99).unwrap();
+                    assert_eq!(left.len(), 9, "{name}: {damaged:?}");
+                }
+                Err(error) => {
+                    assert!(error.is_damage(), "{name}: {error}");
+                    assert!(files(dir.path()) == before, "{name}: the files were changed");
+                    reported
+                        .insert(name.rsplit(['.', '-']).find(|part| part.parse::<u64>().is_err()));
+                    RocksStores::default().destroy(dir.path()).unwrap();
+                    assert_eq!(open(dir.path()).get(b"key 0 0").unwrap(), None);
+                }
+            }
+        }
+    }
+    assert_eq!(reported, ["CURRENT", "MANIFEST", "log", "sst"].map(Some).into());
+}
+
+#[test]
+fn a_torn_batch_that_was_synced_is_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    written_in_three_runs(dir.path());
+    tear_the_log(dir.path());
+    let error = RocksStores::default().open(dir.path()).unwrap_err();
+    assert!(error.to_string().ends_with("9 writes were synced, and only 8 are left"), "{error}");
+}
+
+#[test]
+fn the_chain_is_out_of_the_users_reach() {
+    let dir = tempfile::tempdir().unwrap();
+    written_in_three_runs(dir.path());
+    let (store, everything) = (open(dir.path()), [0xff; 40]);
+    let mut batch = Batch::new();
+    batch.delete_range([], everything);
+    store.write(batch, Durability::Synced).unwrap();
+    assert_eq!(store.scan(&[][..]..&everything, Order::Ascending, 99).unwrap(), []);
+    drop(store);
+    open(dir.path());
 }
