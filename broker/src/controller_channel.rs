@@ -24,9 +24,10 @@ use crate::{
 /// How long a controller is left alone after it couldn't be reached.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// How long connecting may take, whatever the configuration says of other connections: a machine that is off
-/// doesn't refuse, and while one is waited for, this broker's session with the others runs out.
-const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(2);
+/// How long connecting may take at first, whatever the configuration says of other connections: a machine that is off
+/// doesn't refuse, and meanwhile this broker's session runs out. After a timeout the next attempt gets twice as long, up
+/// to the configured limit, so that slow name lookups succeed.
+const CONNECT_TIMEOUT_FIRST: Duration = Duration::from_secs(2);
 
 /// How long a channel waits for the other end.
 #[derive(Clone, Copy, Debug)]
@@ -54,6 +55,7 @@ pub(crate) struct ControllerChannel {
     active: Arc<ActiveController>,
     controllers: Vec<Address>,
     options: ConnectionOptions,
+    connect_timeout: Mutex<Duration>,
     current: Mutex<Current>,
 }
 
@@ -96,11 +98,12 @@ impl ControllerChannel {
     ) -> Self {
         assert!(!controllers.is_empty(), "the configuration names at least one controller");
         let options = ConnectionOptions {
-            connect_timeout: timeouts.connect.min(CONNECT_TIMEOUT_MAX),
+            connect_timeout: timeouts.connect,
             request_timeout: timeouts.request,
             ..ConnectionOptions::default()
         };
-        Self { net, active, controllers, options, current: Mutex::default() }
+        let connect_timeout = Mutex::new(CONNECT_TIMEOUT_FIRST);
+        Self { net, active, controllers, options, connect_timeout, current: Mutex::default() }
     }
 
     /// Another channel of a broker, whose answers may take so long.
@@ -192,7 +195,7 @@ impl ControllerChannel {
         let (host, port) = &address;
         let opened = tokio::select! {
             biased;
-            opened = Connection::open(&*self.net, host, *port, &self.options) => opened,
+            opened = self.connect(host, *port) => opened,
             () = self.active.moved_from(&address, moves) => return Box::pin(self.reach()).await,
         };
         match opened {
@@ -209,6 +212,16 @@ impl ControllerChannel {
                 Err(error)
             }
         }
+    }
+
+    async fn connect(&self, host: &str, port: u16) -> Result<Connection, client::Error> {
+        let next_timeout = || self.connect_timeout.lock().expect("no panic under this lock");
+        let connect_timeout = self.options.connect_timeout.min(*next_timeout());
+        let options = ConnectionOptions { connect_timeout, ..self.options.clone() };
+        let began = tokio::time::Instant::now();
+        let opened = Connection::open(&*self.net, host, port, &options).await;
+        *next_timeout() = CONNECT_TIMEOUT_FIRST.max(2 * began.elapsed());
+        opened
     }
 
     /// Goes elsewhere, unless somebody has done so since this turn began.

@@ -88,6 +88,17 @@ impl Node {
     /// # Errors
     /// What keeps it from that, as one line for its operator.
     pub async fn start(config: BrokerConfig, doors: Doors) -> Result<Self, Error> {
+        match Box::pin(Self::start_once(config.clone(), doors.clone())).await {
+            // The store has another voter key now, and a running quorum cannot change its own.
+            Err(Error::Controller(controller::Error::Rejoining)) => {
+                info!("the quorum already knows this node; joining it as a newcomer");
+                Box::pin(Self::start_once(config, doors)).await
+            }
+            started => started,
+        }
+    }
+
+    async fn start_once(config: BrokerConfig, doors: Doors) -> Result<Self, Error> {
         let identity = {
             let (config, doors) = (config.clone(), doors.clone());
             let established = blocking::begin(move || Identity::establish(&config, &doors));
@@ -124,19 +135,27 @@ impl Node {
             let running = acceptor.run(Arc::clone(&node.broker), node.broker.shutdown.clone());
             node.acceptors.for_nodes.push(node.broker.doors.quorum_runtime.spawn(running));
         }
-        if node.broker.config.roles.broker {
-            let (controller, vital) = (node.controller.clone(), node.vital.clone());
-            let started = tokio::select! {
-                biased;
-                // It may be refused while the broker waits for it.
-                error = refused(controller) => Err(error),
-                error = vital.failed() => Err(error),
-                started = Box::pin(node.start_broker(bound.brokers)) => started,
-            };
-            if let Err(error) = started {
-                node.shutdown().await;
-                return Err(error);
+        let (controller, vital) = (node.controller.clone(), node.vital.clone());
+        let starting = async {
+            if node.broker.config.roles.broker {
+                return Box::pin(node.start_broker(bound.brokers)).await;
             }
+            if let Some(controller) = node.controller.as_ref().filter(|it| it.may_have_to_rejoin())
+            {
+                controller.founded().await;
+            }
+            Ok(())
+        };
+        let started = tokio::select! {
+            biased;
+            // It may be refused while the node waits for it.
+            error = refused(controller) => Err(error),
+            error = vital.failed() => Err(error),
+            started = starting => started,
+        };
+        if let Err(error) = started {
+            node.shutdown().await;
+            return Err(error);
         }
         Ok(node)
     }
@@ -299,6 +318,13 @@ async fn start_controller(
                 (*id, VoterEndpoint { host: host.clone(), port: *port })
             })
             .collect(),
+        other_controllers: match config.is_quorum_of_one {
+            true => Vec::new(),
+            false => {
+                let endpoint = |(host, port)| VoterEndpoint { host, port };
+                config.controllers().into_iter().map(endpoint).collect()
+            }
+        },
         settings: Settings {
             num_partitions: config.num_partitions,
             default_replication_factor: config.default_replication_factor,

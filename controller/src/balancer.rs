@@ -31,7 +31,7 @@ impl Balancer {
         loop {
             sleep(pause).await;
             pause = self.interval;
-            if self.quorum.active().is_none() {
+            if self.quorum.leads().is_none() {
                 continue;
             }
             let full = locked(&self.sessions).full_log_dirs().clone();

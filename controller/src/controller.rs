@@ -41,7 +41,6 @@ use crate::{
     decision_counts::DecisionCounter,
     downgrades::Downgrades,
     events::EventLog,
-    format,
     founding::{self, Founding, VoterIdentityRequest, VoterIdentityResponse},
     heartbeats::Sessions,
     message::{
@@ -54,6 +53,7 @@ use crate::{
     published::Published,
     quorum_loop::{Proposer, QuorumLoop, queue},
     raft::{Quorum, QuorumConfig, QuorumParts},
+    recovery,
     watchdog::Watchdog,
 };
 
@@ -69,6 +69,9 @@ pub struct ControllerConfig {
     /// `controller.quorum.voters`: where the voters are. They begin the quorum that was formatted
     /// without any; later they say where the voters have moved.
     pub listed_voters: BTreeMap<BrokerId, VoterEndpoint>,
+    /// The other controllers' addresses, from that list or `controller.quorum.bootstrap.servers`. A voter that has lost
+    /// its store learns from them which voter it is.
+    pub other_controllers: Vec<VoterEndpoint>,
     /// What decisions take from the node's configuration.
     pub settings: Settings,
     /// `broker.heartbeat.interval.ms`: how often a broker says that it lives.
@@ -77,9 +80,8 @@ pub struct ControllerConfig {
     pub broker_session_timeout: Duration,
     /// A leader sends a sign of life this often.
     pub quorum_heartbeat_interval: Duration,
-    /// `controller.quorum.election.timeout.ms`: a voter that hears of no leader for this long, or
-    /// up to twice as long, wants to be one; and a leader that no quorum acknowledged for this long
-    /// isn't active. Kafka's default is sized for larger clocks; ours fails over in about a second.
+    /// `controller.quorum.election.timeout.ms`: the leader's lease. A follower that hears no leader for two or three
+    /// times as long starts an election. Kafka's default is longer; ours fails over in about a second.
     pub quorum_election_timeout: Duration,
     /// After how many entries of the log a snapshot is made.
     pub snapshot_entries: u64,
@@ -99,6 +101,7 @@ impl ControllerConfig {
             cluster_id: cluster_id.into(),
             store_dir,
             listed_voters: BTreeMap::new(),
+            other_controllers: Vec::new(),
             settings: Settings::default(),
             broker_heartbeat_interval: Duration::from_secs(2),
             broker_session_timeout: Duration::from_secs(9),
@@ -150,6 +153,8 @@ pub struct Controller {
     founders: Vec<VoterKey>,
     /// Whether it's one of the first voters.
     is_founder: bool,
+    /// Whether it formatted itself.
+    is_automatic: bool,
     settings: Arc<Settings>,
     /// Until shutdown.
     store: Mutex<Option<Arc<dyn Store>>>,
@@ -164,8 +169,9 @@ impl Controller {
     /// A store that can't be opened, isn't formatted, is another node's, or holds what this build
     /// can't read; settings that don't fit together.
     pub async fn start(config: ControllerConfig, doors: ControllerDoors) -> Result<Self, Error> {
-        let store = doors.stores.open(&config.store_dir)?;
-        let Formatted { format, bootstrap } = check_format(&*store, &config)?;
+        let (store, Formatted { format, bootstrap }) =
+            recovery::open_store(&config, &doors).await?;
+        let is_automatic = crate::format::is_automatic(&*store)?;
         let cluster_id: Arc<str> = format.cluster_id.into();
         let founders: Vec<_> = format.voters.keys().copied().collect();
         let quorum_config = QuorumConfig {
@@ -235,6 +241,9 @@ impl Controller {
             tokio::spawn(watchdog.run()),
             tokio::spawn(prober.run()),
         ];
+        let (electing, beating) = (quorum.clone(), quorum.clone());
+        tasks.push(tokio::spawn(async move { electing.run_elections().await }));
+        tasks.push(tokio::spawn(async move { beating.run_heartbeats().await }));
         let downgrades = Downgrades { quorum: quorum.clone(), published: published.clone() };
         tasks.push(tokio::spawn(downgrades.run()));
         if let Some(interval) = config.leader_balance_interval {
@@ -254,7 +263,6 @@ impl Controller {
                 quorum: quorum.clone(),
                 store: store.clone(),
                 net: doors.net,
-                timeout: config.quorum_election_timeout,
             };
             tasks.push(tokio::spawn(founding.run()));
         }
@@ -270,6 +278,7 @@ impl Controller {
             cluster_id,
             key: format.key,
             is_founder: finds_voters || !founders.is_empty(),
+            is_automatic,
             founders,
             settings,
             store: Mutex::new(Some(store)),
@@ -335,10 +344,16 @@ impl Controller {
         }
     }
 
+    /// Whether this node formatted itself: until the quorum has begun, it may stop with [`Error::Rejoining`].
+    #[must_use]
+    pub fn may_have_to_rejoin(&self) -> bool {
+        self.is_automatic
+    }
+
     /// Whether this node is the active controller.
     #[must_use]
     pub fn is_active(&self) -> bool {
-        self.quorum.active().is_some()
+        self.quorum.leads().is_some()
     }
 
     /// The quorum as this node knows it, for DescribeQuorum.
@@ -372,7 +387,7 @@ impl Controller {
         &self,
         request: BrokerRegistrationRequest,
     ) -> Result<BrokerRegistrationResponse, ErrorCode> {
-        let term = self.quorum.active().ok_or(ErrorCode::NotController)?;
+        let term = self.quorum.leads().ok_or(ErrorCode::NotController)?;
         let (sessions, own_id) = (self.sessions.clone(), self.key.node_id);
         self.decide(move |image, context| {
             let (id, now) = (request.broker_id, Instant::now());
@@ -402,7 +417,7 @@ impl Controller {
         request: BrokerHeartbeatRequest,
     ) -> Result<BrokerHeartbeatResponse, ErrorCode> {
         let image = self.image();
-        let term = self.quorum.active().ok_or(ErrorCode::NotController)?;
+        let term = self.quorum.leads().ok_or(ErrorCode::NotController)?;
         let (id, epoch) = (request.broker_id, request.broker_epoch);
         if image.brokers().get(id).is_some_and(|broker| broker.epoch == epoch) {
             let now = Instant::now();
@@ -412,6 +427,8 @@ impl Controller {
             sessions.progressed(id, request.current_metadata_offset.0, self.applied_index());
             sessions.told_full(id, &request.full_log_dirs);
         }
+        self.quorum.confirm().await.ok_or(ErrorCode::NotController)?;
+        let image = self.image();
         let is_full = !request.full_log_dirs.is_empty();
         let decision = image.heartbeat(&request, &self.settings);
         let response = match decision.records.is_empty() {
@@ -494,6 +511,7 @@ impl Controller {
         }
         self.polls.until_news(&request).await;
         // Asked before the news are read: a controller that is active has all there was before.
+        let is_active = self.quorum.confirm().await.is_some();
         let leading = self.leading();
         let mut response = self.polls.answer(&request);
         response.active_controller = BrokerId(-1);
@@ -501,7 +519,7 @@ impl Controller {
             response.term = term;
             response.active_controller = leader;
             response.active_endpoint = Some(endpoint);
-            response.is_active = leader == self.key.node_id;
+            response.is_active = is_active && leader == self.key.node_id;
         }
         Ok(response)
     }
@@ -514,7 +532,7 @@ impl Controller {
         F: FnOnce(&ClusterImage, &mut DecideContext<'_>) -> Decision<R> + Send + 'static,
     {
         // Turned away before it queues: a controller that isn't active has nothing to wait for.
-        self.quorum.active().ok_or(ErrorCode::NotController)?;
+        self.quorum.leads().ok_or(ErrorCode::NotController)?;
         self.proposer.submit(decide).await
     }
 }
@@ -546,6 +564,7 @@ impl Controller {
             key: self.key,
             voters,
             founded,
+            is_newcomer: self.quorum.is_waiting(),
             ..VoterIdentityResponse::default()
         })
     }
@@ -580,22 +599,6 @@ async fn released(store: &Arc<dyn Store>) {
     while Arc::strong_count(store) > 1 {
         sleep(Duration::from_millis(1)).await;
     }
-}
-
-/// Whether the store is this node's.
-fn check_format(store: &dyn Store, config: &ControllerConfig) -> Result<Formatted, Error> {
-    let path = config.store_dir.clone();
-    let Some(formatted) = format::read(store)? else { return Err(Error::Unformatted { path }) };
-    let found = &formatted.format;
-    if found.cluster_id != config.cluster_id {
-        let expected = config.cluster_id.clone();
-        return Err(Error::ForeignCluster { path, found: found.cluster_id.clone(), expected });
-    }
-    if found.key.node_id != config.node_id {
-        let (found, expected) = (found.key.node_id, config.node_id);
-        return Err(Error::ForeignNode { path, found, expected });
-    }
-    Ok(formatted)
 }
 
 /// Nothing that is done under these locks can panic half-way.

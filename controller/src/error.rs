@@ -14,6 +14,20 @@ pub enum Error {
     #[error(transparent)]
     Store(#[from] store::Error),
 
+    /// The store has lost synced data, and no other voter can refill it.
+    #[error(
+        "{0}. The controller has lost metadata that it had acknowledged, and found no quorum of other voters to \
+         refill it; its files are unchanged. Start the other voters if there are any, or restore the directory from a \
+         backup. Emptying this node's directories and formatting them starts a new, empty cluster"
+    )]
+    StoreDamaged(#[source] store::Error),
+
+    /// This node formatted itself, and found that the quorum knows it already. It has to start again.
+    #[error(
+        "this node has an empty disk and the quorum exists: start it again to join as a newcomer"
+    )]
+    Rejoining,
+
     /// What the store holds can't be read.
     #[error("the {what} in the controller's store cannot be read: {}", Reason(source))]
     Value {

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, path::Path};
 
 use bytes::Bytes;
 use metadata::{ClusterImage, MetadataRecord, MetadataVersion, RecordBatch};
-use protocol::Stored;
+use protocol::{DirectoryId, Stored};
 use store::{Batch, Durability, Store, Stores};
 
 use crate::{Error, VoterEndpoint, VoterKey, keys};
@@ -80,6 +80,33 @@ pub fn format_newcomer(stores: &dyn Stores, dir: &Path, format: &Format) -> Resu
     let mut batch = Batch::new();
     batch.put(keys::UNFILLED, Vec::new());
     write(stores, dir, format, batch)
+}
+
+/// Notes in a formatted store that its node formatted itself, and so cannot know whether its disk is new or was lost. It
+/// founds a quorum only with voters that have never joined one; otherwise it becomes a newcomer.
+///
+/// # Errors
+/// The store's.
+pub fn mark_automatic(stores: &dyn Stores, dir: &Path) -> Result<(), Error> {
+    let mut batch = Batch::new();
+    batch.put(keys::AUTOMATIC, Vec::new());
+    Ok(stores.open(dir)?.write(batch, Durability::Synced)?)
+}
+
+pub(crate) fn is_automatic(store: &dyn Store) -> Result<bool, Error> {
+    Ok(store.get(keys::AUTOMATIC)?.is_some())
+}
+
+/// Turns a store that formatted itself and has never voted into a newcomer's, with the directory id that the quorum knows.
+pub(crate) fn become_newcomer(store: &dyn Store, known: DirectoryId) -> Result<(), Error> {
+    let bytes = store.get(keys::FORMAT)?.unwrap_or_default();
+    let stored = StoredFormat::from_bytes(Bytes::from(bytes));
+    let mut stored = stored.map_err(|source| Error::Value { what: "format", source })?;
+    stored.key.directory_id = known;
+    let mut batch = Batch::new();
+    batch.put(keys::FORMAT, stored.to_bytes()).put(keys::UNFILLED, Vec::new());
+    batch.delete(keys::AUTOMATIC).delete(keys::FOUNDERS);
+    Ok(store.write(batch, Durability::Synced)?)
 }
 
 fn write(stores: &dyn Stores, dir: &Path, format: &Format, mut batch: Batch) -> Result<(), Error> {

@@ -12,6 +12,8 @@
 //! it asks has promised otherwise, even where its log is still empty: it's refused, so it can't vote
 //! twice in one term, nor help other empty disks to begin anew. Asking needs all voters once, in the
 //! cluster's first seconds, and never again.
+//!
+//! A voter that formatted itself is not refused: it takes the directory id that the others know, as a newcomer.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,12 +22,18 @@ use std::{
 };
 
 use bytes::Bytes;
-use client::{Connection, ConnectionOptions, net::Net};
+use client::net::Net;
 use protocol::{BrokerId, ErrorCode, Stored};
 use store::{Batch, Durability, Store};
 use tokio::time::{Instant, sleep};
 
-use crate::{Error, VoterEndpoint, VoterKey, keys, raft::Quorum};
+use crate::{
+    Error, VoterEndpoint, VoterKey, blocking, format, keys,
+    raft::{Quorum, connect},
+};
+
+/// How long a controller may take to accept a connection, name lookup included, and to say who it is.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Between two rounds of questions.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -55,6 +63,8 @@ protocol::api! {
         voters: Vec<VoterKey> { 0.. },
         /// Whether the quorum has begun, as far as it knows.
         founded: bool { 0.. },
+        /// Whether it lacks committed entries, and does not vote yet.
+        is_newcomer: bool { 0.., tag 0 },
     }
 }
 
@@ -93,15 +103,15 @@ pub(crate) struct Founding {
     pub quorum: Arc<Quorum>,
     pub store: Arc<dyn Store>,
     pub net: Arc<dyn Net>,
-    /// How long an answer may take.
-    pub timeout: Duration,
 }
 
 impl Founding {
     /// Asks until the quorum has begun. A refusal stops the quorum here, for good.
     pub(crate) async fn run(self) {
         if let Err(error) = self.until_founded().await {
-            tracing::error!("{error}");
+            if !matches!(error, Error::Rejoining) {
+                tracing::error!("{error}");
+            }
             self.quorum.give_up(error);
         }
     }
@@ -111,7 +121,14 @@ impl Founding {
         while !self.quorum.is_founded().await? {
             let promised = promised(&*self.store)?;
             let (answers, silent) = self.ask_all().await;
-            let step = next_step(&self.cluster_id, self.key, promised, &answers, silent)?;
+            let step = match next_step(&self.cluster_id, self.key, promised, &answers, silent) {
+                Err(Error::ForgottenVoter { known, .. }) if format::is_automatic(&*self.store)? => {
+                    let store = Arc::clone(&self.store);
+                    blocking::run(move || format::become_newcomer(&*store, known)).await?;
+                    return Err(Error::Rejoining);
+                }
+                step => step?,
+            };
             match step {
                 Step::Wait(for_whom) if Instant::now() >= tell_at => {
                     tell_at = Instant::now() + TOLD_EVERY;
@@ -119,7 +136,8 @@ impl Founding {
                 }
                 Step::Wait(_) => {}
                 Step::Promise(voters) => {
-                    promise(&*self.store, &voters)?;
+                    let store = Arc::clone(&self.store);
+                    blocking::run(move || promise(&*store, &voters)).await?;
                     continue;
                 }
                 Step::Found(voters) => return self.found(&voters).await,
@@ -139,7 +157,9 @@ impl Founding {
     /// Who answers says who it is. Returns the others of the list too.
     async fn ask_all(&self) -> (BTreeMap<BrokerId, VoterIdentityResponse>, BTreeSet<BrokerId>) {
         let (mut answers, mut silent) = (BTreeMap::new(), BTreeSet::new());
-        let asked = self.listed.iter().map(|(id, at)| async move { (*id, self.ask(at).await) });
+        let asked = self.listed.iter().map(|(id, at)| async move {
+            (*id, identify(&*self.net, at, &self.cluster_id, self.key).await)
+        });
         for (id, answer) in futures_util::future::join_all(asked).await {
             match answer {
                 Ok(answer) if answer.error_code.is_none() => {
@@ -159,19 +179,17 @@ impl Founding {
         silent.remove(&self.key.node_id);
         (answers, silent)
     }
+}
 
-    async fn ask(&self, at: &VoterEndpoint) -> Result<VoterIdentityResponse, client::Error> {
-        let options = ConnectionOptions {
-            client_id: Some("ottla-controller".to_owned()),
-            connect_timeout: self.timeout,
-            request_timeout: self.timeout,
-            ..ConnectionOptions::default()
-        };
-        let connection = Connection::open(&*self.net, &at.host, at.port, &options).await?;
-        let request =
-            VoterIdentityRequest { cluster_id: self.cluster_id.to_string(), asking: self.key };
-        connection.call(&request).await
-    }
+/// Asks a controller who it is.
+pub(crate) async fn identify(
+    net: &dyn Net,
+    at: &VoterEndpoint,
+    cluster_id: &str,
+    asking: VoterKey,
+) -> Result<VoterIdentityResponse, client::Error> {
+    let request = VoterIdentityRequest { cluster_id: cluster_id.to_owned(), asking };
+    connect(net, at, REQUEST_TIMEOUT).await?.call(&request).await
 }
 
 /// What a voter does next, as far as it was answered.

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! format              what `ottla format` wrote: who this node is, and who votes first
+//! raft/automatic      that this node formatted itself, so that no operator has said whether it is one of the first
 //! raft/founders       whom this voter has promised to begin the quorum with
 //! raft/unfilled       that this node's log began later than the quorum's, and lacks some of it
 //! raft/vote           the last vote
@@ -14,6 +15,7 @@
 use std::ops::Range;
 
 pub(crate) const FORMAT: &[u8] = b"format";
+pub(crate) const AUTOMATIC: &[u8] = b"raft/automatic";
 pub(crate) const FOUNDERS: &[u8] = b"raft/founders";
 pub(crate) const UNFILLED: &[u8] = b"raft/unfilled";
 pub(crate) const VOTE: &[u8] = b"raft/vote";

@@ -17,6 +17,7 @@ mod probe;
 mod published;
 mod quorum_loop;
 mod raft;
+mod recovery;
 mod watchdog;
 mod witness;
 

@@ -97,7 +97,7 @@ impl Prober {
         let quorum = self.quorum.clone();
         let _needed = quorum.needs("the probing of brokers");
         while quorum.activated().await.is_ok() {
-            if let Some(term) = quorum.active() {
+            if let Some(term) = quorum.leads() {
                 self.probe_while_active(term).await;
             }
         }

@@ -202,7 +202,7 @@ impl QuorumLoop {
 
     /// Decides as many requests as one entry holds, proposes it, answers them.
     async fn round(&self, requests: &mut Requests) {
-        if self.quorum.active().is_none() {
+        if self.quorum.leads().is_none() {
             return answer(std::mem::take(requests), Err(ErrorCode::NotController));
         }
         let Decided { requests: mut decided, proposal, events, after } = self.decide(requests);
@@ -260,9 +260,9 @@ impl QuorumLoop {
 
     async fn propose(&self, proposal: Proposal) -> Result<(), ErrorCode> {
         if proposal.batch.records.is_empty() {
-            // An answer from the image alone holds if this node is active after it has looked: it may have
+            // An answer from the image alone holds if this node is confirmed as the leader after it has looked: it may have
             // stood still before.
-            return self.quorum.active().map(drop).ok_or(ErrorCode::NotController);
+            return self.quorum.confirm().await.map(drop).ok_or(ErrorCode::NotController);
         }
         let outcome = tokio::select! {
             biased;

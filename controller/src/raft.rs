@@ -5,60 +5,66 @@
 
 mod alarm;
 mod answers;
+mod election;
 mod incoming;
+mod latency;
+mod leadership;
 mod levels;
 mod log_store;
 pub mod message;
 mod network;
 mod newcomer;
+mod peer_link;
 mod runtime;
 mod snapshots;
 mod state_machine;
 mod stored;
+mod timer;
 mod type_config;
 mod watch;
+mod writer;
 
 use std::{
     collections::BTreeMap,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, atomic::AtomicBool},
     time::Duration,
 };
 
 use client::net::Net;
 use openraft::{
-    Config, Raft, ServerState, SnapshotPolicy,
+    Config, Raft, SnapshotPolicy,
     errors::{ClientWriteError, Fatal, InitializeError, RaftError},
     metrics::WaitError,
 };
 use openraft_rt::{Instant as _, WatchReceiver};
 use protocol::{BrokerId, bug};
 use store::Store;
-use tokio::time::{Instant, timeout};
+use tokio::{
+    sync::RwLock,
+    time::{Instant, timeout},
+};
 
 pub use self::type_config::{VoterEndpoint, VoterKey};
 use self::{
     alarm::{Alarm, Armed},
     incoming::Incoming,
-    log_store::LogStore,
+    latency::Latencies,
+    log_store::{LogEnd, LogStore},
     network::Network,
     newcomer::Newcomer,
+    peer_link::{CALL_TIME_MAX, Links},
     runtime::Instant as RuntimeInstant,
     snapshots::Snapshots,
     state_machine::{Shown, StateMachine},
+    timer::ElectionTimer,
     type_config::{LogId, TypeConfig},
 };
 pub(crate) use self::{
+    peer_link::connect,
     stored::Position,
     type_config::{Outcome, Proposal, Stamp},
 };
-use crate::{Error, Witness, events::EventLog, published::Published};
-
-/// For how many election timeouts a leader waits for an acknowledgement that doesn't come, before it takes itself
-/// for replaced: the others have elected another one by then.
-const LEASE_PATIENCE: u32 = 4;
+use crate::{Error, Witness, blocking, events::EventLog, published::Published};
 
 /// How the quorum behaves.
 #[derive(Clone, Debug)]
@@ -71,7 +77,7 @@ pub(crate) struct QuorumConfig {
     /// Where the configuration says that voters are.
     pub listed: BTreeMap<BrokerId, VoterEndpoint>,
     pub heartbeat_interval: Duration,
-    /// A follower that hears nothing for this long, up to twice as long, asks for votes.
+    /// The leader's lease, and the unit of all other timeouts: see [`timer`].
     pub election_timeout: Duration,
     /// After how many entries a snapshot is made.
     pub snapshot_entries: u64,
@@ -89,17 +95,15 @@ pub(crate) struct QuorumParts {
     pub witness: Arc<dyn Witness>,
 }
 
-/// How long one part of a snapshot may take to be sent and stored.
+/// How long a snapshot may take to be built and stored.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a quorum of one may take to elect itself: no more than a few syncs of the disk.
 const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a leader that gives way lets the others elect: a lease, the longest wait for an election, and the votes.
-const GIVEN_WAY_TIMEOUTS: u32 = 5;
 /// Requests that wait for openraft's core; one proposal is open at a time, the rest are other
 /// voters' requests.
 const CORE_QUEUE_MAX: u64 = 1024;
-/// What its own tasks tell it, its clock's ticks among them. Nobody else takes them out, and it waits for room itself:
-/// no disk may stand still for so long that they fill the queue. At 50 ticks a second that takes days.
+/// Notifications from openraft's own tasks. The core sends to this queue itself, so it must never be full, however long
+/// the disk stalls.
 const CORE_NOTIFICATIONS_MAX: u64 = 1 << 24;
 
 /// This node's part in the quorum.
@@ -115,8 +119,11 @@ pub(crate) struct Quorum {
     last_mistaken: Mutex<Option<(String, VoterKey)>>,
     /// None: it has everything.
     newcomer: Option<Newcomer>,
-    /// Until then a leader may rely on what this node had answered before it started.
-    bound_until: Instant,
+    log: LogEnd,
+    timer: Mutex<ElectionTimer>,
+    latencies: Arc<Mutex<Latencies>>,
+    /// Held exclusively while this node votes, and shared while it handles a leader's request.
+    ballot_lock: RwLock<()>,
     /// Whether it lets another one lead.
     gives_way: AtomicBool,
 }
@@ -165,32 +172,41 @@ impl Quorum {
     pub(crate) async fn start(config: QuorumConfig, parts: QuorumParts) -> Result<Self, Error> {
         let QuorumParts { store, net, published, events, witness } = parts;
         let raft_config = raft_config(&config)?;
-        let log = LogStore::open(store.clone(), config.key.node_id, witness.clone())?;
-        let has_voted = log.vote()?.is_some();
-        let newcomer = Newcomer::load(&*store, has_voted, config.election_timeout)?;
-        let newcomer = newcomer.filter(|_| !bug!(Q14));
-        let snapshots = Arc::new(Snapshots::new(store));
-        let alarm = Arc::new(Alarm::default());
+        let (alarm, latencies) = (Arc::<Alarm>::default(), Arc::<Mutex<Latencies>>::default());
         let shown = Shown {
             node: config.key.node_id,
             published: published.clone(),
             events,
             witness: witness.clone(),
         };
-        let machine = StateMachine::load(&log, snapshots, shown, alarm.clone())?;
+        let loading = {
+            let (alarm, latencies) = (alarm.clone(), latencies.clone());
+            let election_timeout = config.election_timeout;
+            move || {
+                let witness = shown.witness.clone();
+                let log =
+                    LogStore::open(store.clone(), shown.node, witness, latencies, alarm.clone())?;
+                let newcomer = Newcomer::load(&*store, log.has_voted(), election_timeout)?;
+                let machine =
+                    StateMachine::load(&log, Arc::new(Snapshots::new(store)), shown, alarm)?;
+                Ok::<_, Error>((log, newcomer.filter(|_| !bug!(Q14)), machine))
+            }
+        };
+        let (log, newcomer, machine) = blocking::run(loading).await?;
         let network = Network {
-            net,
+            links: Arc::new(Links::new(net, latencies.clone())),
             cluster_id: config.cluster_id.clone(),
             listed: Arc::new(config.listed.clone()),
-            away: Arc::default(),
+            election_timeout: config.election_timeout,
             metrics: Arc::default(),
-            timeout: config.election_timeout,
         };
         let raft =
-            Raft::new(config.key, Arc::new(raft_config), network.clone(), log, machine).await;
+            Raft::new(config.key, Arc::new(raft_config), network.clone(), log.clone(), machine)
+                .await;
         let raft = raft.map_err(stopped)?;
         let _first = network.metrics.set(raft.metrics());
-        let bound_for = if has_voted { config.election_timeout } else { Duration::ZERO };
+        let may_have_promised = log.has_voted() && !bug!(Q12);
+        let timer = ElectionTimer::new(config.election_timeout, may_have_promised, Instant::now());
         let quorum = Self {
             raft,
             config,
@@ -201,10 +217,12 @@ impl Quorum {
             incoming: Mutex::default(),
             last_mistaken: Mutex::default(),
             newcomer,
-            bound_until: Instant::now() + bound_for,
+            log: log.end(),
+            timer: Mutex::new(timer),
+            latencies,
+            ballot_lock: RwLock::new(()),
             gives_way: AtomicBool::new(false),
         };
-        quorum.raft.runtime_config().elect(!quorum.is_waiting());
         if let Err(error) = quorum.join().await {
             quorum.shut_down().await;
             return Err(error);
@@ -250,6 +268,8 @@ impl Quorum {
         &self,
         voters: BTreeMap<VoterKey, VoterEndpoint>,
     ) -> Result<(), Error> {
+        // openraft starts an election with it.
+        crate::controller::locked(&self.timer).voted(Instant::now());
         match self.raft.initialize(voters).await {
             // Another voter was faster, and this one has its entries already.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
@@ -279,80 +299,6 @@ impl Quorum {
     /// Stops for a fault that no going on mends.
     pub(crate) fn give_up(&self, error: Error) {
         self.alarm.raise(error);
-    }
-
-    /// The term that this node leads, if it's the active controller: it was elected, its own first
-    /// entry is applied (so that its image holds all that was committed before), and a quorum
-    /// acknowledged it within the election timeout.
-    pub(crate) fn active(&self) -> Option<u64> {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        // The vote alone doesn't tell: that of a leader that has just come back is still its own.
-        let is_leader = metrics.state == ServerState::Leader && metrics.vote.committed;
-        let gives_way = self.gives_way.load(Ordering::Acquire);
-        if !is_leader || gives_way || self.alarm.reason().is_some() {
-            return None;
-        }
-        let term = metrics.vote.leader_id().term;
-        if self.published.current().last?.term != term {
-            return None;
-        }
-        let is_alone = metrics.membership_config.voter_ids().eq([self.config.key]);
-        let acknowledged = |last: RuntimeInstant| last.elapsed() < self.config.election_timeout;
-        let last = metrics.last_quorum_acked.map(|last| *last);
-        if !is_alone && !last.is_some_and(acknowledged) && !bug!(Q10) {
-            return None;
-        }
-        self.witness.active(self.config.key.node_id, term);
-        Some(term)
-    }
-
-    /// Whether the others could elect a leader without this node.
-    pub(crate) fn may_be_replaced(&self) -> bool {
-        self.raft.metrics().borrow_watched().membership_config.voter_ids().count() >= 3
-    }
-
-    /// Falls silent for so long that the others elect another leader. Goes on leading if they can't.
-    pub(crate) async fn give_way(&self) {
-        let silence = |is_silent| {
-            self.gives_way.store(is_silent, Ordering::Release);
-            self.raft.runtime_config().heartbeat(!is_silent);
-        };
-        silence(true);
-        tokio::time::sleep(GIVEN_WAY_TIMEOUTS * self.config.election_timeout).await;
-        silence(false);
-    }
-
-    /// Waits until this node is the active controller.
-    pub(crate) async fn activated(&self) -> Result<(), Error> {
-        let mut metrics = self.raft.metrics();
-        while self.active().is_none() {
-            if metrics.changed().await.is_err() {
-                return Err(self.stop_reason());
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits until this node is not the active controller.
-    pub(crate) async fn deposed(&self) {
-        // A lease that runs out changes nothing that could be waited for.
-        while self.active().is_some() {
-            tokio::time::sleep(self.config.election_timeout / 4).await;
-        }
-    }
-
-    /// Waits until another node leads, or probably does. A leader that waits for its own disk isn't active for a
-    /// moment, and goes on.
-    pub(crate) async fn replaced(&self) {
-        let step = self.config.election_timeout / 4;
-        let mut inactive = Duration::ZERO;
-        while self.raft.metrics().borrow_watched().state == ServerState::Leader
-            && inactive < LEASE_PATIENCE * self.config.election_timeout
-        {
-            tokio::time::sleep(step).await;
-            inactive = if self.active().is_some() { Duration::ZERO } else { inactive + step };
-        }
     }
 
     /// Waits until the quorum stops here, which it does by itself only for a fault or a bug.
@@ -411,7 +357,7 @@ impl Quorum {
             let endpoint = metrics.membership_config.membership().get_node(&leader)?.clone();
             (metrics.current_term, leader, endpoint)
         };
-        if leader == self.config.key && self.active().is_none() {
+        if leader == self.config.key && self.leads().is_none() {
             return None;
         }
         let moved_to = self.config.listed.get(&leader.node_id).cloned();
@@ -462,7 +408,7 @@ impl Quorum {
         purged.map(drop).map_err(failed)
     }
 
-    /// Leaves the quorum: nothing is written after this.
+    /// Leaves the quorum: no write is queued after this.
     pub(crate) async fn shut_down(&self) {
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(%error, "the quorum had ended before it was shut down");
@@ -481,31 +427,34 @@ fn stopped(fatal: Fatal<TypeConfig>) -> Error {
 }
 
 fn raft_config(config: &QuorumConfig) -> Result<Config, Error> {
-    let election = millis(config.election_timeout);
+    if config.heartbeat_interval.is_zero() || config.heartbeat_interval >= config.election_timeout {
+        return Err(Error::Settings(format!(
+            "the heartbeat interval ({:?}) must be above zero and below the election timeout ({:?})",
+            config.heartbeat_interval, config.election_timeout
+        )));
+    }
+    // openraft's timers are off, but it also takes these three as the limits of its requests and of its own lease.
+    let unlimited = millis(CALL_TIME_MAX) + 1;
     let config = Config {
         cluster_name: config.cluster_id.to_string(),
-        heartbeat_interval: millis(config.heartbeat_interval),
-        election_timeout_min: election,
-        election_timeout_max: 2 * election,
-        install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
+        heartbeat_interval: unlimited,
+        election_timeout_min: 2 * unlimited,
+        election_timeout_max: 3 * unlimited,
+        install_snapshot_timeout: unlimited,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_entries),
         max_in_snapshot_log_to_keep: config.snapshot_entries_kept,
         replication_lag_threshold: config.snapshot_entries + config.snapshot_entries_kept,
         api_channel_size: Some(CORE_QUEUE_MAX),
         notification_channel_size: Some(CORE_NOTIFICATIONS_MAX),
         state_machine_channel_size: Some(CORE_QUEUE_MAX),
-        // Not before it's known whether this node may.
+        enable_tick: false,
         enable_elect: false,
-        // A node that comes back doesn't depose a healthy leader.
-        enable_pre_vote: Some(true),
-        // One that no quorum follows any more leaves the others time to elect another. Those that it still reaches
-        // would go on refusing to (KAFKA-15489). No less is allowed: a lease, and the longest wait for an election.
-        quorum_loss_probe_interval: Some(4 * election),
+        enable_heartbeat: false,
         // A leader that comes back in its old term would decide on an image that may lack what it
         // had committed itself (KAFKA-10527); it is elected anew, and its first entry tells.
         enable_leader_restore: Some(false),
-        // A controller that lost its disk is formatted for the directory that the others know: it's to be filled again.
-        // See `newcomer` for what it had acknowledged.
+        // Only a voter that is being refilled has a shorter log than it acknowledged: a store that lost synced data does
+        // not open, and `newcomer` keeps the voter out of elections. Without this, the leader would never refill it.
         allow_log_reversion: Some(true),
         ..Config::default()
     };

@@ -44,7 +44,7 @@ impl Watchdog {
         let mut known = None;
         let (mut gives_way_from, mut pause) = (Instant::now(), GIVES_WAY_AGAIN);
         loop {
-            let term = self.quorum.active();
+            let term = self.quorum.leads();
             if term != known {
                 let is_done = match term {
                     Some(term) => {

@@ -109,6 +109,7 @@ struct Life {
     is_replaced: bool,
     needs_new_disk: bool,
     is_paused: bool,
+    store_was_damaged: bool,
 }
 
 /// A process of the node.
@@ -371,6 +372,22 @@ impl Machine {
         self.shared.observer.forgot(self.id());
         self.life().is_replaced = true;
         Ok(())
+    }
+
+    /// Kills the process, and damages its controller's store so that synced data is lost.
+    pub(crate) fn damage_store(&self) -> Result<()> {
+        self.kill();
+        self.note("its controller's store is damaged");
+        self.shared.stores.damage(&self.shared.config.metadata_log_dir.join("controller"))?;
+        self.shared.observer.forgot(self.id());
+        self.life().store_was_damaged = true;
+        Ok(())
+    }
+
+    /// Whether its controller has ever lost synced data.
+    pub(crate) fn has_lost_store(&self) -> bool {
+        let life = self.life();
+        life.store_was_damaged || life.is_replaced
     }
 
     /// Takes hold of the process, unless somebody else has.

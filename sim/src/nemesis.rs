@@ -86,7 +86,7 @@ pub enum Chaos {
     IoError,
     /// A disk is full for a while.
     FullDisk,
-    /// A node's stores can't write any more.
+    /// A node's stores can't write any more, or its controller's store is damaged.
     StoreError,
 }
 
@@ -181,7 +181,7 @@ impl Chaos {
             Self::BitRot => bit_rot::strike(on).await?,
             Self::IoError => io_error::strike(on).await,
             Self::FullDisk => full_disk::strike(on).await,
-            Self::StoreError => store_error::strike(on).await,
+            Self::StoreError => store_error::strike(world, on).await?,
         }
         Ok(())
     }

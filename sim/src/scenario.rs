@@ -4,6 +4,7 @@ mod client_library;
 mod cluster;
 mod compaction;
 mod coordinators;
+mod damaged_store;
 mod deleted_records;
 mod directed;
 mod epochs;
@@ -180,10 +181,11 @@ scenarios! {
     STORIES_OF_INTRODUCED_CONTROLLERS on (quorum::three_introduced_controllers) {
         quorum::a_controller_that_lost_its_disk_makes_nobody_active_who_lacks_what_it_had,
     }
-    SLOW_QUORUM on (slow_quorum::three_controllers) {
+    QUORUM_FAULTS on (slow_quorum::three_controllers) {
         slow_quorum::quorum_elects_and_keeps_a_leader_with_slow_syncs,
         slow_quorum::quorum_elects_and_keeps_a_leader_with_slow_dns,
         slow_quorum::quorum_elects_and_keeps_a_leader_with_slow_links,
+        damaged_store::damaged_voter_neither_votes_nor_leads_until_refilled,
         slow_quorum::leader_with_a_hung_disk_is_replaced,
     }
     STORIES_OF_SNAPSHOTS on (quorum::with_short_memory) {
@@ -249,7 +251,7 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
                 STORIES_OF_FIVE_CONTROLLERS,
                 STORIES_OF_INTRODUCED_CONTROLLERS,
                 STORIES_OF_SNAPSHOTS,
-                SLOW_QUORUM,
+                QUORUM_FAULTS,
             ],
             9 => &[SINGLE_STORIES],
             _ => return Ok(&CLUSTER_SWARMS[0]),

@@ -7,6 +7,8 @@
 //! RocksDB's recovery does. From the instant of a crash the handles that were open refuse
 //! everything, so that no destructor can tidy up.
 
+mod damage;
+
 use std::{
     collections::BTreeMap,
     ops::{Bound, Range},
@@ -107,6 +109,14 @@ impl SimStores {
         for volume in locked(&self.volumes).values() {
             locked(volume).fails_after = None;
         }
+    }
+
+    /// Damages the files of a closed store, so that it loses synced data.
+    pub(crate) fn damage(&self, path: &Path) -> anyhow::Result<()> {
+        let place = self.place(path);
+        // The real store has seen no sync so far, and so has promised nothing.
+        self.open_base(&place)?.write(Batch::new(), Durability::Synced)?;
+        Ok(damage::strike(&place, &mut locked(&self.rng))?)
     }
 
     /// The machine, which is off, gets a new disk.

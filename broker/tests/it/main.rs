@@ -22,6 +22,7 @@ mod committed_offsets;
 mod configs;
 mod connections;
 mod consumer_groups;
+mod damaged_store;
 mod deleted_records;
 mod disk_faults;
 mod failover;

@@ -133,7 +133,7 @@ impl Controller {
         request: UpdateFeaturesRequest,
         version: i16,
     ) -> Result<UpdateFeaturesResponse, ErrorCode> {
-        self.quorum.active().ok_or(ErrorCode::NotController)?;
+        self.quorum.leads().ok_or(ErrorCode::NotController)?;
         let wanted = request.feature_updates.iter();
         let mut levels = wanted.filter(|update| update.feature == MetadataVersion::FEATURE);
         let level = levels.next().map(|update| update.max_version_level);

@@ -7,8 +7,7 @@ use openraft::{
     errors::{Fatal, RaftError},
     raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest},
 };
-use openraft_rt::WatchReceiver;
-use protocol::{ErrorCode, bug};
+use protocol::ErrorCode;
 use tokio::time::Instant;
 
 use super::{
@@ -22,6 +21,7 @@ use super::{
     stored::{Position, decode_entry},
     type_config::{Entry, LogId, Snapshot, SnapshotMeta, TypeConfig, Vote, VoterKey},
 };
+use crate::controller::locked;
 
 impl Quorum {
     pub(crate) async fn append(&self, request: RaftAppendRequest) -> RaftAppendResponse {
@@ -49,11 +49,13 @@ impl Quorum {
             entries,
             leader_commit: request.committed.map(LogId::from),
         };
+        let _shared = self.ballot_lock.read().await;
         let response = self.raft.append_entries(request).await.map_err(unavailable)?;
-        if let Some(newcomer) = &self.newcomer
-            && !matches!(response, AppendEntriesResponse::HigherVote(_))
-        {
-            newcomer.has_heard();
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            locked(&self.timer).acknowledged_leader(Instant::now());
+            if let Some(newcomer) = &self.newcomer {
+                newcomer.has_heard();
+            }
         }
         let mut answer = RaftAppendResponse::default();
         match response {
@@ -80,24 +82,9 @@ impl Quorum {
 
     async fn try_vote(&self, request: RaftVoteRequest) -> Result<RaftVoteResponse, ErrorCode> {
         self.check(&request.cluster_id, request.target)?;
-        // A leader is active for an election timeout after a quorum has answered it. Whoever comes back doesn't
-        // know whether it was one of them.
-        let is_bound = Instant::now() < self.bound_until && !request.leadership_transfer;
-        if is_bound && !bug!(Q12) || self.is_waiting() {
-            let ballot = (&self.raft.metrics().borrow_watched().vote).into();
-            return Ok(RaftVoteResponse { ballot, ..RaftVoteResponse::default() });
-        }
-        let pre_vote = request.pre_vote;
-        let request = VoteRequest {
-            vote: Vote::from(request.ballot),
-            last_log_id: request.last.map(LogId::from),
-            leadership_transfer: request.leadership_transfer,
-        };
-        let response = match pre_vote {
-            true => self.raft.pre_vote(request).await,
-            false => self.raft.vote(request).await,
-        };
-        let response = response.map_err(unavailable)?;
+        let candidate = VoteRequest::new(Vote::from(request.ballot), request.last.map(LogId::from));
+        let response =
+            self.consider_vote(candidate, request.pre_vote).await.map_err(unavailable)?;
         Ok(RaftVoteResponse {
             error_code: ErrorCode::None,
             granted: response.vote_granted,
@@ -129,8 +116,13 @@ impl Quorum {
                 .map_err(|_| ErrorCode::InvalidRequest)?;
             let snapshot = Snapshot { meta, snapshot };
             let vote = Vote::from(request.ballot);
+            let _shared = self.ballot_lock.read().await;
             let installed = self.raft.install_full_snapshot(vote, snapshot).await;
-            answer.ballot = (&installed.map_err(unavailable_core)?.vote).into();
+            let own_vote = installed.map_err(unavailable_core)?.vote;
+            if own_vote == vote {
+                locked(&self.timer).acknowledged_leader(Instant::now());
+            }
+            answer.ballot = (&own_vote).into();
         }
         Ok(answer)
     }

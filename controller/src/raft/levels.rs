@@ -3,11 +3,10 @@
 //! Brokers say which levels they have when they register. Voters say it to nobody, so they are asked when it
 //! matters: one that doesn't have the level can't apply what is written at it, and stops.
 
-use std::sync::Arc;
-
 use metadata::MetadataVersion;
 
-use super::{Quorum, network, network::Network};
+use super::{Quorum, connect, network::Network};
+use crate::founding::REQUEST_TIMEOUT;
 
 impl Quorum {
     /// Which voter can't follow, and why: it's too old, or doesn't say.
@@ -16,10 +15,10 @@ impl Quorum {
             if key == self.config.key {
                 continue;
             }
-            let Network { net, listed, timeout, .. } = &self.network;
+            let Network { links, listed, .. } = &self.network;
             let (id, moved_to) = (key.node_id, listed.get(&key.node_id).cloned());
             let at = moved_to.unwrap_or(voter.endpoint);
-            match network::open(Arc::clone(net), at, *timeout).await {
+            match connect(&*links.net, &at, REQUEST_TIMEOUT).await {
                 Ok(voter) if voter.has_feature(MetadataVersion::FEATURE, level.level()) => {}
                 Ok(_) => return Some(format!("Controller {id} does not support this version.")),
                 Err(error) => {

@@ -6,14 +6,15 @@
 //! forgotten leaves entries that nobody asks for. The store has one write-ahead log, so a purge is
 //! never durable before the snapshot that allows it.
 //!
-//! Calls block on the disk where they are made. The quorum has a runtime of its own in production,
-//! and nothing on it could go on without the write that it waits for.
+//! Writes go through the [`Writer`], and only those that openraft's contract wants durable on return are waited for.
+//! Readers find entries that are not written yet in the tail, in memory.
 
 use std::{
+    collections::VecDeque,
     fmt::Debug,
     io,
     ops::{Bound, Range, RangeBounds},
-    sync::Arc,
+    sync::{Arc, Mutex},
 };
 
 use bytes::Bytes;
@@ -23,27 +24,108 @@ use openraft::{
 };
 use protocol::{BrokerId, DecodeError, Stored, bug};
 use store::{Batch, Durability, Order, Store};
+use tokio::sync::Notify;
 
 use super::{
+    alarm::Alarm,
+    latency::Latencies,
     stored::{Ballot, Position, StoredPosition, StoredVote, decode_entry, encode_entry},
-    type_config::{Entry, LogId, TypeConfig, Vote},
+    type_config::{Entry, LogId, Payload, TypeConfig, Vote},
+    writer::{Write, Writer},
 };
-use crate::{Error, Milestone, Vow, Witness, keys};
+use crate::{Error, Milestone, Vow, Witness, blocking, controller::locked, keys};
 
 /// How many entries, and about how many bytes of them, go into one message to a follower.
 const ENTRIES_PER_MESSAGE_MAX: u64 = 256;
 const BYTES_PER_MESSAGE_MAX: usize = 1 << 20;
+/// How many written entries stay in the tail, so that replication and the state machine rarely read the store.
+const WRITTEN_ENTRIES_CACHED: usize = 16;
+
+/// The log as openraft sees it, which is ahead of the store by the writes in the queue.
+#[derive(Debug, Default)]
+struct State {
+    vote: Option<Vote>,
+    committed: Option<LogId>,
+    purged: Option<LogId>,
+    last: Option<LogId>,
+    /// The last entries, without a gap. All earlier ones are in the store.
+    tail: VecDeque<Entry>,
+    /// The index after the last entry that is durable.
+    durable_end: u64,
+    /// Wakes when it moves.
+    durable: Arc<Notify>,
+    /// The last entry that the observer knows as committed here.
+    reported_committed: Option<u64>,
+    truncations: u64,
+}
+
+impl State {
+    /// Splits a range of indexes into those to read from the store, and the entries that follow them in the tail.
+    fn split(&self, indexes: &Range<u64>) -> (Range<u64>, Vec<Entry>) {
+        let start = indexes.start.max(index_after(self.purged));
+        let tail_start = self.tail.front().map(|entry| entry.log_id.index);
+        let stored_end = tail_start.unwrap_or_else(|| index_after(self.last));
+        let cached = self.tail.iter().filter(|entry| indexes.contains(&entry.log_id.index));
+        (start..indexes.end.min(stored_end), cached.cloned().collect())
+    }
+
+    fn written_up_to(&mut self, index: u64) {
+        let written = self.tail.partition_point(|entry| entry.log_id.index <= index);
+        self.tail.drain(..written.saturating_sub(WRITTEN_ENTRIES_CACHED));
+        self.durable_end = self.durable_end.max(index + 1);
+        self.durable.notify_waiters();
+    }
+
+    /// Reports how far the log is both committed and durable here. The commit index may be ahead of this node's disk.
+    fn report_committed(&mut self, witness: &dyn Witness, node: BrokerId) {
+        let end = index_after(self.committed).min(self.durable_end);
+        if let Some(index) = end.checked_sub(1).filter(|last| Some(*last) > self.reported_committed)
+        {
+            self.reported_committed = Some(index);
+            witness.reached(node, Milestone::Committed, index);
+        }
+    }
+}
+
+fn index_after(id: Option<LogId>) -> u64 {
+    id.map_or(0, |id| id.index + 1)
+}
+
+/// A view of the log's end that does not keep the store open.
+#[derive(Debug)]
+pub(crate) struct LogEnd(Arc<Mutex<State>>);
+
+impl LogEnd {
+    pub(crate) fn last_log_id(&self) -> Option<LogId> {
+        locked(&self.0).last
+    }
+
+    /// Waits until an entry of the log is durable.
+    pub(crate) async fn until_durable(&self, index: u64) {
+        let durable = Arc::clone(&locked(&self.0).durable);
+        loop {
+            let moved = durable.notified();
+            let State { durable_end, last, .. } = *locked(&self.0);
+            if !(durable_end..index_after(last)).contains(&index) {
+                return;
+            }
+            moved.await;
+        }
+    }
+}
 
 /// The log and the vote. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
     store: Arc<dyn Store>,
+    writer: Arc<Writer>,
+    state: Arc<Mutex<State>>,
     node: BrokerId,
     witness: Arc<dyn Witness>,
 }
 
 impl LogStore {
-    /// Those of a node, as its store remembers them.
+    /// Those of a node, as its store remembers them. Blocks.
     ///
     /// # Errors
     /// The store's; a vote or a last entry that can't be read.
@@ -51,45 +133,56 @@ impl LogStore {
         store: Arc<dyn Store>,
         node: BrokerId,
         witness: Arc<dyn Witness>,
+        latencies: Arc<Mutex<Latencies>>,
+        alarm: Arc<Alarm>,
     ) -> Result<Self, Error> {
-        let this = Self { store, node, witness };
-        let end = this.last()?.or(this.position(keys::PURGED)?);
-        let vows = [this.vote()?.as_ref().map(vote_of), end.map(end_at)];
+        let writer = Writer::new(store.clone(), latencies, alarm);
+        let this = Self { store, writer, state: Arc::default(), node, witness };
+        let vote: Option<StoredVote> = this.value(keys::VOTE, "vote")?;
+        let vote = vote.map(|stored| Vote::from(stored.ballot));
+        let (committed, purged) = (this.position(keys::COMMITTED)?, this.position(keys::PURGED)?);
+        let last = this.last()?.or(purged);
+        *locked(&this.state) = State {
+            vote,
+            committed,
+            purged,
+            last,
+            durable_end: index_after(last),
+            ..State::default()
+        };
+        let vows = [vote.as_ref().map(vote_of), last.map(end_at)];
         let vows: Vec<Vow> = vows.into_iter().flatten().collect();
         this.witness.remembered(node, &vows);
         Ok(this)
     }
 
-    /// The entries with these indexes that the log has, up to a number of bytes but at least one.
+    /// The entries with these indexes that the log has.
     ///
     /// # Errors
     /// The store's; an entry that can't be read; a hole.
-    pub(crate) fn entries(
-        &self,
-        indexes: Range<u64>,
-        bytes_max: usize,
-    ) -> Result<Vec<Entry>, Error> {
-        let keys = keys::log_range(indexes);
-        self.read(&keys, bytes_max)
+    async fn entries(&self, indexes: Range<u64>) -> Result<Vec<Entry>, Error> {
+        let (stored, cached) = locked(&self.state).split(&indexes);
+        if stored.is_empty() {
+            return Ok(cached);
+        }
+        let this = self.clone();
+        let mut entries = blocking::run(move || this.read(&keys::log_range(stored))).await?;
+        entries.extend(cached);
+        Ok(entries)
     }
 
-    /// All entries from an index on.
+    /// All stored entries from an index on. Blocks.
     ///
     /// # Errors
-    /// As [`LogStore::entries`].
+    /// The store's; an entry that can't be read; a hole.
     pub(crate) fn entries_from(&self, index: u64) -> Result<Vec<Entry>, Error> {
-        self.read(&keys::log_from(index), usize::MAX)
+        self.read(&keys::log_from(index))
     }
 
-    fn read(&self, keys: &Range<Vec<u8>>, bytes_max: usize) -> Result<Vec<Entry>, Error> {
+    fn read(&self, keys: &Range<Vec<u8>>) -> Result<Vec<Entry>, Error> {
         let found = self.store.scan(keys::borrowed(keys), Order::Ascending, usize::MAX)?;
         let mut entries: Vec<Entry> = Vec::with_capacity(found.len());
-        let mut bytes = 0;
         for (key, value) in found {
-            bytes += value.len();
-            if bytes > bytes_max && !entries.is_empty() {
-                break;
-            }
             let index = keys::log_index(&key);
             if let Some(before) = entries.last()
                 && before.log_id.index + 1 != index
@@ -108,13 +201,22 @@ impl LogStore {
         Ok(Some(decode(keys::log_index(&key), value)?.log_id))
     }
 
-    pub(crate) fn vote(&self) -> Result<Option<Vote>, Error> {
-        let stored: Option<StoredVote> = self.value(keys::VOTE, "vote")?;
-        Ok(stored.map(|stored| stored.ballot.into()))
+    pub(crate) fn has_voted(&self) -> bool {
+        locked(&self.state).vote.is_some()
     }
 
-    pub(crate) fn committed(&self) -> Result<Option<LogId>, Error> {
-        self.position(keys::COMMITTED)
+    pub(crate) fn committed(&self) -> Option<LogId> {
+        locked(&self.state).committed
+    }
+
+    pub(crate) fn end(&self) -> LogEnd {
+        LogEnd(Arc::clone(&self.state))
+    }
+
+    /// Waits for the writes in the queue.
+    #[cfg(test)]
+    pub(crate) async fn flush(&self) -> Result<(), Error> {
+        self.writer.write(self.write(Batch::new(), Durability::Buffered, None)).await
     }
 
     fn position(&self, key: &[u8]) -> Result<Option<LogId>, Error> {
@@ -127,8 +229,19 @@ impl LogStore {
         T::from_bytes(Bytes::from(bytes)).map(Some).map_err(|source| Error::Value { what, source })
     }
 
-    fn write(&self, batch: Batch, durability: Durability) -> Result<(), Error> {
-        Ok(self.store.write(batch, durability)?)
+    /// A write that the observer hears of, if the voter answers for it.
+    fn write(&self, batch: Batch, durability: Durability, vow: Option<Vow>) -> Write {
+        let (witness, node) = (Arc::clone(&self.witness), self.node);
+        let on_written = Box::new(move || vow.into_iter().for_each(|vow| witness.vowed(node, vow)));
+        Write { batch, durability, on_written }
+    }
+}
+
+/// About how many bytes an entry takes in a message.
+fn size(entry: &Entry) -> usize {
+    match &entry.payload {
+        Payload::Normal(proposal) => proposal.batch.records.iter().map(Bytes::len).sum(),
+        Payload::Blank | Payload::Membership(_) => 0,
     }
 }
 
@@ -171,7 +284,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
             Bound::Excluded(index) => *index,
             Bound::Unbounded => u64::MAX,
         };
-        Ok(self.entries(start..end, usize::MAX)?)
+        Ok(self.entries(start..end).await?)
     }
 
     async fn limited_get_log_entries(
@@ -179,12 +292,23 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        let end = end.min(start + ENTRIES_PER_MESSAGE_MAX);
-        Ok(self.entries(start..end, BYTES_PER_MESSAGE_MAX)?)
+        let truncations = locked(&self.state).truncations;
+        let mut entries = self.entries(start..end.min(start + ENTRIES_PER_MESSAGE_MAX)).await?;
+        if locked(&self.state).truncations != truncations {
+            // The caller no longer leads, and must not send the next leader's entries under its own vote.
+            return Ok(Vec::new());
+        }
+        let mut bytes = 0;
+        let fitting = entries.iter().take_while(|entry| {
+            bytes += size(entry);
+            bytes <= BYTES_PER_MESSAGE_MAX
+        });
+        entries.truncate(fitting.count().max(1));
+        Ok(entries)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.vote()?)
+        Ok(locked(&self.state).vote)
     }
 }
 
@@ -192,9 +316,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
-        let purged = self.position(keys::PURGED)?;
-        let last = self.last()?;
-        Ok(LogState { last_purged_log_id: purged, last_log_id: last.or(purged) })
+        let State { purged, last, .. } = *locked(&self.state);
+        Ok(LogState { last_purged_log_id: purged, last_log_id: last })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -205,8 +328,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut batch = Batch::new();
         batch.put(keys::VOTE, StoredVote { ballot: vote.into() }.to_bytes());
         let durability = if bug!(Q1) { Durability::Buffered } else { Durability::Synced };
-        self.write(batch, durability)?;
-        self.witness.vowed(self.node, vote_of(vote));
+        self.writer.write(self.write(batch, durability, Some(vote_of(vote)))).await?;
+        locked(&self.state).vote = Some(*vote);
         Ok(())
     }
 
@@ -216,15 +339,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             Some(id) => batch.put(keys::COMMITTED, position(id)),
             None => batch.delete(keys::COMMITTED),
         };
-        self.write(batch, Durability::Buffered)?;
-        if let Some(id) = committed {
-            self.witness.reached(self.node, Milestone::Committed, id.index);
-        }
+        self.writer.submit(self.write(batch, Durability::Buffered, None), drop).await;
+        let mut state = locked(&self.state);
+        state.committed = committed;
+        state.report_committed(&*self.witness, self.node);
         Ok(())
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        Ok(self.committed()?)
+        Ok(self.committed())
     }
 
     async fn append<I>(
@@ -236,29 +359,48 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let (mut batch, mut end) = (Batch::new(), None);
-        for entry in entries {
-            batch.put(keys::log(entry.log_id.index), encode_entry(&entry));
-            end = Some(end_at(entry.log_id));
+        let (mut batch, mut last) = (Batch::new(), None);
+        {
+            let mut state = locked(&self.state);
+            for entry in entries {
+                batch.put(keys::log(entry.log_id.index), encode_entry(&entry));
+                last = Some(entry.log_id);
+                state.tail.push_back(entry);
+            }
+            state.last = last.or(state.last);
         }
         let durability = if bug!(Q2) { Durability::Buffered } else { Durability::Synced };
-        self.write(batch, durability)?;
-        if let Some(end) = end {
-            self.witness.vowed(self.node, end);
-        }
-        flushed.io_completed(Ok(()));
+        let (state, witness, node) = (self.state.clone(), self.witness.clone(), self.node);
+        let done = move |written: Result<(), Error>| {
+            if let (Ok(()), Some(last)) = (&written, last) {
+                let mut state = locked(&state);
+                state.written_up_to(last.index);
+                state.report_committed(&*witness, node);
+            }
+            flushed.io_completed(written.map_err(Into::into));
+        };
+        self.writer.submit(self.write(batch, durability, last.map(end_at)), done).await;
         Ok(())
     }
 
     /// Synced: an entry that comes back after others were appended in its place would be taken for
     /// one of the current leader's.
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
-        let gone = keys::log_from(last.map_or(0, |id| id.index + 1));
+        let gone = keys::log_from(index_after(last));
         let mut batch = Batch::new();
         batch.delete_range(gone.start, gone.end);
-        self.write(batch, Durability::Synced)?;
+        {
+            let mut state = locked(&self.state);
+            state.tail.retain(|entry| entry.log_id.index < index_after(last));
+            if index_after(last) < index_after(state.last) {
+                state.last = last.max(state.purged);
+            }
+            state.truncations += 1;
+        }
         let end = last.map_or(Vow::LogEnd { term: 0, end: 0 }, end_at);
-        self.witness.vowed(self.node, end);
+        self.writer.write(self.write(batch, Durability::Synced, Some(end))).await?;
+        let mut state = locked(&self.state);
+        state.durable_end = index_after(state.last);
         Ok(())
     }
 
@@ -268,7 +410,17 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut batch = Batch::new();
         batch.put(keys::PURGED, position(upto));
         batch.delete_range(gone.start, gone.end);
-        self.write(batch, Durability::Buffered)?;
+        {
+            let mut state = locked(&self.state);
+            state.tail.retain(|entry| entry.log_id.index > upto.index);
+            state.purged = Some(upto);
+            // The snapshot holds them.
+            state.written_up_to(upto.index);
+            if index_after(state.last) <= upto.index + 1 {
+                state.last = Some(upto);
+            }
+        }
+        self.writer.submit(self.write(batch, Durability::Buffered, None), drop).await;
         self.witness.reached(self.node, Milestone::Purged, upto.index);
         Ok(())
     }

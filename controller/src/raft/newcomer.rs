@@ -17,7 +17,7 @@ use store::{Batch, Durability, Store};
 use tokio::time::Instant;
 
 use super::Quorum;
-use crate::{Error, keys};
+use crate::{Error, blocking, keys};
 
 /// For how many election timeouts it hears nobody at first: a vote that it gave before may still be on its way, and
 /// whoever follows a leader has shown it since.
@@ -93,11 +93,10 @@ impl Quorum {
         }
         let mut batch = Batch::new();
         batch.delete(keys::UNFILLED);
-        if let Err(error) = store.write(batch, Durability::Synced) {
+        if let Err(error) = blocking::run(move || store.write(batch, Durability::Synced)).await {
             return self.give_up(error.into());
         }
         newcomer.is_waiting.store(false, Ordering::Release);
-        self.raft.runtime_config().elect(true);
         tracing::info!("this controller has all that was committed, and votes from now on");
     }
 }

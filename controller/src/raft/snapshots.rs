@@ -13,7 +13,7 @@ use super::{
     stored::{SnapshotImage, StoredSnapshot},
     type_config::{Snapshot, SnapshotMeta},
 };
-use crate::{Error, keys, published::AppliedImage};
+use crate::{Error, blocking, keys, published::AppliedImage};
 
 /// Keeps the latest snapshot.
 #[derive(Debug)]
@@ -49,7 +49,16 @@ impl Snapshots {
     ///
     /// # Errors
     /// The store's, or a current snapshot that can't be read.
-    pub(crate) fn save(&self, meta: &SnapshotMeta, image: Bytes) -> Result<(), Error> {
+    pub(crate) async fn save(
+        self: &Arc<Self>,
+        meta: SnapshotMeta,
+        image: Bytes,
+    ) -> Result<(), Error> {
+        let this = Arc::clone(self);
+        blocking::run(move || this.save_if_later(&meta, image)).await
+    }
+
+    fn save_if_later(&self, meta: &SnapshotMeta, image: Bytes) -> Result<(), Error> {
         let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
         if self.load()?.is_some_and(|current| current.meta.last_log_id > meta.last_log_id) {
             return Ok(());

@@ -17,7 +17,7 @@ use protocol::{BrokerId, bug};
 
 use super::{
     alarm::Alarm,
-    log_store::LogStore,
+    log_store::{LogEnd, LogStore},
     snapshots::{self, Snapshots},
     stored::Position,
     type_config::{
@@ -25,7 +25,7 @@ use super::{
     },
 };
 use crate::{
-    Error, Milestone, Witness,
+    Error, Milestone, Witness, blocking,
     events::EventLog,
     published::{AppliedImage, Change, Published, signed},
 };
@@ -33,6 +33,7 @@ use crate::{
 /// The state machine.
 #[derive(Debug)]
 pub(crate) struct StateMachine {
+    log: LogEnd,
     snapshots: Arc<Snapshots>,
     shown: Shown,
     alarm: Arc<Alarm>,
@@ -110,10 +111,10 @@ impl StateMachine {
         };
         let in_snapshot = applied.last;
         shown.restarted(&applied);
-        let mut machine = Self { snapshots, shown, alarm, applied, membership };
+        let mut machine = Self { log: log.end(), snapshots, shown, alarm, applied, membership };
 
         let next = machine.applied.last.map_or(0, |position| position.index + 1);
-        let committed = log.committed()?.map(|id| id.index);
+        let committed = log.committed().map(|id| id.index);
         let entries = log.entries_from(next)?;
         if entries.first().is_some_and(|entry| entry.log_id.index != next) {
             return Err(Error::Hole { index: next });
@@ -221,6 +222,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         let (mut changes, mut answers, mut was_lowered) = (Vec::new(), Vec::new(), false);
         while let Some((entry, responder)) = entries.try_next().await? {
+            // Others may commit an entry before this node has synced it. The image must not get ahead of its own log.
+            tokio::select! {
+                biased;
+                () = self.log.until_durable(entry.log_id.index) => {}
+                failure = self.alarm.raised() => return Err(failure.into()),
+            }
             let Applied { outcome, records, change, lowers_level } = self.apply_entry(&entry)?;
             self.shown.applied(&entry, &records, &self.applied);
             changes.extend(change);
@@ -251,7 +258,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     ) -> Result<(), io::Error> {
         let snapshot = Snapshot { meta: meta.clone(), snapshot: image.clone() };
         let applied = snapshots::decode(snapshot)?;
-        self.snapshots.save(meta, image)?;
+        self.snapshots.save(meta.clone(), image).await?;
         self.applied = applied;
         self.membership = meta.last_membership.clone();
         self.shown.restarted(&self.applied);
@@ -261,7 +268,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        Ok(self.snapshots.load()?)
+        let snapshots = Arc::clone(&self.snapshots);
+        Ok(blocking::run(move || snapshots.load()).await?)
     }
 }
 
@@ -284,7 +292,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             self.applied.image = self.shown.published.current().image.clone();
         }
         let image = snapshots::encode(&self.applied);
-        self.snapshots.save(&self.meta, image.clone())?;
+        self.snapshots.save(self.meta.clone(), image.clone()).await?;
         self.shown.has_snapshot(self.applied.last);
         Ok(Snapshot { meta: self.meta.clone(), snapshot: image })
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use client::{Admin, NewTopic};
+use protocol::ErrorCode;
 use tokio::time::sleep;
 
 use crate::{machine::Machine, shape::Shape, world::World};
@@ -40,7 +41,7 @@ pub(super) async fn quorum_elects_and_keeps_a_leader_with_slow_links(world: Worl
     fail_over_and_commit(&world).await
 }
 
-/// The followers could commit without it, but its queue of writes is bounded.
+/// It applies nothing that it has not synced, so its heartbeats must not keep it in office.
 pub(super) async fn leader_with_a_hung_disk_is_replaced(world: World) -> Result<()> {
     world.start().await?;
     let hung = world.active_controller()?.clone();
@@ -72,6 +73,13 @@ async fn until_replaced(world: &World, leader: &Machine) -> Result<()> {
 async fn create_topic(world: &World, name: &str) -> Result<()> {
     let admin = Admin::new(world.client().await?);
     let created = admin.create_topics(&[NewTopic::new(name).replication_factor(1)], false).await?;
-    ensure!(created.values().all(Result::is_ok), "topic {name} was not created: {created:?}");
+    // The client retries a request that takes long, and its first attempt may have succeeded.
+    let exists = |result: &Result<_, client::Error>| {
+        result
+            .as_ref()
+            .err()
+            .is_none_or(|error| error.code() == Some(ErrorCode::TopicAlreadyExists))
+    };
+    ensure!(created.values().all(exists), "topic {name} was not created: {created:?}");
     Ok(())
 }

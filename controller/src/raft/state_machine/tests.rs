@@ -30,7 +30,13 @@ impl From<u64> for VoterKey {
 }
 
 fn open(store: Arc<dyn Store>) -> Result<(LogStore, StateMachine), Error> {
-    let log = LogStore::open(store.clone(), BrokerId(1), Arc::new(crate::Nobody))?;
+    let log = LogStore::open(
+        store.clone(),
+        BrokerId(1),
+        Arc::new(crate::Nobody),
+        Arc::default(),
+        Arc::default(),
+    )?;
     let snapshots = Arc::new(Snapshots::new(store));
     let shown = Shown {
         node: BrokerId(1),
@@ -131,6 +137,7 @@ async fn a_snapshot_and_the_entries_after_it_make_the_same_image() {
     let (mut log, mut machine) = open(store.clone()).unwrap();
     machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     log.purge(LogId::new_term_index(1, 1)).await.unwrap();
+    log.flush().await.unwrap();
     write(&*store, &[], 2);
 
     let (mut log, machine) = open(store).unwrap();

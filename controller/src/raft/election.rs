@@ -1,0 +1,171 @@
+//! Elections: the election timer's driver, pre-votes, and the decision whether to consider a vote request.
+//!
+//! openraft's timers are fixed when it starts, and one number bounds both failover and the time that a vote may take. So
+//! they are switched off, and openraft only keeps terms, votes and the log. Every vote passes [`Quorum::ballot_lock`]
+//! exclusively and every request of a leader shares it, so no vote slips in between an acknowledgement and its promise.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use futures_util::{StreamExt, stream};
+use openraft::{
+    RaftNetworkFactory, ServerState,
+    errors::RaftError,
+    raft::{VoteRequest, VoteResponse},
+};
+use openraft_rt::{AsyncRuntime, WatchReceiver};
+use rand::RngExt;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    Quorum, VoterEndpoint, VoterKey,
+    runtime::Runtime,
+    type_config::{TypeConfig, Vote},
+};
+use crate::controller::locked;
+
+impl Quorum {
+    /// Campaigns whenever the election timer expires, until the quorum stops.
+    pub(crate) async fn run_elections(&self) {
+        let _needed = self.needs("the election timer");
+        loop {
+            let jitter = Runtime::thread_rng().random();
+            self.until_campaign_is_due(jitter).await;
+            tokio::select! {
+                biased;
+                () = self.until_campaign_is_off(jitter) => continue,
+                () = self.win_pre_vote() => {}
+            }
+            let _exclusive = self.ballot_lock.write().await;
+            if self.time_to_campaign(jitter).is_zero() {
+                locked(&self.timer).voted(Instant::now());
+                if self.raft.trigger().elect(false).await.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+
+    async fn until_campaign_is_due(&self, jitter: f64) {
+        loop {
+            let left = self.time_to_campaign(jitter);
+            if !left.is_zero() {
+                // Latency samples expire, which may bring the moment closer.
+                sleep(left.min(2 * self.config.election_timeout)).await;
+                continue;
+            }
+            // A leader whose request waits for this node's disk is not silent.
+            let _exclusive = self.ballot_lock.write().await;
+            if self.time_to_campaign(jitter).is_zero() {
+                return;
+            }
+        }
+    }
+
+    async fn until_campaign_is_off(&self, jitter: f64) {
+        while self.time_to_campaign(jitter).is_zero() {
+            sleep(self.config.heartbeat_interval).await;
+        }
+    }
+
+    fn time_to_campaign(&self, jitter: f64) -> Duration {
+        let is_leader = self.raft.metrics().borrow_watched().state == ServerState::Leader;
+        let voters = self.voter_endpoints();
+        // A sole voter is elected when it starts.
+        let has_a_vote = voters.len() > 1 && voters.iter().any(|(key, _)| *key == self.config.key);
+        if is_leader || !has_a_vote || self.is_waiting() {
+            return self.config.election_timeout;
+        }
+        let step = self.step_latency();
+        locked(&self.timer).campaign_at(step, jitter).saturating_duration_since(Instant::now())
+    }
+
+    /// Waits until a quorum would vote for this node. Each voter is asked again and again at its own pace, so neither a
+    /// silent nor a slow one needs a timeout for the round.
+    async fn win_pre_vote(&self) {
+        let voters = self.voter_endpoints();
+        let others = voters.iter().filter(|(key, _)| *key != self.config.key);
+        let polls = others.map(|(key, endpoint)| {
+            Box::pin(stream::unfold(None, move |their_term| async move {
+                let (is_granted, term) = self.poll_voter(*key, endpoint, their_term).await;
+                Some(((*key, is_granted), Some(term)))
+            }))
+        });
+        let mut responses = stream::select_all(polls.collect::<Vec<_>>());
+        let mut granted = BTreeSet::from([self.config.key]);
+        while granted.len() <= voters.len() / 2
+            && let Some((voter, is_granted)) = responses.next().await
+        {
+            match is_granted {
+                true => granted.insert(voter),
+                false => granted.remove(&voter),
+            };
+        }
+    }
+
+    /// Requests one pre-vote, after a pause unless it is the first. Returns the result and the voter's term.
+    ///
+    /// The request is for a term above the voter's. If that is above this node's next term too, the real election fails
+    /// once, and this node learns the term from it.
+    async fn poll_voter(
+        &self,
+        voter: VoterKey,
+        endpoint: &VoterEndpoint,
+        their_term: Option<u64>,
+    ) -> (bool, u64) {
+        if their_term.is_some() {
+            let pause = Runtime::thread_rng().random_range(0.25..0.75);
+            sleep(self.config.election_timeout.mul_f64(pause)).await;
+        }
+        let term = self.raft.metrics().borrow_watched().current_term.max(their_term.unwrap_or(0));
+        let vote = Vote::new(term.saturating_add(1), self.config.key);
+        let request = VoteRequest::new(vote, self.log.last_log_id());
+        let peer = self.network.clone().new_client(voter, endpoint).await;
+        match peer.request_vote(request, true).await {
+            Ok(response) => (response.vote_granted, response.vote.leader_id().term),
+            Err(_) => (false, term),
+        }
+    }
+
+    /// Responds to a candidate.
+    pub(super) async fn consider_vote(
+        &self,
+        request: VoteRequest<TypeConfig>,
+        is_pre_vote: bool,
+    ) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>> {
+        let own_vote = || self.raft.metrics().borrow_watched().vote;
+        let respond = |granted| Ok(VoteResponse::new(own_vote(), self.log.last_log_id(), granted));
+        // Checked before the lock too: a leader has no lease while the lock is held.
+        if !self.is_free_to_vote(is_pre_vote) {
+            return respond(false);
+        }
+        let _exclusive = self.ballot_lock.write().await;
+        if !self.is_free_to_vote(is_pre_vote) {
+            return respond(false);
+        }
+        if is_pre_vote {
+            let is_later = request.vote.leader_id().term > own_vote().leader_id().term;
+            return respond(is_later && request.last_log_id >= self.log.last_log_id());
+        }
+        // The flag skips openraft's own check of the leader's lease, which was made above.
+        let response = self.raft.vote(VoteRequest { leadership_transfer: true, ..request }).await?;
+        if response.vote_granted {
+            locked(&self.timer).voted(Instant::now());
+        }
+        Ok(response)
+    }
+
+    fn is_free_to_vote(&self, is_pre_vote: bool) -> bool {
+        if self.is_waiting() || self.term_in_office().is_some() {
+            return false;
+        }
+        let (step, now) = (self.step_latency(), Instant::now());
+        let timer = locked(&self.timer);
+        if is_pre_vote { timer.may_pre_vote(step, now) } else { timer.may_vote(now) }
+    }
+
+    fn voter_endpoints(&self) -> Vec<(VoterKey, VoterEndpoint)> {
+        let membership = self.raft.metrics().borrow_watched().membership_config.clone();
+        let endpoint = |key| Some((key, membership.membership().get_node(&key)?.clone()));
+        membership.voter_ids().filter_map(endpoint).collect()
+    }
+}

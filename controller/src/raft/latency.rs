@@ -1,0 +1,105 @@
+//! Recent latencies of this node's store and of the other voters. They lengthen the quorum's timeouts.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use tokio::time::Instant;
+
+use super::VoterKey;
+
+/// The longest latency that a timeout allows for.
+const LATENCY_MAX: Duration = Duration::from_secs(10);
+/// A sample counts for this multiple of itself, so that one stall does not slow failover for long.
+const SAMPLE_LIFETIMES: u32 = 4;
+const SAMPLE_LIFETIME_MIN: Duration = Duration::from_secs(4);
+
+/// The highest recent sample.
+#[derive(Clone, Copy, Debug)]
+struct Peak {
+    latency: Duration,
+    expires: Instant,
+}
+
+impl Peak {
+    fn updated(peak: Option<Self>, began: Instant, now: Instant) -> Self {
+        let latency = (now - began).min(LATENCY_MAX);
+        let expires = now + SAMPLE_LIFETIME_MIN.max(SAMPLE_LIFETIMES * latency);
+        peak.filter(|peak| peak.at(now) > Some(latency)).unwrap_or(Self { latency, expires })
+    }
+
+    fn at(self, now: Instant) -> Option<Duration> {
+        (now < self.expires).then_some(self.latency)
+    }
+}
+
+/// The samples of one node.
+#[derive(Debug, Default)]
+pub(crate) struct Latencies {
+    store: Option<Peak>,
+    write_began: Option<Instant>,
+    peers: BTreeMap<VoterKey, Peak>,
+}
+
+impl Latencies {
+    pub(super) fn write_began(&mut self, now: Instant) {
+        self.write_began = Some(now);
+    }
+
+    pub(super) fn write_ended(&mut self, now: Instant) {
+        if let Some(began) = self.write_began.take() {
+            self.store = Some(Peak::updated(self.store, began, now));
+        }
+    }
+
+    /// A voter responded. The time includes its sync, and the connection if one had to be opened.
+    pub(super) fn responded(&mut self, peer: VoterKey, sent: Instant, now: Instant) {
+        self.peers.insert(peer, Peak::updated(self.peers.get(&peer).copied(), sent, now));
+    }
+
+    /// For how long the store's current write has been running.
+    pub(super) fn pending_write(&self, now: Instant) -> Duration {
+        self.write_began.map_or(Duration::ZERO, |began| now - began)
+    }
+
+    /// How long the slowest voter of the fastest quorum takes. A slow minority lengthens nothing.
+    pub(super) fn of_quorum(&self, voters: usize, now: Instant) -> Duration {
+        let mut known: Vec<_> = self.peers.values().filter_map(|peak| peak.at(now)).collect();
+        known.sort_unstable();
+        known.into_iter().take(voters / 2).next_back().unwrap_or_default()
+    }
+
+    /// How long one step of an election or a commit takes: a sync here, or a round trip to a quorum.
+    pub(super) fn of_step(&self, voters: usize, now: Instant) -> Duration {
+        let synced = self.store.and_then(|peak| peak.at(now)).unwrap_or_default();
+        synced.max(self.pending_write(now)).max(self.of_quorum(voters, now)).min(LATENCY_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn a_write_counts_while_it_runs_and_for_a_while_after() {
+        let (mut latencies, start) = (Latencies::default(), Instant::now());
+        latencies.write_began(start);
+        assert_eq!(latencies.of_step(3, start + SECOND), SECOND);
+        latencies.write_ended(start + 2 * SECOND);
+        latencies.write_began(start + 3 * SECOND);
+        latencies.write_ended(start + 3 * SECOND);
+        assert_eq!(latencies.of_step(3, start + 9 * SECOND), 2 * SECOND);
+        assert_eq!(latencies.of_step(3, start + 10 * SECOND), Duration::ZERO);
+    }
+
+    #[test]
+    fn a_slow_minority_lengthens_nothing() {
+        let (mut latencies, start) = (Latencies::default(), Instant::now());
+        let now = start + 3 * SECOND;
+        latencies.responded(VoterKey::from(2), start, now);
+        assert_eq!(latencies.of_quorum(3, now), 3 * SECOND);
+        latencies.responded(VoterKey::from(3), now - SECOND, now);
+        assert_eq!(latencies.of_quorum(3, now), SECOND);
+        assert_eq!(latencies.of_quorum(5, now), 3 * SECOND);
+    }
+}

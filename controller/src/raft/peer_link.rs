@@ -1,0 +1,166 @@
+//! The connection to each other voter, and requests over it.
+//!
+//! A response that is late may come from a slow disk, or never, over a connection that has silently died. No timeout
+//! tells the two apart, so a late request is hedged: it is sent again on a new connection, and the first response counts.
+//! Raft tolerates duplicates.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    future::poll_fn,
+    sync::{Arc, Mutex, OnceLock},
+    task::Poll,
+    time::Duration,
+};
+
+use client::{Connection, ConnectionOptions, net::Net};
+use futures_util::{FutureExt, future::BoxFuture};
+use protocol::{ErrorCode, Request};
+use tokio::time::{Instant, sleep};
+
+use super::{RuntimeInstant, VoterEndpoint, VoterKey, latency::Latencies};
+use crate::controller::locked;
+
+/// The longest wait for a response, with all its hedges.
+pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(60);
+/// How many hedges of a request are open. A further one replaces the oldest.
+const HEDGES_MAX: usize = 3;
+/// The interval between hedges doubles up to this multiple.
+const HEDGE_BACKOFF_MAX: u32 = 4;
+
+/// Why a voter did not respond, or not with success.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CallError {
+    #[error(transparent)]
+    Client(#[from] client::Error),
+    #[error("no response within {0:?}")]
+    TimedOut(Duration),
+    #[error("the voter responded with {0}")]
+    Refused(ErrorCode),
+    #[error("the voter responded with an unknown verdict")]
+    UnknownVerdict,
+}
+
+/// One connection, and so one process of a voter.
+#[derive(Debug)]
+pub(super) struct Link {
+    connection: Connection,
+    /// When that process first refused to listen to a leader.
+    pub refused_at: OnceLock<RuntimeInstant>,
+}
+
+/// The links of one node. Elections, heartbeats and replication share them, so that a vote needs no name lookup.
+#[derive(Debug)]
+pub(super) struct Links {
+    pub net: Arc<dyn Net>,
+    latencies: Arc<Mutex<Latencies>>,
+    open: Mutex<BTreeMap<VoterKey, Arc<Link>>>,
+    unreachable: Mutex<BTreeSet<VoterKey>>,
+}
+
+/// A request to one voter.
+pub(super) struct Call<'a, R> {
+    pub target: VoterKey,
+    pub endpoint: &'a VoterEndpoint,
+    /// Builds the request for the link that carries it.
+    pub request: &'a (dyn Fn(&Link) -> R + Sync),
+    pub hedge_after: Duration,
+    /// Whether the response is of no use any more.
+    pub is_obsolete: &'a (dyn Fn() -> bool + Sync),
+}
+
+type Responded<R> = Result<(Arc<Link>, <R as Request>::Response), CallError>;
+
+impl Links {
+    pub(super) fn new(net: Arc<dyn Net>, latencies: Arc<Mutex<Latencies>>) -> Self {
+        Self { net, latencies, open: Mutex::default(), unreachable: Mutex::default() }
+    }
+
+    /// Sends a request, and returns the response with the link that it came over.
+    pub(super) async fn call<R>(&self, call: Call<'_, R>) -> Responded<R>
+    where
+        R: Request + Send + Sync,
+        R::Response: Send,
+    {
+        let began = Instant::now();
+        let kept = locked(&self.open).get(&call.target).cloned();
+        let kept = kept.filter(|link| link.connection.ended().is_none());
+        let mut attempts: VecDeque<BoxFuture<'_, Responded<R>>> = VecDeque::new();
+        attempts.push_back(self.attempt(&call, kept).boxed());
+        let mut backoff = 1;
+        let result = loop {
+            let first_response = poll_fn(|context| {
+                let mut polled = attempts.iter_mut().map(|attempt| attempt.poll_unpin(context));
+                polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
+            });
+            tokio::select! {
+                biased;
+                result = first_response => break result,
+                () = sleep(call.hedge_after * backoff) => {}
+            }
+            if began.elapsed() >= CALL_TIME_MAX || (call.is_obsolete)() {
+                break Err(CallError::TimedOut(began.elapsed()));
+            }
+            if attempts.len() > HEDGES_MAX {
+                self.log_reachability(&call, Some(&CallError::TimedOut(began.elapsed())));
+                // The first attempt stays: it is the one that a slow voter responds to.
+                attempts.remove(1);
+            }
+            attempts.push_back(self.attempt(&call, None).boxed());
+            backoff = HEDGE_BACKOFF_MAX.min(2 * backoff);
+        };
+        self.log_reachability(&call, result.as_ref().err());
+        match &result {
+            Ok((link, _)) => locked(&self.open).insert(call.target, Arc::clone(link)),
+            Err(_) => locked(&self.open).remove(&call.target),
+        };
+        result
+    }
+
+    async fn attempt<R: Request>(
+        &self,
+        call: &Call<'_, R>,
+        kept: Option<Arc<Link>>,
+    ) -> Responded<R> {
+        let began = Instant::now();
+        let link = match kept {
+            Some(link) => link,
+            None => {
+                let connection = connect(&*self.net, call.endpoint, CALL_TIME_MAX).await?;
+                Arc::new(Link { connection, refused_at: OnceLock::new() })
+            }
+        };
+        let response = link.connection.call(&(call.request)(&link)).await?;
+        locked(&self.latencies).responded(call.target, began, Instant::now());
+        Ok((link, response))
+    }
+
+    /// Logs once that a voter is unreachable, and once that it is back.
+    fn log_reachability<R>(&self, call: &Call<'_, R>, error: Option<&CallError>) {
+        let (voter, endpoint) = (call.target.node_id, call.endpoint);
+        let mut unreachable = locked(&self.unreachable);
+        match error {
+            Some(error) if unreachable.insert(call.target) => {
+                tracing::warn!(%voter, %endpoint, %error, "voter is unreachable");
+            }
+            None if unreachable.remove(&call.target) => {
+                tracing::info!(%voter, %endpoint, "voter is reachable again");
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Connects to a controller. The timeout applies to connecting, and to each request.
+pub(crate) async fn connect(
+    net: &dyn Net,
+    VoterEndpoint { host, port }: &VoterEndpoint,
+    timeout: Duration,
+) -> Result<Connection, client::Error> {
+    let options = ConnectionOptions {
+        client_id: Some("ottla-controller".to_owned()),
+        connect_timeout: timeout,
+        request_timeout: timeout,
+        ..ConnectionOptions::default()
+    };
+    Connection::open(net, host, *port, &options).await
+}

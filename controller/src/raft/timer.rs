@@ -1,0 +1,143 @@
+//! When a voter may vote, when it campaigns, and when a leader stops leading. Sans-IO.
+//!
+//! Safety rests on the configured election timeout alone: a leader's lease lasts one timeout from the moment that it sent
+//! a request, and a follower that acknowledged the request does not vote for two. Measured latency only lengthens the
+//! other timeouts, so a slow disk, link or DNS server delays an election but never prevents it.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// For how many election timeouts a follower does not vote after it has acknowledged a leader. The second one is the
+/// margin for clock drift, and for a leader that is configured with up to twice the timeout.
+const PROMISE_TIMEOUTS: u32 = 2;
+/// Steps from a vote until the winner's first request: the responses, the winner's sync, the request.
+const STEPS_AFTER_VOTE: u32 = 3;
+/// Steps that a leader's latest acknowledgement may be old: a follower syncs the vote and then the first entry, while the
+/// next heartbeat waits.
+const STEPS_UNACKNOWLEDGED: u32 = 4;
+/// For how many election timeouts a leader without a quorum is silent, and then sends heartbeats again. The followers that
+/// it still reaches need the silence to elect another one (KAFKA-15489).
+const SILENCE_TIMEOUTS: u32 = 4;
+/// For how many election timeouts a leader's write may lag behind those of a quorum.
+const HUNG_WRITE_TIMEOUTS: u32 = 12;
+
+/// The election state of one voter. `step` is the latency of one sync or round trip.
+#[derive(Debug)]
+pub(super) struct ElectionTimer {
+    timeout: Duration,
+    /// A leader's lease may rest on this node until then.
+    promised_until: Instant,
+    /// The last vote, for itself or another, unless its election is decided.
+    voted_at: Option<Instant>,
+    /// The last term that this node led, and when it first knew.
+    elected: Option<(u64, Instant)>,
+}
+
+impl ElectionTimer {
+    /// `may_have_promised`: an earlier process may have acknowledged a leader, whose lease then still runs.
+    pub(super) fn new(timeout: Duration, may_have_promised: bool, now: Instant) -> Self {
+        let promised_until = if may_have_promised { now + timeout } else { now };
+        Self { timeout, promised_until, voted_at: Some(now), elected: None }
+    }
+
+    pub(super) fn acknowledged_leader(&mut self, now: Instant) {
+        self.promised_until = now + PROMISE_TIMEOUTS * self.timeout;
+        self.voted_at = None;
+    }
+
+    pub(super) fn voted(&mut self, now: Instant) {
+        self.voted_at = Some(now);
+    }
+
+    pub(super) fn may_vote(&self, now: Instant) -> bool {
+        now >= self.promised_until
+    }
+
+    /// Refusing pre-votes gives the election that this node has voted in the time to finish.
+    pub(super) fn may_pre_vote(&self, step: Duration, now: Instant) -> bool {
+        self.may_vote(now) && self.voted_at.is_none_or(|at| now >= at + STEPS_AFTER_VOTE * step)
+    }
+
+    /// When this node starts a pre-vote. `jitter`, from 0 to 1, keeps voters from doing so together.
+    pub(super) fn campaign_at(&self, step: Duration, jitter: f64) -> Instant {
+        let leader_is_silent = self.promised_until + self.timeout.mul_f64(jitter);
+        let election_time = self.timeout + STEPS_AFTER_VOTE * step;
+        let election_failed = self.voted_at.map(|at| at + election_time.mul_f64(1.0 + jitter));
+        election_failed.map_or(leader_is_silent, |at| at.max(leader_is_silent))
+    }
+
+    /// For how long a leader has been without a quorum (CheckQuorum); none while it has one, or was just elected.
+    pub(super) fn without_quorum_for(
+        &mut self,
+        term: u64,
+        acknowledged_ago: Option<Duration>,
+        step: Duration,
+        now: Instant,
+    ) -> Option<Duration> {
+        let elected = self.elected.filter(|(led, _)| *led == term).unwrap_or((term, now));
+        self.elected = Some(elected);
+        let silence = acknowledged_ago.unwrap_or(Duration::MAX).min(now - elected.1);
+        silence.checked_sub(PROMISE_TIMEOUTS * self.timeout + STEPS_UNACKNOWLEDGED * step)
+    }
+
+    /// Whether a leader that has been without a quorum for so long probes for one now.
+    pub(super) fn probes(&self, without_quorum_for: Duration, step: Duration) -> bool {
+        let phase = SILENCE_TIMEOUTS * (self.timeout + step);
+        (without_quorum_for.as_nanos() / phase.as_nanos().max(1)) % 2 == 1
+    }
+
+    /// Whether a leader's own store is so much slower than a quorum that another voter should lead.
+    pub(super) fn is_hung(&self, pending_write: Duration, quorum_latency: Duration) -> bool {
+        pending_write > HUNG_WRITE_TIMEOUTS * self.timeout + 2 * quorum_latency
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TIMEOUT: Duration = Duration::from_millis(400);
+    const FAST: Duration = Duration::ZERO;
+    const SLOW: Duration = Duration::from_secs(2);
+
+    #[test]
+    fn a_follower_outlasts_the_lease_and_then_campaigns_soon_whatever_the_latency() {
+        let now = Instant::now();
+        let mut timer = ElectionTimer::new(TIMEOUT, false, now);
+        timer.acknowledged_leader(now);
+        assert!(!timer.may_vote(now + TIMEOUT) && timer.may_pre_vote(SLOW, now + 2 * TIMEOUT));
+        for step in [FAST, SLOW] {
+            assert_eq!(timer.campaign_at(step, 0.0), now + 2 * TIMEOUT);
+            assert_eq!(timer.campaign_at(step, 1.0), now + 3 * TIMEOUT);
+        }
+    }
+
+    #[test]
+    fn a_restarted_voter_waits_for_the_lease_that_it_may_have_granted() {
+        let now = Instant::now();
+        let timer = ElectionTimer::new(TIMEOUT, true, now);
+        assert!(!timer.may_vote(now + TIMEOUT / 2) && timer.may_vote(now + TIMEOUT));
+    }
+
+    #[test]
+    fn a_slow_election_is_not_interrupted() {
+        let now = Instant::now();
+        let mut timer = ElectionTimer::new(TIMEOUT, false, now);
+        timer.voted(now);
+        assert!(timer.may_pre_vote(FAST, now) && !timer.may_pre_vote(SLOW, now + 2 * SLOW));
+        assert!(timer.campaign_at(SLOW, 0.0) > now + 3 * SLOW);
+    }
+
+    #[test]
+    fn a_leader_without_a_quorum_is_silent_first_and_probes_later() {
+        let now = Instant::now();
+        let mut timer = ElectionTimer::new(TIMEOUT, false, now);
+        assert_eq!(timer.without_quorum_for(7, None, FAST, now), None);
+        let later = now + 3 * TIMEOUT;
+        assert_eq!(timer.without_quorum_for(7, Some(TIMEOUT), FAST, later), None);
+        assert_eq!(timer.without_quorum_for(7, None, SLOW, later), None);
+        assert_eq!(timer.without_quorum_for(7, None, FAST, later), Some(TIMEOUT));
+        assert!(!timer.probes(TIMEOUT, FAST) && timer.probes(5 * TIMEOUT, FAST));
+    }
+}

@@ -1,0 +1,123 @@
+//! Writes to the store in order, on the blocking pool, so that openraft's core goes on during a sync. Writes that queue
+//! up meanwhile share the next one.
+
+use std::sync::{Arc, Mutex};
+
+use store::{Batch, Durability, Store};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore, oneshot},
+    time::Instant,
+};
+
+use super::{alarm::Alarm, latency::Latencies};
+use crate::{Error, blocking, controller::locked};
+
+/// How many writes may be queued or running. The next one waits.
+const WRITES_PENDING_MAX: usize = 1024;
+
+/// One write, and the actions that follow it.
+pub(super) struct Write {
+    pub batch: Batch,
+    pub durability: Durability,
+    /// Runs on the blocking pool, in the instant that the write has succeeded.
+    pub on_written: Box<dyn FnOnce() + Send>,
+}
+
+type Completion = Box<dyn FnOnce(Result<(), Error>) + Send>;
+
+#[derive(Default)]
+struct Queue {
+    writes: Vec<(Write, (Completion, OwnedSemaphorePermit))>,
+    is_flushing: bool,
+}
+
+/// The only writer of the log and the vote.
+pub(super) struct Writer {
+    store: Arc<dyn Store>,
+    latencies: Arc<Mutex<Latencies>>,
+    alarm: Arc<Alarm>,
+    permits: Arc<Semaphore>,
+    queue: Mutex<Queue>,
+}
+
+impl Writer {
+    pub(super) fn new(
+        store: Arc<dyn Store>,
+        latencies: Arc<Mutex<Latencies>>,
+        alarm: Arc<Alarm>,
+    ) -> Arc<Self> {
+        let permits = Arc::new(Semaphore::new(WRITES_PENDING_MAX));
+        Arc::new(Self { store, latencies, alarm, permits, queue: Mutex::default() })
+    }
+
+    /// Queues a write. A failure stops the quorum, besides being passed to `done`.
+    pub(super) async fn submit(
+        self: &Arc<Self>,
+        write: Write,
+        done: impl FnOnce(Result<(), Error>) + Send + 'static,
+    ) {
+        let permit = Arc::clone(&self.permits).acquire_owned().await.expect("never closed");
+        let mut queue = locked(&self.queue);
+        queue.writes.push((write, (Box::new(done), permit)));
+        if !std::mem::replace(&mut queue.is_flushing, true) {
+            tokio::spawn(Arc::clone(self).flush());
+        }
+    }
+
+    /// Queues a write, and waits for it and so for all before it.
+    pub(super) async fn write(self: &Arc<Self>, write: Write) -> Result<(), Error> {
+        let (sender, result) = oneshot::channel();
+        self.submit(write, move |written| drop(sender.send(written))).await;
+        result.await.unwrap_or_else(|_| Err(Error::Stopped("its writer ended".to_owned())))
+    }
+
+    async fn flush(self: Arc<Self>) {
+        let _needed = self.alarm.arm("the writer of the raft log".to_owned());
+        loop {
+            let (writes, completions): (Vec<_>, Vec<_>) = {
+                let mut queue = locked(&self.queue);
+                queue.is_flushing = !queue.writes.is_empty();
+                queue.writes.drain(..).unzip()
+            };
+            if writes.is_empty() {
+                return;
+            }
+            let result = self.write_together(writes).await;
+            for (done, _permit) in completions {
+                done(result.clone());
+            }
+        }
+    }
+
+    async fn write_together(&self, writes: Vec<Write>) -> Result<(), Error> {
+        // Nothing is written behind a failed write: the store would hold a log with a hole.
+        if let Some(failure) = self.alarm.reason() {
+            return Err(failure.clone());
+        }
+        let store = Arc::clone(&self.store);
+        locked(&self.latencies).write_began(Instant::now());
+        let result = blocking::run(move || {
+            let (mut batch, mut durability, mut hooks) =
+                (Batch::new(), Durability::Buffered, vec![]);
+            for write in writes {
+                batch.append(write.batch);
+                if write.durability == Durability::Synced {
+                    durability = Durability::Synced;
+                }
+                hooks.push(write.on_written);
+            }
+            store.write(batch, durability)?;
+            hooks.into_iter().for_each(|hook| hook());
+            Ok(())
+        });
+        let result = result.await;
+        locked(&self.latencies).write_ended(Instant::now());
+        result.inspect_err(|error: &Error| self.alarm.raise(error.clone()))
+    }
+}
+
+impl std::fmt::Debug for Writer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Writer").finish_non_exhaustive()
+    }
+}
