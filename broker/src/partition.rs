@@ -15,6 +15,7 @@ mod leading;
 mod produced_batch;
 mod reading;
 mod sight;
+mod stall;
 mod standing;
 mod state;
 mod unseen_batches;
@@ -44,6 +45,7 @@ use produced_batch::ProducedBatch;
 pub(crate) use produced_batch::{BatchValidator, RecordError, RefusedBatch};
 pub(crate) use reading::{Isolation, OffsetAt, OffsetFound, Read, ReadSpec};
 pub(crate) use sight::Sight;
+pub(crate) use stall::Stall;
 pub(crate) use standing::Standing;
 pub(crate) use state::{State, log_config, log_offsets, replica_config};
 

@@ -107,6 +107,9 @@ scenarios! {
         power::without_syncs_the_power_loss_of_everybody_takes_only_an_unsynced_end,
         upgrade::a_rolling_restart_into_a_higher_metadata_version_and_back_loses_nothing,
     }
+    FULL_FOLLOWER on (full_disk::three_brokers_with_endless_lag) {
+        full_disk::full_follower_leaves_the_isr_until_it_has_space,
+    }
     STORIES_WITH_CONTROLLERS_APART on (three_brokers) {
         leader_alone::what_a_leader_alone_acknowledged_is_lost_only_from_the_next_epoch_on,
         full_disk::a_follower_whose_disk_was_full_follows_again,
@@ -242,6 +245,7 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
             8 => &[
                 CLUSTER_STORIES,
                 STORIES_WITH_CONTROLLERS_APART,
+                FULL_FOLLOWER,
                 GROUP_STORIES,
                 GROUP_STORIES_WITH_CONTROLLERS_APART,
                 STORIES_OF_THE_OFFSETS,

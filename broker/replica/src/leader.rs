@@ -122,6 +122,20 @@ impl Leader {
         Ok(())
     }
 
+    /// A follower reports that it cannot append at an offset. A report from before its last restart is ignored.
+    pub(crate) fn follower_stalled(
+        &mut self,
+        broker: BrokerId,
+        broker_epoch: BrokerEpoch,
+        offset: Offset,
+    ) {
+        if let Some(follower) = self.followers.get_mut(&broker)
+            && broker_epoch >= follower.broker_epoch
+        {
+            follower.stalled(offset);
+        }
+    }
+
     /// A follower has told where its log begins.
     pub(crate) fn follower_begins_at(&mut self, broker: BrokerId, log_start_offset: Offset) {
         if let Some(follower) = self.followers.get_mut(&broker) {

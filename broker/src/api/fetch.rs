@@ -26,7 +26,7 @@ use crate::{
     api::{Incoming, current_leaders::CurrentLeaders},
     broker::{Broker, Operation, Resource},
     fetch_session::{Begun, FetchKey, FetchPartition, FetchTopic, SessionRequest, Told},
-    partition::{FetchWaiter, Follower, Isolation, Partition, Read, ReadSpec},
+    partition::{FetchWaiter, Follower, Isolation, Partition, Read, ReadSpec, Stall},
     server::{Share, answer::Answer, connection::Outcome, request_context::RequestContext},
     turn::Turn,
 };
@@ -72,7 +72,22 @@ pub(super) async fn start(mut incoming: Incoming) -> Outcome {
 fn named(request: &FetchRequest) -> usize {
     let wanted = request.topics.iter().map(|topic| topic.partitions.len());
     let forgotten = request.forgotten_topics_data.iter().map(|topic| topic.partitions.len());
-    wanted.chain(forgotten).sum()
+    wanted.chain(forgotten).sum::<usize>() + request.stalled_partitions.len()
+}
+
+/// Records where a follower cannot append, and has the ISR of these partitions checked now.
+async fn record_stalls(broker: &Broker, follower: Follower, request: &FetchRequest) {
+    let mut turn = Turn::begin();
+    for stalled in &request.stalled_partitions {
+        turn.give_way().await;
+        let found =
+            broker.partitions.by_id(&broker.image.load(), stalled.topic_id, stalled.partition);
+        if let Ok(partition) = found {
+            let stall = Stall { leader_epoch: stalled.leader_epoch, offset: stalled.offset };
+            partition.follower_stalled(follower, stall);
+            broker.partitions.replication().isr.look_at(&partition);
+        }
+    }
 }
 
 async fn fetch(
@@ -90,6 +105,9 @@ async fn fetch(
     let isolation = Isolation::of(replica, request.isolation_level);
     let follower = (replica >= BrokerId(0))
         .then_some(Follower { broker: replica, epoch: request.replica_state.replica_epoch });
+    if let Some(follower) = follower {
+        record_stalls(broker, follower, &request).await;
+    }
     let limits = Limits::new(broker, &request, isolation);
     // A client that has vanished without a word isn't waited for longer than an idle one.
     let deadline = Instant::now() + wait_max(&request).min(broker.config.connections_max_idle);

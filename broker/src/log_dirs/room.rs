@@ -10,8 +10,8 @@ use std::sync::{
 /// broker follows, and for compaction, which gives some back.
 const LAST_RESERVE_DIVISOR: u64 = 4;
 
-/// Once producers were refused there has to be more room, by this part of the reserve, before they aren't: others lead
-/// meanwhile, and leadership isn't to go back and forth with every segment that is deleted.
+/// Once free space has fallen below a threshold, it must exceed the threshold by this fraction before writes resume.
+/// Otherwise leadership and ISR membership would flap with every segment that is deleted.
 const RETURN_DIVISOR: u64 = 4;
 
 /// Who may write to a log directory.
@@ -34,6 +34,8 @@ pub(super) struct Room {
     free: AtomicU64,
     /// Whether producers were refused when somebody looked.
     was_short: AtomicBool,
+    /// Whether replicas were refused too at the last check.
+    was_full: AtomicBool,
     /// What was last told of it.
     told: Mutex<RoomFor>,
 }
@@ -41,7 +43,13 @@ pub(super) struct Room {
 impl Room {
     pub(super) fn new(reserve: u64) -> Self {
         let (free, was_short) = (AtomicU64::new(u64::MAX), AtomicBool::new(false));
-        Self { reserve, free, was_short, told: Mutex::new(RoomFor::Everybody) }
+        Self {
+            reserve,
+            free,
+            was_short,
+            was_full: AtomicBool::new(false),
+            told: Mutex::new(RoomFor::Everybody),
+        }
     }
 
     /// Whom it's for, going by what is known.
@@ -51,11 +59,14 @@ impl Room {
 
     /// Whom so many free bytes are for.
     pub(super) fn of(&self, free: u64) -> RoomFor {
-        let was_short = self.was_short.load(Ordering::Relaxed);
-        let more = if was_short { self.reserve / RETURN_DIVISOR } else { 0 };
-        if free >= self.reserve.saturating_add(more) {
+        let reaches = |threshold: u64, was_below: &AtomicBool| {
+            let margin =
+                if was_below.load(Ordering::Relaxed) { threshold / RETURN_DIVISOR } else { 0 };
+            free >= threshold.saturating_add(margin)
+        };
+        if reaches(self.reserve, &self.was_short) {
             RoomFor::Everybody
-        } else if free >= self.reserve / LAST_RESERVE_DIVISOR {
+        } else if reaches(self.reserve / LAST_RESERVE_DIVISOR, &self.was_full) {
             RoomFor::Replicas
         } else {
             RoomFor::Nobody
@@ -67,6 +78,7 @@ impl Room {
         let is_for = self.of(free);
         self.free.store(free, Ordering::Relaxed);
         self.was_short.store(is_for < RoomFor::Everybody, Ordering::Relaxed);
+        self.was_full.store(is_for == RoomFor::Nobody, Ordering::Relaxed);
         let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
         (std::mem::replace(&mut *told, is_for) != is_for).then_some(is_for)
     }
@@ -91,6 +103,8 @@ mod tests {
             (99, RoomFor::Replicas),
             (25, RoomFor::Replicas),
             (24, RoomFor::Nobody),
+            (30, RoomFor::Nobody),
+            (31, RoomFor::Replicas),
         ] {
             room.found(free);
             assert_eq!(room.is_for(), is_for, "{free}");

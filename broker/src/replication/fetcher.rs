@@ -6,6 +6,9 @@
 //! newer high watermark. A partition that joins in the meantime doesn't wait for that: the fetch is
 //! given up, with its connection. But never two in a row, or those who follow already would get nothing
 //! while many topics are created.
+//!
+//! A partition that cannot append what it fetched, or sync it, is reported as stalled in the next request and again
+//! after each retry. A leader that does not know the field falls back on `replica.lag.time.max.ms`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,7 +19,7 @@ use std::{
 use client::{Connection, ConnectionOptions, warnings::Warnings};
 use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, Message as _,
-    api::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState},
+    api::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState, StalledPartition},
 };
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
@@ -24,7 +27,7 @@ use tracing::{debug, warn};
 use super::{Key, roster::Roster, session::Session};
 use crate::{
     broker::Broker,
-    partition::{FollowerFetch, NoFetch, Partition, Taken},
+    partition::{FollowerFetch, NoFetch, Partition, Stall, Taken},
     turn::Turn,
 };
 
@@ -50,6 +53,8 @@ pub(super) struct Fetcher {
     warnings: Warnings,
     /// Partitions that are left alone for a while.
     held_back: BTreeMap<Key, HeldBack>,
+    /// To be reported with the next request.
+    stalls: BTreeMap<Key, Stall>,
 }
 
 /// A partition whose last fetch came to nothing.
@@ -62,8 +67,8 @@ struct HeldBack {
 }
 
 impl HeldBack {
-    fn holds(&self, fetch: &FollowerFetch, now: Instant) -> bool {
-        self.leader_epoch == fetch.position.leader_epoch && self.until > now
+    fn holds(&self, leader_epoch: LeaderEpoch, now: Instant) -> bool {
+        self.leader_epoch == leader_epoch && self.until > now
     }
 }
 
@@ -82,6 +87,7 @@ impl Fetcher {
             failures: 0,
             warnings: Warnings::default(),
             held_back: BTreeMap::new(),
+            stalls: BTreeMap::new(),
         }
     }
 
@@ -89,12 +95,13 @@ impl Fetcher {
     pub(super) async fn run(mut self) {
         loop {
             let (wanted, next_try) = self.wanted();
-            if wanted.is_empty() && next_try.is_none() {
+            let is_idle = wanted.is_empty() && self.stalls.is_empty();
+            if is_idle && next_try.is_none() {
                 self.connection = None;
                 self.session = Session::default();
                 self.warnings.end();
                 self.roster.joined().await;
-            } else if wanted.is_empty() {
+            } else if is_idle {
                 let pause = next_try.map(|at| at.saturating_duration_since(Instant::now()));
                 let _joined = timeout(pause.unwrap_or_default(), self.roster.joined()).await;
             } else {
@@ -116,19 +123,32 @@ impl Fetcher {
                 Ok(fetch) => fetch,
                 Err(NoFetch::Unsynced) => {
                     partition.needs_sync();
+                    if let Some(stall) = partition.sync_stall() {
+                        self.report_sync_stall(key, stall, now);
+                    }
                     tries.push(now + FIRST_BACKOFF);
                     continue;
                 }
                 Err(NoFetch::NotHere) => continue,
             };
             match self.held_back.get(&key) {
-                Some(held) if held.holds(&fetch, now) => tries.push(held.until),
+                Some(held) if held.holds(fetch.position.leader_epoch, now) => {
+                    tries.push(held.until)
+                }
                 _ => {
                     wanted.insert(key, (partition, fetch));
                 }
             }
         }
         (wanted, tries.into_iter().min())
+    }
+
+    /// Reports a sync that found the disk full, at the pace of the partition's backoff.
+    fn report_sync_stall(&mut self, key: Key, stall: Stall, now: Instant) {
+        if !self.held_back.get(&key).is_some_and(|held| held.holds(stall.leader_epoch, now)) {
+            self.hold_back(key, stall.leader_epoch);
+            self.stalls.insert(key, stall);
+        }
     }
 
     /// One fetch, and all that comes of it.
@@ -178,6 +198,12 @@ impl Fetcher {
         // Those that are held back don't wait for those that have nothing to say.
         let until_next_try = next_try.map(|at| at.saturating_duration_since(Instant::now()));
         let max_wait = config.replica_fetch_wait_max.min(until_next_try.unwrap_or(Duration::MAX));
+        let stalled = |((topic_id, partition), Stall { leader_epoch, offset })| StalledPartition {
+            topic_id,
+            partition,
+            leader_epoch,
+            offset,
+        };
         let mut request = FetchRequest {
             cluster_id: Some(self.broker.cluster_id.clone()),
             replica_state: ReplicaState {
@@ -187,6 +213,7 @@ impl Fetcher {
             max_wait_ms: i32::try_from(max_wait.as_millis()).unwrap_or(i32::MAX),
             min_bytes: bytes(config.replica_fetch_bytes_min),
             max_bytes: bytes(config.replica_fetch_response_bytes_max),
+            stalled_partitions: std::mem::take(&mut self.stalls).into_iter().map(stalled).collect(),
             ..FetchRequest::default()
         };
         let fetches = wanted.iter().map(|(key, (_, fetch))| (*key, *fetch)).collect();
@@ -246,10 +273,17 @@ impl Fetcher {
                 continue; // Whoever answers twice is heard once.
             }
             turn.give_way().await;
-            let taken = self.take_one(partition, &asked, data).await;
-            match taken {
+            let (leader_epoch, is_served) =
+                (asked.position.leader_epoch, data.error_code.is_none());
+            match self.take_one(partition, &asked, data).await {
                 Taken::Done => drop(self.held_back.remove(&key)),
-                Taken::Nothing => self.hold_back(key, asked.position.leader_epoch),
+                Taken::Nothing => {
+                    self.hold_back(key, leader_epoch);
+                    // After an error of the leader's, the fault is not this replica's.
+                    if is_served {
+                        self.stalls.insert(key, partition.append_stall(leader_epoch));
+                    }
+                }
             }
             if partition.needs_sync() {
                 unsynced.push(Arc::clone(partition));

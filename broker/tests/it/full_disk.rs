@@ -2,8 +2,9 @@
 //! waits, what is there is served, and the others go on.
 
 use std::{
+    io,
     ops::Range,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -13,6 +14,7 @@ use std::{
 
 use protocol::ErrorCode;
 use simdisk::SimDisk;
+use storage::disk::{Disk, Entry, File, Lock, Mode, Space};
 use store::{Batch, Durability, Order, RocksStores, Store, Stores};
 
 use crate::{
@@ -26,6 +28,9 @@ use crate::{
 
 /// How long a produce waits that is refused at once.
 const SHORTLY: Duration = Duration::from_secs(5);
+
+/// No test lasts this long, so only a follower's own report can shrink the ISR.
+const ENDLESS_LAG: &str = "replica.lag.time.max.ms=3600000";
 
 /// Three nodes; the logs of the second are on a disk of a test's.
 async fn three_with(settings: &[&str]) -> (Vec<TestNode>, SimDisk) {
@@ -63,7 +68,7 @@ async fn assert_healed(nodes: &[TestNode], topic: &Topic, leaders: [usize; 3]) {
 
 #[tokio::test]
 async fn a_disk_that_fills_on_one_broker_stops_what_it_leads_and_nothing_else() {
-    let (nodes, disk) = three_with(&["replica.lag.time.max.ms=3000"]).await;
+    let (nodes, disk) = three_with(&[ENDLESS_LAG]).await;
     let topic = three_partitions(&nodes).await;
     disk.leave_room(0);
 
@@ -132,18 +137,131 @@ async fn a_broker_that_is_almost_full_goes_on_following_and_lets_others_lead() {
 #[tokio::test]
 async fn a_follower_leaves_the_last_of_the_room_to_the_metadata() {
     let mark = 1_000_000;
-    let settings =
-        [format!("ottla.log.dir.free.bytes.min={mark}"), "replica.lag.time.max.ms=3000".to_owned()];
+    let settings = [format!("ottla.log.dir.free.bytes.min={mark}"), ENDLESS_LAG.to_owned()];
     let (nodes, disk) = three_with(&settings.each_ref().map(String::as_str)).await;
     let topic = three_partitions(&nodes).await;
     disk.leave_room(mark / 4 - 1);
     nodes[1].log().line(&["WARN", "full: no log on it grows", "free="]).await;
+    assert_eq!(until_led_by_another(&nodes[0], &topic, 1, 2).await, 3);
     for (index, leader) in [(0, &nodes[0]), (2, &nodes[2])] {
         produce_until_acknowledged(leader, &topic, index, "during").await;
         until_isr_is(&nodes[0], &topic, index, &[1, 3]).await;
     }
     disk.make_room();
     assert_healed(&nodes, &topic, [1, 3, 3]).await;
+}
+
+#[tokio::test]
+async fn full_follower_stays_out_of_an_isr_that_is_below_the_minimum() {
+    let (nodes, disk) = three_with(&[ENDLESS_LAG]).await;
+    let topic = create_on(&nodes[0], "t", &[&[1, 2]], &[("min.insync.replicas", "2")]).await;
+    produce_until_acknowledged(&nodes[0], &topic, 0, "before").await;
+    disk.leave_room(0);
+
+    let response = produce(&nodes[0], &topic, 0, "uncommitted", Duration::from_millis(100)).await;
+    assert_eq!(response.error_code, ErrorCode::RequestTimedOut);
+    until_isr_is(&nodes[0], &topic, 0, &[1]).await;
+    // The follower keeps fetching at the high watermark, and fails to append each time.
+    let failures = || nodes[1].log().to_string().matches("storage failed").count();
+    let seen = failures();
+    until("the follower has retried", async || {
+        let response = produce(&nodes[0], &topic, 0, "refused", SHORTLY).await;
+        assert_eq!(response.error_code, ErrorCode::NotEnoughReplicas);
+        (failures() >= seen + 3).then_some(())
+    })
+    .await;
+    assert_eq!(read(&nodes[0], &topic, 0).await, ["before"]);
+
+    disk.make_room();
+    until_isr_is(&nodes[0], &topic, 0, &[1, 2]).await;
+    produce_until_acknowledged(&nodes[0], &topic, 0, "after").await;
+    assert_eq!(read(&nodes[0], &topic, 0).await, ["before", "uncommitted", "after"]);
+}
+
+#[tokio::test]
+async fn full_log_directory_shrinks_only_the_isr_of_its_own_partitions() {
+    let mut sites = cluster::sites(&[ENDLESS_LAG]);
+    let dirs = ["a", "b"].map(|name| sites[1].log_dir().join(name));
+    sites[1].set(&format!("log.dirs={},{}", dirs[0].display(), dirs[1].display()));
+    let (first, second) = (SimDisk::new(1), SimDisk::new(2));
+    sites[1].set_disk(Arc::new(TwoDisks { first, second: second.clone(), mount: dirs[1].clone() }));
+    cluster::format(&sites);
+    let nodes = cluster::start(sites).await;
+    until_brokers_are(&nodes[0], &[1, 2, 3]).await;
+    // Broker 2 places one partition in each directory.
+    let topic = create_on(&nodes[0], "t", &[&[1, 2, 3], &[1, 2, 3]], &[]).await;
+    for index in 0..2 {
+        produce_until_acknowledged(&nodes[0], &topic, index, "before").await;
+    }
+    let full = i32::from(second.exists(&dirs[1].join("t-1")).unwrap());
+    second.leave_room(0);
+
+    for (index, isr) in [(full, &[1, 3][..]), (1 - full, &[1, 2, 3])] {
+        produce_until_acknowledged(&nodes[0], &topic, index, "during").await;
+        assert_eq!(leader_and_isr(&nodes[0], &topic, index).await.unwrap().1, isr);
+    }
+    second.make_room();
+    until_isr_is(&nodes[0], &topic, full, &[1, 2, 3]).await;
+}
+
+/// A second disk, mounted in a directory of the first.
+#[derive(Debug)]
+struct TwoDisks {
+    first: SimDisk,
+    second: SimDisk,
+    mount: PathBuf,
+}
+
+impl TwoDisks {
+    fn of(&self, path: &Path) -> &SimDisk {
+        if path.starts_with(&self.mount) { &self.second } else { &self.first }
+    }
+}
+
+impl Disk for TwoDisks {
+    fn open(&self, path: &Path, mode: Mode) -> io::Result<Arc<dyn File>> {
+        self.of(path).open(path, mode)
+    }
+
+    fn rename(&self, path: &Path, to: &Path) -> io::Result<()> {
+        self.of(path).rename(path, to)
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.of(path).remove_file(path)
+    }
+
+    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.of(path).create_dir_all(path)
+    }
+
+    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.of(path).remove_dir_all(path)
+    }
+
+    fn list(&self, path: &Path) -> io::Result<Vec<Entry>> {
+        self.of(path).list(path)
+    }
+
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        self.of(path).exists(path)
+    }
+
+    fn file_len(&self, path: &Path) -> io::Result<u64> {
+        self.of(path).file_len(path)
+    }
+
+    fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        self.of(path).sync_dir(path)
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
+        self.of(path).lock(path)
+    }
+
+    fn space(&self, path: &Path) -> io::Result<Space> {
+        self.of(path).space(path)
+    }
 }
 
 /// RocksDB on a disk that a test fills.

@@ -1,13 +1,13 @@
-//! The story of a follower whose disk is full for a while.
+//! Scenarios in which a follower's disk is full for a while.
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::story::{Story, moments};
-use crate::{workload::Flush, world::World};
+use crate::{shape::Shape, workload::Flush, world::World};
 
 /// Whatever it was about to write, it goes on when there is room, and needs no restart for it.
 pub(super) async fn a_follower_whose_disk_was_full_follows_again(world: World) -> Result<()> {
@@ -31,6 +31,49 @@ pub(super) async fn a_follower_whose_disk_was_full_follows_again(world: World) -
         moments(3_000).await;
         follower.disk().make_room();
         sleep(Duration::from_secs(1)).await;
+        world.until_in_sync(&story.partition, 3).await?;
+    }
+    story.expect_what_was_promised().await
+}
+
+/// The free space that producers must leave; replicas leave a quarter of it.
+const RESERVE_BYTES: u64 = 1_000_000;
+
+/// No scenario lasts as long as a follower may lag here, so only its own report can shrink the ISR.
+pub(super) fn three_brokers_with_endless_lag() -> Shape {
+    let reserve = if thread_rng().gen_bool(0.5) { RESERVE_BYTES } else { 0 };
+    super::three_brokers()
+        .with("replica.lag.time.max.ms=3600000")
+        .with(format!("ottla.log.dir.free.bytes.min={reserve}"))
+}
+
+/// The follower hits the reserve, or ENOSPC in an append or a sync. Writes with acks=all go on without it.
+pub(super) async fn full_follower_leaves_the_isr_until_it_has_space(world: World) -> Result<()> {
+    let flush = [Flush::BeforeAcknowledging, Flush::Sometime].choose(&mut thread_rng()).copied();
+    let mut story = Story::begin(world.clone(), flush.context("there are two")?).await?;
+    for _ in 0..4 {
+        story.write(10).await?;
+        if thread_rng().gen_bool(0.5) {
+            // The follower's next sync must also write the new leader epoch.
+            let leader = world.leader(&story.partition).await?;
+            leader.kill();
+            world.until_led_by_another(&story.partition, leader.id()).await?;
+            leader.start();
+            leader.until_it_serves().await?;
+            world.until_in_sync(&story.partition, 3).await?;
+        }
+        let follower = world.followers(&story.partition).await?.remove(0);
+        let free = thread_rng().gen_range(0..1 << thread_rng().gen_range(6..12));
+        world.trace.note(format_args!("node {} has {free} bytes free", follower.id()));
+        follower.disk().leave_room(free);
+        moments(2_000).await;
+        story.write(60).await?;
+
+        let is_in_isr = || world.cast.isr_of(&story.partition).contains(&follower.id());
+        ensure!(!is_in_isr(), "records were acknowledged with the full follower in the ISR");
+        let rejoined = timeout(Duration::from_secs(5), world.until("a rejoin", is_in_isr)).await;
+        ensure!(rejoined.is_err(), "the follower rejoined the ISR while its disk was full");
+        follower.disk().make_room();
         world.until_in_sync(&story.partition, 3).await?;
     }
     story.expect_what_was_promised().await

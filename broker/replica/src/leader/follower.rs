@@ -23,6 +23,9 @@ pub(super) struct Follower {
     pub(super) may_return: bool,
     /// It keeps up and isn't in sync yet: the high watermark waits for it, so that it can join.
     pub(super) is_awaited: bool,
+    /// The offset that it has reported it cannot get past. Only progress clears this, so a follower whose disk
+    /// stays full does not rejoin the ISR, even while the high watermark stands still at that offset.
+    stalled_at: Option<Offset>,
 }
 
 /// The fetch before the next one.
@@ -54,7 +57,8 @@ impl Follower {
             let last = self.last_fetch.filter(|last| offset >= last.leader_end_offset);
             last.map(|last| last.at)
         };
-        self.is_awaited = caught_up_at.is_some();
+        self.stalled_at = self.stalled_at.filter(|at| *at == offset && offset < leader_end_offset);
+        self.is_awaited = caught_up_at.is_some() && !self.is_stalled();
         self.may_return = true;
         self.caught_up_at = self.caught_up_at.max(caught_up_at);
         self.followed_at = self.fetched_at();
@@ -69,6 +73,15 @@ impl Follower {
         (self.may_return, self.is_awaited) = (false, false);
     }
 
+    /// It reports that it cannot append at this offset.
+    pub(super) fn stalled(&mut self, offset: Offset) {
+        (self.stalled_at, self.is_awaited) = (Some(offset), false);
+    }
+
+    pub(super) fn is_stalled(&self) -> bool {
+        self.stalled_at.is_some()
+    }
+
     fn fetched_at(&self) -> Option<Duration> {
         self.last_fetch.map(|last| last.at)
     }
@@ -79,15 +92,16 @@ impl Follower {
         self.followed_at
     }
 
-    /// Whether it has everything, or had it not too long ago (`replica.lag.time.max.ms`).
+    /// Whether it has everything, or had it within `replica.lag.time.max.ms` and is not stalled.
     pub(super) fn is_caught_up(
         &self,
         leader_end_offset: Offset,
         now: Duration,
         lag_time_max: Duration,
     ) -> bool {
+        let is_recent = |at: Duration| now.saturating_sub(at) <= lag_time_max;
         self.log_end_offset == Some(leader_end_offset)
-            || self.caught_up_at.is_some_and(|at| now.saturating_sub(at) <= lag_time_max)
+            || (!self.is_stalled() && self.caught_up_at.is_some_and(is_recent))
     }
 }
 

@@ -84,7 +84,7 @@ impl Leader {
 
     /// Whether a follower may become in sync: it has all that is committed, the beginning of this
     /// epoch with it, for the high watermark of a new leader may be behind (KAFKA-7128); it has
-    /// said so in this epoch, and since it was dropped; and its broker is in service, in the
+    /// said so in this epoch, and since it was dropped; it is not stalled; and its broker is in service, in the
     /// registration in which it fetched (KIP-841, KIP-903).
     pub(crate) fn may_join(
         &self,
@@ -97,6 +97,7 @@ impl Leader {
         !self.isr.contains(&broker)
             && self.proposed_isr.is_none()
             && follower.may_return
+            && !follower.is_stalled()
             && end >= high_watermark
             && (end >= self.epoch_start || bug!(R8))
             && !self.is_ineligible(broker, active)

@@ -30,6 +30,25 @@ impl Replica {
         Ok(self.advance(before))
     }
 
+    /// A follower reports that it cannot append at an offset, as when its disk is full. Until it makes progress,
+    /// [`Replica::isr_change`] treats it as lagging. The high watermark still waits for an ISR member until the
+    /// controller has committed the shrink, so a false or late report loses nothing.
+    pub fn follower_stalled(
+        &mut self,
+        broker: BrokerId,
+        broker_epoch: BrokerEpoch,
+        leader_epoch: LeaderEpoch,
+        offset: Offset,
+    ) -> Option<Advance> {
+        let before = self.visible();
+        if leader_epoch == self.leader_epoch
+            && let Role::Leader(leader) = &mut self.role
+        {
+            leader.follower_stalled(broker, broker_epoch, offset);
+        }
+        self.advance(before)
+    }
+
     /// A follower has told with its fetch where its log begins.
     pub fn follower_begins_at(&mut self, broker: BrokerId, log_start_offset: Offset) {
         if let Role::Leader(leader) = &mut self.role {

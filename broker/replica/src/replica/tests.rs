@@ -391,6 +391,46 @@ fn a_follower_that_lags_is_to_leave() {
     assert_eq!(wanted(&replica, 101), None, "one proposal at a time");
 }
 
+fn stall(replica: &mut Replica, broker: BrokerId, offset: i64) -> Option<Advance> {
+    replica.follower_stalled(broker, BrokerEpoch(1), LeaderEpoch(1), Offset(offset))
+}
+
+#[test]
+fn stalled_follower_leaves_the_isr_as_soon_as_it_lacks_a_record() {
+    let mut replica = leader(2, &[1, 2, 3]);
+    fetch(&mut replica, OTHERS[1], 0);
+    assert_eq!(stall(&mut replica, OTHERS[1], 0), None);
+    assert_eq!(wanted(&replica, 0), None, "it has everything");
+    let wait = produce(&mut replica, plain(5), Acks::All).unwrap();
+    fetch(&mut replica, OTHERS[0], 5);
+    assert_eq!(wanted(&replica, 0), Some(vec![1, 2]));
+    let _ = replica.isr_proposed([LOCAL, OTHERS[0]].into()).unwrap();
+    assert_eq!(replica.completion(&wait), None, "the controller has not committed the shrink");
+}
+
+/// Below the minimum ISR the high watermark stands still, so the stalled follower always has all that is committed.
+#[test]
+fn stalled_follower_rejoins_the_isr_only_after_progress() {
+    let mut replica = leader(2, &[1]);
+    let _ = replica.brokers_changed(active(&[(1, 1), (2, 1), (3, 1)]));
+    produce(&mut replica, plain(5), Acks::Leader).unwrap();
+    assert_eq!(stall(&mut replica, OTHERS[0], 0), None);
+    fetch(&mut replica, OTHERS[0], 0);
+    assert_eq!(wanted(&replica, 0), None);
+    fetch(&mut replica, OTHERS[0], 5);
+    assert_eq!(wanted(&replica, 0), Some(vec![1, 2]));
+}
+
+#[test]
+fn stall_from_an_older_leader_epoch_or_broker_epoch_is_ignored() {
+    let mut replica = leader(1, &[1, 2]);
+    fetch(&mut replica, OTHERS[0], 0);
+    produce(&mut replica, plain(5), Acks::All).unwrap();
+    let _ = replica.follower_stalled(OTHERS[0], BrokerEpoch(1), LeaderEpoch(0), Offset(0));
+    let _ = replica.follower_stalled(OTHERS[0], BrokerEpoch(0), LeaderEpoch(1), Offset(0));
+    assert_eq!(wanted(&replica, 0), None);
+}
+
 #[test]
 fn a_follower_may_join_with_all_that_is_committed_and_the_start_of_the_epoch() {
     let log = LogOffsets { log_end_offset: Offset(10), ..LogOffsets::default() };

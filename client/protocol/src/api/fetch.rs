@@ -53,6 +53,16 @@ crate::api! {
         forgotten_topics_data: Vec<ForgottenTopic> { 7.. },
         /// The consumer's rack.
         rack_id: String { 11.. },
+        /// Ottla's extension: partitions that the follower cannot append to, as when its disk is full.
+        stalled_partitions: Vec<StalledPartition> { 15.., tag 10000 },
+    }
+
+    struct StalledPartition {
+        topic_id: TopicId { 15.. },
+        partition: PartitionIndex { 15.. },
+        leader_epoch: LeaderEpoch { 15.. },
+        /// The fetch offset that the follower cannot get past.
+        offset: Offset { 15.. },
     }
 
     /// The follower that asks.
