@@ -13,6 +13,7 @@ mod configuration;
 mod connect;
 mod consume;
 mod dev;
+mod diagnosis;
 mod error;
 mod escape;
 mod exit;
@@ -28,6 +29,7 @@ mod sending;
 mod setting;
 mod start;
 mod time;
+mod timeout;
 mod topic;
 
 use std::{fmt, future, io};

@@ -150,7 +150,10 @@ impl Connection {
         };
         match timeout(options.connect_timeout, opening).await {
             Ok(result) => result,
-            Err(_) => Err(failed(std::io::ErrorKind::TimedOut.into())),
+            Err(_) => {
+                let cause = format!("no response within {:?}", options.connect_timeout);
+                Err(failed(std::io::Error::new(std::io::ErrorKind::TimedOut, cause)))
+            }
         }
     }
 

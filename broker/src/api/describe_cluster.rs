@@ -9,6 +9,7 @@ use protocol::{
         DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
     },
 };
+use tokio::time::Instant;
 
 use crate::{
     api::metadata::one_for_the_controller,
@@ -48,6 +49,8 @@ pub(super) async fn handle(
         true if !broker.authorize(&context, Operation::Describe, Resource::Cluster) => 0,
         true => broker.authorized_operations(&context, Resource::Cluster),
     };
+    let is_stale =
+        request.catch_up && own == BROKERS && broker.know_all_until(Instant::now()).await.is_err();
     let (controller_id, brokers) = match context.connection.kind {
         ListenerKind::Broker => brokers(&broker, &context, request.include_fenced_brokers),
         ListenerKind::Controller => controllers(&broker),
@@ -58,6 +61,7 @@ pub(super) async fn handle(
         controller_id,
         brokers,
         cluster_authorized_operations: operations,
+        is_stale,
         ..DescribeClusterResponse::default()
     }
 }

@@ -16,7 +16,7 @@ use protocol::{
 
 use crate::{
     broker::{Broker, Operation, Resource},
-    log_dirs::LogDirHandle,
+    log_dirs::{LogDirHandle, RoomFor},
     server::request_context::RequestContext,
 };
 
@@ -84,5 +84,6 @@ fn describe(path: &Path, dir: Option<&Arc<LogDirHandle>>, logs: Logs) -> Describ
         topics: topics.collect(),
         total_bytes: bytes(dir.space().map(|space| space.total)),
         usable_bytes: bytes(dir.space().map(|space| space.free)),
+        is_full: dir.has_room_for() < RoomFor::Everybody,
     }
 }

@@ -1,6 +1,8 @@
 //! `ottla cluster`: its id, its brokers, and what it can do.
 
+mod current;
 mod events;
+mod liveness;
 mod quorum;
 mod status;
 mod unregister;
@@ -85,14 +87,19 @@ impl Cluster {
         matches!(&self.part, Some(Part::Events(events)) if events.is_endless())
     }
 
-    pub(super) async fn run(self, mut process: Process) -> Result<(), Error> {
+    pub(super) async fn run(self, process: Process) -> Result<(), Error> {
         match self.part {
-            Some(Part::Quorum(quorum)) => return quorum.run(process).await,
-            Some(Part::Status(status)) => return Box::pin(status.run(process)).await,
-            Some(Part::Unregister(unregister)) => return unregister.run(process).await,
-            Some(Part::Events(events)) => return unless_closed(events.run(process).await),
-            None => {}
+            Some(Part::Quorum(quorum)) => quorum.connect.clone().within(quorum.run(process)).await,
+            Some(Part::Status(status)) => status.connect.clone().within(status.run(process)).await,
+            Some(Part::Unregister(unregister)) => {
+                unregister.connect.clone().within(unregister.run(process)).await
+            }
+            Some(Part::Events(events)) => unless_closed(events.run(process).await),
+            None => self.connect.within(self.describe(process)).await,
         }
+    }
+
+    async fn describe(&self, mut process: Process) -> Result<(), Error> {
         let cluster = self.connect.cluster(false).await?;
         let described = Admin::new(cluster.clone()).describe_cluster().await?;
         let versions = versions(&cluster).await?;

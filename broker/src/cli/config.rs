@@ -28,10 +28,18 @@ enum Action {
 
 impl Config {
     pub(super) async fn run(self, process: Process) -> Result<(), Error> {
-        unless_closed(match self.action {
-            Action::Describe(describe) => describe.run(process).await,
-            Action::Set(set) => set.run(process).await,
-            Action::Unset(unset) => unset.run(process).await,
-        })
+        let connect = match &self.action {
+            Action::Describe(describe) => describe.connect.clone(),
+            Action::Set(set) => set.how.connect.clone(),
+            Action::Unset(unset) => unset.how.connect.clone(),
+        };
+        let command = async {
+            match self.action {
+                Action::Describe(describe) => describe.run(process).await,
+                Action::Set(set) => set.run(process).await,
+                Action::Unset(unset) => unset.run(process).await,
+            }
+        };
+        unless_closed(connect.within(command).await)
     }
 }

@@ -7,12 +7,15 @@ use client::{Cluster, ClusterOptions, Doors, Endpoint};
 use protocol::TopicName;
 use tokio::time::sleep;
 
-use super::{Error, progress::Progress};
+use super::{Error, diagnosis::is_dns_failure, progress::Progress, timeout::Timeout};
 
 /// Who waits longer than that wants to know what for.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Args)]
+/// The least time that each of several bootstrap addresses gets.
+const CONNECT_TIMEOUT_MIN: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, Args)]
 pub(super) struct Connect {
     /// Brokers to find the cluster through, separated by commas.
     #[arg(
@@ -26,22 +29,24 @@ pub(super) struct Connect {
         default_value = "127.0.0.1:9092"
     )]
     bootstrap: String,
-    /// How many seconds to go on trying before giving up.
-    // People wait at a terminal: what fails is told sooner than a program would be.
-    #[arg(long = "timeout", value_name = "SECONDS", default_value_t = 10)]
-    retry_for_seconds: u32,
+    #[command(flatten)]
+    pub(super) timeout: Timeout,
 }
 
 impl Connect {
     /// Finds the cluster.
     pub(super) async fn cluster(&self, allow_auto_topic_creation: bool) -> Result<Cluster, Error> {
-        let bootstrap = Endpoint::parse_list(&self.bootstrap)
-            .map_err(|error| Error::Usage(format!("--bootstrap: {error}")))?;
-        let options = ClusterOptions {
-            retry_for: self.retry_for(),
+        let bootstrap = self.endpoints()?;
+        let mut options = ClusterOptions {
+            retry_for: self.timeout.retry_for(),
             allow_auto_topic_creation,
             ..Default::default()
         };
+        // Addresses are tried in turn, and a silent one must leave time for the others.
+        if let Ok(count @ 2..) = u32::try_from(bootstrap.len()) {
+            let share = (self.timeout.limit() / count).max(CONNECT_TIMEOUT_MIN);
+            options.connection.connect_timeout = options.connection.connect_timeout.min(share);
+        }
         let connecting = Cluster::connect(Doors::system(), bootstrap, options);
         let waiting = async {
             sleep(SILENCE_MAX).await;
@@ -55,15 +60,35 @@ impl Connect {
         }
     }
 
-    /// How long to go on trying.
-    pub(super) fn retry_for(&self) -> Duration {
-        Duration::from_secs(self.retry_for_seconds.into())
+    /// Runs a command, or the start of one that streams records, within `--timeout`.
+    pub(super) async fn within<T>(
+        &self,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        self.timeout.bound(&self.endpoints()?, work).await
+    }
+
+    /// Runs the endless part of a consumer: see [`Timeout::while_reachable`].
+    pub(super) async fn while_reachable<T>(
+        &self,
+        cluster: &Cluster,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        self.timeout.while_reachable(&self.endpoints()?, cluster, work).await
+    }
+
+    fn endpoints(&self) -> Result<Vec<Endpoint>, Error> {
+        Endpoint::parse_list(&self.bootstrap)
+            .map_err(|error| Error::Usage(format!("--bootstrap: {error}")))
     }
 
     /// Says what may help where no broker is reached.
     fn explain(&self, error: client::Error) -> Error {
         let address = &self.bootstrap;
         let tip = match &error {
+            error if is_dns_failure(error) => {
+                "the DNS lookup failed: check the host name in --bootstrap".to_owned()
+            }
             client::Error::Connect { .. } => {
                 "is a node running there? `ottla start` starts one on \
                  127.0.0.1:9092, --bootstrap HOST:PORT looks elsewhere"

@@ -132,33 +132,40 @@ impl Consume {
         let idle_max = self.timeout_ms.map(Duration::from_millis);
         let mut left = self.count.unwrap_or(u64::MAX);
 
-        let cluster = self.connect.cluster(false).await?;
-        let places = Places { admin: Admin::new(cluster.clone()), isolation };
-        let partitions = self.partitions(&places.admin).await?;
-        let mut consumer = consumer(cluster, isolation);
-        consumer.assign(partitions.iter().cloned());
-        for (partition, place) in self.range.begins(&places, &partitions).await? {
-            consumer.seek(&partition, place)?;
-        }
-        let mut ends = self.range.ends(&places, &partitions).await?;
+        let setup = async {
+            let cluster = self.connect.cluster(false).await?;
+            let places = Places { admin: Admin::new(cluster.clone()), isolation };
+            let partitions = self.partitions(&places.admin).await?;
+            let mut consumer = consumer(cluster.clone(), isolation);
+            consumer.assign(partitions.iter().cloned());
+            for (partition, place) in self.range.begins(&places, &partitions).await? {
+                consumer.seek(&partition, place)?;
+            }
+            let ends = self.range.ends(&places, &partitions).await?;
+            Ok((cluster, places, consumer, ends))
+        };
+        let (cluster, places, mut consumer, mut ends) = self.connect.within(setup).await?;
 
-        let mut last = Instant::now();
-        while left > 0 && !ends.are_reached(&mut consumer, &places).await? {
-            let records = consumer.poll(idle_max.unwrap_or(POLL).min(POLL)).await?;
-            if !records.is_empty() {
-                last = Instant::now();
-            } else if idle_max.is_some_and(|max| last.elapsed() >= max) {
-                break;
-            }
-            for record in records {
-                if left > 0 && ends.holds(&record) {
-                    printer.print(&record, out)?;
-                    left -= 1;
+        let print = async {
+            let mut last = Instant::now();
+            while left > 0 && !ends.are_reached(&mut consumer, &places).await? {
+                let records = consumer.poll(idle_max.unwrap_or(POLL).min(POLL)).await?;
+                if !records.is_empty() {
+                    last = Instant::now();
+                } else if idle_max.is_some_and(|max| last.elapsed() >= max) {
+                    break;
                 }
+                for record in records {
+                    if left > 0 && ends.holds(&record) {
+                        printer.print(&record, out)?;
+                        left -= 1;
+                    }
+                }
+                out.flush()?;
             }
-            out.flush()?;
-        }
-        Ok(())
+            Ok(())
+        };
+        self.connect.while_reachable(&cluster, Box::pin(print)).await
     }
 
     async fn partitions(&self, admin: &Admin) -> Result<Vec<TopicPartition>, Error> {

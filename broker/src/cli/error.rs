@@ -23,7 +23,7 @@ pub enum Error {
     /// The node can't start, or had to stop.
     #[error(transparent)]
     Node(#[from] crate::Error),
-    /// The nodes of a development cluster have ended, or one of them didn't start.
+    /// The cluster is at fault: it timed out or is degraded, or the nodes of a development cluster have ended.
     #[error("{0}")]
     Ended(String),
     /// The cluster can't be reached, or refuses.

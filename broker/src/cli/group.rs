@@ -32,12 +32,21 @@ enum Action {
 
 impl Group {
     pub(super) async fn run(self, process: Process) -> Result<(), Error> {
-        unless_closed(match self.action {
-            Action::List(list) => list.run(process).await,
-            Action::Describe(describe) => describe.run(process).await,
-            Action::ResetOffsets(reset) => reset.run(process).await,
-            Action::Delete(delete) => delete.run(process).await,
-        })
+        let connect = match &self.action {
+            Action::List(list) => list.connect.clone(),
+            Action::Describe(describe) => describe.connect.clone(),
+            Action::ResetOffsets(reset) => reset.connect.clone(),
+            Action::Delete(delete) => delete.connect.clone(),
+        };
+        let command = async {
+            match self.action {
+                Action::List(list) => list.run(process).await,
+                Action::Describe(describe) => describe.run(process).await,
+                Action::ResetOffsets(reset) => reset.run(process).await,
+                Action::Delete(delete) => delete.run(process).await,
+            }
+        };
+        unless_closed(connect.within(command).await)
     }
 }
 

@@ -78,7 +78,7 @@ const EXAMPLES: &str = r"Examples:
 
 impl Produce {
     pub(super) async fn run(self, mut process: Process) -> Result<(), Error> {
-        let options = self.sending.options()?;
+        let options = self.sending.options(self.connect.timeout.explicit())?;
         let (topic, files) = self.topic_and_files();
         let input = Input::new(&files, self.framing(), options.request_bytes_max);
         let size = input.size_in_bytes()?;
@@ -92,8 +92,12 @@ impl Produce {
         let (sent, unacknowledged) = mpsc::channel(UNACKNOWLEDGED_MAX);
         let mut producer = None;
         let sending = async {
-            let cluster = self.connect.cluster(true).await?;
-            self.check_topic(&cluster, &topic).await?;
+            let start = async {
+                let cluster = self.connect.cluster(true).await?;
+                self.check_topic(&cluster, &topic).await?;
+                Ok(cluster)
+            };
+            let cluster = self.connect.within(start).await?;
             let producer = producer.insert(Producer::new(cluster, options));
             let pace = Pace::new(self.rate, Instant::now());
             send_all(producer, input.read(), &recipe, pace, sent, progress).await

@@ -43,11 +43,11 @@ pub(super) struct Sending {
 }
 
 impl Sending {
-    /// What a producer is told.
+    /// The producer's options. `timeout` limits each record's wait, unless a property sets that.
     ///
     /// # Errors
     /// A level that the codec doesn't have.
-    pub(super) fn options(&self) -> Result<ProducerOptions, Error> {
+    pub(super) fn options(&self, timeout: Option<Duration>) -> Result<ProducerOptions, Error> {
         let defaults = ProducerOptions::default();
         let mut options = ProducerOptions {
             acks: self.acks,
@@ -57,6 +57,8 @@ impl Sending {
             batch_bytes: self.batch_size,
             // A request holds a batch at least.
             request_bytes_max: defaults.request_bytes_max.max(self.batch_size),
+            delivery_timeout: timeout.unwrap_or(defaults.delivery_timeout),
+            block_max: timeout.unwrap_or(defaults.block_max),
             ..defaults
         };
         for property in &self.producer_properties {
@@ -169,7 +171,7 @@ mod tests {
     fn options(arguments: &[&str]) -> Result<ProducerOptions, String> {
         let line = Line::try_parse_from([&["produce"], arguments].concat());
         let line = line.map_err(|error| error.to_string())?;
-        line.sending.options().map_err(|error| error.to_string())
+        line.sending.options(None).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -204,7 +206,7 @@ mod tests {
         }
         let linger = |arguments: &[&str]| {
             let line = Impatient::try_parse_from([&["e2e"], arguments].concat()).unwrap();
-            line.sending.options().unwrap().linger.as_millis()
+            line.sending.options(None).unwrap().linger.as_millis()
         };
         assert_eq!(linger(&[]), 0);
         assert_eq!(linger(&["--linger", "7"]), 7);

@@ -32,12 +32,22 @@ enum Action {
 
 impl Topic {
     pub(super) async fn run(self, process: Process) -> Result<(), Error> {
-        unless_closed(match self.action {
-            Action::Create(create) => create.run(process).await,
-            Action::List(list) => list.run(process).await,
-            Action::Describe(describe) => describe.run(process).await,
-            Action::Alter(alter) => alter.run(process).await,
-            Action::Delete(delete) => delete.run(process).await,
-        })
+        let connect = match &self.action {
+            Action::Create(create) => create.connect.clone(),
+            Action::List(list) => list.connect.clone(),
+            Action::Describe(describe) => describe.connect.clone(),
+            Action::Alter(alter) => alter.connect.clone(),
+            Action::Delete(delete) => delete.connect.clone(),
+        };
+        let command = async {
+            match self.action {
+                Action::Create(create) => create.run(process).await,
+                Action::List(list) => list.run(process).await,
+                Action::Describe(describe) => describe.run(process).await,
+                Action::Alter(alter) => alter.run(process).await,
+                Action::Delete(delete) => delete.run(process).await,
+            }
+        };
+        unless_closed(connect.within(command).await)
     }
 }

@@ -1,9 +1,13 @@
 //! `ottla cluster`, and clusters that aren't there.
 
-use std::net::TcpListener;
+use std::{
+    io::{BufRead as _, BufReader},
+    net::TcpListener,
+    process::Stdio,
+};
 
 use crate::{
-    node::Node,
+    node::{Node, ottla},
     session::{Session, assert_golden},
 };
 
@@ -31,6 +35,7 @@ fn the_status_shows_what_is_wrong_and_the_events_what_happened() {
     session
         .run("topic create orders --partitions 2")
         .run("cluster status")
+        .run("cluster status --check")
         .run("cluster status -o json")
         .run("cluster events")
         .run("cluster events --limit 1")
@@ -67,4 +72,71 @@ fn what_is_no_broker_is_explained() {
     session.run("topic list --timeout 0");
     server.join().unwrap();
     assert_golden!(session, "what_is_no_broker_is_explained");
+}
+
+#[test]
+fn status_shows_a_full_log_directory() {
+    let node = Node::start_with(&["ottla.log.dir.free.bytes.min=1000000000000000000"]);
+    for (options, code) in [(&[][..], 0), (&["--check"], 1)] {
+        let mut command = ottla();
+        let output = command
+            .args(["cluster", "status", "-b", node.address()])
+            .args(options)
+            .output()
+            .unwrap();
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(printed.contains("problem: broker 1 has a full log directory: "), "{printed}");
+        assert_eq!(output.status.code(), Some(code));
+    }
+}
+
+#[test]
+fn timeout_ends_every_command_at_a_silent_broker() {
+    // The kernel accepts connections, and nothing responds.
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = silent.local_addr().unwrap().to_string();
+    let commands = [
+        "cluster",
+        "cluster status",
+        "cluster quorum",
+        "cluster events --follow",
+        "cluster unregister 1",
+        "topic list",
+        "group list",
+        "config describe topic t",
+        "produce t",
+        "consume t",
+        "consume t --group g",
+        "perf produce t",
+        "perf consume t",
+        "perf e2e t",
+    ];
+    let children = commands.map(|line| {
+        let mut command = ottla();
+        command.args(line.split(' ')).args(["--timeout", "2", "-b", &address]);
+        command.stdin(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
+    });
+    for (line, child) in commands.iter().zip(children) {
+        let output = child.wait_with_output().unwrap();
+        let errors = String::from_utf8_lossy(&output.stderr);
+        let expected = format!("timed out after 2 s: no response from {address}");
+        assert!(errors.contains(&expected), "{line}: {errors}");
+        assert_eq!(output.status.code(), Some(1), "{line}");
+    }
+}
+
+#[test]
+fn timeout_ends_a_consumer_whose_cluster_is_gone() {
+    let node = Node::start();
+    Session::with(&node).run("topic create t").run_with_input("produce t", "one\n");
+    let mut command = ottla();
+    command.args(["consume", "t", "--from-beginning", "--timeout", "3", "-b", node.address()]);
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut records = BufReader::new(child.stdout.take().unwrap()).lines();
+    assert_eq!(records.next().unwrap().unwrap(), "one");
+    drop(node);
+    let output = child.wait_with_output().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(errors.contains("timed out after 3 s: cannot connect to"), "{errors}");
+    assert_eq!(output.status.code(), Some(1));
 }

@@ -4,7 +4,7 @@ use std::{
     io::{BufRead as _, BufReader, Read as _},
     net::TcpListener,
     path::Path,
-    process::{Child, ChildStdout, Command, Stdio},
+    process::{Child, ChildStdout, Command, Output, Stdio},
     sync::{Arc, Mutex},
     thread,
     time::{Duration, Instant},
@@ -90,11 +90,23 @@ impl Dev {
         }
     }
 
-    /// What a command prints.
-    fn run(&self, line: &str) -> String {
+    fn output(&self, line: &str) -> Output {
         let mut command = ottla();
         command.args(line.split(' ')).env("OTTLA_BOOTSTRAP", &self.bootstrap);
-        let output = command.stdin(Stdio::null()).output().unwrap();
+        command.stdin(Stdio::null()).output().unwrap()
+    }
+
+    /// The output and the errors of a command that must exit with code 1.
+    fn fail(&self, line: &str) -> String {
+        let Output { status, stdout, stderr } = self.output(line);
+        let printed = String::from_utf8([stdout, stderr].concat()).unwrap();
+        assert_eq!(status.code(), Some(1), "ottla {line}: {printed}");
+        printed
+    }
+
+    /// What a command prints.
+    fn run(&self, line: &str) -> String {
+        let output = self.output(line);
         let errors = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "ottla {line}: {errors}");
         String::from_utf8(output.stdout).unwrap()
@@ -181,5 +193,41 @@ fn a_node_that_was_killed_is_started_again_where_that_is_wanted() {
         assert!(Instant::now() < deadline, "{}", dev.log.lock().unwrap());
         thread::sleep(Duration::from_millis(20));
     }
+    dev.stop();
+}
+
+#[test]
+fn status_shows_a_dead_voter_and_fails_without_a_controller() {
+    let directory = tempfile::tempdir().unwrap();
+    let dev = Dev::start(directory.path(), &[]);
+    Dev::signal("-9", &dev.pids[2]);
+    let deadline = Instant::now() + WAIT_MAX;
+    loop {
+        let quorum = dev.run("cluster quorum");
+        let row = quorum.lines().find(|row| row.starts_with("3 ")).unwrap();
+        // The latter if node 3 was the leader.
+        if row.contains("unreachable") || row.contains("never-seen") {
+            break;
+        }
+        assert!(Instant::now() < deadline, "{quorum}");
+        thread::sleep(Duration::from_millis(100));
+    }
+    let checked = dev.fail("cluster status --check");
+    assert!(checked.contains("problem: controller 3 "), "{checked}");
+    assert!(checked.contains("broker 3 is unreachable: cannot connect"), "{checked}");
+    assert!(checked.contains("error: the cluster is degraded"), "{checked}");
+
+    Dev::signal("-9", &dev.pids[1]);
+    // A leader stays active until its lease ends.
+    let deadline = Instant::now() + WAIT_MAX;
+    while dev.output("cluster quorum --timeout 2").status.success() {
+        assert!(Instant::now() < deadline, "a controller is active without a majority");
+    }
+    let status = dev.fail("cluster status --timeout 4");
+    for expected in ["STALE", "broker 2 is unreachable", "error: no active controller"] {
+        assert!(status.contains(expected), "{status}");
+    }
+    let created = dev.fail("topic create orders --timeout 3");
+    assert!(created.contains("timed out after 3 s: no active controller"), "{created}");
     dev.stop();
 }

@@ -297,6 +297,7 @@ async fn the_cluster_is_described_at_every_version_by_the_node_that_is_asked() {
             include_cluster_authorized_operations: version == 1,
             endpoint_type: ENDPOINT_BROKERS,
             include_fenced_brokers: true,
+            ..DescribeClusterRequest::default()
         };
         let response = client.call(version, &request).await;
         assert_eq!(response.error_code, ErrorCode::None);

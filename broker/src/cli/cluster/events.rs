@@ -82,9 +82,12 @@ impl Events {
     }
 
     pub(super) async fn run(self, mut process: Process) -> Result<(), Error> {
-        let cluster = self.connect.cluster(false).await?;
         let request = ClusterEventsRequest { limit: self.limit, ..Default::default() };
-        let mut told = ask(&cluster, &request).await?;
+        let start = async {
+            let cluster = self.connect.cluster(false).await?;
+            Ok((ask(&cluster, &request).await?, cluster))
+        };
+        let (mut told, cluster) = self.connect.within(start).await?;
         let is_for_people = self.output.format == Format::Table;
         if told.left_out > 0 && is_for_people {
             let older = told.left_out;
@@ -108,7 +111,8 @@ impl Events {
             }
             out.flush()?;
             sleep(FOLLOW_INTERVAL).await;
-            told = ask(&cluster, &ClusterEventsRequest::after(told.index)).await?;
+            let request = ClusterEventsRequest::after(told.index);
+            told = self.connect.within(ask(&cluster, &request)).await?;
             if told.left_out > 0 && is_for_people {
                 process.note(format!("{} events before these aren't shown", told.left_out));
             }

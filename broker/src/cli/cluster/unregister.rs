@@ -17,7 +17,7 @@ pub(super) struct Unregister {
     #[arg(value_name = "ID", required = true)]
     ids: Vec<i32>,
     #[command(flatten)]
-    connect: Connect,
+    pub(super) connect: Connect,
     #[command(flatten)]
     output: Output,
 }

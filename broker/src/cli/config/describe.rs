@@ -40,7 +40,7 @@ pub(super) struct Describe {
     #[arg(long, short)]
     all: bool,
     #[command(flatten)]
-    connect: Connect,
+    pub(super) connect: Connect,
     #[command(flatten)]
     output: Output,
 }

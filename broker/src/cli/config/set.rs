@@ -43,7 +43,7 @@ pub(super) struct Set {
     #[arg(long, value_name = "KEY", value_delimiter = ',', hide_short_help = true)]
     delete_config: Vec<String>,
     #[command(flatten)]
-    how: How,
+    pub(super) how: How,
 }
 
 #[derive(Debug, Args)]
@@ -58,16 +58,16 @@ pub(super) struct Unset {
     #[arg(long, value_name = "KEY", value_delimiter = ',', hide_short_help = true)]
     delete_config: Vec<String>,
     #[command(flatten)]
-    how: How,
+    pub(super) how: How,
 }
 
 #[derive(Debug, Args)]
-struct How {
+pub(super) struct How {
     /// Only check whether it could be done.
     #[arg(long)]
     validate_only: bool,
     #[command(flatten)]
-    connect: Connect,
+    pub(super) connect: Connect,
     #[command(flatten)]
     output: Output,
 }

@@ -25,9 +25,13 @@ impl Consume {
         out: &mut impl io::Write,
     ) -> Result<(), Error> {
         let printer = self.layout.printer(&self.output)?;
-        let cluster = self.connect.cluster(false).await?;
-        // A group waits for topics that don't exist yet. Here it's a slip of the pen.
-        self.partitions(&Admin::new(cluster.clone())).await?;
+        let setup = async {
+            let cluster = self.connect.cluster(false).await?;
+            // A group waits for topics that don't exist yet. Here it's a slip of the pen.
+            self.partitions(&Admin::new(cluster.clone())).await?;
+            Ok(cluster)
+        };
+        let cluster = self.connect.within(setup).await?;
         let options = GroupOptions {
             protocol: match self.group_protocol {
                 Protocol::Classic => GroupProtocol::Classic,
@@ -36,14 +40,15 @@ impl Consume {
             consumer: options(self.isolation(), self.range.offset_reset()),
             ..GroupOptions::new(group)
         };
-        let mut consumer = GroupConsumer::new(cluster, options);
+        let mut consumer = GroupConsumer::new(cluster.clone(), options);
         consumer.subscribe(self.topics.names());
+        let print = Box::pin(self.print_from(&mut consumer, &printer, out));
         let result = select! {
             biased;
             stopped = stop => stopped,
-            result = self.print_from(&mut consumer, &printer, out) => result,
+            result = self.connect.while_reachable(&cluster, print) => result,
         };
-        let left = consumer.close().await.map_err(Error::from);
+        let left = self.connect.within(async { Ok(consumer.close().await?) }).await;
         result.and(left)
     }
 
@@ -62,7 +67,7 @@ impl Consume {
             let records = consumer.poll(idle_max.unwrap_or(POLL).min(POLL)).await?;
             // Before it has a part, others may keep it waiting for a while.
             let is_joining = consumer.assignment().next().is_none()
-                && started.elapsed() < self.connect.retry_for();
+                && started.elapsed() < self.connect.timeout.retry_for();
             if !records.is_empty() || is_joining {
                 last = Instant::now();
             } else if idle_max.is_some_and(|max| last.elapsed() >= max) {

@@ -22,7 +22,7 @@ pub(super) struct Delete {
     #[arg(short = 'g', long = "group", value_name = "GROUP", conflicts_with = "groups")]
     named: Vec<String>,
     #[command(flatten)]
-    connect: Connect,
+    pub(super) connect: Connect,
     #[command(flatten)]
     output: Output,
 }

@@ -37,7 +37,7 @@ pub(super) struct Describe {
     #[arg(long, conflicts_with_all = ["groups", "named"])]
     all_groups: bool,
     #[command(flatten)]
-    connect: Connect,
+    pub(super) connect: Connect,
     #[command(flatten)]
     output: Output,
 }

@@ -89,14 +89,18 @@ struct Times {
 
 impl Consume {
     pub(super) async fn run(self, mut process: Process) -> Result<(), Error> {
-        let cluster = self.connect.cluster(false).await?;
-        let partitions = self.partitions(&cluster).await?;
-        let ends = self.ends(&cluster, &partitions).await?;
+        let setup = async {
+            let cluster = self.connect.cluster(false).await?;
+            let partitions = self.partitions(&cluster).await?;
+            let ends = self.ends(&cluster, &partitions).await?;
+            Ok((cluster, partitions, ends))
+        };
+        let (cluster, partitions, ends) = self.connect.within(setup).await?;
         let stopping = Stopping::default();
         let place = if self.from_end { Place::End } else { Place::Beginning };
 
         let (start, cpu_start) = (Instant::now(), cpu::process_time());
-        let mut consumer = Consumer::new(cluster, self.options());
+        let mut consumer = Consumer::new(cluster.clone(), self.options());
         consumer.assign(partitions.iter().cloned());
         for partition in &partitions {
             consumer.seek(partition, place)?;
@@ -110,7 +114,8 @@ impl Consume {
             stopping: stopping.clone(),
         };
         let (volume, times) = (Cell::default(), Cell::default());
-        let read = reading.read(&volume, &times);
+        let read = async { Ok(reading.read(&volume, &times).await?) };
+        let read = Box::pin(self.connect.while_reachable(&cluster, read));
         let result = watch(&mut process, &stopping, each_second(|| volume.get()), read).await;
 
         let Times { first, last } = times.get();

@@ -115,11 +115,15 @@ struct Run {
 
 impl E2e {
     pub(super) async fn run(self, mut process: Process) -> Result<(), Error> {
-        let options = self.sending.options()?;
+        let options = self.sending.options(self.connect.timeout.explicit())?;
         let payload = Payload::random(self.record_size, &SystemEntropy);
-        let cluster = self.connect.cluster(false).await?;
-        let topic = self.creation.topic(&cluster, self.topic.name()).await?;
-        let consumer = consumer_at_the_end(&cluster, &topic).await?;
+        let setup = async {
+            let cluster = self.connect.cluster(false).await?;
+            let topic = self.creation.topic(&cluster, self.topic.name()).await?;
+            let consumer = consumer_at_the_end(&cluster, &topic).await?;
+            Ok((cluster, topic, consumer))
+        };
+        let (cluster, topic, consumer) = self.connect.within(setup).await?;
         let producer = Producer::new(cluster, options);
 
         let (run, cpu_start) =

@@ -85,10 +85,14 @@ pub(super) struct Produce {
 
 impl Produce {
     pub(super) async fn run(self, mut process: Process) -> Result<(), Error> {
-        let options = self.sending.options()?;
+        let options = self.sending.options(self.connect.timeout.explicit())?;
         let payload = self.payload()?;
-        let cluster = self.connect.cluster(false).await?;
-        let topic = self.creation.topic(&cluster, self.topic.name()).await?.name;
+        let setup = async {
+            let cluster = self.connect.cluster(false).await?;
+            let topic = self.creation.topic(&cluster, self.topic.name()).await?.name;
+            Ok((cluster, topic))
+        };
+        let (cluster, topic) = self.connect.within(setup).await?;
 
         let measured = Arc::new(Mutex::new(Measured::new()));
         let stopping = Stopping::default();

@@ -39,7 +39,7 @@ pub(super) struct Alter {
     #[arg(long)]
     validate_only: bool,
     #[command(flatten)]
-    connect: Connect,
+    pub(super) connect: Connect,
     #[command(flatten)]
     output: Output,
 }

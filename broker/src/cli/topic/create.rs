@@ -52,7 +52,7 @@ pub(super) struct Create {
     #[arg(long)]
     validate_only: bool,
     #[command(flatten)]
-    connect: Connect,
+    pub(super) connect: Connect,
     #[command(flatten)]
     output: Output,
 }

@@ -26,7 +26,7 @@ pub(super) struct Delete {
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
-    connect: Connect,
+    pub(super) connect: Connect,
     #[command(flatten)]
     output: Output,
 }

@@ -42,7 +42,7 @@ pub(super) struct Describe {
     )]
     named: Vec<String>,
     #[command(flatten)]
-    connect: Connect,
+    pub(super) connect: Connect,
     #[command(flatten)]
     output: Output,
 }

@@ -21,6 +21,8 @@ crate::api! {
         /// One of the constants above. Must be what the node is that is asked.
         endpoint_type: i8 { 1.., default 1 },
         include_fenced_brokers: bool { 2.. },
+        /// Ottla's extension: the broker first catches up with the active controller's metadata.
+        catch_up: bool { 2.., tag 10000 },
     }
 
     /// The cluster as one node knows it.
@@ -35,6 +37,8 @@ crate::api! {
         brokers: Vec<DescribeClusterBroker> { 0.. },
         /// A bit per operation; the smallest number = not asked for.
         cluster_authorized_operations: i32 { 0.., default i32::MIN },
+        /// Ottla's extension: `catch_up` was requested and did not succeed in time.
+        is_stale: bool { 2.., tag 10000 },
     }
 
     struct DescribeClusterBroker {

@@ -36,6 +36,8 @@ crate::api! {
         /// Of the whole volume; -1 = not known.
         total_bytes: i64 { 4.., default -1 },
         usable_bytes: i64 { 4.., default -1 },
+        /// Ottla's extension: free space is below `ottla.log.dir.free.bytes.min`, so produce requests are refused.
+        is_full: bool { 4.., tag 10000 },
     }
 
     struct DescribeLogDirsTopic {
