@@ -1,10 +1,16 @@
-//! File descriptors: as many as the system allows, of which clients leave some to logs and stores. Without one
-//! no log can grow by a segment, and RocksDB stops for good.
+//! The budget of file descriptors: how the process's limit is divided, so that neither connections
+//! nor log files can starve the other, or RocksDB, which stops for good after a failed open.
+//!
+//! After a fixed reserve, half goes to client connections, a quarter to connections on the
+//! controller listener, and a quarter to the cache of log files.
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-/// Raises the limit as far as that is allowed. Shells and services often allow a thousand unless one asks for
-/// more, as Java's runtime does too.
+/// Two RocksDB stores of about 70 files each, 32 removed segments that are still being read, 16
+/// admin connections, and outgoing connections, directory locks and the runtimes.
+const RESERVE: usize = 256;
+
+/// Raises the soft limit to the hard limit, as the JVM does: shells and services often set 1,024.
 pub fn raise_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
@@ -12,8 +18,18 @@ pub fn raise_limit() {
     let _ = setrlimit(Resource::Nofile, limit);
 }
 
-/// How many connections clients may have: they get half of the descriptors.
+/// The limit on client connections. The controller listener gets half as many.
 pub(crate) fn connections_max() -> usize {
-    let half = getrlimit(Resource::Nofile).current.map(|limit| limit / 2);
-    half.and_then(|half| usize::try_from(half).ok()).unwrap_or(usize::MAX)
+    divisible() / 2
+}
+
+/// The capacity of the cache of log files.
+pub(crate) fn log_files_max() -> usize {
+    divisible() / 4
+}
+
+fn divisible() -> usize {
+    let limit = getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok());
+    let limit = limit.unwrap_or(usize::MAX);
+    limit - RESERVE.min(limit / 2)
 }

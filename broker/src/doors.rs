@@ -6,7 +6,7 @@ use client::{
     door::{Clock, Entropy, SystemClock, SystemEntropy},
     net::{Net, Tcp},
 };
-use storage::disk::{Disk, OsDisk};
+use storage::disk::{CachedDisk, Disk, OsDisk};
 use store::{RocksStores, Stores};
 use tokio::runtime::Handle;
 
@@ -44,7 +44,7 @@ impl Doors {
         Self {
             net: Arc::new(Tcp),
             connections_max: descriptors::connections_max(),
-            disk: Arc::new(OsDisk),
+            disk: Arc::new(CachedDisk::new(Arc::new(OsDisk), descriptors::log_files_max())),
             stores: Arc::new(RocksStores::default()),
             clock: Arc::new(SystemClock),
             entropy: Arc::new(SystemEntropy),

@@ -26,7 +26,7 @@ use madsim::{
 };
 use protocol::{BrokerId, Timestamp};
 use simdisk::{Call, Crash, SimDisk};
-use storage::disk::Disk;
+use storage::disk::{CachedDisk, Disk};
 use store::RocksStores;
 use tokio::{
     select,
@@ -627,10 +627,11 @@ impl Machine {
         let latency = &self.shared.latency;
         let files = DiskFiles::new(disk.clone(), self.shared.config.log_dirs.clone());
         let seat = observer.process_started(self.id(), Arc::new(files));
+        let open_files_max = [1, 4, 16, usize::MAX][usize::from(random::<u8>() % 4)];
         Doors {
             net: Delayed::new(network.door(*address), latency),
             connections_max: usize::MAX,
-            disk: Delayed::new(Arc::new(disk), latency),
+            disk: Delayed::new(Arc::new(CachedDisk::new(Arc::new(disk), open_files_max)), latency),
             stores: Delayed::new(Arc::clone(stores), latency),
             clock: Arc::clone(clock) as _,
             entropy: Arc::clone(entropy),

@@ -5,6 +5,7 @@
 //! once [`File::sync_data`] returned, and the names in a directory (a file created, renamed or
 //! removed) once [`Disk::sync_dir`] on that directory returned. Nothing else is ordered.
 
+mod cache;
 mod os;
 
 use std::{
@@ -13,6 +14,7 @@ use std::{
     sync::Arc,
 };
 
+pub use cache::CachedDisk;
 pub use os::OsDisk;
 use protocol::Timestamp;
 
@@ -46,13 +48,24 @@ pub trait Disk: Send + Sync + std::fmt::Debug + 'static {
     /// `NotFound`, `AlreadyExists` for [`Mode::CreateNew`], and what the system says.
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Arc<dyn File>>;
 
+    /// Opens a file for reading and writing, and never creates it. The default is not atomic: a disk
+    /// that wraps another must forward this.
+    ///
+    /// # Errors
+    /// `NotFound`, and the system's errors.
+    fn open_existing(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        self.file_len(path)?;
+        self.open(path, Mode::Write)
+    }
+
     /// Gives a file or directory another name, replacing a file of that name atomically.
     ///
     /// # Errors
     /// `NotFound`, and what the system says.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
-    /// Removes a file's name. Open handles keep reading its bytes.
+    /// Removes a file's name. Open handles keep reading its bytes, within the limit of a
+    /// [`CachedDisk`].
     ///
     /// # Errors
     /// `NotFound`, and what the system says.
@@ -187,7 +200,19 @@ pub trait File: Send + Sync + std::fmt::Debug {
     /// # Errors
     /// What the system says.
     fn evict(&self) -> io::Result<()>;
+
+    /// Keeps the inode in memory without a descriptor, and with it any write-back error that no sync
+    /// has reported yet. A file that wraps another must forward this.
+    ///
+    /// # Errors
+    /// `Unsupported`, a limit on pins, and the system's errors.
+    fn pin(&self) -> io::Result<Box<dyn Pin>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
+
+/// Keeps an inode in memory until it is dropped: see [`File::pin`].
+pub trait Pin: Send + Sync + std::fmt::Debug {}
 
 /// A lock that ends when it is dropped.
 pub trait Lock: Send + Sync + std::fmt::Debug {}

@@ -14,7 +14,7 @@ use protocol::bug;
 use crate::{
     Error, LogDir,
     disk::{File, Mode, TEMPORARY_SUFFIX},
-    error::is_shortage,
+    error::{lacks_descriptors, lacks_space},
 };
 
 /// Whether a read may wait for the device.
@@ -127,7 +127,7 @@ impl SegmentFile {
     pub(crate) fn append(&self, bytes: &[u8], len: u64) -> Result<(), Error> {
         let handle = self.handle()?;
         let Err(error) = handle.write_all_at(bytes, len) else { return Ok(()) };
-        if is_shortage(&error)
+        if lacks_space(&error)
             && let Err(undo) = handle.truncate(len)
         {
             let reason = format!("a partial write cannot be undone: {undo}");
@@ -143,7 +143,12 @@ impl SegmentFile {
     pub(crate) fn sync(&self) -> Result<(), Error> {
         self.dir.online()?;
         let handle = self.handle()?;
-        self.dir.check_sync(&self.path, handle.sync_data()).inspect_err(|_| {
+        let synced = handle.sync_data();
+        if synced.as_ref().is_err_and(lacks_descriptors) {
+            // The file could not be reopened, so no sync has failed.
+            return self.dir.check(&self.path, synced);
+        }
+        self.dir.check_sync(&self.path, synced).inspect_err(|_| {
             // Linux goes on showing the pages that it couldn't write, and calls them clean. The next process would
             // recover them, sync nothing, and append behind a hole. The fault to tell is the first one.
             if !bug!(S10) {

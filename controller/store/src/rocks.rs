@@ -77,6 +77,7 @@ impl RocksStores {
         options.set_info_logger(logger);
         // A start opens a handful of files, which doesn't take its 16 threads.
         options.set_max_file_opening_threads(1);
+        options.set_max_open_files(64); // Part of the broker's descriptor reserve.
         options.set_manifest_preallocation_size(MANIFEST_BYTES);
         options
     }

@@ -8,7 +8,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use storage::disk::{Disk, Entry, File, Lock, Mode, Space};
+use storage::disk::{Disk, Entry, File, Lock, Mode, Pin, Space};
 
 use crate::{
     fault::{Call, Faults, Verdict, device_error, machine_is_down},
@@ -444,7 +444,17 @@ impl File for SimFile {
         self.disk.alive()?.tree.file_mut(self.inode)?.evict();
         Ok(())
     }
+
+    fn pin(&self) -> io::Result<Box<dyn Pin>> {
+        Ok(Box::new(SimPin))
+    }
 }
+
+/// The simulated disk never forgets an inode's state, so a pin has nothing to hold.
+#[derive(Debug)]
+struct SimPin;
+
+impl Pin for SimPin {}
 
 fn read(image: &[u8], buffer: &mut [u8], position: u64) -> usize {
     let start = usize::try_from(position).unwrap_or(usize::MAX).min(image.len());

@@ -5,14 +5,25 @@ use std::{
     fs, io,
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::{Duration, UNIX_EPOCH},
 };
 
+use memmap2::{MmapOptions, MmapRaw};
 use protocol::Timestamp;
 use rustix::fs::FlockOperation;
 
-use super::{Disk, Entry, File, Lock, Mode, Space};
+use super::{Disk, Entry, File, Lock, Mode, Pin, Space};
+
+/// Each pin is a memory mapping. Linux allows a process 65,530 by default (`vm.max_map_count`), and
+/// the allocator needs some of them.
+const PINS_MAX: usize = 48_000;
+
+/// The number of pins in this process.
+static PINS: AtomicUsize = AtomicUsize::new(0);
 
 /// The machine's own file system.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,6 +43,10 @@ impl Disk for OsDisk {
             }
         }
         Ok(Arc::new(OsFile(options.open(path)?)))
+    }
+
+    fn open_existing(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        Ok(Arc::new(OsFile(fs::OpenOptions::new().read(true).write(true).open(path)?)))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -176,6 +191,28 @@ impl File for OsFile {
     #[cfg(not(target_os = "linux"))]
     fn evict(&self) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn pin(&self) -> io::Result<Box<dyn Pin>> {
+        let pin = OsPin { _mapping: MmapOptions::new().len(1).map_raw_read_only(&self.0)? };
+        match PINS.fetch_add(1, Ordering::Relaxed) < PINS_MAX {
+            true => Ok(Box::new(pin)),
+            false => Err(io::Error::other(format!("{PINS_MAX} files are pinned already"))),
+        }
+    }
+}
+
+/// A mapping refers to its file as a descriptor does. This one is never read, so it takes no memory.
+#[derive(Debug)]
+struct OsPin {
+    _mapping: MmapRaw,
+}
+
+impl Pin for OsPin {}
+
+impl Drop for OsPin {
+    fn drop(&mut self) {
+        PINS.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -258,7 +258,9 @@ pub(crate) fn read(
 }
 
 pub(crate) fn open_dir(disk: &SimDisk) -> Result<Arc<LogDir>, Error> {
-    LogDir::open(Arc::new(disk.clone()), Path::new(DIR))
+    // Fewer descriptors than a segment has files, so that crashes and faults meet evicted files.
+    let cached = storage::disk::CachedDisk::new(Arc::new(disk.clone()), 2);
+    LogDir::open(Arc::new(cached), Path::new(DIR))
 }
 
 pub(crate) fn open_log(disk: &SimDisk, config: LogConfig) -> Result<(Log, Producers), Error> {

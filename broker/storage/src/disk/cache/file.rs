@@ -1,0 +1,165 @@
+//! A file of the cache: each call borrows the descriptor, and reopens it if it was evicted.
+
+use std::{
+    io,
+    sync::{Arc, PoisonError},
+};
+
+use super::{
+    CachedDisk,
+    table::{Slot, SlotState},
+};
+use crate::{
+    disk::{File, Mode},
+    error::lacks_space,
+};
+
+#[derive(Debug)]
+pub(super) struct CachedFile {
+    pub(super) disk: CachedDisk,
+    pub(super) slot: Arc<Slot>,
+}
+
+/// A descriptor that is not evicted while this value lives.
+pub(super) struct InUse {
+    slot: Arc<Slot>,
+    descriptor: Arc<dyn File>,
+}
+
+impl InUse {
+    /// `None` if the file is closed.
+    pub(super) fn new(slot: &Arc<Slot>, state: &mut SlotState) -> Option<Self> {
+        let descriptor = Arc::clone(state.descriptor.as_ref()?);
+        state.users += 1;
+        Some(Self { slot: Arc::clone(slot), descriptor })
+    }
+
+    /// Makes sure that closing the file hides no write-back error from its next sync.
+    pub(super) fn preserve_write_errors(&self) {
+        if let Ok(pin) = self.descriptor.pin() {
+            self.slot.state().pin = Some(pin);
+            return;
+        }
+        let _exclusive = self.slot.syncing.write().unwrap_or_else(PoisonError::into_inner);
+        if let Err(error) = self.sync() {
+            self.slot.state().sync_error.get_or_insert_with(|| error.to_string());
+        }
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        // A write that ends from here on marks the file dirty again. The open descriptor replaces
+        // the pin.
+        let _pin = {
+            let mut state = self.slot.state();
+            state.is_dirty = false;
+            state.pin.take()
+        };
+        self.descriptor.sync_data()
+    }
+}
+
+impl Drop for InUse {
+    fn drop(&mut self) {
+        self.slot.state().users -= 1;
+    }
+}
+
+/// The descriptor of a file that is open.
+fn try_acquire(slot: &Arc<Slot>) -> Option<InUse> {
+    let mut state = slot.state();
+    state.is_referenced = true;
+    InUse::new(slot, &mut state)
+}
+
+impl CachedDisk {
+    /// The descriptor of a file, reopened if necessary.
+    pub(super) fn acquire(&self, slot: &Arc<Slot>) -> io::Result<InUse> {
+        loop {
+            if let Some(file) = try_acquire(slot) {
+                return Ok(file);
+            }
+            let path = slot.state().path.clone().ok_or_else(removed)?;
+            let opened = self.with_descriptor(|disk| match slot.writable {
+                true => disk.open_existing(&path),
+                false => disk.open(&path, Mode::Read),
+            });
+            let installed = opened.and_then(|descriptor| {
+                let installed = self.table().install(slot, &path, &descriptor);
+                installed.ok_or_else(removed)
+            });
+            let is_renamed =
+                || !slot.state().path.as_ref().is_some_and(|now| Arc::ptr_eq(now, &path));
+            match installed {
+                Ok(file) => {
+                    self.trim();
+                    return Ok(file);
+                }
+                Err(_) if is_renamed() => {}
+                // A rename or removal in progress has opened the file itself.
+                Err(error) => return try_acquire(slot).ok_or(error),
+            }
+        }
+    }
+}
+
+fn removed() -> io::Error {
+    io::Error::new(io::ErrorKind::NotFound, "the file was removed or replaced")
+}
+
+impl CachedFile {
+    fn acquire(&self) -> io::Result<InUse> {
+        self.disk.acquire(&self.slot)
+    }
+}
+
+impl File for CachedFile {
+    fn len(&self) -> io::Result<u64> {
+        self.acquire()?.descriptor.len()
+    }
+
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.acquire()?.descriptor.read_at(buffer, position)
+    }
+
+    fn try_read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let file = try_acquire(&self.slot).ok_or(io::ErrorKind::WouldBlock)?;
+        file.descriptor.try_read_at(buffer, position)
+    }
+
+    fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        let file = self.acquire()?;
+        let result = file.descriptor.write_all_at(bytes, position);
+        let mut state = self.slot.state();
+        state.is_dirty = true;
+        state.awaits_undo = result.as_ref().is_err_and(lacks_space);
+        result
+    }
+
+    fn truncate(&self, len: u64) -> io::Result<()> {
+        let file = self.acquire()?;
+        let result = file.descriptor.truncate(len);
+        let mut state = self.slot.state();
+        state.is_dirty = true;
+        state.awaits_undo = false;
+        result
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        let file = self.acquire()?;
+        let _shared = self.slot.syncing.read().unwrap_or_else(PoisonError::into_inner);
+        if let Some(error) = &self.slot.state().sync_error {
+            return Err(io::Error::other(error.clone()));
+        }
+        file.sync()
+    }
+
+    fn evict(&self) -> io::Result<()> {
+        self.acquire()?.descriptor.evict()
+    }
+}
+
+impl Drop for CachedFile {
+    fn drop(&mut self) {
+        let _closed = self.disk.table().unregister(&self.slot);
+    }
+}
