@@ -39,6 +39,7 @@ mod pipelining;
 mod produce;
 mod producers;
 mod quorum_start;
+mod released_data;
 mod replaced_directories;
 mod replication_factors;
 mod retention;
