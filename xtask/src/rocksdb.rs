@@ -25,7 +25,7 @@ pub(crate) fn environment(
         return Ok(Vec::new());
     }
     let bindings = Bindings::of(project)?;
-    let directory = project.target.join("rocksdb").join(bindings.version_and_features());
+    let directory = project.target.join("rocksdb").join(bindings.folder(&macos_flags()));
     if !directory.join(ARCHIVE).is_file() {
         eprintln!("building RocksDB: 5 to 10 minutes on two cores, this first time only");
         let built = build(project, &bindings, build_environment)?;
@@ -33,6 +33,13 @@ pub(crate) fn environment(
         std::fs::remove_dir_all(scratch(project)).context("removing what it was built from")?;
     }
     Ok(vec![("ROCKSDB_LIB_DIR", directory.into()), ("ROCKSDB_STATIC", "1".into())])
+}
+
+/// The C++ flags that `.cargo/config.toml` sets on macOS. Cargo passes them to this process, and so
+/// to the archive's build.
+fn macos_flags() -> String {
+    let variable = format!("CXXFLAGS_{}_apple_darwin", std::env::consts::ARCH);
+    std::env::var(variable).ok().filter(|_| cfg!(target_os = "macos")).unwrap_or_default()
 }
 
 /// The bindings as the workspace's lock file has them: what decides the archive's contents.
@@ -71,9 +78,10 @@ impl Bindings {
         })
     }
 
-    /// As the name of a folder.
-    fn version_and_features(&self) -> String {
-        format!("v{}-{}", self.version, self.features.join("-"))
+    /// The archive's folder, named after its inputs so that a change of any of them rebuilds it.
+    fn folder(&self, flags: &str) -> String {
+        let flags = flags.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
+        format!("v{}-{}{flags}", self.version, self.features.join("-"))
     }
 }
 
@@ -165,4 +173,17 @@ fn keep(built: &Path, directory: &Path) -> Result<()> {
     let copy = directory.join(format!("{ARCHIVE}.{}", std::process::id()));
     std::fs::copy(built, &copy).context("copying RocksDB's archive")?;
     std::fs::rename(&copy, directory.join(ARCHIVE)).context("placing RocksDB's archive")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Bindings;
+
+    #[test]
+    fn compiler_flags_change_the_archives_folder() {
+        let bindings =
+            Bindings { source: "".into(), version: "1.0".into(), features: vec!["lz4".into()] };
+        assert_eq!(bindings.folder(""), "v1.0-lz4");
+        assert_eq!(bindings.folder("-DHAVE_FULLFSYNC -I/a"), "v1.0-lz4-DHAVE_FULLFSYNC--I-a");
+    }
 }
