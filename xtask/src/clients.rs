@@ -19,7 +19,7 @@ use crate::cluster::{self, Cluster};
 use crate::node::{Node, QUICK_GROUPS};
 use crate::project::{Project, installed};
 use crate::python;
-use crate::step::{Outcome, Stage};
+use crate::step::{Level, Outcome, Stage};
 use crate::toolchain::World;
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
@@ -32,6 +32,9 @@ const CLIENT: Duration = Duration::from_secs(600);
 /// The programs that take part for libraries in Rust.
 const OTTLA: &str = "ottla-client-checks";
 const RDKAFKA: &str = "rdkafka-clients";
+
+/// Without `--full` this client runs against a cluster only, and the others against a single node only.
+const CLUSTER_CLIENT: &str = "confluent_kafka";
 
 /// The package of the client for Node, at the version the tests were written against.
 const KAFKAJS: &str = "kafkajs@2.2.4";
@@ -65,9 +68,7 @@ pub(crate) fn kcat(stage: &mut Stage<'_>) -> Result<Outcome> {
 
 /// Our own library: a member of this workspace, so it is built with the node.
 pub(crate) fn ottla_library(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let mut build = stage.cargo(World::Real, "build");
-    stage.build(build.args(["--quiet", "--package", OTTLA]))?;
-    let adapter = stage.project.target.join("debug").join(OTTLA).display().to_string();
+    let adapter = debug_binary(stage, OTTLA)?.display().to_string();
     adapter_client(stage, "ottla-library", &["ottla", &adapter])
 }
 
@@ -129,38 +130,46 @@ fn adapter_client(stage: &mut Stage<'_>, name: &str, adapter: &[&str]) -> Result
     client(stage, name, program, adapter)
 }
 
-/// Runs all checks of a client that has groups.
+/// Runs the checks of a client that has groups. `--full` repeats the group checks with default settings.
 fn client(
     stage: &mut Stage<'_>,
     name: &str,
     program: impl Fn() -> Command,
     adapter: &[&str],
 ) -> Result<Outcome> {
-    let at_defaults = AtDefaults::start(stage, name, &program, adapter)?;
+    let at_defaults = (stage.level == Level::Full)
+        .then(|| AtDefaults::start(stage, name, &program, adapter))
+        .transpose()?;
     everywhere(stage, name, program, adapter)?;
-    at_defaults.finish()?;
+    at_defaults.map_or(Ok(()), AtDefaults::finish)?;
     passed(stage)
 }
 
 /// Runs a client's checks against a node, and against a cluster whose topics have as many replicas
-/// as it has nodes.
+/// as it has nodes. Without `--full`, against one of the two: see [`CLUSTER_CLIENT`].
 fn everywhere(
     stage: &mut Stage<'_>,
     name: &str,
     program: impl Fn() -> Command,
     adapter: &[&str],
 ) -> Result<()> {
-    with_node(stage, name, |stage, node| {
-        let mut program = program();
-        program.args(["--bootstrap", &node.bootstrap(), "--data-dir"]).arg(&node.data);
-        stage.journal.run(program.args(adapter), CLIENT)
-    })?;
-    with_cluster(stage, name, |stage, cluster| {
-        let mut program = program();
-        tell_of(cluster, &mut program);
-        program.arg("--data-dir").arg(cluster.node_data());
-        stage.journal.run(program.args(adapter), CLIENT)
-    })
+    let is_full = stage.level == Level::Full;
+    if is_full || name != CLUSTER_CLIENT {
+        with_node(stage, name, |stage, node| {
+            let mut program = program();
+            program.args(["--bootstrap", &node.bootstrap(), "--data-dir"]).arg(&node.data);
+            stage.journal.run(program.args(adapter), CLIENT)
+        })?;
+    }
+    if is_full || name == CLUSTER_CLIENT {
+        with_cluster(stage, name, |stage, cluster| {
+            let mut program = program();
+            tell_of(cluster, &mut program);
+            program.arg("--data-dir").arg(cluster.node_data());
+            stage.journal.run(program.args(adapter), CLIENT)
+        })?;
+    }
+    Ok(())
 }
 
 /// Tells a client's checks of the cluster that they run against.
@@ -217,9 +226,17 @@ fn clusters(stage: &Stage<'_>) -> PathBuf {
 
 /// The development build, with every assertion on.
 pub(crate) fn ottla(stage: &mut Stage<'_>) -> Result<PathBuf> {
+    debug_binary(stage, "ottla")
+}
+
+/// Builds a binary of the workspace from the crates that the step `tests` compiled.
+fn debug_binary(stage: &mut Stage<'_>, name: &str) -> Result<PathBuf> {
     let mut build = stage.cargo(World::Real, "build");
-    stage.build(build.args(["--quiet", "--package", "broker", "--bin", "ottla"]))?;
-    Ok(stage.project.target.join("debug/ottla"))
+    // Cargo resolves the features of `cargo test` only for the same packages and with a test among
+    // the targets. Any other selection compiles most crates a second time.
+    build.args(["--quiet", "--workspace", "--exclude", "sim", "--test", "cli"]);
+    stage.build(build.args(["--bin", name]))?;
+    Ok(stage.project.target.join("debug").join(name))
 }
 
 /// Builds the programs over the rdkafka crate, or says what they lack.
@@ -255,7 +272,7 @@ pub(crate) fn rdkafka_build(
 
 /// Whether there is kcat; it's installed where that takes no password.
 fn has_kcat(stage: &mut Stage<'_>) -> bool {
-    if installed("kcat") || stage.quick || !installed("apt-get") {
+    if installed("kcat") || stage.level == Level::Quick || !installed("apt-get") {
         return installed("kcat");
     }
     // A developer hasn't said that this is what sudo is for.

@@ -13,7 +13,7 @@ pub(crate) const NODES: u16 = 3;
 
 /// Where to look for free ports in a row, and how far the controllers' ports are from the others.
 const PORTS: std::ops::Range<u16> = 20_000..30_000;
-const CONTROLLERS_ABOVE: u16 = 1000;
+pub(crate) const CONTROLLERS_ABOVE: u16 = 1000;
 
 /// How far above it its metrics are.
 const METRICS_ABOVE: u16 = 2000;

@@ -14,6 +14,7 @@ mod node;
 mod project;
 mod purity;
 mod python;
+mod released;
 mod rocksdb;
 mod run;
 mod sim;
@@ -31,8 +32,11 @@ cargo xtask COMMAND
 
   run [-- ARGS]            build in release and start a node on 127.0.0.1:9092, data under ./data;
                            ARGS go to `ottla start`, for example: -- --set key=value
-  test [--quick] [WORD..]  everything CI runs; --quick leaves out what takes minutes;
-                           words pick the steps whose names contain one of them
+  test [--quick | --full] [WORD..]
+                           the steps of CI: a slice of every kind of test; --quick leaves out the
+                           slow steps; --full adds all planted bugs, more seeds, every client in
+                           every mode, a rolling upgrade and the release build; words pick the
+                           steps whose names contain one of them, also steps of --full
   bench [--quick] [WORD..] measures a release node beside the machine's own ceiling; words pick the
                            cells whose names contain one of them; `bench list` names them
   bench cluster [--quick] [WORD..]

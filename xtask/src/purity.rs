@@ -1,10 +1,12 @@
 //! What must not be linked: runtimes and engines into the pure crates, the simulator into
 //! production.
 
+use crate::clients;
 use crate::step::{Outcome, Stage};
 use crate::toolchain::World;
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeSet;
+use std::path::Path;
 
 /// Crates that decide and do nothing else.
 const PURE: [&str; 7] =
@@ -18,7 +20,7 @@ const IMPURE: [&str; 7] =
 /// `pub use tokio::*` and nothing more.
 const SIMULATOR: [&str; 3] = ["madsim", "simdisk", "sim"];
 
-/// What the release binary must not contain, as a symbol or as text.
+/// Words that the `ottla` binary must not contain, as a symbol or as text.
 const TRACES: [&str; 2] = ["museum", "madsim"];
 
 /// The name under which tokio itself is linked: no trace of the simulator.
@@ -56,16 +58,26 @@ fn linked_into(stage: &Stage<'_>, package: &str) -> Result<BTreeSet<String>> {
     Ok(text.lines().filter_map(|line| line.split_whitespace().next()).map(str::to_owned).collect())
 }
 
+/// Searches the debug binary, which other steps build anyway. It has the release's `cfg` flags.
+pub(crate) fn check_debug(stage: &mut Stage<'_>) -> Result<Outcome> {
+    let path = clients::ottla(stage)?;
+    check_binary(stage, &path)
+}
+
 pub(crate) fn check_release(stage: &mut Stage<'_>) -> Result<Outcome> {
     let mut build = stage.cargo(World::Real, "build");
     stage.build(build.args(["--quiet", "--release", "--package", "broker", "--bin", "ottla"]))?;
     let path = stage.project.target.join("release/ottla");
-    let binary = std::fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
+    check_binary(stage, &path)
+}
+
+fn check_binary(stage: &mut Stage<'_>, path: &Path) -> Result<Outcome> {
+    let binary = std::fs::read(path).with_context(|| format!("reading {}", path.display()))?;
     for trace in TRACES {
         if let Some(at) = find(&binary, trace.as_bytes()) {
             let around = &binary[at.saturating_sub(60)..binary.len().min(at + 60)];
             stage.journal.note(&String::from_utf8_lossy(around))?;
-            bail!("the release binary contains `{trace}` at byte {at}");
+            bail!("{} contains `{trace}` at byte {at}", path.display());
         }
     }
     Ok(Outcome::Passed(format!("{} MB, no trace of the simulator", binary.len() / 1_000_000)))

@@ -5,7 +5,7 @@ mod museum;
 mod seed_run;
 
 use crate::project::Project;
-use crate::step::{Outcome, Stage};
+use crate::step::{Level, Outcome, Stage};
 use crate::toolchain::{Toolchain, World};
 use anyhow::{Context, Result, bail};
 use campaign::{Campaign, Report, Until};
@@ -14,13 +14,8 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
-/// Of these, 200 are a cluster's minute of storms.
-const SEEDS: RangeInclusive<u64> = 1..=290;
-const SEEDS_QUICK: RangeInclusive<u64> = 1..=5;
-
-/// What the client library promises is promised over this many seeds.
+/// The scenario that checks the client library's delivery guarantees.
 const CLIENT_LIBRARY: &str = "our_client_rides_through_kills_and_power_loss";
-const CLIENT_LIBRARY_SEEDS: RangeInclusive<u64> = 1..=200;
 
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     let request = Request::parse(arguments)?;
@@ -76,23 +71,36 @@ fn failures(campaign: &Campaign, report: &Report) -> Vec<String> {
 
 /// A step of `cargo xtask test`: seeds of whichever scenarios they pick.
 pub(crate) fn check_seeds(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let seeds = if stage.quick { SEEDS_QUICK } else { SEEDS };
+    // Seven seeds in ten are swarms on a cluster, which take several seconds each.
+    let seeds = match stage.level {
+        Level::Quick => 1..=5,
+        Level::Standard => 1..=60,
+        Level::Full => 1..=1000,
+    };
     check(stage, seeds, None)
 }
 
 /// A step of `cargo xtask test`: our client library against a node that dies again and again.
 pub(crate) fn check_client_library(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let seeds = if stage.quick { SEEDS_QUICK } else { CLIENT_LIBRARY_SEEDS };
+    let seeds = match stage.level {
+        Level::Quick => 1..=5,
+        Level::Standard => 1..=30,
+        Level::Full => 1..=200,
+    };
     check(stage, seeds, Some(CLIENT_LIBRARY))
 }
 
-/// A step of `cargo xtask test`: some of the museum's bugs are noticed as soon as they must be.
+/// A step of `cargo xtask test`: planted bugs are detected within their seed limits. `--full` plants all.
 pub(crate) fn check_museum(stage: &mut Stage<'_>) -> Result<Outcome> {
     stage.build(build(stage.toolchain).arg("--quiet"))?;
     let (program, logs) = (program(stage.project), logs(stage.project));
     let exhibits = museum::exhibits(&program)?;
+    let names = match stage.level {
+        Level::Full => exhibits.iter().map(|exhibit| exhibit.name.as_str()).collect(),
+        Level::Quick | Level::Standard => museum::SLICE.to_vec(),
+    };
     let mut slow = Vec::new();
-    for name in museum::SLICE {
+    for &name in &names {
         let exhibit = exhibits.iter().find(|exhibit| exhibit.name == name);
         let exhibit = exhibit.with_context(|| format!("the museum has no {name}"))?;
         let hunt = museum::hunt(&program, &logs, exhibit)?;
@@ -104,7 +112,7 @@ pub(crate) fn check_museum(stage: &mut Stage<'_>) -> Result<Outcome> {
     if !slow.is_empty() {
         bail!("not caught: {}", slow.join(", "));
     }
-    Ok(Outcome::Passed(format!("{} bugs", museum::SLICE.len())))
+    Ok(Outcome::Passed(format!("{} bugs", names.len())))
 }
 
 fn check(

@@ -6,14 +6,17 @@ mod client;
 mod killer;
 mod nodes;
 mod stall;
+mod upgrade;
 mod verdict;
+
+pub(crate) use upgrade::rolling_upgrade;
 
 use crate::clients;
 use crate::cluster::{self, Cluster, NODES};
 use crate::node::QUICK_GROUPS;
 use crate::project::Project;
 use crate::python;
-use crate::step::{Outcome, Stage};
+use crate::step::{Level, Outcome, Stage};
 use crate::toolchain::{Toolchain, World};
 use anyhow::{Context, Result, bail};
 use client::Clients;
@@ -32,8 +35,9 @@ const TOPIC: &str = "soak";
 
 const MINUTES: f64 = 10.0;
 
-/// How long a step of the tests takes part of this.
-const SLICE: Duration = Duration::from_secs(30);
+/// How long the step of `cargo xtask test` kills nodes, without and with `--full`.
+const SLICE: Duration = Duration::from_secs(15);
+const SLICE_FULL: Duration = Duration::from_secs(120);
 const SLICE_SEED: u64 = 1;
 
 /// A cluster of which nobody is killed any more is whole within this.
@@ -78,7 +82,7 @@ pub(crate) fn slice(stage: &mut Stage<'_>) -> Result<Outcome> {
         programs: stage.project.clients().join("soak"),
         directory: stage.project.target.join("clusters/soak"),
         seed: SLICE_SEED,
-        lasts: SLICE,
+        lasts: if stage.level == Level::Full { SLICE_FULL } else { SLICE },
     };
     let mut lines = Vec::new();
     let verdict = soak.run(&mut |line| lines.push(line.to_owned()));
@@ -173,20 +177,24 @@ impl Soak {
         format!("data, logs and histories are in {}", self.directory.display())
     }
 
-    fn attempt(&self, say: &mut dyn FnMut(&str)) -> Result<Verdict> {
+    fn empty_directory(&self) -> Result<()> {
         if self.directory.exists() {
             std::fs::remove_dir_all(&self.directory)
                 .with_context(|| format!("emptying {}", self.directory.display()))?;
         }
         std::fs::create_dir_all(&self.directory)
-            .with_context(|| format!("creating {}", self.directory.display()))?;
+            .with_context(|| format!("creating {}", self.directory.display()))
+    }
+
+    fn attempt(&self, say: &mut dyn FnMut(&str)) -> Result<Verdict> {
+        self.empty_directory()?;
         // A copy, which no build replaces while nodes are started again.
         let ottla = self.file("ottla");
         std::fs::copy(&self.ottla, &ottla).context("copying ottla")?;
         let data = self.file("cluster");
         let (disks, program) = Disks::under(&ottla, &self.programs.join("stalling_disk.c"), &data)?;
         let cluster = Cluster::start(self.port, &program, data.clone(), &QUICK_GROUPS)?;
-        let nodes = Nodes::new(&ottla, &cluster, TOPIC);
+        let nodes = Nodes::new(&ottla, self.port, cluster.pid(), TOPIC);
         nodes.create_topic(PARTITIONS)?;
         let mut clients = Clients::start(self, &cluster.bootstraps())?;
         clients.until_all_work()?;

@@ -11,10 +11,21 @@ use std::time::Duration;
 /// A build from nothing on a small machine fits into this.
 pub(crate) const BUILD: Duration = Duration::from_secs(45 * 60);
 
+/// How much `cargo xtask test` runs. Each level includes the ones before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Level {
+    /// `--quick`: for the inner loop.
+    Quick,
+    /// No flag: a slice of every kind of test, within 25 minutes on two cores with a warm cache.
+    Standard,
+    /// `--full`: everything.
+    Full,
+}
+
 pub(crate) struct Step {
     pub(crate) name: &'static str,
-    /// Whether `--quick` has it too.
-    pub(crate) in_quick: bool,
+    /// The lowest level that runs it.
+    pub(crate) level: Level,
     pub(crate) run: fn(&mut Stage<'_>) -> Result<Outcome>,
 }
 
@@ -40,7 +51,7 @@ pub(crate) struct Stage<'a> {
     pub(crate) project: &'a Project,
     pub(crate) toolchain: &'a Toolchain,
     pub(crate) journal: Journal,
-    pub(crate) quick: bool,
+    pub(crate) level: Level,
 }
 
 impl Outcome {

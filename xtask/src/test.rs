@@ -2,6 +2,7 @@
 
 use crate::journal::Journal;
 use crate::project::Project;
+use crate::step::Level::{self, Full, Quick, Standard};
 use crate::step::{Outcome, Stage, Step};
 use crate::toolchain::{Toolchain, World};
 use crate::{clients, purity, sim, soak, tidy};
@@ -13,54 +14,41 @@ use std::time::{Duration, Instant};
 
 /// In the order of how soon each tells something.
 const STEPS: &[Step] = &[
-    Step { name: "format", in_quick: true, run: format },
-    Step { name: "tidy", in_quick: true, run: tidy::check },
-    Step { name: "purity", in_quick: true, run: purity::check_crates },
-    Step { name: "clippy", in_quick: true, run: clippy },
-    Step { name: "tests", in_quick: true, run: tests },
-    Step { name: "simulation: clippy", in_quick: true, run: simulation_clippy },
-    Step { name: "simulation: tests", in_quick: true, run: simulation_tests },
-    Step { name: "simulation: seeds", in_quick: true, run: sim::check_seeds },
-    Step { name: "simulation: our client", in_quick: true, run: sim::check_client_library },
-    Step { name: "simulation: museum", in_quick: false, run: sim::check_museum },
-    Step { name: "client: ottla itself", in_quick: true, run: clients::own_commands },
-    Step { name: "client: the README's tour", in_quick: true, run: clients::tour },
-    Step { name: "client: ottla library", in_quick: true, run: clients::ottla_library },
-    Step { name: "client: confluent-kafka", in_quick: false, run: clients::confluent_kafka },
-    Step { name: "client: kafka-python", in_quick: false, run: clients::kafka_python },
-    Step { name: "client: aiokafka", in_quick: false, run: clients::aiokafka },
-    Step { name: "client: kcat", in_quick: false, run: clients::kcat },
-    Step { name: "client: rdkafka", in_quick: false, run: clients::rdkafka },
-    Step { name: "client: kafkajs", in_quick: false, run: clients::kafkajs },
-    Step { name: "client: Java", in_quick: false, run: clients::java },
-    Step { name: "kill -9 under load", in_quick: false, run: clients::kill_under_load },
-    Step { name: "kill -9 in a cluster", in_quick: false, run: soak::slice },
-    Step { name: "segments: DumpLogSegments", in_quick: false, run: clients::dump_log_segments },
-    Step { name: "Kafka's server.properties", in_quick: false, run: clients::shipped_config },
-    Step { name: "documentation", in_quick: false, run: documentation },
-    Step { name: "release: purity", in_quick: false, run: purity::check_release },
+    Step { name: "format", level: Quick, run: format },
+    Step { name: "tidy", level: Quick, run: tidy::check },
+    Step { name: "purity", level: Quick, run: purity::check_crates },
+    Step { name: "clippy", level: Quick, run: clippy },
+    Step { name: "tests", level: Quick, run: tests },
+    Step { name: "simulation: clippy", level: Quick, run: simulation_clippy },
+    Step { name: "simulation: tests", level: Quick, run: simulation_tests },
+    Step { name: "simulation: seeds", level: Quick, run: sim::check_seeds },
+    Step { name: "simulation: our client", level: Quick, run: sim::check_client_library },
+    Step { name: "simulation: museum", level: Standard, run: sim::check_museum },
+    Step { name: "client: ottla itself", level: Quick, run: clients::own_commands },
+    Step { name: "client: the README's tour", level: Quick, run: clients::tour },
+    Step { name: "client: ottla library", level: Quick, run: clients::ottla_library },
+    Step { name: "client: confluent-kafka", level: Standard, run: clients::confluent_kafka },
+    Step { name: "client: kafka-python", level: Full, run: clients::kafka_python },
+    Step { name: "client: aiokafka", level: Full, run: clients::aiokafka },
+    Step { name: "client: kcat", level: Standard, run: clients::kcat },
+    Step { name: "client: rdkafka", level: Full, run: clients::rdkafka },
+    Step { name: "client: kafkajs", level: Full, run: clients::kafkajs },
+    Step { name: "client: Java", level: Standard, run: clients::java },
+    Step { name: "kill -9 under load", level: Standard, run: clients::kill_under_load },
+    Step { name: "kill -9 in a cluster", level: Standard, run: soak::slice },
+    Step { name: "rolling upgrade from 69bfdfb", level: Full, run: soak::rolling_upgrade },
+    Step { name: "segments: DumpLogSegments", level: Standard, run: clients::dump_log_segments },
+    Step { name: "Kafka's server.properties", level: Standard, run: clients::shipped_config },
+    Step { name: "documentation", level: Standard, run: documentation },
+    Step { name: "debug binary: purity", level: Standard, run: purity::check_debug },
+    Step { name: "release: purity", level: Full, run: purity::check_release },
 ];
 
 /// How much of a failed step's log is shown.
 const TAIL: usize = 80;
 
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
-    let (flags, words): (Vec<&String>, Vec<&String>) =
-        arguments.iter().partition(|argument| argument.starts_with('-'));
-    if let Some(unknown) = flags.iter().find(|flag| *flag.as_str() != *"--quick") {
-        bail!("test has no option {unknown}");
-    }
-    let quick = !flags.is_empty();
-    let chosen: Vec<&Step> = STEPS
-        .iter()
-        .filter(|step| words.is_empty() || words.iter().any(|word| step.is_meant_by(word)))
-        .filter(|step| !quick || step.in_quick)
-        .collect();
-    if chosen.is_empty() {
-        let names: Vec<&str> = STEPS.iter().map(|step| step.name).collect();
-        bail!("no step is named so; there are: {}", names.join(", "));
-    }
-
+    let (level, chosen) = select(arguments)?;
     let project = Project::locate()?;
     let logs = project.target.join("xtask-logs");
     std::fs::create_dir_all(&logs).with_context(|| format!("creating {}", logs.display()))?;
@@ -68,10 +56,33 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     let mut tally = Tally::default();
     for step in chosen {
         let journal = Journal::create(logs.join(log_name(step.name)))?;
-        let stage = Stage { project: &project, toolchain: &toolchain, journal, quick };
+        let stage = Stage { project: &project, toolchain: &toolchain, journal, level };
         tally.perform(step, stage)?;
     }
     Ok(tally.conclude())
+}
+
+/// The level and the steps that a command line selects.
+fn select(arguments: &[String]) -> Result<(Level, Vec<&'static Step>)> {
+    let (flags, words): (Vec<&str>, Vec<&str>) =
+        arguments.iter().map(String::as_str).partition(|argument| argument.starts_with('-'));
+    let level = match flags[..] {
+        [] => Standard,
+        ["--quick"] => Quick,
+        ["--full"] => Full,
+        _ => bail!("test takes either --quick or --full, not {}", flags.join(" ")),
+    };
+    // A word also selects steps that only `--full` runs otherwise.
+    let highest = if level == Standard && !words.is_empty() { Full } else { level };
+    let available = STEPS.iter().filter(|step| step.level <= highest);
+    let is_named =
+        |step: &&Step| words.is_empty() || words.iter().any(|word| step.is_meant_by(word));
+    let chosen: Vec<&Step> = available.clone().filter(is_named).collect();
+    if chosen.is_empty() {
+        let names: Vec<&str> = available.map(|step| step.name).collect();
+        bail!("no step has such a name; the steps are: {}", names.join(", "));
+    }
+    Ok((level, chosen))
 }
 
 #[derive(Debug, Default)]
@@ -83,7 +94,7 @@ struct Tally {
 
 impl Tally {
     fn perform(&mut self, step: &Step, mut stage: Stage<'_>) -> Result<()> {
-        print!("{:<28}", step.name);
+        print!("{:<30}", step.name);
         std::io::stdout().flush().context("printing")?;
         let begun = Instant::now();
         let result = (step.run)(&mut stage);
@@ -191,8 +202,35 @@ fn documentation(stage: &mut Stage<'_>) -> Result<Outcome> {
 
 #[cfg(test)]
 mod tests {
-    use super::{duration, log_name};
+    use super::{STEPS, duration, log_name, select};
     use std::time::Duration;
+
+    fn selected(line: &str) -> Option<Vec<&'static str>> {
+        let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+        Some(select(&arguments).ok()?.1.iter().map(|step| step.name).collect())
+    }
+
+    #[test]
+    fn each_level_adds_steps_and_full_runs_all() {
+        let [quick, standard, full] = ["--quick", "", "--full"].map(|line| selected(line).unwrap());
+        assert!(quick.len() < standard.len() && standard.len() < full.len());
+        assert!(quick.iter().all(|name| standard.contains(name)));
+        assert_eq!(full.len(), STEPS.len());
+    }
+
+    #[test]
+    fn a_word_selects_a_full_step_without_the_flag() {
+        assert!(!selected("").unwrap().contains(&"rolling upgrade from 69bfdfb"));
+        assert_eq!(selected("upgrade").unwrap(), ["rolling upgrade from 69bfdfb"]);
+        assert_eq!(selected("--quick purity").unwrap(), ["purity"]);
+    }
+
+    #[test]
+    fn unknown_words_and_conflicting_flags_are_refused() {
+        for line in ["nonsense", "--fast", "--quick --full"] {
+            assert_eq!(selected(line), None, "{line}");
+        }
+    }
 
     #[test]
     fn a_steps_name_becomes_a_files_name() {

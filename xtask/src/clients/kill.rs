@@ -2,7 +2,7 @@
 
 use super::{rdkafka_program, with_node};
 use crate::journal::wait;
-use crate::step::{Outcome, Stage};
+use crate::step::{Level, Outcome, Stage};
 use anyhow::{Context, Result, bail};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -12,7 +12,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-const KILLS: u64 = 50;
+const KILLS: u64 = 10;
+const KILLS_FULL: u64 = 50;
 
 /// The node serves again and acknowledges well within this.
 const PROGRESS: Duration = Duration::from_secs(60);
@@ -25,10 +26,11 @@ pub(crate) fn kill_under_load(stage: &mut Stage<'_>) -> Result<Outcome> {
         Ok(program) => program,
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };
+    let kills = if stage.level == Level::Full { KILLS_FULL } else { KILLS };
     let mut acknowledged = 0;
     with_node(stage, "kill", |stage, node| {
         let mut load = Load::start(&program, &node.bootstrap(), stage)?;
-        for kill in 1..=KILLS {
+        for kill in 1..=kills {
             // Uneven, so that it hits the node at ever other moments of its work.
             let more = 200 + kill * 137 % 1500;
             load.acknowledges(more).with_context(|| format!("before kill {kill}"))?;
@@ -39,7 +41,7 @@ pub(crate) fn kill_under_load(stage: &mut Stage<'_>) -> Result<Outcome> {
         acknowledged = load.so_far();
         load.end(stage)
     })?;
-    Ok(Outcome::Passed(format!("{KILLS} kills, {acknowledged} records and more")))
+    Ok(Outcome::Passed(format!("{kills} kills, {acknowledged} records and more")))
 }
 
 /// The running producer.

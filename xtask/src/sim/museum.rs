@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode};
 /// In how many seeds, from the one on that caught a bug, clients are asked whether they saw it.
 const BLIND_SEEDS: u64 = 20;
 
-/// What CI plays: the canary and those that are noticed soonest, each with the seeds it may take.
+/// The bugs that `cargo xtask test` plants without `--full`: the canary, and those that are detected soonest.
 pub(crate) const SLICE: [&str; 9] = ["R17", "R1", "R2", "R7", "R10", "T4", "G1", "G4", "G6"];
 
 /// A bug, as `sim museum` of the simulator's program names it: a line each, with tabs between.

@@ -2,7 +2,7 @@
 //! command tells it.
 
 use super::client::Clients;
-use crate::cluster::{Cluster, NODES};
+use crate::cluster::NODES;
 use crate::node::listed_brokers;
 use anyhow::{Context, Result, bail};
 use std::path::{Path, PathBuf};
@@ -26,10 +26,15 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    pub(super) fn new(ottla: &Path, cluster: &Cluster, topic: &'static str) -> Self {
-        let (ottla, bootstrap) = (ottla.to_owned(), cluster.bootstraps());
-        let ports = (1..=NODES).map(|node| cluster.port_of(node)).collect();
-        Self { ottla, bootstrap, ports, parent: cluster.pid(), topic }
+    /// The nodes that listen on consecutive ports from `first_port` on, and are children of `parent`.
+    pub(super) fn new(ottla: &Path, first_port: u16, parent: u32, topic: &'static str) -> Self {
+        let ports: Vec<u16> = (first_port..first_port + NODES).collect();
+        let addresses: Vec<_> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        Self { ottla: ottla.to_owned(), bootstrap: addresses.join(","), ports, parent, topic }
+    }
+
+    pub(super) fn bootstrap(&self) -> &str {
+        &self.bootstrap
     }
 
     pub(super) fn create_topic(&self, partitions: u32) -> Result<()> {
@@ -91,7 +96,7 @@ impl Nodes {
         while !self.are_whole() {
             clients.watch()?;
             if Instant::now() > deadline {
-                bail!("not all replicas are in sync {limit:?} after the last kill");
+                bail!("not all replicas are back in the ISR after {limit:?}");
             }
             std::thread::sleep(GLANCE);
         }

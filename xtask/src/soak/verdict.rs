@@ -11,7 +11,7 @@ use std::time::Duration;
 pub(super) struct Verdict {
     pub(super) kills: u32,
     pub(super) longest_gap: Duration,
-    acknowledged: usize,
+    pub(super) acknowledged: usize,
     /// Records whose delivery failed.
     failed: usize,
     /// How many of those are there all the same.
