@@ -78,8 +78,12 @@ where
         // Theirs has a struct of its own for the topics of a single group, without ids.
         names.retain(|name| name != "topic_id");
     }
-    // A tagged field of ours: the oracle passes it on unread.
-    names.retain(|name| name != "full_log_dirs");
+    // The oracle passes Ottla's own tagged fields on unread.
+    names.retain(|name| !OWN_TAGGED_FIELDS.contains(&name.as_str()));
+    // This one has fields of its own, and is the last of its message.
+    if let Some(at) = names.iter().position(|name| name == "stalled_partitions") {
+        names.truncate(at);
+    }
     assert_eq!(field_names(&theirs), names, "{name}: the fields");
 
     let mut again = BytesMut::new();
@@ -103,6 +107,9 @@ pub(super) fn field_names(value: &impl std::fmt::Debug) -> Vec<String> {
         .filter(|name| !FIELDS_UNKNOWN.contains(&name.as_str()))
         .collect()
 }
+
+/// Tagged fields that Kafka does not define.
+const OWN_TAGGED_FIELDS: &[&str] = &["full_log_dirs", "is_full", "catch_up", "is_stale"];
 
 /// Fields that only the oracle has: what it skipped, and those of InitProducerId 6 (KIP-939), which
 /// Kafka 4.2 doesn't advertise.
