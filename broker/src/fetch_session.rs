@@ -163,6 +163,19 @@ pub(crate) struct Begun {
     pub(crate) incremental: bool,
     /// In the order in which they are to be read.
     pub(crate) partitions: Vec<FetchPartition>,
+    /// The limit that kept a requested session from being created.
+    pub(crate) session_limit: Option<SessionLimit>,
+}
+
+/// A limit of the fetch session cache.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum SessionLimit {
+    #[error("{0} partitions exceed the limit of {SESSION_PARTITIONS_MAX} per session")]
+    SessionPartitions(usize),
+    #[error("{0} partitions exceed the limit of {PARTITIONS_MAX} in all sessions")]
+    CachedPartitions(usize),
+    #[error("all {0} slots are in use (max.incremental.fetch.session.cache.slots)")]
+    Slots(usize),
 }
 
 /// The sessions of one broker.
@@ -204,13 +217,13 @@ impl FetchSessions {
     ) -> Result<Begun, ErrorCode> {
         if matches!(request.epoch, EPOCH_FINAL | EPOCH_INITIAL) {
             self.sessions.remove(&request.session_id);
-            let mut begun =
-                Begun { session_id: 0, incremental: false, partitions: once(request.partitions) };
-            if request.epoch == EPOCH_INITIAL
-                && begun.partitions.len() <= SESSION_PARTITIONS_MAX
-                && self.remembered() + begun.partitions.len() <= PARTITIONS_MAX
-                && self.make_room(request.is_followers, now)
-            {
+            let partitions = once(request.partitions);
+            let wants_session = request.epoch == EPOCH_INITIAL;
+            let session_limit = wants_session
+                .then(|| self.reserve(partitions.len(), request.is_followers, now).err())
+                .flatten();
+            let mut begun = Begun { session_id: 0, incremental: false, partitions, session_limit };
+            if wants_session && begun.session_limit.is_none() {
                 let session_id = std::iter::repeat_with(&mut new_id)
                     .find(|id| *id > 0 && !self.sessions.contains_key(id))
                     .expect("ids are drawn until one is free");
@@ -248,7 +261,31 @@ impl FetchSessions {
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
         let partitions = self.sessions[&request.session_id].in_turn();
-        Ok(Begun { session_id: request.session_id, incremental: true, partitions })
+        Ok(Begun {
+            session_id: request.session_id,
+            incremental: true,
+            partitions,
+            session_limit: None,
+        })
+    }
+
+    /// Frees a slot for a new session, unless a limit forbids one.
+    fn reserve(
+        &mut self,
+        partitions: usize,
+        is_followers: bool,
+        now: Instant,
+    ) -> Result<(), SessionLimit> {
+        let cached = self.remembered() + partitions;
+        if partitions > SESSION_PARTITIONS_MAX {
+            Err(SessionLimit::SessionPartitions(partitions))
+        } else if cached > PARTITIONS_MAX {
+            Err(SessionLimit::CachedPartitions(cached))
+        } else if self.make_room(is_followers, now) {
+            Ok(())
+        } else {
+            Err(SessionLimit::Slots(self.slots_max))
+        }
     }
 
     fn remembered(&self) -> usize {
@@ -374,6 +411,8 @@ mod tests {
         let mut sessions = FetchSessions::new(10);
         let begun = sessions.begin(request(0, 0, partitions(0..many + 1)), now, || 9).unwrap();
         assert_eq!((begun.session_id, begun.partitions.len()), (0, SESSION_PARTITIONS_MAX + 1));
+        let limit = begun.session_limit.unwrap().to_string();
+        assert_eq!(limit, "20001 partitions exceed the limit of 20000 per session");
 
         sessions.begin(request(0, 0, partitions(0..many)), now, || 9).unwrap();
         let grown = sessions.begin(request(9, 1, partitions(many..many + 1)), now, || 0);

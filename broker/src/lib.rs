@@ -32,6 +32,7 @@ mod partition;
 mod partitions;
 mod producer_ids;
 mod replication;
+mod served_by;
 mod server;
 mod topic_config;
 mod turn;

@@ -21,18 +21,23 @@ use protocol::{
 };
 use storage::FirstBatch;
 use tokio::time::{Instant, sleep, timeout};
+use tracing::{debug, warn};
 
 use crate::{
     api::{Incoming, current_leaders::CurrentLeaders},
     broker::{Broker, Operation, Resource},
     fetch_session::{Begun, FetchKey, FetchPartition, FetchTopic, SessionRequest, Told},
     partition::{FetchWaiter, Follower, Isolation, Partition, Read, ReadSpec, Stall},
+    served_by::ServedBy,
     server::{Share, answer::Answer, connection::Outcome, request_context::RequestContext},
     turn::Turn,
 };
 
 /// The last version whose clients don't look for another leader when they hear of a failed disk.
 const WITHOUT_STORAGE_ERRORS_UP_TO: i16 = 5;
+
+/// The first version that a follower may serve (KIP-392).
+const FETCH_FROM_FOLLOWER_FROM: i16 = 11;
 
 /// The first version that names topics by id (KIP-516).
 const TOPIC_ID_FROM: i16 = 13;
@@ -59,7 +64,10 @@ pub(super) async fn start(mut incoming: Incoming) -> Outcome {
     let Incoming { broker, context, header, bytes, body, share } = incoming;
     // What is decoded is small, and a fetch may wait for long.
     drop((bytes, body, share));
-    if named(&request) > PARTITIONS_MAX {
+    let partitions = named(&request);
+    if partitions > PARTITIONS_MAX {
+        let peer = context.connection.peer;
+        warn!(%peer, partitions, limit = PARTITIONS_MAX, "Fetch refused: too many partitions");
         let response =
             FetchResponse { error_code: ErrorCode::InvalidRequest, ..Default::default() };
         return Outcome::Answer(Answer::new(header.correlation_id, header.api_version, &response));
@@ -108,6 +116,13 @@ async fn fetch(
     if let Some(follower) = follower {
         record_stalls(broker, follower, &request).await;
     }
+    let served_by = match context.api_version {
+        // The id is in `replica_id` up to version 14 and in `replica_state` after; the other is -1.
+        FETCH_FROM_FOLLOWER_FROM.. => {
+            ServedBy::of(request.replica_id.min(request.replica_state.replica_id))
+        }
+        _ => ServedBy::Leader,
+    };
     let limits = Limits::new(broker, &request, isolation);
     // A client that has vanished without a word isn't waited for longer than an idle one.
     let deadline = Instant::now() + wait_max(&request).min(broker.config.connections_max_idle);
@@ -115,7 +130,7 @@ async fn fetch(
         Ok(begun) => begun,
         Err(error) => return (Share::default(), refused(error)),
     };
-    let fetch = Fetch { broker, context, begun: &begun, limits, follower };
+    let fetch = Fetch { broker, context, begun: &begun, limits, follower, served_by };
     let round = fetch.read_until(deadline).await;
     fetch.respond(round)
 }
@@ -163,7 +178,12 @@ fn begin_session(
     };
     let entropy = &broker.doors.entropy;
     let new_id = || i32::try_from(entropy.number() >> 33).expect("31 bits");
-    broker.fetch_sessions().begin(session, Instant::now(), new_id)
+    let begun = broker.fetch_sessions().begin(session, Instant::now(), new_id)?;
+    if let Some(limit) = &begun.session_limit {
+        // The fetch is served in full, and the client asks for a session again with each request.
+        debug!(peer = %context.connection.peer, "no fetch session: {limit}");
+    }
+    Ok(begun)
 }
 
 /// How much one response may hold.
@@ -229,6 +249,7 @@ struct Fetch<'a> {
     limits: Limits,
     /// Who asks, if it's a replica.
     follower: Option<Follower>,
+    served_by: ServedBy,
 }
 
 impl Fetch<'_> {
@@ -363,6 +384,7 @@ impl Fetch<'_> {
             bytes_max: usize::try_from(wanted.max_bytes).unwrap_or(0).min(limits.bytes_max),
             first_whole: limits.first_whole,
             isolation: self.limits.isolation,
+            served_by: self.served_by,
             follower: acknowledges,
             log_start_offset: wanted.log_start_offset,
             current_leader_epoch: wanted.current_leader_epoch,

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use crate::{
     broker::{Broker, Operation, Resource},
     partition::{Isolation, OffsetAt, OffsetFound},
+    served_by::ServedBy,
     server::request_context::RequestContext,
     turn::Turn,
 };
@@ -28,7 +29,12 @@ pub(super) async fn handle(
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
     let began = Instant::now();
-    let isolation = Isolation::of(request.replica_id, request.isolation_level);
+    let served_by = ServedBy::of(request.replica_id);
+    let isolation = match served_by {
+        // Unlike its Fetch, the debugging replica's ListOffsets sees the whole log, as in Kafka.
+        ServedBy::AnyReplica => Isolation::LogEnd,
+        ServedBy::Leader => Isolation::of(request.replica_id, request.isolation_level),
+    };
     let named_twice = named_twice(&request);
     let mut turn = Turn::begin();
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -39,7 +45,7 @@ pub(super) async fn handle(
             let found = if named_twice.contains(&(topic.name.clone(), wanted.partition_index)) {
                 Err(ErrorCode::InvalidRequest)
             } else {
-                find(&broker, &context, &topic.name, &wanted, isolation, began).await
+                find(&broker, &context, &topic.name, &wanted, isolation, served_by, began).await
             };
             partitions.push(answer(&wanted, found));
         }
@@ -65,6 +71,7 @@ async fn find(
     topic: &TopicName,
     wanted: &ListOffsetsPartition,
     isolation: Isolation,
+    served_by: ServedBy,
     began: Instant,
 ) -> Result<Option<OffsetFound>, ErrorCode> {
     if !broker.authorize(context, Operation::Describe, Resource::Topic(topic)) {
@@ -73,7 +80,8 @@ async fn find(
     let at = OffsetAt::from_request(wanted.timestamp, context.api_version)?;
     let partition =
         broker.partitions.by_name(&broker.image.load(), topic, wanted.partition_index)?;
-    let find = || partition.find_offset(at, isolation, wanted.current_leader_epoch, began);
+    let find =
+        || partition.find_offset(at, isolation, served_by, wanted.current_leader_epoch, began);
     let found = match find().await {
         // Another broker may lead by now, and have such a record.
         Ok(None) if at != OffsetAt::NoTier && !bug!(R18) => {

@@ -10,14 +10,24 @@ use replica::ReadUpTo;
 use storage::{FirstBatch, Slice};
 use tokio::time::{Instant, sleep};
 
-use super::{FetchWaiter, Follower, Partition};
-use crate::{blocking, fetch_session::Told, witness::Event};
+use super::{FetchWaiter, Follower, Partition, State};
+use crate::{blocking, fetch_session::Told, served_by::ServedBy, witness::Event};
 
 /// How often it's looked whether a record that was searched for is replicated.
 const REPLICATION_GLANCE: Duration = Duration::from_millis(10);
 
 /// How long a request waits for that, whatever it searches for.
 const REPLICATION_PATIENCE: Duration = Duration::from_millis(200);
+
+impl ServedBy {
+    /// Errors: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
+    fn check(self, state: &State) -> Result<(), ErrorCode> {
+        match (state.replica.leader(), self) {
+            (Err(ErrorCode::NotLeaderOrFollower), Self::AnyReplica) if state.is_in_use() => Ok(()),
+            (leader, _) => leader.map(drop),
+        }
+    }
+}
 
 /// How far a reader sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,6 +65,7 @@ pub(crate) struct ReadSpec {
     /// Whether the first batch is read even if it's larger than that.
     pub(crate) first_whole: bool,
     pub(crate) isolation: Isolation,
+    pub(crate) served_by: ServedBy,
     /// Whose acknowledgement the read is.
     pub(crate) follower: Option<Follower>,
     /// Where its log begins.
@@ -120,7 +131,7 @@ impl Partition {
         if asks_epochs {
             state.replica.check_leader_epoch(spec.current_leader_epoch)?;
         }
-        state.replica.leader()?;
+        spec.served_by.check(&state)?;
         let bounds = state.replica.read_bounds(spec.isolation.up_to());
         let told = Told {
             high_watermark: bounds.high_watermark,
@@ -153,7 +164,7 @@ impl Partition {
             state.replica.follower_begins_at(follower.broker, spec.log_start_offset);
             read.told.high_watermark = state.replica.high_watermark();
             read.told.last_stable_offset = state.replica.last_stable_offset();
-        } else if !is_replica {
+        } else if !is_replica && state.replica.leader().is_ok() {
             let (up_to, leader_epoch) = (bounds.up_to, bounds.leader_epoch);
             state.sight.saw(&Event::Served { from: spec.offset, up_to, leader_epoch });
         }
@@ -232,13 +243,14 @@ impl Partition {
         &self,
         offset: Offset,
         isolation: Isolation,
+        served_by: ServedBy,
         found_in: LeaderEpoch,
         asked: Instant,
     ) -> Result<bool, ErrorCode> {
         loop {
             {
                 let state = self.state();
-                state.replica.leader()?;
+                served_by.check(&state)?;
                 let bounds = state.replica.read_bounds(isolation.up_to());
                 // By now another record may be there.
                 if bounds.leader_epoch != found_in {
@@ -260,6 +272,7 @@ impl Partition {
         self: &Arc<Self>,
         at: OffsetAt,
         isolation: Isolation,
+        served_by: ServedBy,
         current_leader_epoch: LeaderEpoch,
         asked: Instant,
     ) -> Result<Option<OffsetFound>, ErrorCode> {
@@ -267,16 +280,16 @@ impl Partition {
             let (bounds, is_behind, search) = {
                 let state = self.state();
                 state.replica.check_leader_epoch(current_leader_epoch)?;
-                state.replica.leader()?;
+                served_by.check(&state)?;
                 let bounds = state.replica.read_bounds(isolation.up_to());
                 let named = |offset, leader_epoch| {
                     Some(OffsetFound { timestamp: Timestamp(-1), offset, leader_epoch })
                 };
                 // A new leader learns from its followers' fetches how far the earlier one had got;
                 // until then its latest offset may lie before one that was told (KIP-207).
-                let epoch_start = state.replica.leader()?.epoch_start();
-                let is_behind =
-                    isolation != Isolation::LogEnd && bounds.high_watermark < epoch_start;
+                let leader = state.replica.leader();
+                let is_behind = isolation != Isolation::LogEnd
+                    && leader.is_ok_and(|leader| bounds.high_watermark < leader.epoch_start());
                 let search = match at {
                     OffsetAt::Latest if is_behind => return Err(ErrorCode::OffsetNotAvailable),
                     OffsetAt::Latest => return Ok(named(bounds.up_to, bounds.leader_epoch)),
@@ -301,7 +314,8 @@ impl Partition {
                     let is_readable = match &found {
                         Some(found) => {
                             let epoch = bounds.leader_epoch;
-                            self.until_readable(found.offset, isolation, epoch, asked).await?
+                            self.until_readable(found.offset, isolation, served_by, epoch, asked)
+                                .await?
                         }
                         None => false,
                     };

@@ -23,6 +23,7 @@ mod configs;
 mod connections;
 mod consumer_groups;
 mod damaged_store;
+mod debugging_replica;
 mod deleted_records;
 mod disk_faults;
 mod failover;
