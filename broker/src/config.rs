@@ -3,8 +3,11 @@
 //! One typed table (`keys`) drives parsing, defaults, documentation, DescribeConfigs and
 //! validation. Settings come from the file, over it from the environment, over it from the command
 //! line. What comes out is [`BrokerConfig`], which has everything parsed and nothing unchecked.
-//! Nothing here reads a file or the environment: [`Sources`] brings their content.
+//! [`Sources`] brings the file's text and the environment. Only config providers and host names in
+//! `max.connections.per.ip.overrides` make loading call the operating system.
 
+mod cluster_id;
+mod defaults;
 mod describe;
 mod endpoints;
 mod environment;
@@ -13,11 +16,12 @@ mod groups;
 mod keys;
 mod listener;
 mod near_miss;
-mod properties;
+mod providers;
 mod quorum;
 mod roles;
 mod rules;
 mod sources;
+mod system;
 
 #[cfg(test)]
 mod tests;
@@ -28,6 +32,7 @@ use coordinator::GroupConfig;
 use metadata::config::Overrides;
 use protocol::BrokerId;
 
+pub use cluster_id::ClusterId;
 pub use describe::{describe_broker, describe_cluster_default};
 pub use error::{ConfigError, Origin};
 pub use groups::OffsetsTopic;
@@ -39,7 +44,7 @@ pub use sources::Sources;
 
 pub(crate) use keys::all as broker_keys;
 pub(crate) use near_miss::nearest;
-pub(crate) use quorum::VOTERS_MAX;
+pub(crate) use system::read_text;
 
 use endpoints::Endpoints;
 use sources::{FOREVER, Settings};
@@ -80,6 +85,10 @@ pub struct BrokerConfig {
     /// Whether it formats its directories itself: alone, and without a file, as on a first try. Elsewhere an empty
     /// directory may be a disk that isn't mounted.
     pub formats_itself: bool,
+    /// The cluster id that the environment gives. Empty directories are formatted with it.
+    pub cluster_id: Option<ClusterId>,
+    /// The voters of Bitnami's `KAFKA_INITIAL_CONTROLLERS`, if this controller is one of them.
+    pub initial_voters: Vec<Voter>,
 
     /// The directories of the partitions' logs.
     pub log_dirs: Vec<PathBuf>,
@@ -212,14 +221,15 @@ impl BrokerConfig {
     /// One line that names the key, its value, where it was set, and what to do.
     pub fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
         let mut settings = Settings::gather(sources)?;
-        let config = Self::from_settings(&mut settings, &sources.hostname)?;
+        let config =
+            Self::from_settings(&mut settings, sources).map_err(|error| settings.redact(error))?;
         Ok(Loaded { config, warnings: settings.warnings })
     }
 
-    fn from_settings(settings: &mut Settings, hostname: &str) -> Result<Self, ConfigError> {
+    fn from_settings(settings: &mut Settings, sources: &Sources) -> Result<Self, ConfigError> {
         let roles = Roles::of(settings)?;
         let node_id = roles::node_id(settings)?;
-        let endpoints = Endpoints::of(settings, roles, hostname)?;
+        let endpoints = Endpoints::of(settings, roles, &sources.hostname)?;
         let quorum = Quorum::of(settings, node_id, roles, &endpoints)?;
         rules::check(settings)?;
         let admin_listener = endpoints.admin_listener(settings)?;
@@ -228,9 +238,17 @@ impl BrokerConfig {
             Some(dir) => PathBuf::from(dir),
             None => log_dirs.first().expect("checked above").clone(),
         };
-        let is_quorum_of_one = roles.controller && quorum.is_alone(node_id, &endpoints);
-        if !is_quorum_of_one {
-            settings.drop_single_copies();
+        let initial_voters = match roles.controller && quorum.voters.is_empty() {
+            true => quorum::initial_voters(&sources.environment, node_id)?,
+            false => Vec::new(),
+        };
+        let is_quorum_of_one = roles.controller
+            && match initial_voters.len() {
+                0 => quorum.is_alone(settings, node_id, &endpoints),
+                count => count == 1,
+            };
+        if is_quorum_of_one && settings.is_single_node {
+            defaults::apply_single_replicas(settings)?;
         }
         let (advertised_controller_listeners, advertised_listeners) =
             endpoints.advertised.iter().cloned().partition(|own| endpoints.is_of_controller(own));
@@ -249,6 +267,8 @@ impl BrokerConfig {
             quorum,
             is_quorum_of_one,
             formats_itself: is_quorum_of_one && settings.is_single_node,
+            cluster_id: ClusterId::of(settings, &sources.environment)?,
+            initial_voters,
 
             log_dirs,
             metadata_log_dir,
@@ -274,7 +294,10 @@ impl BrokerConfig {
             socket_request_bytes_max: settings.count("socket.request.max.bytes")?,
             connections_max: settings.count("max.connections")?,
             connections_per_ip_max: settings.count("max.connections.per.ip")?,
-            connections_per_ip_overrides: rules::connections_per_ip(settings)?,
+            connections_per_ip_overrides: rules::connections_per_ip(
+                settings,
+                system::resolve_host,
+            )?,
             connections_max_idle: match settings.number("connections.max.idle.ms") {
                 ..0 => FOREVER,
                 _ => settings.millis("connections.max.idle.ms")?,
@@ -337,6 +360,13 @@ impl BrokerConfig {
         self.listeners.iter().filter(|listener| !self.is_controller_listener(&listener.name))
     }
 
+    /// The voters that the configuration lists by address. They learn each other's directory ids
+    /// when they found the quorum.
+    #[must_use]
+    pub fn listed_voters(&self) -> &[Voter] {
+        if self.quorum.voters.is_empty() { &self.initial_voters } else { &self.quorum.voters }
+    }
+
     /// The controllers to begin with: host and port of each.
     #[must_use]
     pub fn controllers(&self) -> Vec<(String, u16)> {
@@ -368,18 +398,15 @@ fn positive(settings: &Settings, name: &str) -> u64 {
 }
 
 /// `log.dirs`, or `log.dir` where it isn't set.
-fn log_dirs(settings: &Settings) -> Result<Vec<PathBuf>, ConfigError> {
+fn log_dirs(settings: &mut Settings) -> Result<Vec<PathBuf>, ConfigError> {
     let key = if settings.is_set("log.dirs") { "log.dirs" } else { "log.dir" };
     let mut dirs: Vec<PathBuf> = Vec::new();
     for dir in settings.list(key).into_iter().map(PathBuf::from) {
         if dirs.contains(&dir) {
-            return Err(ConfigError::Rule(format!(
-                "{}: {} is named twice",
-                settings.blame(key),
-                dir.display()
-            )));
+            settings.warn(key, "a directory is named twice, and is used once");
+        } else {
+            dirs.push(dir);
         }
-        dirs.push(dir);
     }
     if dirs.is_empty() {
         return Err(ConfigError::Rule(format!(

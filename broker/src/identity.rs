@@ -1,12 +1,14 @@
-//! Who this node is, and that all its directories agree on it.
+//! The node's identity, on which all its directories must agree.
 //!
-//! Every log directory says in `meta.properties` which cluster and node it belongs to; the store of
-//! a controller says it again. A node whose directories say nothing was never formatted, and doesn't
-//! start: two wiped disks must not elect an empty cluster. Only a node that somebody tries out formats
-//! itself, alone and without a file; and only once, for a directory that is empty later may be a disk that
-//! isn't mounted.
+//! Every log directory names its cluster and node in `meta.properties`, and a controller's store
+//! names them again. An unformatted node doesn't start: two wiped disks must not elect an empty
+//! cluster. There are two exceptions. A node whose environment gives a cluster id formats its empty
+//! directories (`auto_format`). A quorum of one without a file formats itself with a random id, and
+//! only once, since a directory that is empty later may be a disk that isn't mounted.
 //!
 //! As with Kafka, a log directory that can't be used keeps nobody from starting who has others.
+
+mod auto_format;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,9 +19,12 @@ use std::{
 use controller::{Format, VoterEndpoint, VoterKey, format};
 use protocol::DirectoryId;
 use storage::{LogDir, MetaProperties};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
-use crate::{Doors, Error, InitialController, InitialControllers, config::BrokerConfig};
+use crate::{
+    Doors, Error, InitialController, InitialControllers,
+    config::{BrokerConfig, Origin},
+};
 
 /// The directory of the controller's store, within `metadata.log.dir`.
 const STORE_DIRECTORY: &str = "controller";
@@ -42,9 +47,16 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// Opens and checks the directories. A node that somebody tries out formats what isn't. Blocks.
+    /// Opens and checks the directories. Formats empty ones where that is allowed. Blocks.
     pub(crate) fn establish(config: &BrokerConfig, doors: &Doors) -> Result<Self, Error> {
         let mut directories = Directories::open(config, doors)?;
+        // The image's default id is for new nodes only: nobody has asked for it.
+        let is_new = directories.cluster_id(config)?.is_none();
+        let given = config.cluster_id.as_ref().filter(|id| is_new || id.origin != Origin::Default);
+        if let Some(given) = given.filter(|_| directories.unformatted().is_some()) {
+            auto_format::format_empty_directories(config, doors, directories, given)?;
+            directories = Directories::open(config, doors)?;
+        }
         if let Some(path) = directories.unformatted() {
             let known = directories.cluster_id(config)?;
             let empty = |path: PathBuf, cluster_id| {
@@ -78,6 +90,14 @@ impl Identity {
             directories = Directories::open(config, doors)?;
         }
         let cluster_id = directories.cluster_id(config)?.expect("formatted, as checked above");
+        if let Some(given) = given.filter(|given| given.id != cluster_id) {
+            warn!(
+                cluster_id,
+                ignored = given.id,
+                origin = %given.origin,
+                "the directories are formatted with another cluster id, which is kept"
+            );
+        }
         if directories.give_ids(config, doors, &cluster_id)? {
             directories = Directories::open(config, doors)?;
         }

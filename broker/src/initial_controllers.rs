@@ -5,7 +5,7 @@ use std::{fmt, str::FromStr};
 use controller::{VoterEndpoint, VoterKey};
 use protocol::{BrokerId, DirectoryId};
 
-use crate::config::{Address, BrokerConfig, VOTERS_MAX};
+use crate::config::{Address, BrokerConfig};
 
 /// What a controller's format knows of the first voters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,17 +49,7 @@ impl InitialControllers {
         if let Some(pair) = ids.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(format!("names controller {} twice", pair[0]));
         }
-        match all.len() {
-            0 => Err("names no controller".to_owned()),
-            count if count.is_multiple_of(2) => {
-                Err("names an even number of controllers: one less survives as many failures"
-                    .to_owned())
-            }
-            count if count > VOTERS_MAX => {
-                Err(format!("names {count} controllers: a quorum has at most {VOTERS_MAX}"))
-            }
-            _ => Ok(Self::Known(all)),
-        }
+        if all.is_empty() { Err("names no controller".to_owned()) } else { Ok(Self::Known(all)) }
     }
 }
 
@@ -83,7 +73,7 @@ impl InitialControllers {
         let Some(flag) = self.flag() else {
             let is_told = !config.roles.controller
                 || config.is_quorum_of_one
-                || !config.quorum.voters.is_empty();
+                || !config.listed_voters().is_empty();
             // Controllers that each thought themselves alone would be clusters of one name.
             return if is_told { Ok(()) } else { Err(UNTOLD.to_owned()) };
         };
@@ -185,10 +175,8 @@ mod tests {
         assert!(refused("1@a:9093").contains("id@host:port:directory-id"));
         assert!(refused("1@a:9093:AAAAAAAAAAAAAAAAAAAAAA").contains("isn't of the form"));
         let two = LIST.rsplit_once(',').unwrap().0;
-        assert!(refused(two).contains("an even number"));
+        assert!(InitialControllers::parse(two).is_ok());
         assert!(refused(&format!("{two},1@c:1:u_ucTMKWRwGUGuWNYVmUTA")).contains("1 twice"));
-        let nine = (1..=9).map(|id| format!("{id}@c:1:u_ucTMKWRwGUGuWNYVmUTA"));
-        assert!(refused(&nine.collect::<Vec<_>>().join(",")).contains("at most 7"));
     }
 
     fn checked(sets: &[&str], initial: &InitialControllers) -> Result<(), String> {

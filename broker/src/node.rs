@@ -311,7 +311,7 @@ async fn start_controller(
     cluster_id: &str,
 ) -> Result<Arc<Controller>, Error> {
     let defaults = ControllerConfig::new(config.node_id, cluster_id, identity::store_path(config));
-    let listed = config.quorum.voters.iter();
+    let listed = config.listed_voters().iter();
     let config = ControllerConfig {
         listed_voters: listed
             .map(|Voter { id, address: Address { host, port } }| {

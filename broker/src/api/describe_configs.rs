@@ -168,6 +168,7 @@ fn result(entry: ConfigEntry, request: &DescribeConfigsRequest) -> DescribeConfi
         is_sensitive: entry.is_sensitive,
         synonyms: if request.include_synonyms { synonyms.collect() } else { Vec::new() },
         config_type: entry.kind.id(),
-        documentation: request.include_documentation.then(|| entry.documentation.to_owned()),
+        documentation: (request.include_documentation && !entry.documentation.is_empty())
+            .then(|| entry.documentation.to_owned()),
     }
 }

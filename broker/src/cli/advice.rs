@@ -53,9 +53,14 @@ impl Keys {
         settings: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
     ) -> Vec<String> {
         let warning = |(key, value): (&str, Option<&str>)| {
-            let def = self.find(key)?;
+            let value = value?;
+            let Some(def) = self.find(key) else {
+                // A broker stores any key, so a misspelt one is only noticed here.
+                let tip = self.instead_of(key).filter(|_| self == Self::OfBrokers)?;
+                return Some(format!("{key} is stored, but ottla brokers don't use it: {tip}"));
+            };
             let Effect::Ignored(reason) = def.effect else { return None };
-            let is_default = def.parse(value?).ok() == def.default_value();
+            let is_default = def.parse(value).ok() == def.default_value();
             (!is_default).then(|| format!("{key} has no effect on an ottla broker: {reason}"))
         };
         settings.into_iter().filter_map(warning).collect()
@@ -148,9 +153,10 @@ fn takes(def: &ConfigDef) -> String {
         }
         (ConfigType::Double, Valid::Any) => "a number".to_owned(),
         (ConfigType::List, Valid::Any) => "a list, separated by commas".to_owned(),
-        (ConfigType::String | ConfigType::Class | ConfigType::Password, Valid::Any) => {
-            "text".to_owned()
-        }
+        (
+            ConfigType::String | ConfigType::Class | ConfigType::Password | ConfigType::Unknown,
+            Valid::Any,
+        ) => "text".to_owned(),
     };
     match def.default.filter(|default| !default.is_empty()) {
         Some(default) => format!("{} takes {kind}; its default is {default}", def.name),

@@ -1,11 +1,10 @@
-//! The options that name a configuration, and the door by which the file comes in.
-#![allow(clippy::disallowed_methods)] // It's read once, before there is anything to simulate.
+//! The options that name a configuration.
 
-use std::{fs, path::PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::config::{BrokerConfig, ConfigError, Loaded, Sources};
+use crate::config::{BrokerConfig, ConfigError, Loaded, Sources, read_text};
 
 use super::Process;
 
@@ -26,7 +25,7 @@ pub(super) struct Configuration {
 
 impl Configuration {
     pub(super) fn load(&self, process: &Process) -> Result<Loaded, ConfigError> {
-        let read = |path: &PathBuf| match fs::read_to_string(path) {
+        let read = |path: &PathBuf| match read_text(path) {
             Ok(text) => Ok((path.clone(), text)),
             Err(source) => Err(ConfigError::Read { path: path.clone(), source }),
         };

@@ -5,7 +5,9 @@ use protocol::Uuid;
 use tracing::warn;
 
 use crate::{
-    DirectoryFormatted, Doors, FormatMode, InitialControllers, config::Loaded, format_node,
+    DirectoryFormatted, Doors, FormatMode, InitialControllers,
+    config::{ClusterId, Loaded},
+    format_node,
 };
 
 use super::{Error, Process, configuration::Configuration};
@@ -51,7 +53,7 @@ impl Format {
         for warning in warnings {
             warn!("{warning}");
         }
-        check(&self.cluster_id)?;
+        ClusterId::check(&self.cluster_id).map_err(Error::Usage)?;
         let initial = self.initial()?;
         let mode = if self.ignore_formatted { FormatMode::MissingOnly } else { FormatMode::All };
         let doors = Doors::production(process.quorum_runtime);
@@ -83,28 +85,5 @@ impl Format {
             }
             None => Ok(InitialControllers::Configured),
         }
-    }
-}
-
-fn check(cluster_id: &str) -> Result<(), Error> {
-    match cluster_id.parse::<Uuid>() {
-        Ok(_) => Ok(()),
-        Err(_) => Err(Error::Usage(format!(
-            "{cluster_id} is no cluster id: it needs 22 characters of base64url, draw one with \
-             `ottla random-uuid`"
-        ))),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_cluster_id_is_a_uuid() {
-        assert!(check("4L6g3nShT-eMCtK--X86sw").is_ok());
-        let error = check("my-cluster").unwrap_err();
-        assert_eq!(error.exit(), super::super::Exit::Usage);
-        assert!(error.to_string().contains("draw one with `ottla random-uuid`"), "{error}");
     }
 }

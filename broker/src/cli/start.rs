@@ -18,7 +18,8 @@ Examples:
   ottla start --set log.dirs=/var/lib/ottla --set num.partitions=10
   ottla start --config server.properties
 
-Every key is also read from the environment: KAFKA_LOG_DIRS is log.dirs.";
+Every key is also read from the environment: KAFKA_LOG_DIRS is log.dirs.
+With CLUSTER_ID set, empty directories are formatted for that cluster.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

@@ -1,6 +1,10 @@
 //! A broker's configuration as DescribeConfigs shows it.
 
-use metadata::config::{ConfigDef, ConfigEntry, ConfigSource, Layers, SynonymEntry, Update};
+use std::collections::BTreeSet;
+
+use metadata::config::{
+    ConfigDef, ConfigEntry, ConfigSource, ConfigType, Layers, SynonymEntry, Update,
+};
 
 use super::keys;
 
@@ -15,6 +19,10 @@ pub fn describe_broker(layers: &Layers<'_>) -> Vec<ConfigEntry> {
             entry(def, own, synonyms)
         })
         .collect();
+    let dynamic: BTreeSet<_> =
+        layers.dynamic_broker.keys().chain(layers.dynamic_cluster.keys()).collect();
+    let unknown = dynamic.into_iter().filter(|name| keys::key(name).is_none());
+    entries.extend(unknown.map(|name| unknown_entry(name, layers)));
     entries.sort_by(|a, b| a.name.cmp(&b.name));
     entries
 }
@@ -25,8 +33,11 @@ pub fn describe_cluster_default(layers: &Layers<'_>) -> Vec<ConfigEntry> {
     layers
         .dynamic_cluster
         .iter()
-        .filter_map(|(name, value)| Some((keys::key(name)?, value)))
-        .map(|(def, value)| {
+        .map(|(name, value)| {
+            let Some(def) = keys::key(name) else {
+                let dynamic_cluster = layers.dynamic_cluster;
+                return unknown_entry(name, &Layers { dynamic_cluster, ..Layers::default() });
+            };
             let mut synonyms = synonyms(def, layers);
             synonyms.retain(|synonym| synonym.source == ConfigSource::DynamicDefaultBroker);
             entry(def, (!def.is_sensitive()).then(|| value.clone()), synonyms)
@@ -41,10 +52,7 @@ fn synonyms(def: &'static ConfigDef, layers: &Layers<'_>) -> Vec<SynonymEntry> {
         .into_iter()
         .map(|name| (name, keys::key(name).and_then(|def| def.default)))
         .collect();
-    let mut synonyms = layers.broker_synonyms(&names, def.is_sensitive());
-    let own = synonyms.iter().position(|synonym| synonym.name == def.name);
-    synonyms.drain(..own.unwrap_or(synonyms.len()));
-    synonyms
+    layers.broker_synonyms(def.name, &names, def.is_sensitive())
 }
 
 fn entry(
@@ -61,5 +69,20 @@ fn entry(
         synonyms,
         kind: def.kind,
         documentation: def.doc(),
+    }
+}
+
+/// A dynamic key that isn't in the tables. As in Kafka it is sensitive, since it may be a password.
+fn unknown_entry(name: &str, layers: &Layers<'_>) -> ConfigEntry {
+    let synonyms = layers.broker_synonyms(name, &[(name, None)], true);
+    ConfigEntry {
+        name: name.to_owned(),
+        value: None,
+        source: synonyms.first().map_or(ConfigSource::Default, |strongest| strongest.source),
+        is_sensitive: true,
+        is_read_only: true,
+        synonyms,
+        kind: ConfigType::Unknown,
+        documentation: "",
     }
 }

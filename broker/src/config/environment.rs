@@ -1,7 +1,15 @@
 //! Settings from the environment, named as Kafka's container images name them:
-//! `KAFKA_LOG_DIRS=/data` is `log.dirs=/data`.
+//! `KAFKA_LOG_DIRS=/data` and Bitnami's `KAFKA_CFG_LOG_DIRS=/data` are `log.dirs=/data`.
 
-/// The keys that a variable may mean: behind `KAFKA_` or `OTTLA_`, one underscore stands for a dot,
+/// The prefix of Bitnami's variables. Unlike `KAFKA_`, it is used for keys only.
+pub(super) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
+
+/// Of two variables that set one key, the one with the higher number counts.
+pub(super) fn precedence(variable: &str) -> u8 {
+    2 * u8::from(variable.starts_with("OTTLA_")) + u8::from(variable.starts_with(BITNAMI_PREFIX))
+}
+
+/// The keys that a variable may mean: behind the prefix, one underscore stands for a dot,
 /// two for an underscore and three for a dash. `OTTLA_ADMIN_LISTENER` may mean `ottla.admin.listener` too.
 ///
 /// Whether there is such a key is the caller's question: `KAFKA_HEAP_OPTS` and many more have the
@@ -11,7 +19,9 @@ pub(crate) fn keys_of(variable: &str) -> Vec<String> {
         let name = name.to_lowercase().replace("___", "-").replace("__", "\0");
         name.replace('_', ".").replace('\0', "_")
     };
-    match (variable.strip_prefix("KAFKA_"), variable.strip_prefix("OTTLA_")) {
+    let of_kafka =
+        variable.strip_prefix(BITNAMI_PREFIX).or_else(|| variable.strip_prefix("KAFKA_"));
+    match (of_kafka, variable.strip_prefix("OTTLA_")) {
         (None, None) | (Some(""), _) | (_, Some("")) => Vec::new(),
         (Some(name), _) => vec![key(name)],
         (None, Some(name)) => vec![key(name), key(variable)],
@@ -27,6 +37,7 @@ mod tests {
         let table = [
             ("KAFKA_LOG_DIRS", &["log.dirs"][..]),
             ("OTTLA_LOG_DIRS", &["log.dirs", "ottla.log.dirs"]),
+            ("KAFKA_CFG_LOG_DIRS", &["log.dirs"]),
             ("KAFKA_A__B", &["a_b"]),
             ("KAFKA_A___B_C", &["a-b.c"]),
             (

@@ -1,4 +1,4 @@
-//! Every key of a broker or controller: all of Kafka 4.2's, and a few of our own.
+//! Every key of a broker or controller: all of Kafka 4.4's, two internal ones of 4.2, and a few of our own.
 
 mod group;
 mod log;
@@ -37,6 +37,8 @@ pub(crate) enum Known {
     Key(&'static ConfigDef),
     /// A key of the tables for one listener alone: `listener.name.internal.ssl.client.auth`.
     OfListener(&'static ConfigDef),
+    /// The class or a parameter of a config provider.
+    OfProvider,
     /// A key that only a plugin would read.
     OfPlugin,
     /// A key that Kafka had once.
@@ -44,7 +46,7 @@ pub(crate) enum Known {
 }
 
 /// Keys that are read by plugins, by their beginning.
-const PLUGINS: [&str; 3] = ["config.providers.", "rlmm.config.", "rsm.config."];
+const PLUGINS: [&str; 2] = ["rlmm.config.", "rsm.config."];
 
 /// Keys that Kafka 4 doesn't have any more, by their beginning, and what became of them.
 const REMOVED: [(&str, &str); 11] = [
@@ -92,6 +94,9 @@ pub(crate) fn lookup(name: &str) -> Option<Known> {
                 .is_some_and(|front| front.is_empty() || front.ends_with('.'))
         });
         return def.map(Known::OfListener);
+    }
+    if name.starts_with("config.providers.") {
+        return Some(Known::OfProvider);
     }
     if PLUGINS.iter().any(|prefix| name.starts_with(prefix)) {
         return Some(Known::OfPlugin);

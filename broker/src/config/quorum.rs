@@ -1,5 +1,7 @@
 //! The controllers that a node is told of.
 
+use std::net::IpAddr;
+
 use protocol::BrokerId;
 
 use super::{Address, ConfigError, Listener, Roles, endpoints::Endpoints, sources::Settings};
@@ -7,8 +9,8 @@ use super::{Address, ConfigError, Listener, Roles, endpoints::Endpoints, sources
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
 
-/// A quorum beyond this is slower and no safer.
-pub(crate) const VOTERS_MAX: usize = 7;
+/// A larger quorum is slower, and hardly safer.
+const VOTERS_ADVISED_MAX: usize = 7;
 
 /// One controller of a quorum that never changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,13 +32,15 @@ pub struct Quorum {
 
 impl Quorum {
     pub(super) fn of(
-        settings: &Settings,
+        settings: &mut Settings,
         node: BrokerId,
         roles: Roles,
         endpoints: &Endpoints,
     ) -> Result<Self, ConfigError> {
-        let mut quorum =
-            Self { voters: voters(settings)?, bootstrap_servers: bootstrap_servers(settings)? };
+        let mut quorum = Self {
+            voters: voters(settings, node)?,
+            bootstrap_servers: bootstrap_servers(settings)?,
+        };
         if quorum.voters.is_empty() && quorum.bootstrap_servers.is_empty() {
             // A node without a file that says nothing about others is alone.
             match own_address(endpoints) {
@@ -60,6 +64,14 @@ impl Quorum {
             }
         }
         quorum.check(settings, node, roles)?;
+        let count = quorum.voters.len();
+        if count > VOTERS_ADVISED_MAX {
+            settings
+                .warn(VOTERS, &format!("more than {VOTERS_ADVISED_MAX} voters slow a quorum down"));
+        } else if count > 0 && count.is_multiple_of(2) {
+            let advice = format!("{count} voters tolerate no more failures than {}", count - 1);
+            settings.warn(VOTERS, &advice);
+        }
         Ok(quorum)
     }
 
@@ -75,10 +87,6 @@ impl Quorum {
                 "it names this node, node.id={node}, which is no controller: give the node another \
                  id, or add controller to process.roles"
             ))
-        } else if self.voters.len() > VOTERS_MAX {
-            Some(format!("a quorum has at most {VOTERS_MAX} controllers"))
-        } else if self.voters.len().is_multiple_of(2) {
-            Some("a quorum is odd: an even one survives no more failures than one less".to_owned())
         } else {
             None
         };
@@ -89,11 +97,19 @@ impl Quorum {
     }
 
     /// Whether this node is all of the quorum: the only voter, or the only server to ask.
-    pub(super) fn is_alone(&self, node: BrokerId, endpoints: &Endpoints) -> bool {
+    pub(super) fn is_alone(
+        &self,
+        settings: &Settings,
+        node: BrokerId,
+        endpoints: &Endpoints,
+    ) -> bool {
         let own = || own_address(endpoints).map(|own| Address::new(&own.host, own.port));
         match (self.voters.as_slice(), self.bootstrap_servers.as_slice()) {
             ([only], _) => only.id == node,
-            ([], [only]) => Some(only.clone()) == own(),
+            ([], [only]) => own().is_some_and(|own| {
+                let is_local = settings.is_single_node && is_loopback(&only.host);
+                own.port == only.port && (own.host == only.host || is_local)
+            }),
             _ => false,
         }
     }
@@ -104,7 +120,46 @@ fn own_address(endpoints: &Endpoints) -> Option<&Listener> {
     endpoints.advertised.iter().find(|listener| endpoints.is_of_controller(listener))
 }
 
-fn voters(settings: &Settings) -> Result<Vec<Voter>, ConfigError> {
+fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
+/// Reads `host:port`. Like Kafka, it skips a leading `NAME://`.
+fn parse_address(text: &str) -> Option<Address> {
+    Address::parse(text.split_once("://").map_or(text, |(_, address)| address))
+}
+
+/// The voters of `KAFKA_INITIAL_CONTROLLERS`; none unless this node is one of them.
+///
+/// Their directory ids are dropped. A voter that lost its disk would otherwise format itself with
+/// its old id, and vote as if it still had its log.
+pub(super) fn initial_voters(
+    environment: &[(String, String)],
+    node: BrokerId,
+) -> Result<Vec<Voter>, ConfigError> {
+    const VARIABLE: &str = "KAFKA_INITIAL_CONTROLLERS";
+    let list = environment.iter().find(|(name, _)| name == VARIABLE).map_or("", |(_, list)| list);
+    let mut voters: Vec<Voter> = Vec::new();
+    for text in list.split(',').map(str::trim).filter(|text| !text.is_empty()) {
+        let read = || {
+            let (id, rest) = text.split_once('@')?;
+            let id = BrokerId(id.parse::<i32>().ok().filter(|id| *id >= 0)?);
+            let address = Address::parse(rest.rsplit_once(':')?.0)?;
+            let is_valid = !address.host.is_empty() && voters.iter().all(|voter| voter.id != id);
+            is_valid.then_some(Voter { id, address })
+        };
+        let voter = read().ok_or_else(|| {
+            ConfigError::Rule(format!(
+                "{VARIABLE}: {text} isn't of the form id@host:port:directory-id, with an id of its own"
+            ))
+        })?;
+        voters.push(voter);
+    }
+    Ok(if voters.iter().any(|voter| voter.id == node) { voters } else { Vec::new() })
+}
+
+fn voters(settings: &Settings, node: BrokerId) -> Result<Vec<Voter>, ConfigError> {
+    let is_sole_voter = settings.list(VOTERS).len() == 1;
     let mut voters: Vec<Voter> = Vec::new();
     for text in settings.list(VOTERS) {
         let refuse = |reason: &str| {
@@ -113,11 +168,15 @@ fn voters(settings: &Settings) -> Result<Vec<Voter>, ConfigError> {
         let shape = || refuse("isn't of the form id@host:port");
         let (id, address) = text.split_once('@').ok_or_else(shape)?;
         let id = id.trim().parse().ok().filter(|id: &i32| *id >= 0).ok_or_else(shape)?;
-        let address = Address::parse(address).filter(|a| !a.host.is_empty()).ok_or_else(shape)?;
-        if address.host == "0.0.0.0" {
-            return Err(refuse("can't be reached: write the controller's own address"));
-        }
         let id = BrokerId(id);
+        let mut address = parse_address(address).ok_or_else(shape)?;
+        if matches!(address.host.as_str(), "" | "0.0.0.0") {
+            if !is_sole_voter || id != node {
+                return Err(refuse("can't be reached: write the controller's own address"));
+            }
+            // Only this node dials it, and connecting to the wildcard address reaches loopback.
+            "127.0.0.1".clone_into(&mut address.host);
+        }
         if voters.iter().any(|voter| voter.id == id) {
             return Err(refuse("has the id of another voter"));
         }
@@ -128,7 +187,7 @@ fn voters(settings: &Settings) -> Result<Vec<Voter>, ConfigError> {
 
 fn bootstrap_servers(settings: &Settings) -> Result<Vec<Address>, ConfigError> {
     let read = |text: &String| {
-        Address::parse(text).filter(|address| !address.host.is_empty()).ok_or_else(|| {
+        parse_address(text).filter(|address| !address.host.is_empty()).ok_or_else(|| {
             ConfigError::Rule(format!(
                 "{}: {text} isn't of the form host:port",
                 settings.blame(SERVERS)

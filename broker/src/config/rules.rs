@@ -1,6 +1,6 @@
 //! Rules between numbers, most of them Kafka's own.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{collections::BTreeMap, io, net::IpAddr};
 
 use metadata::config::{Layers, validate_topic};
 
@@ -59,26 +59,30 @@ fn check_within(settings: &Settings, time: &str) -> Result<(), ConfigError> {
     check_ordered(settings, &key(""), &key("max."))
 }
 
-/// Reads `address:limit,..`.
+/// Reads `host:limit,..`. A host name is resolved once, and each of its addresses gets the limit.
 pub(super) fn connections_per_ip(
-    settings: &Settings,
+    settings: &mut Settings,
+    resolve: impl Fn(&str) -> io::Result<Vec<IpAddr>>,
 ) -> Result<BTreeMap<IpAddr, usize>, ConfigError> {
     const KEY: &str = "max.connections.per.ip.overrides";
     let mut limits = BTreeMap::new();
     let text = settings.text(KEY).unwrap_or_default();
-    for pair in text.split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
+    let pairs = text.split(',').map(str::trim).filter(|pair| !pair.is_empty());
+    for (pair, number) in pairs.zip(1..) {
         let read = || {
-            let (address, limit) = pair.rsplit_once(':')?;
-            let address = address.trim_start_matches('[').trim_end_matches(']');
-            Some((address.parse::<IpAddr>().ok()?, limit.parse::<usize>().ok()?))
+            let (host, limit) = pair.rsplit_once(':')?;
+            let host = host.trim().trim_start_matches('[').trim_end_matches(']');
+            let limit = limit.trim().parse::<usize>().ok()?;
+            (!host.is_empty()).then_some((host, limit))
         };
-        let Some((address, limit)) = read() else {
-            return Err(ConfigError::Rule(format!(
-                "{}: {pair} isn't of the form address:limit, with an IP address",
-                settings.blame(KEY)
-            )));
+        let Some((host, limit)) = read() else {
+            let blame = settings.blame(KEY);
+            return Err(ConfigError::Rule(format!("{blame}: {pair} isn't of the form host:limit")));
         };
-        limits.insert(address, limit);
+        match host.parse().map(|address| vec![address]).or_else(|_| resolve(host)) {
+            Ok(addresses) => limits.extend(addresses.into_iter().map(|address| (address, limit))),
+            Err(error) => settings.warn(KEY, &format!("entry {number} has no effect: {error}")),
+        }
     }
     if settings.number("max.connections.per.ip") == 0 && limits.is_empty() {
         return Err(ConfigError::Rule(format!(

@@ -2,17 +2,20 @@
 //! environment, over it the command line.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
+    fmt,
     path::{Path, PathBuf},
     time::Duration,
 };
 
-use metadata::config::{ConfigValue, Effect, Overrides};
+use metadata::config::{ConfigDef, ConfigValue, Effect, InvalidConfig, Overrides};
+use storage::properties;
 
 use super::{
-    ConfigError, Origin, environment,
+    ConfigError, Origin, defaults, environment,
     keys::{self, Known},
-    near_miss, properties,
+    near_miss,
+    providers::Providers,
 };
 
 /// What an operator gave.
@@ -31,37 +34,59 @@ pub struct Sources {
     pub hostname: String,
 }
 
-/// Where such a node's controller listens.
-const OWN_CONTROLLER: &str = "CONTROLLER://127.0.0.1:9093";
-
-/// What a node without a file starts with: a cluster of one, on this machine alone.
-const SINGLE_NODE: [(&str, &str); 5] = [
-    ("process.roles", "broker,controller"),
-    ("node.id", "1"),
-    ("listeners", "PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093"),
-    ("controller.listener.names", "CONTROLLER"),
-    // And not `log.dirs`, which would count for more than a `log.dir` from the command line.
-    ("log.dir", "data"),
-];
-
-/// And how many copies there are of what it keeps for itself, unless others are named after all.
-const SINGLE_COPIES: [(&str, &str); 5] = [
-    ("offsets.topic.replication.factor", "1"),
-    ("transaction.state.log.replication.factor", "1"),
-    ("transaction.state.log.min.isr", "1"),
-    ("share.coordinator.state.topic.replication.factor", "1"),
-    ("share.coordinator.state.topic.min.isr", "1"),
-];
-
 /// The longest that anything waits: Kafka's "never", as a time that can still be added to another.
 pub(crate) const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
-/// A value somebody set.
+/// One `key=value` as it was written, not checked yet.
+#[derive(Debug, Clone)]
+pub(super) struct Assignment {
+    pub(super) key: String,
+    pub(super) text: String,
+    origin: Origin,
+}
+
+impl Assignment {
+    fn new(key: &str, text: &str, origin: Origin) -> Self {
+        Self { key: key.to_owned(), text: text.to_owned(), origin }
+    }
+}
+
+impl fmt::Display for Assignment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}={} ({})", self.key, self.text.trim(), self.origin)
+    }
+}
+
+/// A checked value.
 #[derive(Debug, Clone)]
 struct Setting {
-    text: String,
+    written: Assignment,
+    /// The text after config providers have replaced its variables. It may be a secret.
+    resolved: Option<String>,
     value: ConfigValue,
-    origin: Origin,
+}
+
+impl Setting {
+    fn parse(
+        def: &ConfigDef,
+        written: Assignment,
+        resolved: Option<String>,
+    ) -> Result<Self, ConfigError> {
+        match def.parse(resolved.as_ref().unwrap_or(&written.text)) {
+            Ok(value) => Ok(Self { written, resolved, value }),
+            Err(mut invalid) => {
+                // The error shows the variable, not its value.
+                if let InvalidConfig::Value { value, .. } = &mut invalid {
+                    written.text.trim().clone_into(value);
+                }
+                Err(ConfigError::Invalid { invalid, origin: written.origin })
+            }
+        }
+    }
+
+    fn text(&self) -> &str {
+        self.resolved.as_ref().unwrap_or(&self.written.text).trim()
+    }
 }
 
 /// All that was set, each value checked by its own key.
@@ -82,54 +107,37 @@ impl Settings {
             strict: sources.strict,
             ..Self::default()
         };
-        match &sources.file {
-            None => {
-                for (key, value) in SINGLE_NODE.into_iter().chain(SINGLE_COPIES) {
-                    settings.set(key, value, Origin::SingleNode)?;
-                }
-            }
-            Some((path, text)) => settings.set_from_file(path, text)?,
-        }
-        settings.set_from_environment(&sources.environment)?;
+        let mut assignments = match &sources.file {
+            Some((path, text)) => settings.read_file(path, text)?,
+            None => Vec::new(),
+        };
+        assignments.extend(settings.read_environment(&sources.environment));
         for set in &sources.sets {
             let (key, value) =
                 set.split_once('=').ok_or_else(|| ConfigError::NoValue(set.clone()))?;
-            settings.set(key.trim(), value, Origin::CommandLine)?;
+            assignments.push(Assignment::new(key.trim(), value, Origin::CommandLine));
+        }
+        // Only the last assignment of a key is checked: the others may be placeholders.
+        let mut seen = BTreeSet::new();
+        assignments.reverse();
+        assignments.retain(|assignment| seen.insert(assignment.key.clone()));
+        assignments.reverse();
+
+        let providers = Providers::new(&assignments, &sources.environment)?;
+        for assignment in assignments.iter().filter(|set| !providers.is_configured_by(&set.key)) {
+            settings.set(assignment, &providers)?;
         }
         if settings.is_single_node {
-            settings.keep_own_controller()?;
+            defaults::apply(&mut settings)?;
         }
         Ok(settings)
     }
 
-    /// Who says where clients find a node without a file need not say where it finds itself.
-    fn keep_own_controller(&mut self) -> Result<(), ConfigError> {
-        let is_usual = |key: &str| {
-            self.settings.get(key).is_some_and(|set| matches!(set.origin, Origin::SingleNode))
-        };
-        let listeners = self.settings.get("listeners").cloned();
-        let chosen = listeners.filter(|set| {
-            let is_alone = !self.is_set("controller.quorum.voters")
-                && !self.is_set("controller.quorum.bootstrap.servers");
-            is_alone
-                && !is_usual("listeners")
-                && is_usual("process.roles")
-                && is_usual("controller.listener.names")
-                && !set.text.trim().is_empty()
-                && !set.text.to_ascii_uppercase().contains("CONTROLLER://")
-        });
-        match chosen {
-            Some(Setting { text, origin, .. }) => {
-                self.set("listeners", &format!("{text},{OWN_CONTROLLER}"), origin)
-            }
-            None => Ok(()),
-        }
-    }
-
-    fn set_from_file(&mut self, path: &Path, text: &str) -> Result<(), ConfigError> {
+    fn read_file(&mut self, path: &Path, text: &str) -> Result<Vec<Assignment>, ConfigError> {
         let properties = properties::parse(text)
             .map_err(|bad| ConfigError::BadEscape { path: path.to_owned(), line: bad.line })?;
         let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut assignments = Vec::new();
         for property in &properties {
             if let Some(earlier) = seen.insert(&property.key, property.line) {
                 self.warnings.push(format!(
@@ -140,89 +148,151 @@ impl Settings {
                 ));
             }
             let origin = Origin::File(path.to_owned(), property.line);
-            self.set(&property.key, &property.value, origin)?;
+            assignments.push(Assignment::new(&property.key, &property.value, origin));
         }
-        Ok(())
+        Ok(assignments)
     }
 
-    fn set_from_environment(&mut self, variables: &[(String, String)]) -> Result<(), ConfigError> {
-        // Sorted, so that of KAFKA_X and OTTLA_X the second counts whatever the order they come in.
+    fn read_environment(&mut self, variables: &[(String, String)]) -> Vec<Assignment> {
         let mut variables: Vec<_> = variables.iter().collect();
-        variables.sort();
+        variables.sort_by_key(|&(variable, _)| (environment::precedence(variable), variable));
+        let mut assignments = Vec::new();
         for (variable, value) in variables {
             let meant = environment::keys_of(variable);
             let nearest = |key: &String| near_miss::nearest(key, keys::all().map(|def| def.name));
             if let Some(key) = meant.iter().find(|key| keys::lookup(key).is_some()) {
-                self.set(key, value, Origin::Environment(variable.clone()))?;
+                assignments.push(Assignment::new(
+                    key,
+                    value,
+                    Origin::Environment(variable.clone()),
+                ));
             } else if let Some(meant) = meant.iter().find_map(nearest) {
                 self.warnings.push(format!(
                     "environment variable {variable} sets nothing: did you mean the key {meant}?"
                 ));
-            }
-        }
-        Ok(())
-    }
-
-    /// Checks a setting and puts it over earlier ones of the same key.
-    fn set(&mut self, key: &str, text: &str, origin: Origin) -> Result<(), ConfigError> {
-        match keys::lookup(key) {
-            Some(Known::Key(def)) => {
-                let value = match def.parse(text) {
-                    Ok(value) => value,
-                    Err(invalid) => return Err(ConfigError::Invalid { invalid, origin }),
-                };
-                let changes = def.default_value().as_ref() != Some(&value);
-                match def.effect {
-                    Effect::Ignored(reason) if changes && origin != Origin::SingleNode => {
-                        self.warnings.push(format!("{key} has no effect: {reason} ({origin})"));
-                    }
-                    Effect::Plugin if changes && !text.trim().is_empty() => {
-                        self.warnings.push(format!(
-                            "{key} has no effect: Java classes can't be loaded ({origin})"
-                        ));
-                    }
-                    _ => {}
-                }
-                self.settings.insert(def.name, Setting { text: text.to_owned(), value, origin });
-            }
-            Some(Known::OfListener(def)) => {
-                def.parse(text)
-                    .map_err(|invalid| ConfigError::Invalid { invalid, origin: origin.clone() })?;
+            } else if variable.starts_with(environment::BITNAMI_PREFIX)
+                && let Some(key) = meant.first()
+            {
                 self.warnings.push(format!(
-                    "{key} has no effect: listeners have no settings of their own yet ({origin})"
+                    "environment variable {variable} sets nothing: there is no key {key}"
                 ));
             }
-            Some(Known::OfPlugin) => self
-                .warnings
-                .push(format!("{key} has no effect: plugins can't be loaded ({origin})")),
-            Some(Known::Removed(instead)) if !self.strict => self
-                .warnings
-                .push(format!("{key} has no effect: Kafka 4 removed it, {instead} ({origin})")),
+        }
+        assignments
+    }
+
+    /// Checks an assignment, and keeps it if its key is in the tables.
+    fn set(
+        &mut self,
+        assignment: &Assignment,
+        providers: &Providers<'_>,
+    ) -> Result<(), ConfigError> {
+        let Assignment { key, text, origin } = assignment;
+        let reason = match keys::lookup(key) {
+            Some(Known::Key(def)) => {
+                let resolved = match providers.resolve(text) {
+                    Ok(resolved) => resolved,
+                    Err(reason) if def.effect == Effect::Honoured => {
+                        return Err(ConfigError::Rule(format!("{assignment}: {reason}")));
+                    }
+                    Err(reason) => {
+                        self.warnings.push(format!("{assignment} is ignored: {reason}"));
+                        return Ok(());
+                    }
+                };
+                let setting = Setting::parse(def, assignment.clone(), resolved)?;
+                let changes = def.default_value().as_ref() != Some(&setting.value);
+                self.settings.insert(def.name, setting);
+                match def.effect {
+                    Effect::Ignored(reason) if changes => reason.to_owned(),
+                    Effect::Plugin if changes && !text.trim().is_empty() => {
+                        "Java classes can't be loaded".to_owned()
+                    }
+                    _ => return Ok(()),
+                }
+            }
+            Some(Known::OfListener(def)) => {
+                if let Ok(resolved) = providers.resolve(text) {
+                    Setting::parse(def, assignment.clone(), resolved)?;
+                }
+                "listeners have no settings of their own yet".to_owned()
+            }
+            Some(Known::OfProvider) => {
+                "no file, directory or environment provider in config.providers reads it".to_owned()
+            }
+            Some(Known::OfPlugin) => "plugins can't be loaded".to_owned(),
+            Some(Known::Removed(instead)) if !self.strict => {
+                format!("Kafka 4 removed it, {instead}")
+            }
             Some(Known::Removed(_)) | None => {
                 let meant = near_miss::nearest(key, keys::all().map(|def| def.name));
                 if meant.is_some() || self.strict {
-                    return Err(ConfigError::UnknownKey { key: key.to_owned(), origin, meant });
+                    let (key, origin) = (key.clone(), origin.clone());
+                    return Err(ConfigError::UnknownKey { key, origin, meant });
                 }
                 self.warnings.push(format!("unknown key {key} is ignored ({origin})"));
+                return Ok(());
             }
+        };
+        self.warnings.push(format!("{key} has no effect: {reason} ({origin})"));
+        Ok(())
+    }
+
+    /// Sets a key, unless it is set already.
+    pub(super) fn set_default(&mut self, name: &str, text: &str) -> Result<(), ConfigError> {
+        if !self.is_set(name) {
+            let written = Assignment::new(name, text, Origin::SingleNode);
+            let def = definition(name);
+            self.settings.insert(def.name, Setting::parse(def, written, None)?);
         }
         Ok(())
     }
 
-    /// Gives up the defaults that suit only a node that is alone.
-    pub(crate) fn drop_single_copies(&mut self) {
-        for (key, _) in SINGLE_COPIES {
-            if self.settings.get(key).is_some_and(|setting| setting.origin == Origin::SingleNode) {
-                self.settings.remove(key);
-            }
+    /// Adds an item to a key's comma-separated value.
+    pub(super) fn append(&mut self, name: &str, item: &str) -> Result<(), ConfigError> {
+        let Some(Setting { mut written, resolved, .. }) = self.settings.remove(name) else {
+            return self.set_default(name, item);
+        };
+        let joined = |text: &str| match text.trim() {
+            "" => item.to_owned(),
+            text => format!("{text},{item}"),
+        };
+        let resolved = resolved.as_deref().map(joined);
+        written.text = joined(&written.text);
+        let def = definition(name);
+        self.settings.insert(def.name, Setting::parse(def, written, resolved)?);
+        Ok(())
+    }
+
+    /// Adds a warning about a key's value.
+    pub(super) fn warn(&mut self, name: &str, warning: &str) {
+        self.warnings.push(format!("{}: {warning}", self.blame(name)));
+    }
+
+    /// Drops the details from an error about a value that a config provider supplied: they may
+    /// quote a part of it.
+    pub(super) fn redact(&self, error: ConfigError) -> ConfigError {
+        let ConfigError::Rule(message) = &error else { return error };
+        let mut resolved = self.settings.values().filter(|setting| setting.resolved.is_some());
+        match resolved.find(|setting| message.contains(&setting.written.to_string())) {
+            Some(Setting { written, .. }) => ConfigError::Rule(format!(
+                "{written}: the value is invalid or conflicts with another key; it comes from a \
+                 config provider and is not shown, so set it directly to see the cause"
+            )),
+            None => error,
         }
     }
 
-    /// Everything that was set, as it was written.
+    /// Where a key was set.
+    pub(super) fn origin(&self, name: &str) -> Option<&Origin> {
+        self.settings.get(name).map(|setting| &setting.written.origin)
+    }
+
+    /// Everything that was set, with variables resolved.
     pub(crate) fn overrides(&self) -> Overrides {
         self.settings
             .iter()
-            .map(|(name, setting)| ((*name).to_owned(), setting.text.trim().to_owned()))
+            .map(|(name, setting)| ((*name).to_owned(), setting.text().to_owned()))
             .collect()
     }
 
@@ -234,7 +304,7 @@ impl Settings {
     /// The key, its value and where it was set, for an error's sentence.
     pub(crate) fn blame(&self, name: &str) -> String {
         match self.settings.get(name) {
-            Some(setting) => format!("{name}={} ({})", setting.text.trim(), setting.origin),
+            Some(setting) => setting.written.to_string(),
             None => match keys::key(name).and_then(|def| def.default) {
                 Some(default) => format!("{name}={default} ({})", Origin::Default),
                 None => format!("{name} isn't set"),
@@ -247,10 +317,9 @@ impl Settings {
     /// # Panics
     /// When no table has the key: a bug at the caller, as in the other accessors.
     pub(crate) fn value(&self, name: &str) -> Option<ConfigValue> {
-        let def = keys::key(name).unwrap_or_else(|| panic!("{name} isn't in the tables"));
         match self.settings.get(name) {
             Some(setting) => Some(setting.value.clone()),
-            None => def.default_value(),
+            None => definition(name).default_value(),
         }
     }
 
@@ -300,4 +369,8 @@ impl Settings {
     fn negative(&self, name: &str) -> ConfigError {
         ConfigError::Rule(format!("{}: it can't be negative", self.blame(name)))
     }
+}
+
+fn definition(name: &str) -> &'static ConfigDef {
+    keys::key(name).unwrap_or_else(|| panic!("{name} isn't in the tables"))
 }

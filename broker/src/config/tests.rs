@@ -1,3 +1,6 @@
+mod images;
+mod providers;
+
 use std::{collections::BTreeSet, path::Path};
 
 use metadata::config::{ConfigSource, Effect, Layers, TOPIC_KEYS, TopicConfig};
@@ -282,7 +285,7 @@ fn every_rule_says_what_is_wrong_and_what_to_do() {
         (&["process.roles="], "process.roles= (--set): set it to broker, controller or"),
         (&["process.roles=leader"], "String must be one of: broker, controller"),
         (&["node.id=-1"], "Value must be at least 0"),
-        (&["broker.id=2"], "and broker.id=2 (--set) differ"),
+        (&["node.id=1", "broker.id=2"], "and broker.id=2 (--set) differ"),
         (&["listeners="], "listeners= (--set): name at least one"),
         (&["listeners=localhost:9092"], "isn't of the form NAME://host:port"),
         (&["listeners=PLAINTEXT://:9092,PLAINTEXT://:9094"], "two listeners are called PLAINTEXT"),
@@ -298,7 +301,10 @@ fn every_rule_says_what_is_wrong_and_what_to_do() {
             &["listeners=PLAINTEXT://:9092", "process.roles=broker,controller"],
             "a controller must listen on CONTROLLER, add",
         ),
-        (&["listeners=CONTROLLER://:9093"], "a broker needs a listener that isn't one of"),
+        (
+            &["listeners=CONTROLLER://:9093", "process.roles=broker,controller"],
+            "a broker needs a listener that isn't one of",
+        ),
         (
             &["listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://:9093"],
             "nobody can connect to 0.0.0.0",
@@ -323,25 +329,26 @@ fn every_rule_says_what_is_wrong_and_what_to_do() {
             "only one of the two may be set",
         ),
         (&["controller.listener.names="], "every node must know it"),
-        (&["process.roles=broker"], "remove CONTROLLER from listeners or add"),
+        (
+            &["process.roles=broker", "listeners=PLAINTEXT://:9092,CONTROLLER://:9093"],
+            "remove CONTROLLER from listeners or add",
+        ),
         (
             &["process.roles=broker", "listeners=PLAINTEXT://h:9092"],
             "neither controller.quorum.bootstrap.servers nor controller.quorum.voters is set",
         ),
-        (&["process.roles=controller"], "this node is a controller only, remove PLAINTEXT://127"),
+        (
+            &["process.roles=controller", "listeners=PLAINTEXT://127.0.0.1:1,CONTROLLER://:2"],
+            "this node is a controller only, remove PLAINTEXT://127",
+        ),
         (
             &["listeners=PLAINTEXT://h:0,CONTROLLER://h:0"],
             "a controller can't leave its port to the system",
         ),
         (&["controller.quorum.voters=2@h:9093"], "node.id=1, add 1@host:port"),
         (&["controller.quorum.voters=1@h"], "1@h isn't of the form id@host:port"),
-        (&["controller.quorum.voters=1@0.0.0.0:9093"], "can't be reached"),
+        (&["controller.quorum.voters=1@0.0.0.0:9093,2@h:9093"], "can't be reached"),
         (&["controller.quorum.voters=1@h:1,1@h:2"], "has the id of another voter"),
-        (&["controller.quorum.voters=1@h:1,2@h:2"], "a quorum is odd"),
-        (
-            &["controller.quorum.voters=1@h:1,2@h:1,3@h:1,4@h:1,5@h:1,6@h:1,7@h:1,8@h:1,9@h:1"],
-            "at most 7 controllers",
-        ),
         (
             &[
                 "process.roles=broker",
@@ -352,7 +359,6 @@ fn every_rule_says_what_is_wrong_and_what_to_do() {
         ),
         (&["controller.quorum.bootstrap.servers=h"], "h isn't of the form host:port"),
         (&["log.dirs="], "name at least one directory"),
-        (&["log.dirs=/a,/b,/a"], "/a is named twice"),
         (
             &["log.retention.ms=0"],
             "for configuration log.retention.ms: Value must be at least 1, or unlimited",
@@ -372,7 +378,7 @@ fn every_rule_says_what_is_wrong_and_what_to_do() {
         (&["authorizer.class.name=org.example.Authorizer"], "everybody may do everything"),
         (&["request.timeout.ms=-5"], "request.timeout.ms=-5 (--set): it can't be negative"),
         (&["max.connections.per.ip=0"], "nobody could connect, set max.connections.per.ip.over"),
-        (&["max.connections.per.ip.overrides=x"], "x isn't of the form address:limit"),
+        (&["max.connections.per.ip.overrides=x"], "x isn't of the form host:limit"),
         (
             &["log.cleaner.min.compaction.lag.ms=9", "log.cleaner.max.compaction.lag.ms=5"],
             "the defaults of topics contradict each other",
@@ -456,7 +462,7 @@ fn every_key_is_named_once_with_a_valid_default_and_a_sentence() {
         assert!(def.synonyms.is_empty(), "{}", def.name);
     }
     let of_kafka = seen.iter().filter(|name| !name.starts_with("ottla.")).count();
-    assert_eq!(of_kafka, 341, "Apache Kafka 4.2.0 has as many");
+    assert_eq!(of_kafka, 379 + 2, "those of Apache Kafka 4.4.0, and two that it dropped");
 }
 
 #[test]
@@ -502,4 +508,54 @@ fn describe_shows_every_public_key_with_its_source() {
     assert_eq!(shown.len(), 1);
     assert_eq!(shown[0].name, "log.retention.ms");
     assert_eq!(shown[0].source, ConfigSource::DynamicDefaultBroker);
+}
+
+#[test]
+fn unknown_dynamic_keys_are_described_as_sensitive() {
+    let dynamic_cluster = &[("acme.token".to_owned(), "hunter2".to_owned())].into();
+    let layers = Layers { dynamic_cluster, ..Layers::default() };
+    for entries in [describe_broker(&layers), describe_cluster_default(&layers)] {
+        let entry = entries.iter().find(|entry| entry.name == "acme.token").unwrap();
+        assert!(entry.is_sensitive && entry.source == ConfigSource::DynamicDefaultBroker);
+        assert!(!format!("{entry:?}").contains("hunter2"));
+    }
+}
+
+#[test]
+fn doubtful_settings_that_kafka_accepts_only_warn() {
+    let nine: Vec<_> = (1..=9).map(|id| format!("{id}@h:{id}")).collect();
+    let nine = format!("controller.quorum.voters={}", nine.join(","));
+    let table = [
+        ("controller.quorum.voters=1@h:1,2@CONTROLLER://h:2", "no more failures than 1"),
+        (nine.as_str(), "more than 7 voters"),
+        ("log.dirs=/a,/b,/a", "named twice"),
+    ];
+    for (set, expected) in table {
+        let warnings = from_sets(&[set]).unwrap().warnings;
+        assert!(matches!(&warnings[..], [only] if only.contains(expected)), "{warnings:?}");
+    }
+    let overridden = from_sets(&["num.partitions=CHANGE_ME", "num.partitions=3"]).unwrap();
+    assert_eq!(overridden.config.num_partitions, 3);
+}
+
+#[test]
+fn a_connection_limit_applies_to_every_address_of_a_host() {
+    let sets = vec!["max.connections.per.ip.overrides=app:200, gone:1, ::1:7".to_owned()];
+    let mut settings = Settings::gather(&Sources { sets, ..Sources::default() }).unwrap();
+    let address = |text: &str| text.parse::<IpAddr>().unwrap();
+    let resolve = |host: &str| match host {
+        "app" => Ok(vec![address("127.0.0.2"), address("127.0.0.3")]),
+        _ => Err(std::io::Error::other("no such host")),
+    };
+    let limits = rules::connections_per_ip(&mut settings, resolve).unwrap();
+    let expected = [("127.0.0.2", 200), ("127.0.0.3", 200), ("::1", 7)];
+    assert_eq!(limits, expected.map(|(text, limit)| (address(text), limit)).into());
+    assert!(settings.warnings[0].ends_with("entry 2 has no effect: no such host"));
+}
+
+#[test]
+fn a_cluster_id_is_any_text_that_fits_a_request() {
+    assert_eq!(ClusterId::check("my-cluster"), Ok(()));
+    assert!(ClusterId::check(" ").unwrap_err().contains("empty"));
+    assert!(ClusterId::check(&"x".repeat(32_768)).unwrap_err().contains("32767"));
 }

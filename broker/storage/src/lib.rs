@@ -13,6 +13,7 @@ mod offset_checkpoint;
 mod offset_index;
 mod partition_metadata;
 mod producer_snapshot;
+pub mod properties;
 mod read_buffer;
 mod replay;
 mod scan;

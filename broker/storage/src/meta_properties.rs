@@ -9,6 +9,7 @@ use protocol::{BrokerId, DirectoryId};
 use crate::{
     Error,
     disk::{Disk, read_file, replace_file},
+    properties,
 };
 
 /// The file's name, in every log directory and in the metadata directory.
@@ -46,7 +47,7 @@ impl MetaProperties {
     }
 
     fn format(&self) -> String {
-        let mut text = format!("cluster.id={}\n", self.cluster_id);
+        let mut text = format!("cluster.id={}\n", properties::escape(&self.cluster_id));
         if let Some(id) = self.directory_id {
             writeln!(text, "directory.id={id}").expect("a string takes any text");
         }
@@ -56,14 +57,11 @@ impl MetaProperties {
 
     fn parse(path: &Path, bytes: &[u8]) -> Result<Self, Error> {
         let malformed = |reason: String| Error::Malformed { path: path.to_owned(), reason };
-        let text =
-            std::str::from_utf8(bytes).map_err(|_| malformed("not a properties file".into()))?;
-        let properties: BTreeMap<&str, &str> = text
-            .lines()
-            .map(str::trim)
-            .filter(|line| !line.is_empty() && !line.starts_with(['#', '!']))
-            .filter_map(|line| line.split_once('='))
-            .map(|(key, value)| (key.trim(), value.trim()))
+        let parsed = properties::parse(&properties::decode(bytes))
+            .map_err(|bad| malformed(format!("line {} has a malformed escape", bad.line)))?;
+        let properties: BTreeMap<&str, &str> = parsed
+            .iter()
+            .map(|property| (property.key.as_str(), property.value.as_str()))
             .collect();
         let value = |key: &str| {
             properties.get(key).copied().ok_or_else(|| malformed(format!("{key} is missing")))
@@ -111,6 +109,18 @@ mod tests {
             let read = MetaProperties::parse(Path::new("f"), meta.format().as_bytes()).unwrap();
             assert_eq!(read, meta);
         }
+    }
+
+    #[test]
+    fn any_text_is_a_cluster_id() {
+        for id in ["my-cluster", "YQ==", " a b ", "Zürich\\#1\nnode.id=9"] {
+            let meta =
+                MetaProperties { cluster_id: id.into(), node_id: BrokerId(3), directory_id: None };
+            let read = MetaProperties::parse(Path::new("f"), meta.format().as_bytes()).unwrap();
+            assert_eq!(read, meta);
+        }
+        let of_kafka = b"version=1\nnode.id=1\ncluster.id=Z\\u00FCrich\\=\\=\n";
+        assert_eq!(MetaProperties::parse(Path::new("f"), of_kafka).unwrap().cluster_id, "Zürich==");
     }
 
     #[test]

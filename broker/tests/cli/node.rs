@@ -23,7 +23,11 @@ pub(crate) fn ottla() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
     for (name, _) in std::env::vars_os() {
         let name = name.to_string_lossy().into_owned();
-        if name.starts_with("OTTLA_") || name.starts_with("KAFKA_") || name == "RUST_LOG" {
+        if name.starts_with("OTTLA_")
+            || name.starts_with("KAFKA_")
+            || name == "RUST_LOG"
+            || name == "CLUSTER_ID"
+        {
             command.env_remove(name);
         }
     }

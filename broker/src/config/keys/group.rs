@@ -83,4 +83,47 @@ metadata::config_keys! {
     "group.streams.max.standby.replicas": Int = "2", at_least(0), ignored(STREAMS);
     /// How long a new streams group waits for more members, in milliseconds.
     "group.streams.initial.rebalance.delay.ms": Int = "3000", at_least(0), ignored(STREAMS);
+    /// How many threads Kafka's group coordinator has for background work.
+    "group.coordinator.background.threads": Int = "2", at_least(1), high, ignored(GROUPS);
+    /// The largest write buffer that Kafka's group coordinator reuses, in bytes.
+    "group.coordinator.cached.buffer.max.bytes": Int = "1048588",
+        at_least(524_288), cluster_wide, ignored(GROUPS);
+    /// The shortest time between two assignments of a consumer group, in milliseconds.
+    "group.consumer.assignment.interval.ms": Int = "1000",
+        at_least(0), cluster_wide, ignored(GROUPS);
+    /// The lowest assignment interval that a group may set, in milliseconds.
+    "group.consumer.min.assignment.interval.ms": Int = "0", at_least(0), ignored(GROUPS);
+    /// The highest assignment interval that a group may set, in milliseconds.
+    "group.consumer.max.assignment.interval.ms": Int = "15000", at_least(0), ignored(GROUPS);
+    /// Whether Kafka computes consumer groups' assignments on a background thread.
+    "group.consumer.assignor.offload.enable": Boolean = "true",
+        cluster_wide, ignored(GROUPS), internal;
+    /// The shortest time between two assignments of a streams group, in milliseconds.
+    "group.streams.assignment.interval.ms": Int = "1000",
+        at_least(0), cluster_wide, ignored(STREAMS);
+    /// The lowest assignment interval that a group may set, in milliseconds.
+    "group.streams.min.assignment.interval.ms": Int = "0", at_least(0), ignored(STREAMS);
+    /// The highest assignment interval that a group may set, in milliseconds.
+    "group.streams.max.assignment.interval.ms": Int = "15000", at_least(0), ignored(STREAMS);
+    /// Whether Kafka computes streams groups' assignments on a background thread.
+    "group.streams.assignor.offload.enable": Boolean = "true",
+        cluster_wide, ignored(STREAMS), internal;
+    /// The task assignors of streams groups; the first is the default.
+    "group.streams.assignors": List = "sticky", ignored(STREAMS);
+    /// How many offsets a client may lag and still get an active task.
+    "group.streams.acceptable.recovery.lag": Long = "10000",
+        at_least(0), ignored(STREAMS), internal;
+    /// How many warm-up tasks a streams group may have.
+    "group.streams.num.warmup.replicas": Int = "2", at_least(0), ignored(STREAMS), internal;
+    /// The most warm-up tasks that a group may set.
+    "group.streams.max.warmup.replicas": Int = "20", at_least(0), ignored(STREAMS), internal;
+    /// How often clients report their tasks' offsets, in milliseconds.
+    "group.streams.task.offset.interval.ms": Int = "60000", at_least(1), ignored(STREAMS), internal;
+    /// The lowest reporting interval that a group may set, in milliseconds.
+    "group.streams.min.task.offset.interval.ms": Int = "15000",
+        at_least(1), ignored(STREAMS), internal;
+    /// The client tags by which standby tasks are spread.
+    "group.streams.rack.aware.assignment.tags": List = "", low, ignored(STREAMS);
+    /// A Java class that stores descriptions of streams groups' topologies.
+    "group.streams.topology.description.plugin.class": Class = null, plugin;
 }

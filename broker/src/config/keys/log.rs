@@ -122,4 +122,6 @@ metadata::config_keys! {
     "producer.id.expiration.ms": Int = "86400000", at_least(1), low;
     /// How often producers are searched for idle ones, in milliseconds.
     "producer.id.expiration.check.interval.ms": Int = "600000", at_least(1), low, internal;
+    /// The log directories that get no new partitions, or `*` for all (KIP-1066).
+    "cordoned.log.dirs": List = "", per_broker, ignored("log directories can't be cordoned yet");
 }

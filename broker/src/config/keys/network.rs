@@ -31,7 +31,7 @@ metadata::config_keys! {
     "max.connections": Int = "2147483647", at_least(0);
     /// How many connections one address may hold.
     "max.connections.per.ip": Int = "2147483647", at_least(0);
-    /// Other limits for single addresses, as address:limit pairs.
+    /// Other limits for single hosts, as host:limit pairs. Names are resolved once, at start.
     "max.connections.per.ip.overrides": String = "";
     /// How many connections are accepted per second.
     "max.connection.creation.rate": Int = "2147483647",

@@ -76,4 +76,9 @@ metadata::config_keys! {
         low, ignored(METADATA_STORE), internal;
     /// How long a dropped segment's files stay, in milliseconds.
     "internal.metadata.delete.delay.millis": Long = "60000", low, ignored(METADATA_STORE), internal;
+    /// The largest fetch from the metadata log, in bytes.
+    "controller.quorum.fetch.max.bytes": Int = "1048576", at_least(1), low, ignored(METADATA_STORE);
+    /// The largest fetch from a metadata snapshot, in bytes.
+    "controller.quorum.fetch.snapshot.max.bytes": Int = "1048576",
+        at_least(1), low, ignored(METADATA_STORE);
 }

@@ -78,4 +78,13 @@ metadata::config_keys! {
     "log.local.retention.ms": Long = "-2", at_least(-2), cluster_wide, ignored(NO_TIERS);
     /// The default of topics' `local.retention.bytes`.
     "log.local.retention.bytes": Long = "-2", at_least(-2), cluster_wide, ignored(NO_TIERS);
+    /// The default of topics' `remote.copy.lag.ms`.
+    "log.remote.copy.lag.ms": Long = "0", at_least(-1), cluster_wide, ignored(NO_TIERS);
+    /// The default of topics' `remote.copy.lag.bytes`.
+    "log.remote.copy.lag.bytes": Long = "-1", at_least(-1), cluster_wide, ignored(NO_TIERS);
+    /// Whether an empty follower starts behind the last tiered offset.
+    "follower.fetch.last.tiered.offset.enable": Boolean = "false", cluster_wide, ignored(NO_TIERS);
+    /// How long an unused remote index stays cached, in milliseconds.
+    "remote.log.index.file.cache.ttl.ms": Long = "900000",
+        at_least(-1), low, ignored(NO_TIERS), internal;
 }

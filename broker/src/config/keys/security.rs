@@ -174,4 +174,8 @@ metadata::config_keys! {
     /// How often delegation tokens are searched for expired ones, in milliseconds.
     "delegation.token.expiry.check.interval.ms": Long = "3600000",
         at_least(1), low, ignored(NO_SECURITY);
+    /// Whether tokens are accepted without a check of their audience.
+    "sasl.oauthbearer.allow.unverified.audience": Boolean = "false", ignored(NO_SECURITY);
+    /// Whether tokens are accepted without a check of their issuer.
+    "sasl.oauthbearer.allow.unverified.issuer": Boolean = "false", ignored(NO_SECURITY);
 }

@@ -24,8 +24,9 @@ metadata::config_keys! {
     "alter.config.policy.class.name": Class = null, low, plugin;
     /// Whether a node that stops hands its partitions to others first.
     "controlled.shutdown.enable": Boolean = "true";
-    /// Java classes that fetch values from elsewhere.
-    "config.providers": List = "", low, cluster_wide, plugin;
+    /// The names of the providers that replace `${name:path:key}` in the static configuration.
+    /// Values that are set on a running broker are never replaced.
+    "config.providers": List = "", low, cluster_wide;
     /// Whether unfinished versions of requests are served.
     "unstable.api.versions.enable": Boolean = "false",
         high, ignored("only stable versions are served"), internal;

@@ -75,4 +75,33 @@ metadata::config_keys! {
     /// How often an idle partition's state is written anew, in milliseconds.
     "share.coordinator.cold.partition.snapshot.interval.ms": Int = "300000",
         at_least(1), low, ignored(SHARES), internal;
+    /// The shortest time between two assignments of a share group, in milliseconds.
+    "group.share.assignment.interval.ms": Int = "1000", at_least(0), cluster_wide, ignored(SHARES);
+    /// The lowest assignment interval that a group may set, in milliseconds.
+    "group.share.min.assignment.interval.ms": Int = "0", at_least(0), ignored(SHARES);
+    /// The highest assignment interval that a group may set, in milliseconds.
+    "group.share.max.assignment.interval.ms": Int = "15000", at_least(0), ignored(SHARES);
+    /// Whether Kafka computes share groups' assignments on a background thread.
+    "group.share.assignor.offload.enable": Boolean = "true",
+        cluster_wide, ignored(SHARES), internal;
+    /// The lowest delivery count limit that a group may set.
+    "group.share.min.delivery.count.limit": Int = "2", between(2, 5), ignored(SHARES);
+    /// The highest delivery count limit that a group may set.
+    "group.share.max.delivery.count.limit": Int = "10", between(5, 25), ignored(SHARES);
+    /// The lowest limit of record locks per partition that a group may set.
+    "group.share.min.partition.max.record.locks": Int = "100", between(100, 2000), ignored(SHARES);
+    /// The highest limit of record locks per partition that a group may set.
+    "group.share.max.partition.max.record.locks": Int = "4000",
+        between(2000, 10_000), ignored(SHARES);
+    /// The largest write buffer that Kafka's share coordinator reuses, in bytes.
+    "share.coordinator.cached.buffer.max.bytes": Int = "1048588",
+        at_least(524_288), cluster_wide, ignored(SHARES);
+    /// Whether a missing dead-letter topic is created (KIP-1191).
+    "errors.deadletterqueue.auto.create.topics.enable": Boolean = "false",
+        cluster_wide, ignored(SHARES);
+    /// The prefix that a dead-letter topic's name must have.
+    "errors.deadletterqueue.topic.name.prefix": String = "dlq.", cluster_wide, ignored(SHARES);
+    /// A Java class that writes to dead-letter topics.
+    "group.share.dlq.manager.class.name": String = "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager",
+        plugin, internal;
 }

@@ -87,6 +87,8 @@ pub enum ConfigType {
     Class,
     /// Text that is never shown.
     Password,
+    /// The value of a key that no table has.
+    Unknown,
 }
 
 /// Which values of a type are accepted.

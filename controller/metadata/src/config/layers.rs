@@ -81,6 +81,7 @@ impl ConfigType {
     #[must_use]
     pub fn id(self) -> i8 {
         match self {
+            Self::Unknown => 0,
             Self::Boolean => 1,
             Self::String => 2,
             Self::Int => 3,
@@ -138,10 +139,12 @@ impl Layers<'_> {
     }
 
     /// Every place that sets a broker's key or one of its synonyms, the strongest first.
-    /// `names` gives each synonym with its default, the strongest first.
+    /// `names` gives each synonym with its default, the strongest first. As in Kafka, the list
+    /// starts at the first place that sets `key` itself, and is empty if none does.
     #[must_use]
     pub fn broker_synonyms(
         &self,
+        key: &str,
         names: &[(&str, Option<&str>)],
         is_sensitive: bool,
     ) -> Vec<SynonymEntry> {
@@ -162,7 +165,7 @@ impl Layers<'_> {
                 add(name, value, ConfigSource::Default);
             }
         }
-        found
+        found.into_iter().skip_while(|synonym| synonym.name != key).collect()
     }
 }
 

@@ -14,7 +14,7 @@ fn refusal<const N: usize>(pairs: [(&str, &str); N]) -> String {
 
 #[test]
 fn a_topic_has_kafkas_keys() {
-    // What DescribeConfigs of Apache Kafka 4.2.0 lists for a topic that nobody configured.
+    // What DescribeConfigs of Apache Kafka 4.4.0 lists for a topic that nobody configured.
     let kafka = [
         ("cleanup.policy", "delete"),
         ("compression.gzip.level", "-1"),
@@ -22,6 +22,7 @@ fn a_topic_has_kafkas_keys() {
         ("compression.type", "producer"),
         ("compression.zstd.level", "3"),
         ("delete.retention.ms", "86400000"),
+        ("errors.deadletterqueue.group.enable", "false"),
         ("file.delete.delay.ms", "60000"),
         ("flush.messages", "9223372036854775807"),
         ("flush.ms", "9223372036854775807"),
@@ -40,6 +41,8 @@ fn a_topic_has_kafkas_keys() {
         ("min.compaction.lag.ms", "0"),
         ("min.insync.replicas", "1"),
         ("preallocate", "false"),
+        ("remote.copy.lag.bytes", "-1"),
+        ("remote.copy.lag.ms", "0"),
         ("remote.log.copy.disable", "false"),
         ("remote.log.delete.on.disable", "false"),
         ("remote.storage.enable", "false"),
@@ -256,14 +259,10 @@ fn describe_tells_where_a_value_comes_from() {
         ]
     );
     assert_eq!(entry("retention.ms").value.as_deref(), Some("172800000"));
-    assert_eq!(
-        synonyms("retention.ms"),
-        [
-            ("log.retention.hours", "48", ConfigSource::StaticBroker),
-            ("log.retention.hours", "168", ConfigSource::Default),
-        ]
-    );
-    assert_eq!(entry("retention.ms").source, ConfigSource::StaticBroker);
+    // Kafka lists synonyms from the first place that sets `log.retention.ms` itself.
+    for key in ["retention.ms", "segment.ms", "segment.jitter.ms", "flush.ms"] {
+        assert_eq!((synonyms(key), entry(key).source), (vec![], ConfigSource::Default), "{key}");
+    }
     assert_eq!(synonyms("remote.storage.enable"), []);
 }
 

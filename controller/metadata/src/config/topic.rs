@@ -223,7 +223,10 @@ pub fn describe_topic(layers: &Layers<'_>) -> Vec<ConfigEntry> {
 fn describe_topic_key(def: &'static ConfigDef, layers: &Layers<'_>) -> ConfigEntry {
     let value = layers.topic_value(def).map(|value| value.to_string());
     let names: Vec<_> = def.synonyms.iter().map(|synonym| (synonym.0, synonym.2)).collect();
-    let mut synonyms = layers.broker_synonyms(&names, false);
+    let mut synonyms = match names.first() {
+        Some((key, _)) => layers.broker_synonyms(key, &names, false),
+        None => Vec::new(),
+    };
     if layers.topic.contains_key(def.name) {
         let name = def.name.to_owned();
         let value = value.clone();

@@ -1,4 +1,4 @@
-//! The keys of topics: all that Kafka 4.2 has, with its defaults.
+//! The keys of topics: all that Kafka 4.4 has, with its defaults.
 
 use super::{
     BrokerSynonym, ConfigDef,
@@ -11,7 +11,7 @@ const ONE_LZ4_LEVEL: &str = "lz4 has one level here, the fastest";
 const NO_TIERS: &str = "there is no tiered storage";
 
 crate::config_keys! {
-    /// Every key that a topic of Kafka 4.2 has.
+    /// Every key that a topic of Kafka 4.4 has.
     pub TOPIC_KEYS;
 
     /// What happens to old segments: `delete` drops them by age and size, `compact` keeps the last
@@ -34,6 +34,8 @@ crate::config_keys! {
     /// How long a deleted key's tombstone stays in a compacted topic, in milliseconds.
     "delete.retention.ms": Long = "86400000", at_least(0),
         from_broker(&[BrokerSynonym("log.cleaner.delete.retention.ms", Same, Some("86400000"))]);
+    /// Whether share groups may use this topic as their dead-letter queue.
+    "errors.deadletterqueue.group.enable": Boolean = "false", ignored("there are no share groups");
     /// How long a dropped segment's files stay on disk, in milliseconds, for readers to finish.
     "file.delete.delay.ms": Long = "60000", at_least(0),
         from_broker(&[BrokerSynonym("log.segment.delete.delay.ms", Same, Some("60000"))]);
@@ -91,6 +93,12 @@ crate::config_keys! {
     /// Whether a new segment's file is given its full size at once.
     "preallocate": Boolean = "false", ignored("segments grow as they're written"),
         from_broker(&[BrokerSynonym("log.preallocate", Same, Some("false"))]);
+    /// How many newer bytes make a segment eligible for the remote tier; -1 follows local retention.
+    "remote.copy.lag.bytes": Long = "-1", at_least(-1), ignored(NO_TIERS),
+        from_broker(&[BrokerSynonym("log.remote.copy.lag.bytes", Same, Some("-1"))]);
+    /// The age at which a segment is eligible for the remote tier, in milliseconds.
+    "remote.copy.lag.ms": Long = "0", at_least(-1), ignored(NO_TIERS),
+        from_broker(&[BrokerSynonym("log.remote.copy.lag.ms", Same, Some("0"))]);
     /// Whether a tiered topic stops copying segments to the remote tier.
     "remote.log.copy.disable": Boolean = "false", ignored(NO_TIERS);
     /// Whether the remote tier's segments are deleted when tiering is turned off.

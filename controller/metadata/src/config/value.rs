@@ -83,7 +83,7 @@ impl ConfigValue {
             ConfigType::Double => number::<f64>(text)
                 .map(Self::Double)
                 .ok_or_else(|| refuse("Not a number of type DOUBLE"))?,
-            ConfigType::String | ConfigType::Class | ConfigType::Password => {
+            ConfigType::String | ConfigType::Class | ConfigType::Password | ConfigType::Unknown => {
                 Self::Text(text.to_owned())
             }
             ConfigType::List => Self::List(list(text)),

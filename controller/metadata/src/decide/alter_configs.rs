@@ -29,6 +29,12 @@ const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 /// The longest value, as a client could set it: more would be cut when it's written down.
 const VALUE_BYTES_MAX: usize = 32_767;
 
+/// The longest name of a broker key that no table has.
+const UNKNOWN_KEY_BYTES_MAX: usize = 1024;
+
+/// How many such keys one broker, or the cluster default, may have.
+const UNKNOWN_KEYS_MAX: usize = 256;
+
 /// Keys whose change is felt by elections at once.
 const ELECTION_KEYS: [&str; 2] = [MIN_INSYNC_REPLICAS, "unclean.leader.election.enable"];
 
@@ -164,7 +170,12 @@ impl ClusterImage {
         match resource.kind {
             ResourceType::Topic => {
                 let layers = self.configs().layers(&resource.name, &settings.static_config);
-                validate_topic(&Layers { topic: &wanted, ..layers })?;
+                // A key that a newer version has stored must not block changes to the others.
+                let mut checked = wanted.clone();
+                checked.retain(|key, value| {
+                    topic_key(key).is_some() || present.get(key) != Some(&*value)
+                });
+                validate_topic(&Layers { topic: &checked, ..layers })?;
             }
             ResourceType::Broker => {
                 if present.contains_key(MIN_INSYNC_REPLICAS)
@@ -178,6 +189,12 @@ impl ClusterImage {
                 let changed = wanted.iter().filter(|(key, value)| present.get(*key) != Some(value));
                 for (key, value) in changed {
                     check_broker_key(key, value, &resource, settings)?;
+                }
+                let unknown = wanted.keys().filter(|key| (settings.broker_key)(key).is_none());
+                if unknown.count() > UNKNOWN_KEYS_MAX {
+                    let message =
+                        format!("A broker can have at most {UNKNOWN_KEYS_MAX} unknown configs.");
+                    return Err(Refusal::new(ErrorCode::InvalidConfig, message));
                 }
             }
         }
@@ -321,8 +338,15 @@ fn check_broker_key(
     settings: &Settings,
 ) -> Result<(), Refusal> {
     let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidConfig, message));
+    if value.len() > VALUE_BYTES_MAX {
+        return refuse(format!("A config value can have at most {VALUE_BYTES_MAX} bytes."));
+    }
+    // Kafka stores unknown keys, which plugins may read.
     let Some(def) = (settings.broker_key)(key) else {
-        return refuse(format!("Unknown broker config name: {key}"));
+        if (1..=UNKNOWN_KEY_BYTES_MAX).contains(&key.len()) {
+            return Ok(());
+        }
+        return refuse(format!("A config name must have 1 to {UNKNOWN_KEY_BYTES_MAX} bytes."));
     };
     let is_for_all = resource.name.is_empty();
     match def.update {

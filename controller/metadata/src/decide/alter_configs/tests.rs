@@ -149,7 +149,8 @@ fn what_is_wrong_is_said_and_changes_nothing() {
             InvalidRequest, "Unknown operation type 7 for config retention.ms."),
         (resource(2, "t", &[("segment.bytes", SET, Some("1048576")), ("x", SET, Some("1"))]),
             InvalidConfig, "Unknown topic config name: x"),
-        (resource(4, "", &[("x", SET, Some("1"))]), InvalidConfig, "Unknown broker config name: x"),
+        (resource(4, "", &[("", SET, Some("1"))]), InvalidConfig,
+            "A config name must have 1 to 1024 bytes."),
         (resource(4, "1", &[("node.id", SET, Some("1"))]), InvalidConfig,
             "Cannot update these configs dynamically: Set(node.id)"),
         (resource(4, "", &[("listener.name", SET, Some("x"))]), InvalidConfig,
@@ -252,4 +253,35 @@ fn unclean_election_takes_place_when_it_is_allowed() {
     set(&mut cluster, 2, "t", "unclean.leader.election.enable", "true");
     assert_eq!(cluster.partition("t", 0).leader, Some(BrokerId(2)));
     cluster.check();
+}
+
+#[test]
+fn unknown_broker_keys_are_stored_up_to_a_limit() {
+    let mut cluster = cluster();
+    for number in 0..UNKNOWN_KEYS_MAX {
+        set(&mut cluster, 4, "1", &format!("acme.{number}"), "500");
+    }
+    let broker = ConfigResource::broker(BrokerId(1));
+    assert_eq!(cluster.image.configs().get(&broker, "acme.0"), Some("500"));
+    let long = "x".repeat(VALUE_BYTES_MAX + 1);
+    for (key, value, limit) in [("acme.more", "1", "256"), ("acme.0", long.as_str(), "32767")] {
+        let request = vec![resource(4, "1", &[(key, SET, Some(value))])];
+        let (error, message) = alter(&mut cluster, request, false).remove(0);
+        assert_eq!(error, ErrorCode::InvalidConfig);
+        assert!(message.unwrap().contains(limit));
+    }
+}
+
+#[test]
+fn a_topic_key_of_a_newer_version_does_not_block_other_changes() {
+    let mut cluster = cluster();
+    let record = ConfigRecord {
+        resource_type: 2,
+        resource_name: "t".to_owned(),
+        name: "future.key".to_owned(),
+        value: Some("1".to_owned()),
+    };
+    cluster.decide(|_, _| Decision { records: vec![record.into()], response: () });
+    set(&mut cluster, 2, "t", "retention.ms", "5");
+    assert_eq!(cluster.image.configs().get(&ConfigResource::topic("t"), "future.key"), Some("1"));
 }

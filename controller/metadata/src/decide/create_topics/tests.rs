@@ -251,7 +251,8 @@ fn the_answer_shows_the_configuration_in_force() {
         (config.value.clone().unwrap(), config.config_source)
     };
     assert_eq!(shown("segment.bytes"), ("1048576".to_owned(), 1));
-    assert_eq!(shown("retention.ms"), ("3600000".to_owned(), 4));
+    // Kafka names the broker as the source only where `log.retention.ms` itself is set.
+    assert_eq!(shown("retention.ms"), ("3600000".to_owned(), 5));
     assert_eq!(shown("cleanup.policy"), ("delete".to_owned(), 5));
     let set = cluster.image.configs().of(&ConfigResource::topic("t"));
     assert_eq!(set.len(), 1);

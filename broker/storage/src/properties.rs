@@ -1,57 +1,93 @@
-//! Java's properties format: what `server.properties` is written in.
+//! Java's properties format, in which `server.properties` and `meta.properties` are written.
 //!
 //! Comments, three separators, escapes and continued lines, as `java.util.Properties` reads them.
-//! It knows no keys and reads no file.
+//! Unlike Java, it ignores characters that an editor adds unseen: byte order marks and trailing
+//! blanks. It knows no keys and reads no file.
+
+mod encoding;
+
+pub use encoding::decode;
 
 /// One `key=value`, and the line that it begins on, counted from one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Property {
-    pub(crate) line: usize,
-    pub(crate) key: String,
-    pub(crate) value: String,
+#[non_exhaustive]
+pub struct Property {
+    /// The line.
+    pub line: usize,
+    /// The key, without escapes.
+    pub key: String,
+    /// The value, without escapes.
+    pub value: String,
 }
 
-/// Text that isn't in the format, and the line where it stops being so.
+/// A `\u` that four hexadecimal digits don't follow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct BadEscape {
-    pub(crate) line: usize,
+#[non_exhaustive]
+pub struct BadEscape {
+    /// The line on which its property begins.
+    pub line: usize,
 }
 
 /// All properties of a text in their order. A key that comes twice is there twice.
-pub(crate) fn parse(text: &str) -> Result<Vec<Property>, BadEscape> {
+///
+/// # Errors
+/// The first malformed escape.
+pub fn parse(text: &str) -> Result<Vec<Property>, BadEscape> {
     logical_lines(text)
         .into_iter()
         .map(|(line, content)| property(line, &content).ok_or(BadEscape { line }))
         .collect()
 }
 
-/// Whitespace within a line.
+/// Writes a value so that this parser and Java's read it back unchanged.
+pub(crate) fn escape(text: &str) -> String {
+    let escape_unit = |unit: u16| match u8::try_from(unit) {
+        Ok(byte) if byte.is_ascii_graphic() && !br"\=:#!".contains(&byte) => {
+            char::from(byte).to_string()
+        }
+        _ => format!("\\u{unit:04X}"),
+    };
+    text.encode_utf16().map(escape_unit).collect()
+}
+
+/// Whitespace within a line: Java's, the no-break space, the byte order mark and DOS's end of file.
 fn is_blank(c: char) -> bool {
-    matches!(c, ' ' | '\t' | '\x0c')
+    matches!(c, ' ' | '\t' | '\x0c' | '\u{a0}' | '\u{feff}' | '\x1a')
 }
 
 /// Lines as the format counts them: without comments and blank ones, continued ones joined.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let indent = |line: &str| line.chars().take_while(|c| matches!(c, ' ' | '\t')).count();
+    let mut natural = text.split('\n').zip(1..).peekable();
     let mut lines = Vec::new();
-    let mut open: Option<(usize, String)> = None;
-    for (index, natural) in text.split('\n').enumerate() {
-        let content = natural.trim_start_matches(is_blank);
-        let (begun, mut joined) = match open.take() {
-            Some(line) => line,
-            None if content.is_empty() || content.starts_with(['#', '!']) => continue,
-            None => (index + 1, String::new()),
-        };
-        let trailing = content.len() - content.trim_end_matches('\\').len();
-        if trailing % 2 == 1 {
-            joined.push_str(&content[..content.len() - 1]);
-            open = Some((begun, joined));
-        } else {
-            joined.push_str(content);
-            lines.push((begun, joined));
+    while let Some((first, number)) = natural.next() {
+        if first.trim_start_matches(is_blank).chars().next().is_none_or(|c| "#!".contains(c)) {
+            continue;
         }
+        let (mut line, mut joined) = (first, String::new());
+        loop {
+            let content = line.trim_matches(is_blank);
+            joined.push_str(content);
+            let backslashes = content.len() - content.trim_end_matches('\\').len();
+            if backslashes.is_multiple_of(2) {
+                break;
+            }
+            joined.pop();
+            // To Java, a backslash and a blank are an escaped blank. They are taken for a continued
+            // line with a stray blank only behind a comma, or before a line that is indented more.
+            let is_continued = line.ends_with('\\')
+                || joined.trim_end().ends_with(',')
+                || natural.peek().is_some_and(|(next, _)| indent(next) > indent(first));
+            if !is_continued {
+                joined.push_str("\\ ");
+                break;
+            }
+            let Some((next, _)) = natural.next() else { break };
+            line = next;
+        }
+        lines.push((number, joined));
     }
-    lines.extend(open);
     lines
 }
 
@@ -126,7 +162,7 @@ mod tests {
         assert_eq!(pair("a==b").1, "=b");
         assert_eq!(pair("a = = b").1, "= b");
         assert_eq!(pair("alone"), ("alone".into(), String::new()));
-        assert_eq!(pair("k=trailing  ").1, "trailing  ");
+        assert_eq!(pair("k=trailing  ").1, "trailing");
     }
 
     #[test]
@@ -167,25 +203,12 @@ mod tests {
         assert_eq!(lines.iter().map(|p| p.line).collect::<Vec<_>>(), [1, 4, 6]);
     }
 
-    /// Writes text so that it reads back as itself.
-    fn escape(text: &str) -> String {
-        let mut escaped = String::new();
-        for c in text.chars() {
-            match c {
-                '\t' => escaped.push_str("\\t"),
-                '\n' => escaped.push_str("\\n"),
-                '\r' => escaped.push_str("\\r"),
-                '\x0c' => escaped.push_str("\\f"),
-                ' ' | '=' | ':' | '#' | '!' | '\\' => escaped.extend(['\\', c]),
-                _ if c.is_ascii() => escaped.push(c),
-                _ => {
-                    for unit in c.encode_utf16(&mut [0; 2]) {
-                        escaped.push_str(&format!("\\u{unit:04x}"));
-                    }
-                }
-            }
-        }
-        escaped
+    #[test]
+    fn an_escaped_blank_does_not_swallow_the_next_property() {
+        let expected = [("a".into(), "x ".into()), ("b".into(), "2".into())];
+        assert_eq!(pairs("a=x\\ \nb=2"), expected);
+        assert_eq!(pair("a=x,\\ \ny").1, "x,y");
+        assert_eq!(pair("a=x \\ \n  y").1, "x y");
     }
 
     proptest! {

@@ -1,0 +1,145 @@
+//! The defaults of a node without a file. Each is derived from the user's settings, so that none
+//! contradicts them. With no settings at all, the node is a cluster of one on loopback.
+
+use super::{
+    Address, ConfigError, Origin,
+    environment::BITNAMI_PREFIX,
+    listener::{parse_endpoint, parse_protocols},
+    sources::Settings,
+};
+
+const CLIENT_PORT: u16 = 9092;
+const CONTROLLER_PORT: u16 = 9093;
+const LOOPBACK: &str = "127.0.0.1";
+
+const VOTERS: &str = "controller.quorum.voters";
+const SERVERS: &str = "controller.quorum.bootstrap.servers";
+const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+
+/// The keys that ask for several replicas of an internal topic.
+const REPLICA_COUNTS: [&str; 5] = [
+    "offsets.topic.replication.factor",
+    "transaction.state.log.replication.factor",
+    "transaction.state.log.min.isr",
+    "share.coordinator.state.topic.replication.factor",
+    "share.coordinator.state.topic.min.isr",
+];
+
+/// Sets the node's id, roles, listeners and log directory where the user didn't.
+pub(super) fn apply(settings: &mut Settings) -> Result<(), ConfigError> {
+    // Not `log.dirs`, which would take precedence over the user's `log.dir`.
+    settings.set_default("log.dir", "data")?;
+    settings.set_default("controller.listener.names", "CONTROLLER")?;
+    if !settings.is_set("broker.id") {
+        settings.set_default("node.id", "1")?;
+    }
+    let names = settings.list("controller.listener.names");
+    let names: Vec<_> = names.iter().map(|name| name.to_ascii_uppercase()).collect();
+    let listens_as_set = settings.is_set("listeners") && settings.is_set("process.roles");
+    settings.set_default("process.roles", roles(settings, &names))?;
+    if listens_as_set { Ok(()) } else { complete_listeners(settings, &names) }
+}
+
+/// Gives internal topics one replica, on a node that is the whole quorum.
+pub(super) fn apply_single_replicas(settings: &mut Settings) -> Result<(), ConfigError> {
+    REPLICA_COUNTS.into_iter().try_for_each(|key| settings.set_default(key, "1"))
+}
+
+/// Both roles, unless the listeners or the quorum rule one out.
+fn roles(settings: &Settings, controller_names: &[String]) -> &'static str {
+    let listeners = endpoints(settings, "listeners");
+    let of_controller =
+        listeners.iter().filter(|(name, _)| controller_names.contains(name)).count();
+    let has_id = settings.origin("node.id") != Some(&Origin::SingleNode);
+    let is_broker_only = if settings.list(VOTERS).is_empty() {
+        !settings.list(SERVERS).is_empty() && !listeners.is_empty() && of_controller == 0
+    } else {
+        has_id && of_controller == 0 && own_voter_address(settings).is_none()
+    };
+    if is_broker_only {
+        "broker"
+    } else if !listeners.is_empty() && of_controller == listeners.len() {
+        "controller"
+    } else {
+        "broker,controller"
+    }
+}
+
+/// Adds the listeners that the node's roles need.
+fn complete_listeners(
+    settings: &mut Settings,
+    controller_names: &[String],
+) -> Result<(), ConfigError> {
+    let roles = settings.list("process.roles");
+    let has_role = |role: &str| roles.iter().any(|own| own == role);
+    let is_from_environment = |key| matches!(settings.origin(key), Some(Origin::Environment(_)));
+    // An environment that names a quorum is a container's, and the images listen everywhere.
+    let host = if [VOTERS, SERVERS].into_iter().any(is_from_environment) { "" } else { LOOPBACK };
+    if !settings.is_set("listeners") {
+        let listeners =
+            if has_role("broker") { broker_listeners(settings, host) } else { String::new() };
+        settings.set_default("listeners", &listeners)?;
+    } else if settings.list("listeners").is_empty() {
+        return Ok(());
+    }
+    if !has_role("controller") {
+        return Ok(());
+    }
+    for name in controller_names {
+        let listeners = endpoints(settings, "listeners");
+        if listeners.iter().any(|(own, _)| own == name) {
+            continue;
+        }
+        let address = Address::new(host, controller_port(settings, &listeners));
+        settings.append("listeners", &format!("{name}://{address}"))?;
+        let map = parse_protocols(&settings.text(PROTOCOL_MAP).unwrap_or_default());
+        if settings.is_set(PROTOCOL_MAP) && map.is_ok_and(|map| !map.contains_key(name)) {
+            settings.append(PROTOCOL_MAP, &format!("{name}:PLAINTEXT"))?;
+        }
+    }
+    Ok(())
+}
+
+/// The apache/kafka and cp-kafka images listen on the advertised ports, on every interface;
+/// Bitnami's listens on 9092 whatever is advertised.
+fn broker_listeners(settings: &Settings, host: &str) -> String {
+    let advertised = endpoints(settings, "advertised.listeners");
+    let host = match settings.origin("advertised.listeners") {
+        Some(Origin::Environment(variable)) if !advertised.is_empty() => {
+            if !variable.starts_with(BITNAMI_PREFIX) {
+                let listener =
+                    |(name, address): &(String, Address)| format!("{name}://:{}", address.port);
+                return advertised.iter().map(listener).collect::<Vec<_>>().join(",");
+            }
+            ""
+        }
+        _ => host,
+    };
+    format!("PLAINTEXT://{host}:{CLIENT_PORT}")
+}
+
+/// The port of this node's entry in the voters, or else 9093, or else the next that is unused.
+fn controller_port(settings: &Settings, listeners: &[(String, Address)]) -> u16 {
+    let admin = settings.text("ottla.admin.listener").and_then(|text| Address::parse(&text));
+    let is_unused = |port: &u16| {
+        listeners.iter().map(|(_, address)| address).chain(&admin).all(|used| used.port != *port)
+    };
+    let listed = own_voter_address(settings).and_then(|text| text.rsplit(':').next()?.parse().ok());
+    listed.into_iter().chain(CONTROLLER_PORT..=u16::MAX).find(is_unused).unwrap_or(CONTROLLER_PORT)
+}
+
+/// The text behind the `@` of this node's entry in `controller.quorum.voters`.
+fn own_voter_address(settings: &Settings) -> Option<String> {
+    let node_id =
+        settings.value("node.id").map_or_else(|| settings.number("broker.id"), |id| id.number());
+    settings.list(VOTERS).iter().find_map(|voter| {
+        let (id, address) = voter.split_once('@')?;
+        (id.trim().parse() == Ok(node_id)).then(|| address.to_owned())
+    })
+}
+
+/// The well-formed listeners that a key is set to. Validation reports the others later.
+fn endpoints(settings: &Settings, key: &str) -> Vec<(String, Address)> {
+    let texts = if settings.is_set(key) { settings.list(key) } else { Vec::new() };
+    texts.iter().filter_map(|text| parse_endpoint(text).ok()).collect()
+}
