@@ -12,7 +12,10 @@ use tokio::{
 };
 use tracing::error;
 
-use crate::{barrier, blocking, broker::Broker, directory_assignments, log_cleaner, replication};
+use crate::{
+    barrier, blocking, broker::Broker, directory_assignments, log_cleaner, log_dirs::LogDirHandle,
+    replication,
+};
 
 /// How often `flush.ms` is looked at, at least: where `log.flush.scheduler.interval.ms` says more
 /// rarely or never, topics may still set it for themselves.
@@ -30,7 +33,6 @@ pub(crate) fn start(broker: &Arc<Broker>) -> Vec<JoinHandle<()>> {
     let config = &broker.config;
     let sync_interval = config.log_flush_scheduler_interval.unwrap_or(SYNC_CHECK_INTERVAL);
     let mut tasks = vec![
-        every(broker, config.log_retention_check_interval, delete_old_segments),
         every(broker, REOPEN_INTERVAL, reopen),
         every(broker, config.recovery_point_checkpoint_interval, blocking(checkpoint)),
         every(
@@ -48,6 +50,11 @@ pub(crate) fn start(broker: &Arc<Broker>) -> Vec<JoinHandle<()>> {
     tasks.push(barrier::start(broker));
     for dir in broker.log_dirs.all() {
         tasks.push(tokio::spawn(Arc::clone(dir).sync_loop(broker.closing.clone())));
+        tasks.push(tokio::spawn(Arc::clone(dir).delete_loop(broker.shutdown.clone())));
+        // One task per directory, so that a stalled disk holds up no retention on the others.
+        let dir = Arc::clone(dir);
+        let retention = move |broker| delete_old_segments(broker, Arc::clone(&dir));
+        tasks.push(every(broker, config.log_retention_check_interval, retention));
     }
     tasks
 }
@@ -81,9 +88,11 @@ fn blocking(chore: fn(&Broker)) -> impl Fn(Arc<Broker>) -> BoxFuture<'static, ()
     }
 }
 
-async fn delete_old_segments(broker: Arc<Broker>) {
+async fn delete_old_segments(broker: Arc<Broker>, dir: Arc<LogDirHandle>) {
     for partition in broker.partitions.all() {
-        partition.retain(broker.doors.clock.now()).await;
+        if Arc::ptr_eq(partition.log_dir(), &dir) {
+            partition.retain(broker.doors.clock.now()).await;
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The log directories of this broker: where a partition goes, and how its log is opened, deleted and
 //! closed.
 
+mod delayed_deletes;
 mod handle;
 mod room;
 

@@ -1,9 +1,10 @@
 //! One partition on this broker: its replica and its log under one lock, and those who wait for it.
 //!
-//! A shell. The replica decides, the log stores, and this file joins the two: what is appended in
-//! which order, and who is woken. An append under the lock touches memory and the page cache; disk
-//! reads and syncs happen outside of it. Retention, cuts and a segment's end don't yet: they remove and
-//! create files under the lock, and sync what has to come before.
+//! The replica decides, the log stores, and this file joins the two: the order of appends, and which
+//! waiters are woken. The holder of the state lock touches only memory and the page cache, which builds
+//! with debug assertions check. Work that waits for the device has three steps: prepare under the lock,
+//! run on the blocking pool, finish under the lock. Two async locks order that work: `upkeep`, then
+//! `rolling`.
 
 mod ack_queue;
 mod cleaning;
@@ -13,24 +14,33 @@ mod fetched_batches;
 mod following;
 mod leading;
 mod produced_batch;
+mod queued_appends;
 mod reading;
+mod retention;
+mod rolling;
 mod sight;
 mod stall;
 mod standing;
 mod state;
+mod truncation;
 mod unseen_batches;
 mod upkeep;
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::{
+    ops::{Deref, DerefMut},
+    sync::{Arc, Mutex, MutexGuard, atomic::AtomicBool},
+};
 
 use bytes::BytesMut;
 use metadata::config::TopicConfig;
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
+    bug,
     records::{set_base_offset, set_partition_leader_epoch},
 };
 use replica::Append as Decided;
 pub(crate) use replica::{Acks, ActiveBrokers, Assignment};
+use storage::NoWaitScope;
 use tokio::time::Instant;
 use tracing::error;
 
@@ -63,11 +73,35 @@ pub(crate) struct Partition {
     topic_id: TopicId,
     log_dir: Arc<LogDirHandle>,
     state: Mutex<State>,
-    /// Whose turn it is to sync, retain, close or delete.
+    /// Held during a sync, retention, a step of compaction, a truncation, closing and deletion.
     upkeep: Arc<tokio::sync::Mutex<()>>,
+    /// Held while appends must wait: during a roll, a truncation, closing and deletion.
+    rolling: tokio::sync::Mutex<()>,
+    /// Whether a task waits for `upkeep` in order to sync.
+    is_sync_waiting: AtomicBool,
     traffic: Traffic,
     /// Of the whole broker.
     metrics: Arc<Metrics>,
+}
+
+/// The locked state of a partition.
+pub(crate) struct StateGuard<'a> {
+    state: MutexGuard<'a, State>,
+    _no_wait: NoWaitScope,
+}
+
+impl Deref for StateGuard<'_> {
+    type Target = State;
+
+    fn deref(&self) -> &State {
+        &self.state
+    }
+}
+
+impl DerefMut for StateGuard<'_> {
+    fn deref_mut(&mut self) -> &mut State {
+        &mut self.state
+    }
 }
 
 /// What a produce response says of an appended batch.
@@ -109,6 +143,8 @@ impl Partition {
             log_dir,
             state: Mutex::new(state),
             upkeep: Arc::default(),
+            rolling: tokio::sync::Mutex::default(),
+            is_sync_waiting: AtomicBool::new(false),
             traffic: Traffic::default(),
             metrics,
         })
@@ -141,7 +177,7 @@ impl Partition {
         self.state().is_offline() && !self.log_dir.is_offline()
     }
 
-    /// Appends what a producer sent: the one place where offsets are given.
+    /// Appends a producer's batch. If the log has to roll first, it waits without holding the lock.
     pub(crate) async fn append(
         self: &Arc<Self>,
         validator: &BatchValidator,
@@ -162,20 +198,34 @@ impl Partition {
                 "The disk of this broker is almost full: nothing is taken until it has space.";
             return Err(RefusedBatch::new(ErrorCode::KafkaStorageError, message));
         }
-        let batch = validator.check(batch, config, terms.zstd_allowed, now).await?;
-        let mut state = self.state();
-        self.append_checked(&mut state, batch, acks, terms, now)
+        let mut batch = validator.check(batch, config, terms.zstd_allowed, now).await?;
+        loop {
+            {
+                let mut state = self.state();
+                if !state.queued.is_empty() {
+                    // The coordinator's queued batches have the next offsets.
+                    return Err(ErrorCode::RequestTimedOut.into());
+                }
+                if let Some(append) = self.try_append(&mut state, &mut batch, acks, terms, now)? {
+                    return Ok(append);
+                }
+            }
+            // Boxed, to keep the future of a produce request small.
+            Box::pin(self.roll_for_leader(batch.header, now)).await?;
+        }
     }
 
-    fn append_checked(
+    /// Assigns offsets to a batch and writes it. `None` if the log has to roll first.
+    fn try_append(
         self: &Arc<Self>,
         state: &mut State,
-        batch: ProducedBatch,
+        batch: &mut ProducedBatch,
         acks: Acks,
         terms: ProduceTerms,
         now: Timestamp,
-    ) -> Result<Append, RefusedBatch> {
-        let ProducedBatch { mut bytes, mut header, log_append_time } = batch;
+    ) -> Result<Option<Append>, RefusedBatch> {
+        let (bytes, mut header) = (&mut batch.bytes, batch.header);
+        let log_append_time = batch.log_append_time;
         let decided = state.replica.append(&header, acks)?;
         if terms.follows_refused && !state.replica.producers().knows(header.producer_id) {
             return Err(ErrorCode::OutOfOrderSequenceNumber.into());
@@ -188,11 +238,14 @@ impl Partition {
         };
         match decided {
             Decided::New { base_offset, leader_epoch } => {
-                set_base_offset(&mut bytes, base_offset);
-                set_partition_leader_epoch(&mut bytes, leader_epoch);
                 (header.base_offset, header.partition_leader_epoch) = (base_offset, leader_epoch);
+                if !state.log.can_append(std::slice::from_ref(&header), now) {
+                    return Ok(None);
+                }
+                set_base_offset(bytes, base_offset);
+                set_partition_leader_epoch(bytes, leader_epoch);
                 self.log_dir.take_room(bytes.len());
-                state.write(&bytes, &header, now).map_err(|fault| self.fault(state, &fault))?;
+                state.write(bytes, &header, now).map_err(|fault| self.fault(state, &fault))?;
                 self.count_produced(bytes.len(), header.record_count);
                 if state.wants_sync(Instant::now()) {
                     self.log_dir.want_sync(Arc::clone(self));
@@ -211,13 +264,13 @@ impl Partition {
             (_, Some(Err(error))) => return Err(error.into()),
             (_, None) => Some(state.acks.push(wait)),
         };
-        Ok(Append { appended, wait })
+        Ok(Some(Append { appended, wait }))
     }
 
     /// Takes a decision of the controller, made when these brokers were in service, and by these rules if they
     /// are others than before. Returns whether a follower may become in sync by that.
     pub(crate) fn assign(
-        &self,
+        self: &Arc<Self>,
         assignment: &Assignment,
         config: Option<&TopicConfig>,
         active: &Arc<ActiveBrokers>,
@@ -230,7 +283,17 @@ impl Partition {
             // lacks, or what nobody has any more.
             state.replica.expect_config(replica_config(config));
         }
+        if state.log.is_truncating() && !state.is_offline() {
+            state.deferred_assignment = Some(assignment.clone());
+            return false;
+        }
+        let leader_epoch = state.replica.leader_epoch();
         self.take_assignment(&mut state, assignment);
+        // KIP-101: a follower keeps the records above its high watermark, which may lag. The leader's
+        // epochs tell which of them diverge.
+        if bug!(R1) && state.replica.leader_epoch() != leader_epoch {
+            self.truncate_to_high_watermark(&state);
+        }
         state.replica.may_anyone_join_isr()
     }
 
@@ -261,15 +324,16 @@ impl Partition {
         Ok(state.epoch_end_offset(epoch))
     }
 
-    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(|poisoned| {
+    pub(crate) fn state(&self) -> StateGuard<'_> {
+        let state = self.state.lock().unwrap_or_else(|poisoned| {
             // A panic under the lock is a bug in this partition: what it left is not to be used.
             self.state.clear_poison();
             let mut state = poisoned.into_inner();
             error!(partition = %self.name, "offline after a bug");
             state.take_offline();
             state
-        })
+        });
+        StateGuard { state, _no_wait: NoWaitScope::enter() }
     }
 
     /// A bug met outside of the lock: the replica is offline until it's opened anew.

@@ -6,6 +6,7 @@
 
 mod fetcher;
 mod isr_upkeep;
+mod pending_writes;
 mod roster;
 mod session;
 

@@ -3,8 +3,8 @@
 //! The appends happen while the request starts, on the connection's own task and in the order of
 //! its requests; acks=all answers later, when the high watermark has passed. A batch's bytes are
 //! never copied: the frame they arrived in becomes mutable again, and twelve of its bytes are
-//! patched in place. Only the validation of a large compressed batch leaves the task, which waits
-//! for it, so the order holds.
+//! patched in place. Only a segment roll and the validation of a large compressed batch leave the
+//! task, which waits for them, so the order holds.
 
 use std::time::Duration;
 

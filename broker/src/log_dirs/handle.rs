@@ -8,14 +8,17 @@ use std::{
 };
 
 use protocol::{BrokerEpoch, DirectoryId, Offset, TopicId, TopicPartition, Uuid};
-use storage::{Log, LogDir, Removal, disk::Space};
+use storage::{DeletedFiles, LogDir, Removal, disk::Space};
 use tokio::{
     sync::{Notify, Semaphore, SemaphorePermit},
     time::{Instant, sleep_until},
 };
 use tracing::{error, info, warn};
 
-use super::room::{Room, RoomFor};
+use super::{
+    delayed_deletes::DelayedDeletes,
+    room::{Room, RoomFor},
+};
 use crate::{blocking, partition::Partition, server::shutdown::Shutdown};
 
 /// How long after a sync the checkpoint tells of it: what it doesn't tell of is read through at the
@@ -24,6 +27,9 @@ const CHECKPOINT_DELAY: Duration = Duration::from_secs(1);
 
 /// How many searches for a timestamp run at a time: each may hold a batch decompressed.
 const SEARCHES_MAX: usize = 4;
+
+/// How many logs roll at a time, so that a stalled directory cannot fill the blocking pool.
+const ROLLS_MAX: usize = 32;
 
 /// One log directory with its queue of partitions to sync.
 #[derive(Debug)]
@@ -36,6 +42,8 @@ pub(crate) struct LogDirHandle {
     to_sync: Mutex<BTreeMap<TopicPartition, Arc<Partition>>>,
     wake: Notify,
     searches: Semaphore,
+    rolls: Semaphore,
+    deletes: DelayedDeletes,
 }
 
 impl LogDirHandle {
@@ -48,6 +56,8 @@ impl LogDirHandle {
             space: Mutex::default(),
             to_sync: Mutex::default(),
             searches: Semaphore::new(SEARCHES_MAX),
+            rolls: Semaphore::new(ROLLS_MAX),
+            deletes: DelayedDeletes::default(),
             wake: Notify::new(),
         }
     }
@@ -82,6 +92,21 @@ impl LogDirHandle {
     /// Waits for a turn to search a log of this directory by time.
     pub(crate) async fn turn_to_search(&self) -> SemaphorePermit<'_> {
         self.searches.acquire().await.expect("it's never closed")
+    }
+
+    /// Waits for a permit to roll a log of this directory.
+    pub(crate) async fn roll_permit(&self) -> SemaphorePermit<'_> {
+        self.rolls.acquire().await.expect("it's never closed")
+    }
+
+    /// Removes the files of deleted segments after a delay.
+    pub(crate) async fn delete_later(&self, files: DeletedFiles, delay: Duration) {
+        self.deletes.add(files, delay).await;
+    }
+
+    /// Removes the files of deleted segments when they are due, and at once while the disk is almost full.
+    pub(crate) async fn delete_loop(self: Arc<Self>, shutdown: Shutdown) {
+        self.deletes.run(&shutdown, || self.has_room_for() < RoomFor::Everybody).await;
     }
 
     /// How large its file system was when somebody looked last.
@@ -119,6 +144,11 @@ impl LogDirHandle {
         self.wake.notify_one();
     }
 
+    /// Schedules a checkpoint, after a sync outside of [`LogDirHandle::sync_loop`].
+    pub(crate) fn checkpoint_soon(&self) {
+        self.wake.notify_one();
+    }
+
     /// Syncs what was asked for, each partition once per round, so that many of them share the cost
     /// of waiting for the device.
     pub(crate) async fn sync_loop(self: Arc<Self>, shutdown: Shutdown) {
@@ -140,10 +170,7 @@ impl LogDirHandle {
                 let mut to_sync = self.to_sync.lock().unwrap_or_else(PoisonError::into_inner);
                 std::mem::take(&mut *to_sync)
             };
-            let mut syncs = Vec::with_capacity(round.len());
-            for partition in round.into_values() {
-                syncs.extend(partition.begin_sync().await);
-            }
+            let syncs: Vec<_> = round.values().filter_map(Partition::try_begin_sync).collect();
             let done = blocking::begin(move || {
                 syncs
                     .into_iter()
@@ -181,8 +208,12 @@ impl LogDirHandle {
     }
 
     /// Takes a log of this directory out of use. Its files are still to be removed. Blocks.
-    pub(crate) fn delete(&self, log: &Log, unique: Uuid) -> Result<Removal, storage::Error> {
-        self.dir.delete_log(log.topic_partition(), unique)
+    pub(crate) fn delete(
+        &self,
+        partition: &TopicPartition,
+        unique: Uuid,
+    ) -> Result<Removal, storage::Error> {
+        self.dir.delete_log(partition, unique)
     }
 
     /// The same of a log that couldn't be opened, unless it is another topic's. Blocks.

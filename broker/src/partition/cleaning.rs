@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use protocol::Timestamp;
-use storage::{Cleaner, CleanerStep, LogToClean};
+use storage::{CleanedSegment, Cleaner, CleanerStep, Log, LogToClean};
 
-use super::Partition;
+use super::{Partition, State};
 use crate::witness::Event;
 
 /// How a step ended.
@@ -28,24 +28,26 @@ impl Partition {
         if !self.state().config.cleanup_policy.compact {
             return None;
         }
-        let found = self.blocking(move |partition| {
-            // A crash may take the high watermark back, and who is cut below it begins anew (see `State::cut`).
-            let durable = partition.log_dir.durable_high_watermark(partition.name());
-            let (log, has_all_replicas) = {
-                let state = partition.state();
-                if !state.is_in_use() || state.is_offline() {
-                    return Ok(None);
-                }
+        self.run_to_completion(async move |partition: Arc<Self>| {
+            let _upkeep = partition.upkeep.lock().await;
+            // A crash may take the high watermark back, and a log truncated below it restarts empty (see
+            // `State::without_holes`).
+            let (log_dir, name) = (Arc::clone(&partition.log_dir), partition.name.clone());
+            let durable = partition.on_pool(move || log_dir.durable_high_watermark(&name)).await?;
+            let find = |state: &mut State| {
                 let end = state.replica.last_stable_offset().min(durable);
-                (state.log.to_clean(now, end)?, state.has_all_replicas())
+                Ok((state.log.to_clean(now, end)?, state.has_all_replicas()))
             };
-            let Some(mut log) = log else { return Ok(None) };
+            let (log, has_all_replicas) =
+                partition.with_segment_ages(Log::age_lookup_for_cleaning, find).await?;
+            let mut log = log?;
             if !has_all_replicas {
                 log.keep_tombstones();
             }
-            Ok(log.is_due()?.then_some(log))
-        });
-        self.or_fault(found.await?).flatten()
+            let (is_due, log) = partition.on_pool(move || (log.is_due(), log)).await?;
+            partition.or_fault(is_due)?.then_some(log)
+        })
+        .await
     }
 
     /// Begins to clean.
@@ -55,50 +57,86 @@ impl Partition {
         memory_bytes: usize,
         hash_key: [u8; 16],
     ) -> Cleaning {
-        let begun = self.blocking(move |partition| {
-            let producers: Vec<_> = {
+        let begun = self.run_to_completion(async move |partition: Arc<Self>| {
+            let _upkeep = partition.upkeep.lock().await;
+            let producers: Option<Vec<_>> = {
                 let state = partition.state();
-                if !state.is_in_use() {
-                    return Ok(Cleaning::Ended);
-                }
-                state.replica.producers().entries().collect()
+                state.is_in_use().then(|| state.replica.producers().entries().collect())
             };
-            let cleaner = Cleaner::start(log, &producers, memory_bytes, hash_key)?;
-            Ok(Cleaning::GoesOn(Box::new(cleaner), 0))
+            let start = move || {
+                let Some(producers) = producers else { return Ok(Cleaning::Ended) };
+                let cleaner = Cleaner::start(log, &producers, memory_bytes, hash_key)?;
+                Ok(Cleaning::GoesOn(Box::new(cleaner), 0))
+            };
+            partition.on_pool(start).await
         });
         self.or_failed(begun.await)
     }
 
-    /// Does the next step, if there is room for it.
+    /// Does the next step, if the disk has space for it. The cleaner is dropped on the blocking pool: it may
+    /// hold the last handle of a deleted segment.
     pub(crate) async fn clean(
         self: &Arc<Self>,
         mut cleaner: Box<Cleaner>,
         now: Timestamp,
     ) -> Cleaning {
-        let step = self.blocking(move |partition| {
-            if !partition.state().is_in_use() {
-                return Ok(Cleaning::Ended);
-            }
-            if !partition.log_dir.has_room_to_compact() {
-                cleaner.give_up();
-                return Ok(Cleaning::NoRoom);
-            }
-            match cleaner.step(now)? {
-                CleanerStep::Worked(bytes) => Ok(Cleaning::GoesOn(cleaner, bytes)),
-                CleanerStep::Done => Ok(Cleaning::Ended),
-                CleanerStep::Cleaned(segment) => {
-                    let mut state = partition.state();
-                    if !state.log.replace_segments(&segment)? {
-                        drop(state);
-                        cleaner.give_up();
-                        return Ok(Cleaning::Ended);
-                    }
-                    state.sight.saw(&Event::Compacted { end_offset: segment.end_offset() });
-                    Ok(Cleaning::GoesOn(cleaner, 0))
+        let step = self.run_to_completion(async move |partition: Arc<Self>| {
+            let _upkeep = partition.upkeep.lock().await;
+            let is_in_use = partition.state().is_in_use();
+            let log_dir = Arc::clone(&partition.log_dir);
+            let step = move || {
+                if !is_in_use {
+                    return Ok((Cleaning::Ended, None));
                 }
+                if !log_dir.has_room_to_compact() {
+                    cleaner.give_up();
+                    return Ok((Cleaning::NoRoom, None));
+                }
+                Ok(match cleaner.step(now)? {
+                    CleanerStep::Worked(bytes) => (Cleaning::GoesOn(cleaner, bytes), None),
+                    CleanerStep::Done => (Cleaning::Ended, None),
+                    CleanerStep::Cleaned(segment) => (Cleaning::GoesOn(cleaner, 0), Some(segment)),
+                })
+            };
+            match partition.on_pool(step).await? {
+                Ok((Cleaning::GoesOn(cleaner, _), Some(segment))) => {
+                    partition.swap(cleaner, segment).await
+                }
+                step => Some(step.map(|(cleaning, _)| cleaning)),
             }
         });
         self.or_failed(step.await)
+    }
+
+    /// Replaces segments with the cleaned one. The caller holds `upkeep`.
+    async fn swap(
+        &self,
+        cleaner: Box<Cleaner>,
+        cleaned: CleanedSegment,
+    ) -> Option<Result<Cleaning, storage::Error>> {
+        let job = self.state().log.begin_swap(&cleaned);
+        let Some(mut job) = job else {
+            let give_up = move || {
+                cleaner.give_up();
+                drop(cleaned);
+                Ok(Cleaning::Ended)
+            };
+            return self.on_pool(give_up).await;
+        };
+        let (result, job) = self.on_pool(move || (job.run(), job)).await?;
+        {
+            let mut state = self.state();
+            state.log.finish_swap(&job);
+            if result.is_ok() {
+                state.sight.saw(&Event::Compacted { end_offset: cleaned.end_offset() });
+            }
+        }
+        let close = move || {
+            drop(cleaned);
+            job.into_deleted_files()
+        };
+        self.delete_later(close).await;
+        Some(result.map(|()| Cleaning::GoesOn(cleaner, 0)))
     }
 
     /// How a step ended, of which there is no result after a bug.
@@ -106,9 +144,5 @@ impl Partition {
         let is_full = matches!(&step, Some(Err(fault)) if fault.is_shortage());
         let failed = if is_full { Cleaning::NoRoom } else { Cleaning::Failed };
         step.and_then(|step| self.or_fault(step)).unwrap_or(failed)
-    }
-
-    fn or_fault<T>(&self, result: Result<T, storage::Error>) -> Option<T> {
-        result.map_err(|fault| self.fault(&mut self.state(), &fault)).ok()
     }
 }

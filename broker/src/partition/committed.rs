@@ -16,7 +16,7 @@ pub(crate) struct Committed {
     pub(crate) log_start_offset: Offset,
     /// All before it stays.
     pub(crate) high_watermark: Offset,
-    /// The epoch that this broker leads in, and where its log ends.
+    /// The epoch that this broker leads in, and where its log ends with the queued appends.
     pub(crate) leads: Option<(LeaderEpoch, Offset)>,
     /// Whether the log is still what somebody has read of it.
     pub(crate) is_same_log: bool,
@@ -39,7 +39,7 @@ impl Partition {
         Committed {
             log_start_offset: state.log.log_start_offset(),
             high_watermark: state.replica.high_watermark(),
-            leads: leads.then(|| (state.replica.leader_epoch(), log_end)),
+            leads: leads.then(|| (state.replica.leader_epoch(), state.queued.end_offset(log_end))),
             is_same_log: end == Offset(0) || (found == epoch && found_end >= end),
         }
     }
@@ -74,6 +74,11 @@ impl Partition {
             if !slice.is_outdated() {
                 return Ok(bytes);
             }
+            // Wait until the truncation is finished.
+            drop(self.rolling.lock().await);
+            if self.state().is_offline() {
+                return Err(ErrorCode::KafkaStorageError);
+            }
         }
     }
 
@@ -82,8 +87,8 @@ impl Partition {
         usize::try_from(self.state().config.max_message_bytes).unwrap_or(usize::MAX)
     }
 
-    /// Appends a batch if this broker still leads in that epoch. Returns where the log ends with it;
-    /// whoever waits for its replicas looks at the high watermark.
+    /// Appends a batch if this broker still leads in that epoch, or queues it behind a roll. Returns where
+    /// the log ends with it: it is committed when the high watermark gets there.
     pub(crate) fn append_in_epoch(
         self: &Arc<Self>,
         leader_epoch: LeaderEpoch,
@@ -94,16 +99,20 @@ impl Partition {
             return Err(ErrorCode::KafkaStorageError);
         }
         let config = Arc::clone(&self.state().config);
-        let batch =
+        let mut batch =
             ProducedBatch::check(batch, &config, true, now).map_err(|refused| refused.error)?;
         let count = batch.header.record_count;
         let mut state = self.state();
         if state.replica.leader_epoch() != leader_epoch {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        let append =
-            self.append_checked(&mut state, batch, Acks::All, ProduceTerms::default(), now);
-        let appended = append.map_err(|refused| refused.error)?.appended;
-        Ok(appended.base_offset.plus(count.into()))
+        if state.queued.is_empty() {
+            let terms = ProduceTerms::default();
+            let append = self.try_append(&mut state, &mut batch, Acks::All, terms, now);
+            if let Some(append) = append.map_err(|refused| refused.error)? {
+                return Ok(append.appended.base_offset.plus(count.into()));
+            }
+        }
+        self.queue_append(&mut state, batch, now)
     }
 }

@@ -1,16 +1,19 @@
 //! A partition as a follower: where it fetches from, and what it does with what it gets.
 
-use std::sync::Arc;
+use std::{ops::ControlFlow, sync::Arc};
 
 use protocol::{
     BrokerId, LeaderEpoch, Offset, Timestamp,
     api::fetch::{EpochEndOffset, PartitionData},
+    records::BatchHeader,
 };
-use replica::{Assignment, FetchPosition, OutOfRange, out_of_range, truncation_offset};
+use replica::{FetchPosition, OutOfRange, out_of_range, truncation_offset};
 use tokio::time::Instant;
-use tracing::{error, info, warn};
+use tracing::error;
 
-use super::{FetchedBatches, Partition, State, fetched_batches::first_base_offset};
+use super::{
+    FetchedBatches, Partition, fetched_batches::first_base_offset, truncation::Truncation,
+};
 use crate::log_dirs::RoomFor;
 
 /// What a follower asks its leader for.
@@ -25,7 +28,8 @@ pub(crate) struct FollowerFetch {
 /// Why a follower asks nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NoFetch {
-    /// What it has is to be synced first: the fetch would acknowledge it.
+    /// The device comes first: a sync of records that the fetch would acknowledge, or a truncation, during
+    /// which the replica's role may be out of date.
     Unsynced,
     /// That leader isn't the one to ask, or nothing can be written down.
     NotHere,
@@ -46,6 +50,9 @@ impl Partition {
         let mut state = self.state();
         if self.log_dir.is_offline() {
             state.take_offline();
+        }
+        if state.log.is_truncating() && !state.is_offline() {
+            return Err(NoFetch::Unsynced);
         }
         let position = state.replica.fetch_position().filter(|at| at.leader == leader);
         // Both are found out in one moment: a sync may end in the next, and nobody would come back.
@@ -80,7 +87,6 @@ impl Partition {
         if !has_room {
             records.clear();
         }
-        let bytes = records.len();
         let first = first_base_offset(&records).filter(|first| *first < asked.offset);
         let mut position = FetchPosition { offset: first.unwrap_or(asked.offset), ..*asked };
         // Checksums take their time: they are computed outside of the lock.
@@ -99,20 +105,72 @@ impl Partition {
             }
             position.truncations += 1;
         }
+        if let ControlFlow::Break(taken) = self.append_fetched(&fetched, &mut position, now).await {
+            return taken;
+        }
         let mut state = self.state();
-        if !state.is_in_use() || !state.replica.may_take(&position) {
+        if !state.may_take(&position) {
             return Taken::Done;
         }
-        self.log_dir.take_room(bytes);
-        if let Err(fault) = state.take_fetched(&fetched, &data, now) {
+        if let Err(fault) = state.take_leader_offsets(&data) {
             self.fault(&mut state, &fault);
             return Taken::Nothing;
         }
-        self.count_replicated(bytes);
+        if has_room { Taken::Done } else { Taken::Nothing }
+    }
+
+    /// Appends fetched batches, rolling the log where needed, and moves the position past them. Breaks
+    /// if a write fails, or the position is out of date.
+    async fn append_fetched(
+        self: &Arc<Self>,
+        fetched: &FetchedBatches,
+        position: &mut FetchPosition,
+        now: Timestamp,
+    ) -> ControlFlow<Taken> {
+        if fetched.is_empty() {
+            return ControlFlow::Continue(());
+        }
+        let bytes_max = usize::try_from(self.state().config.segment_bytes).unwrap_or(usize::MAX);
+        for (bytes, headers) in fetched.runs(bytes_max) {
+            while !self.try_append_fetched(bytes, headers, position, now)? {
+                let (headers, position) = (headers.to_vec(), *position);
+                let rolled = self.roll(move |state| {
+                    state.may_take(&position).then(|| state.begin_roll_for(&headers, now))?
+                });
+                if rolled.await.is_err() {
+                    return ControlFlow::Break(Taken::Nothing);
+                }
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Appends batches to one segment. Continues with false if the log has to roll first.
+    fn try_append_fetched(
+        self: &Arc<Self>,
+        bytes: &[u8],
+        headers: &[BatchHeader],
+        position: &mut FetchPosition,
+        now: Timestamp,
+    ) -> ControlFlow<Taken, bool> {
+        let mut state = self.state();
+        if !state.may_take(position) {
+            return ControlFlow::Break(Taken::Done);
+        }
+        if !state.log.can_append(headers, now) {
+            return ControlFlow::Continue(false);
+        }
+        self.log_dir.take_room(bytes.len());
+        if let Err(fault) = state.write_fetched(bytes, headers, now) {
+            self.fault(&mut state, &fault);
+            return ControlFlow::Break(Taken::Nothing);
+        }
+        position.offset = state.log.log_end_offset();
+        self.count_replicated(bytes.len());
         if state.wants_sync(Instant::now()) {
             self.log_dir.want_sync(Arc::clone(self));
         }
-        if has_room { Taken::Done } else { Taken::Nothing }
+        ControlFlow::Continue(true)
     }
 
     /// A leader's log may begin within a batch, where somebody has deleted records. Whoever begins there is sent the
@@ -125,10 +183,10 @@ impl Partition {
         leader_log_start_offset: Offset,
         now: Timestamp,
     ) -> Taken {
-        self.cut(asked, now, move |state| {
+        self.truncate(asked, now, move |state| {
             let (start, end) = (state.log.log_start_offset(), state.log.log_end_offset());
             let begins_there = start == end || end <= leader_log_start_offset;
-            begins_there.then_some(Cut::StartAnewAt(first))
+            begins_there.then_some(Truncation::FullyAndStartAt(first))
         })
         .await
     }
@@ -142,7 +200,7 @@ impl Partition {
         leader_log_start_offset: Offset,
         now: Timestamp,
     ) -> Taken {
-        self.cut(asked, now, move |state| {
+        self.truncate(asked, now, move |state| {
             let own = state.log.epoch_end_offset(leader_end.0);
             let cut = truncation_offset(leader_end, own, asked.offset);
             // Of an empty log only the epoch may be another: cutting it there forgets that.
@@ -150,8 +208,8 @@ impl Partition {
             let is_empty = start == state.log.log_end_offset();
             let is_comparable = cut > leader_log_start_offset || start >= leader_log_start_offset;
             (cut < asked.offset || is_empty).then_some(match is_comparable {
-                true => Cut::To(cut),
-                false => Cut::StartAnewAt(leader_log_start_offset),
+                true => Truncation::To(cut),
+                false => Truncation::FullyAndStartAt(leader_log_start_offset),
             })
         })
         .await
@@ -167,66 +225,13 @@ impl Partition {
         if leader_log_start_offset < Offset(0) {
             return Taken::Nothing;
         }
-        self.cut(asked, now, move |state| {
+        self.truncate(asked, now, move |state| {
             match out_of_range(state.replica.log(), leader_log_start_offset) {
-                OutOfRange::StartAnewAt(offset) => Some(Cut::StartAnewAt(offset)),
+                OutOfRange::StartAnewAt(offset) => Some(Truncation::FullyAndStartAt(offset)),
                 OutOfRange::AskAgain => None,
             }
         })
         .await
-    }
-
-    async fn cut(
-        self: &Arc<Self>,
-        asked: FetchPosition,
-        now: Timestamp,
-        decide: impl FnOnce(&State) -> Option<Cut> + Send + 'static,
-    ) -> Taken {
-        let done = self.blocking(move |partition| {
-            let mut state = partition.state();
-            if !state.is_in_use() || !state.replica.may_take(&asked) {
-                return Taken::Done;
-            }
-            let Some(cut) = decide(&state) else {
-                warn!(partition = %partition.name, ?asked, "the leader's log is another, and it isn't known where");
-                return Taken::Nothing;
-            };
-            let (before, high_watermark) = (state.replica.log(), state.replica.high_watermark());
-            if let Err(fault) = state.cut(cut, now) {
-                partition.fault(&mut state, &fault);
-                return Taken::Nothing;
-            }
-            let after = state.replica.log();
-            info!(
-                partition = %partition.name,
-                leader_epoch = %asked.leader_epoch,
-                from = %before.log_end_offset,
-                to = %after.log_end_offset,
-                log_start_offset = %after.log_start_offset,
-                "truncated"
-            );
-            // What the leader has deleted as too old isn't lost. After a crash more was committed than is known.
-            let (Cut::To(offset) | Cut::StartAnewAt(offset)) = cut;
-            let may_lack_some = |assignment: &Assignment| assignment.is_recovering;
-            let committed_end = match state.assignment.as_ref().is_some_and(may_lack_some) {
-                true => before.log_end_offset,
-                false => high_watermark,
-            };
-            let had_records = before.log_start_offset < before.log_end_offset;
-            if had_records && offset < committed_end {
-                warn!(
-                    name: crate::log_bursts::DATA_LOSS,
-                    partition = %partition.name,
-                    leader_epoch = %asked.leader_epoch,
-                    from = %offset,
-                    to = %before.log_end_offset,
-                    high_watermark = %high_watermark,
-                    "records are lost that may have been acknowledged: the leader doesn't have them"
-                );
-            }
-            Taken::Done
-        });
-        done.await.unwrap_or(Taken::Nothing)
     }
 
     /// Asks for a sync, if what was appended may not be acknowledged before. Returns whether it may not. One
@@ -259,11 +264,4 @@ impl Partition {
             ended.await;
         }
     }
-}
-
-/// How to cut a log.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Cut {
-    To(Offset),
-    StartAnewAt(Offset),
 }

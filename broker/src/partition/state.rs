@@ -4,19 +4,20 @@ use std::{sync::Arc, time::Duration};
 
 use metadata::config::TopicConfig;
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp, api::fetch::PartitionData, bug, records::BatchHeader,
+    ErrorCode, LeaderEpoch, Offset, Timestamp, api::fetch::PartitionData, records::BatchHeader,
 };
 use replica::{
-    Advance, Assignment, LogOffsets, ProducerStates, Replica, ReplicaConfig, Role, Transition,
+    Advance, Assignment, FetchPosition, LogOffsets, ProducerStates, Replica, ReplicaConfig, Role,
+    Transition,
 };
-use storage::{Log, LogConfig, SyncJob};
+use storage::{DeletionJob, Log, LogConfig, RollJob, SyncJob};
 use tokio::{sync::Notify, time::Instant};
 
 use super::{
-    FetchedBatches, Sight, ack_queue::AckQueue, fetch_waiter::FetchWaiters, following::Cut,
-    unseen_batches::UnseenBatches,
+    Sight, ack_queue::AckQueue, fetch_waiter::FetchWaiters, queued_appends::QueuedAppends,
+    truncation::Truncation, unseen_batches::UnseenBatches,
 };
-use crate::{log_dirs::Rebuilt, witness::Event};
+use crate::witness::Event;
 
 #[derive(Debug)]
 pub(crate) struct State {
@@ -25,6 +26,9 @@ pub(crate) struct State {
     pub(crate) config: Arc<TopicConfig>,
     /// What the controller decided last.
     pub(super) assignment: Option<Assignment>,
+    /// The latest assignment that arrived during a truncation.
+    pub(super) deferred_assignment: Option<Assignment>,
+    pub(super) queued: QueuedAppends,
     pub(super) sight: Sight,
     pub(super) acks: AckQueue,
     /// Consumers' fetches, which wait for the high watermark.
@@ -69,6 +73,8 @@ impl State {
             log,
             config,
             assignment: None,
+            deferred_assignment: None,
+            queued: QueuedAppends::default(),
             sight,
             acks: AckQueue::default(),
             consumers: FetchWaiters::default(),
@@ -89,7 +95,22 @@ impl State {
         self.opened_at.elapsed()
     }
 
-    /// Writes a producer's batch at the log's end, and tells the replica.
+    /// See [`Log::begin_roll_for`].
+    pub(super) fn begin_roll_for(
+        &mut self,
+        headers: &[BatchHeader],
+        now: Timestamp,
+    ) -> Option<RollJob> {
+        let producers = self.replica.producers();
+        self.log.begin_roll_for(headers, now, || producers.entries().collect())
+    }
+
+    /// See [`Log::begin_roll`].
+    pub(super) fn begin_roll(&mut self, now: Timestamp) -> Option<RollJob> {
+        self.log.begin_roll(now, self.replica.producers().entries().collect())
+    }
+
+    /// Writes a producer's batch at the end of a log that [`Log::can_append`] it, and updates the replica.
     pub(super) fn write(
         &mut self,
         batch: &[u8],
@@ -106,26 +127,34 @@ impl State {
         Ok(())
     }
 
-    /// Takes what a leader answered: its batches first, then how far it has got with them.
-    pub(super) fn take_fetched(
+    /// Whether the response to a fetch from this position still applies.
+    pub(super) fn may_take(&self, position: &FetchPosition) -> bool {
+        self.is_in_use() && !self.log.is_truncating() && self.replica.may_take(position)
+    }
+
+    /// Writes fetched batches at the end of a log that [`Log::can_append`] them, and updates the replica.
+    pub(super) fn write_fetched(
         &mut self,
-        fetched: &FetchedBatches,
-        data: &PartitionData,
+        bytes: &[u8],
+        headers: &[BatchHeader],
         now: Timestamp,
     ) -> Result<(), storage::Error> {
-        let bytes_max = usize::try_from(self.config.segment_bytes).unwrap_or(usize::MAX);
-        for (bytes, headers) in fetched.runs(bytes_max) {
-            let producers = self.replica.producers();
-            self.log.append_fetched(bytes, headers, now, || producers.entries().collect())?;
-            for header in headers {
-                let appended = self.replica.appended(header, None);
-                self.saw_appended(header, false);
-                self.advanced(appended.advance);
-            }
+        let producers = self.replica.producers();
+        self.log.append_fetched(bytes, headers, now, || producers.entries().collect())?;
+        for header in headers {
+            let appended = self.replica.appended(header, None);
+            self.saw_appended(header, false);
+            self.advanced(appended.advance);
         }
-        if !fetched.is_empty() {
-            self.unsynced_since.get_or_insert_with(Instant::now);
-        }
+        self.unsynced_since.get_or_insert_with(Instant::now);
+        Ok(())
+    }
+
+    /// Applies the high watermark and log start offset of a fetch response, after its batches.
+    pub(super) fn take_leader_offsets(
+        &mut self,
+        data: &PartitionData,
+    ) -> Result<(), storage::Error> {
         self.leader_high_watermark = Some(data.high_watermark);
         let advance = self.replica.leader_high_watermark(data.high_watermark);
         self.advanced(advance);
@@ -144,32 +173,19 @@ impl State {
         self.sight.saw(&Event::Appended { header, as_leader, leader_epoch });
     }
 
-    /// Cuts the log, and rebuilds from what is left of it what is known of producers. Where a full
-    /// disk has no room for that, it can be tried again.
-    pub(super) fn cut(&mut self, cut: Cut, now: Timestamp) -> Result<(), storage::Error> {
-        let start = self.log.log_start_offset();
-        let cut = self.without_holes(cut);
-        let from = match cut {
-            Cut::To(offset) => offset,
-            Cut::StartAnewAt(_) => start,
+    /// Returns the working copy of the log to truncate.
+    pub(super) fn begin_truncation(&mut self, truncation: Truncation) -> Log {
+        let from = match truncation {
+            Truncation::To(offset) => offset,
+            Truncation::FullyAndStartAt(_) => self.log.log_start_offset(),
         };
         self.sight.saw(&Event::Truncating { from });
-        let mut producers = Rebuilt::default();
-        let is_cut = match cut {
-            Cut::To(offset) => self.log.truncate_to(offset, now).map(drop),
-            Cut::StartAnewAt(offset) => self.log.truncate_fully_and_start_at(offset, now),
-        };
-        let leader_epoch = self.replica.leader_epoch();
-        let is_cut = is_cut.and_then(|()| self.log.follow_on(leader_epoch));
-        let is_untouched = is_cut.as_ref().is_err_and(|fault| self.log.can_be_cut_later(fault));
-        if let Err(fault) = is_cut.and_then(|()| self.log.replay_producers(&mut producers)) {
-            if !is_untouched {
-                // What is left of it only opening it anew tells.
-                self.take_offline();
-            }
-            return Err(fault);
-        }
-        let states = if bug!(T4) { ProducerStates::new() } else { producers.states };
+        self.log.begin_truncation()
+    }
+
+    /// Updates the replica after a truncation, with the producer state of the remaining log.
+    pub(super) fn truncated(&mut self, states: ProducerStates) {
+        let start = self.replica.log().log_start_offset;
         self.replica.truncated(log_offsets(&self.log), states);
         self.sight.saw(&Event::Truncated { log_end_offset: self.log.log_end_offset() });
         let log_start_offset = self.log.log_start_offset();
@@ -177,21 +193,20 @@ impl State {
             self.sight.saw(&Event::LogStartMoved { log_start_offset });
         }
         self.show_high_watermark();
-        Ok(())
     }
 
     /// Compaction may have dropped records here for later ones that are now to be cut off; the leader still
     /// has those that were dropped. It goes by records below the high watermark alone, which nobody's log
     /// is cut below but after an unclean election: a compacted log begins anew then. Also where the last
     /// segment alone is cut, which no cleaner has touched: what was copied of a leader may lack the same.
-    fn without_holes(&self, cut: Cut) -> Cut {
-        match cut {
-            Cut::To(offset)
+    pub(super) fn without_holes(&self, truncation: Truncation) -> Truncation {
+        match truncation {
+            Truncation::To(offset)
                 if self.config.cleanup_policy.compact && offset < self.replica.high_watermark() =>
             {
-                Cut::StartAnewAt(offset.min(self.log.log_start_offset()))
+                Truncation::FullyAndStartAt(offset.min(self.log.log_start_offset()))
             }
-            cut => cut,
+            truncation => truncation,
         }
     }
 
@@ -291,7 +306,7 @@ impl State {
     /// Takes a decision of the controller: the role first, then the log's epochs, before anything
     /// can be appended in the new one. Returns whether it's newer than what was known.
     pub(super) fn assign(&mut self, assignment: &Assignment) -> bool {
-        let known = self.replica.partition_epoch();
+        let (known, leader_epoch) = (self.replica.partition_epoch(), self.replica.leader_epoch());
         let assigned = self.replica.assign(assignment, self.age());
         if self.replica.partition_epoch() == known {
             return false;
@@ -301,13 +316,8 @@ impl State {
         if let Transition::LeaderEpochStarted { leader_epoch, start_offset } = assigned.transition {
             self.log.assign_epoch(leader_epoch, start_offset);
         }
-        // KIP-101: a follower keeps what is above its high watermark, which may be behind. What of it
-        // isn't the leader's, the leader's epochs will tell.
-        if bug!(R1) && matches!(assigned.transition, Transition::Following { leader: Some(_), .. })
-        {
-            let cut = Cut::To(self.replica.high_watermark());
-            // Its machine may be going down: that fails it, and is no bug.
-            self.cut(cut, Timestamp(0)).ok();
+        if self.replica.leader_epoch() != leader_epoch || self.replica.leader().is_err() {
+            self.queued.clear();
         }
         if assigned.transition != Transition::None {
             // Whoever waits at a leader that is none any more has to look elsewhere.
@@ -335,15 +345,20 @@ impl State {
         self.log.epoch_end_offset(epoch).unwrap_or((LeaderEpoch(-1), Offset(-1)))
     }
 
-    /// Deletes old segments, none that reaches beyond an offset. Returns how many.
-    pub(super) fn retain(&mut self, now: Timestamp, end: Offset) -> Result<usize, storage::Error> {
-        let high_watermark = self.replica.high_watermark().min(end);
-        let producers = self.replica.producers();
-        let snapshot = || producers.entries().collect();
-        let deleted = self.log.delete_old_segments(now, high_watermark, snapshot);
-        // Some may be gone before one can't be deleted.
+    /// See [`Log::begin_deletion`].
+    pub(super) fn begin_deletion(
+        &mut self,
+        now: Timestamp,
+        high_watermark: Offset,
+    ) -> Result<Option<DeletionJob>, storage::Error> {
+        let job = self.log.begin_deletion(now, high_watermark)?;
         self.log_start_moved();
-        deleted
+        Ok(job)
+    }
+
+    /// Whether the log's files may be changed. After a failure, only recovery understands them.
+    pub(super) fn is_writable(&self) -> bool {
+        self.is_in_use() && !self.is_offline()
     }
 
     /// Whether the log's files are still this partition's.
@@ -372,16 +387,11 @@ impl State {
             self.sight.saw(&Event::Closed);
         }
         self.replica.failed();
+        self.queued.clear();
         self.acks.fail(error);
         self.consumers.wake_all();
         self.followers.wake_all();
         self.sync_ended.notify_waiters();
-    }
-
-    /// Closes the log for good, so that opening it needs no recovery.
-    pub(super) fn close(&mut self) -> Result<(), storage::Error> {
-        let producers: Vec<_> = self.replica.producers().entries().collect();
-        self.log.close(&producers)
     }
 
     /// Something that isn't an append here moved the high watermark, or may have.

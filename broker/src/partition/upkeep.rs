@@ -1,19 +1,20 @@
-//! What is done to a partition's log besides appending and reading: syncs, retention, closing and
-//! deleting.
+//! Syncing, closing and deleting a partition's log, and how all work that waits for the device is run.
 //!
-//! One of these at a time: a sync that is under way knows files by their names, and a topic that is
-//! deleted and created again has the same ones. Who takes the log out of use waits for it, and
-//! afterwards nothing here touches the files any more.
+//! One piece of upkeep runs at a time: a sync knows files by their names, and a topic that is deleted
+//! and created again has the same ones. Closing and deletion wait for it, and afterwards nothing here
+//! touches the files.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
-use protocol::{ErrorCode, Offset, Timestamp, Uuid, api::delete_records::HIGH_WATERMARK};
-use storage::{Removal, SyncJob};
-use tokio::{sync::OwnedMutexGuard, time::Instant};
+use protocol::{ErrorCode, Timestamp, Uuid};
+use storage::{AgeLookup, DeletedFiles, Log, Removal, SyncJob};
+use tokio::{
+    sync::{MutexGuard, OwnedMutexGuard},
+    time::Instant,
+};
 use tracing::{error, info};
 
-use super::Partition;
-
+use super::{Partition, State};
 use crate::blocking;
 
 /// A sync that has begun. No other upkeep of the partition begins before it is finished.
@@ -47,95 +48,72 @@ impl Sync {
 }
 
 impl Partition {
-    /// Begins to sync what was appended so far. `None` if there is nothing to sync.
-    pub(crate) async fn begin_sync(self: &Arc<Self>) -> Option<Sync> {
-        let turn = Arc::clone(&self.upkeep).lock_owned().await;
+    /// Begins to sync the appended records. `None` if there are none to sync, or if other upkeep is in
+    /// progress: the partition then syncs by itself afterwards, and holds up no other partition's sync.
+    pub(crate) fn try_begin_sync(self: &Arc<Self>) -> Option<Sync> {
+        if let Ok(upkeep) = Arc::clone(&self.upkeep).try_lock_owned() {
+            return self.begin_sync(upkeep);
+        }
+        if !self.is_sync_waiting.swap(true, Ordering::AcqRel) {
+            tokio::spawn(Arc::clone(self).sync_after_upkeep());
+        }
+        None
+    }
+
+    async fn sync_after_upkeep(self: Arc<Self>) {
+        let upkeep = Arc::clone(&self.upkeep).lock_owned().await;
+        self.is_sync_waiting.store(false, Ordering::Release);
+        if let Some(sync) = self.begin_sync(upkeep)
+            && let Some((result, sync)) = self.on_pool(move || (sync.run(), sync)).await
+        {
+            sync.finish(result);
+            self.log_dir.checkpoint_soon();
+        }
+    }
+
+    fn begin_sync(self: &Arc<Self>, upkeep: OwnedMutexGuard<()>) -> Option<Sync> {
         let mut state = self.state();
-        // What a fault has left half done only recovery understands.
-        if !state.is_in_use() || state.is_offline() {
+        if !state.is_writable() {
             return None;
         }
         let job = state.begin_sync()?;
-        Some(Sync { partition: Arc::clone(self), job, _turn: turn })
-    }
-
-    /// Deletes old segments.
-    pub(crate) async fn retain(self: &Arc<Self>, now: Timestamp) {
-        let mut deleted = 0;
-        // What comes meanwhile may be as old: it's for the next time, and others have their turn.
-        let end = self.state().replica.high_watermark();
-        // Some at a time: who reads, writes or syncs has a turn in between.
-        while let Some(segments @ 1..) =
-            self.blocking(move |partition| partition.delete_some(now, end)).await
-        {
-            deleted += segments;
-        }
-        if deleted > 0 {
-            info!(partition = %self.name, segments = deleted, "old segments deleted");
-        }
-    }
-
-    /// Begins the log at an offset or later, as its leader; [`HIGH_WATERMARK`] = behind all that is committed. Returns
-    /// where. The files are deleted with those that are too old.
-    ///
-    /// Errors: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR; OFFSET_OUT_OF_RANGE beyond what is committed,
-    /// POLICY_VIOLATION where records are never deleted.
-    pub(crate) fn delete_records(&self, before: Offset) -> Result<Offset, ErrorCode> {
-        let mut state = self.state();
-        if !state.is_in_use() {
-            return Err(ErrorCode::NotLeaderOrFollower);
-        }
-        state.replica.leader()?;
-        let policy = state.config.cleanup_policy;
-        if policy.compact && !policy.delete {
-            return Err(ErrorCode::PolicyViolation);
-        }
-        let committed = state.replica.high_watermark();
-        let before = if before == HIGH_WATERMARK { committed } else { before };
-        if !(Offset(0)..=committed).contains(&before) {
-            return Err(ErrorCode::OffsetOutOfRange);
-        }
-        let begun = state.begin_at(before);
-        begun.map_err(|fault| self.fault(&mut state, &fault))?;
-        Ok(before)
-    }
-
-    fn delete_some(&self, now: Timestamp, end: Offset) -> usize {
-        let mut state = self.state();
-        if !state.is_in_use() || state.is_offline() {
-            return 0;
-        }
-        state.retain(now, end).unwrap_or_else(|fault| {
-            self.fault(&mut state, &fault);
-            0
-        })
+        Some(Sync { partition: Arc::clone(self), job, _turn: upkeep })
     }
 
     /// Takes the log out of use and closes it: everything is synced. Returns whether opening it
     /// needs no recovery.
     pub(crate) async fn close(self: &Arc<Self>) -> bool {
-        let closed = self.blocking(|partition| {
-            let mut state = partition.state();
-            // What a fault or a bug took offline is for recovery to look at.
-            if !state.is_in_use() || state.is_offline() {
-                return false;
-            }
-            let closed = state.close();
-            state.retire(ErrorCode::NotLeaderOrFollower);
-            if let Err(fault) = &closed {
+        let closed = self.run_to_completion(async |partition: Arc<Self>| {
+            let _exclusive = partition.exclusive().await;
+            let (mut log, producers) = {
+                let mut state = partition.state();
+                if !state.is_writable() {
+                    return None;
+                }
+                let producers: Vec<_> = state.replica.producers().entries().collect();
+                state.retire(ErrorCode::NotLeaderOrFollower);
+                (state.log.working_copy(), producers)
+            };
+            let closed = partition.on_pool(move || log.close(&producers)).await?;
+            let log_error = |fault: &storage::Error| {
                 error!(partition = %partition.name, error = %fault, "log not closed");
-            }
-            closed.is_ok()
+            };
+            closed.inspect_err(log_error).ok()
         });
-        closed.await.unwrap_or(false)
+        closed.await.is_some()
     }
 
-    /// Takes the log out of use and deletes it. Nobody waits for it any more. Returns what removes its files.
+    /// Takes the log out of use and deletes it; its waiters fail. Returns the job that removes its files.
     pub(crate) async fn delete(self: &Arc<Self>, unique: Uuid) -> Option<Removal> {
-        let deleted = self.blocking(move |partition| {
-            let mut state = partition.state();
-            state.retire(ErrorCode::UnknownTopicOrPartition);
-            match partition.log_dir.delete(&state.log, unique) {
+        let deleted = self.run_to_completion(async move |partition: Arc<Self>| {
+            let _exclusive = partition.exclusive().await;
+            {
+                let mut state = partition.state();
+                state.retire(ErrorCode::UnknownTopicOrPartition);
+                state.log.close_files();
+            }
+            let (log_dir, name) = (Arc::clone(&partition.log_dir), partition.name.clone());
+            match partition.on_pool(move || log_dir.delete(&name, unique)).await? {
                 Ok(removal) => {
                     info!(partition = %partition.name, "deleted");
                     Some(removal)
@@ -146,14 +124,14 @@ impl Partition {
                 }
             }
         });
-        deleted.await.flatten()
+        deleted.await
     }
 
-    /// Notes the high watermark for the next checkpoint; not when the log is deleted, whose name another topic's
-    /// may have by then.
+    /// Notes the high watermark for the next checkpoint. Not for a deleted log, whose name may be another
+    /// topic's by then; nor during a truncation, which lowers the checkpoint.
     pub(crate) fn note_high_watermark(&self) {
         let state = self.state();
-        if state.is_in_use() {
+        if state.is_in_use() && !state.log.is_truncating() {
             self.log_dir.note_high_watermark(&self.name, state.replica.high_watermark());
         }
     }
@@ -173,23 +151,72 @@ impl Partition {
         state.is_overdue(now) || state.is_acknowledgement_pending()
     }
 
-    /// Does one piece of upkeep on the blocking pool, when it's its turn. A bug in it takes this
-    /// replica offline and nothing else: then there is no result.
-    pub(super) async fn blocking<T: Send + 'static>(
+    /// Waits until no other job works on the log, and keeps it so.
+    pub(super) async fn exclusive(&self) -> [MutexGuard<'_, ()>; 2] {
+        [self.upkeep.lock().await, self.rolling.lock().await]
+    }
+
+    /// Runs the steps of a job on their own task, so that a caller that is cancelled leaves nothing half done.
+    pub(super) async fn run_to_completion<T, Steps>(
         self: &Arc<Self>,
-        work: impl FnOnce(&Self) -> T + Send + 'static,
+        steps: impl FnOnce(Arc<Self>) -> Steps,
+    ) -> Option<T>
+    where
+        T: Send + 'static,
+        Steps: Future<Output = Option<T>> + Send + 'static,
+    {
+        self.or_offline(tokio::spawn(steps(Arc::clone(self))).await)?
+    }
+
+    /// Runs device work on the blocking pool. The work must not take the state lock.
+    pub(super) async fn on_pool<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        let turn = Arc::clone(&self.upkeep).lock_owned().await;
-        let partition = Arc::clone(self);
-        // It has its turn until it's done, also if nobody waits for it any more.
-        let done = blocking::begin(move || {
-            let _turn = turn;
-            work(&partition)
-        });
-        let done = done.await;
-        if done.is_err() {
-            self.bug("a bug in the upkeep of its log");
+        self.or_offline(blocking::begin(work).await)
+    }
+
+    /// A panic takes this replica offline and nothing else: then there is no result.
+    fn or_offline<T, Panic>(&self, joined: Result<T, Panic>) -> Option<T> {
+        joined.inspect_err(|_| self.bug("a job on its log panicked")).ok()
+    }
+
+    /// Reports a storage error, and returns `None` for it.
+    pub(super) fn or_fault<T>(&self, result: Result<T, storage::Error>) -> Option<T> {
+        result.map_err(|fault| self.fault(&mut self.state(), &fault)).ok()
+    }
+
+    /// Calls `decide` under the state lock, once the segment ages that `lookup` selects are in memory.
+    /// `None` after a failure, or if the log is out of use. The caller holds `upkeep`.
+    pub(super) async fn with_segment_ages<T>(
+        &self,
+        lookup: fn(&Log) -> Option<AgeLookup>,
+        decide: impl FnOnce(&mut State) -> Result<T, storage::Error>,
+    ) -> Option<T> {
+        loop {
+            let lookup = {
+                let mut state = self.state();
+                if !state.is_writable() {
+                    return None;
+                }
+                let Some(lookup) = lookup(&state.log) else {
+                    let decided = decide(&mut state);
+                    drop(state);
+                    return self.or_fault(decided);
+                };
+                lookup
+            };
+            let (result, lookup) = self.on_pool(move || (lookup.run(), lookup)).await?;
+            self.or_fault(result)?;
+            self.state().log.finish_age_lookup(&lookup);
         }
-        done.ok()
+    }
+
+    /// Closes deleted segments on the blocking pool, and removes their files after `file.delete.delay.ms`.
+    pub(super) async fn delete_later(&self, close: impl FnOnce() -> DeletedFiles + Send + 'static) {
+        let delay = self.state().config.file_delete_delay;
+        if let Some(files) = self.on_pool(close).await {
+            self.log_dir.delete_later(files, delay).await;
+        }
     }
 }

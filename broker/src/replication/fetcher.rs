@@ -18,13 +18,13 @@ use std::{
 
 use client::{Connection, ConnectionOptions, warnings::Warnings};
 use protocol::{
-    BrokerId, ErrorCode, LeaderEpoch, Message as _,
+    BrokerId, ErrorCode, LeaderEpoch, Message as _, Timestamp,
     api::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState, StalledPartition},
 };
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
-use super::{Key, roster::Roster, session::Session};
+use super::{Key, pending_writes::PendingWrites, roster::Roster, session::Session};
 use crate::{
     broker::Broker,
     partition::{FollowerFetch, NoFetch, Partition, Stall, Taken},
@@ -55,6 +55,16 @@ pub(super) struct Fetcher {
     held_back: BTreeMap<Key, HeldBack>,
     /// To be reported with the next request.
     stalls: BTreeMap<Key, Stall>,
+    /// Their partitions are left out of fetches.
+    pending: PendingWrites<Fetched>,
+}
+
+/// The fetch that a partition's response belongs to.
+struct Fetched {
+    partition: Arc<Partition>,
+    leader_epoch: LeaderEpoch,
+    /// Whether the leader responded without an error.
+    is_served: bool,
 }
 
 /// A partition whose last fetch came to nothing.
@@ -88,12 +98,16 @@ impl Fetcher {
             warnings: Warnings::default(),
             held_back: BTreeMap::new(),
             stalls: BTreeMap::new(),
+            pending: PendingWrites::new(),
         }
     }
 
     /// Goes on for ever.
     pub(super) async fn run(mut self) {
         loop {
+            for (key, fetched, taken) in self.pending.finished().await {
+                self.taken(key, fetched, taken);
+            }
             let (wanted, next_try) = self.wanted();
             let is_idle = wanted.is_empty() && self.stalls.is_empty();
             if is_idle && next_try.is_none() {
@@ -119,6 +133,10 @@ impl Fetcher {
             self.held_back.clear(); // Of partitions that have left, mostly.
         }
         for (key, partition) in roster {
+            if self.pending.contains(&key) {
+                tries.push(now + FIRST_BACKOFF);
+                continue;
+            }
             let fetch = match partition.follower_fetch(self.leader) {
                 Ok(fetch) => fetch,
                 Err(NoFetch::Unsynced) => {
@@ -273,34 +291,47 @@ impl Fetcher {
                 continue; // Whoever answers twice is heard once.
             }
             turn.give_way().await;
-            let (leader_epoch, is_served) =
-                (asked.position.leader_epoch, data.error_code.is_none());
-            match self.take_one(partition, &asked, data).await {
-                Taken::Done => drop(self.held_back.remove(&key)),
-                Taken::Nothing => {
-                    self.hold_back(key, leader_epoch);
-                    // After an error of the leader's, the fault is not this replica's.
-                    if is_served {
-                        self.stalls.insert(key, partition.append_stall(leader_epoch));
-                    }
-                }
+            let fetched = Fetched {
+                partition: Arc::clone(partition),
+                leader_epoch: asked.position.leader_epoch,
+                is_served: data.error_code.is_none(),
+            };
+            let now = self.broker.doors.clock.now();
+            let write = Self::take_one(Arc::clone(partition), asked, data, now);
+            if let Some((fetched, taken)) = self.pending.run(key, fetched, Box::pin(write)).await {
+                unsynced.extend(self.taken(key, fetched, taken));
             }
-            if partition.needs_sync() {
-                unsynced.push(Arc::clone(partition));
-            }
+        }
+        for (key, fetched, taken) in self.pending.finished().await {
+            unsynced.extend(self.taken(key, fetched, taken));
         }
         for partition in unsynced {
             partition.until_synced().await;
         }
     }
 
+    /// Handles the result of a partition's response. Returns the partition if its next fetch waits for a sync.
+    fn taken(&mut self, key: Key, fetched: Fetched, taken: Taken) -> Option<Arc<Partition>> {
+        let Fetched { partition, leader_epoch, is_served } = fetched;
+        match taken {
+            Taken::Done => drop(self.held_back.remove(&key)),
+            Taken::Nothing => {
+                self.hold_back(key, leader_epoch);
+                // After an error of the leader's, the fault is not this replica's.
+                if is_served {
+                    self.stalls.insert(key, partition.append_stall(leader_epoch));
+                }
+            }
+        }
+        partition.needs_sync().then_some(partition)
+    }
+
     async fn take_one(
-        &self,
-        partition: &Arc<Partition>,
-        asked: &FollowerFetch,
+        partition: Arc<Partition>,
+        asked: FollowerFetch,
         data: PartitionData,
+        now: Timestamp,
     ) -> Taken {
-        let now = self.broker.doors.clock.now();
         match data.error_code {
             ErrorCode::None => partition.take_fetched(&asked.position, data, now).await,
             ErrorCode::OffsetOutOfRange => {
@@ -308,7 +339,7 @@ impl Fetcher {
             }
             // One of the two hasn't heard of an election yet, or the leader is in trouble.
             error => {
-                debug!(partition = %partition.name(), leader = %self.leader, %error, "not fetched");
+                debug!(partition = %partition.name(), leader = %asked.position.leader, %error, "not fetched");
                 Taken::Nothing
             }
         }

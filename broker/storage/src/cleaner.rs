@@ -5,8 +5,8 @@
 //! each key was written last. Then it writes the log anew from its start, in groups of segments, and
 //! leaves out what was written again later. Offsets, order, producers and codecs stay as they are.
 //!
-//! The partition's lock is needed twice, and for moments only: [`Log::to_clean`](crate::Log::to_clean)
-//! tells what there is to clean, and [`Log::replace_segments`](crate::Log::replace_segments) puts a
+//! The partition's lock is needed for moments only: [`Log::to_clean`](crate::Log::to_clean)
+//! tells what there is to clean, and a [`SwapJob`](crate::SwapJob) puts a
 //! cleaned segment in the place of its originals. In between, the caller decides the pace: every
 //! [`Cleaner::step`] does a bounded piece of work.
 

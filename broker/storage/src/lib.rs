@@ -3,12 +3,14 @@
 mod clean_shutdown;
 mod cleaner;
 mod config;
+mod deleted_files;
 pub mod disk;
 mod error;
 mod leader_epoch_checkpoint;
 mod log;
 mod log_dir;
 mod meta_properties;
+mod no_wait;
 mod offset_checkpoint;
 mod offset_index;
 mod partition_metadata;
@@ -25,9 +27,14 @@ mod txn_index;
 
 pub use cleaner::{CleanedSegment, Cleaner, CleanerStep, LogToClean};
 pub use config::LogConfig;
+pub use deleted_files::DeletedFiles;
 pub use error::Error;
 pub use leader_epoch_checkpoint::EpochEntry;
-pub use log::{FirstBatch, Log, Slice, SyncJob, TimestampOffset, TimestampSearch};
+pub use log::{
+    AgeLookup, DeletionJob, FirstBatch, Log, RollJob, Slice, SwapJob, SyncJob, TimestampOffset,
+    TimestampSearch,
+};
 pub use log_dir::{LogDir, Removal};
 pub use meta_properties::MetaProperties;
+pub use no_wait::NoWaitScope;
 pub use replay::Replay;

@@ -1,8 +1,8 @@
 //! One partition's log: a chain of segments, of which the last is appended to.
 //!
-//! A `Log` is a value with one owner, which the broker keeps under its partition's lock. Work that
-//! waits for the device is taken out of that lock: reading ([`Slice`]), searching by timestamp
-//! ([`TimestampSearch`]) and syncing ([`SyncJob`]) are prepared under the lock and run outside it.
+//! A `Log` is a value with one owner, which the broker keeps under its partition lock. Work that
+//! waits for the device is prepared under that lock, run outside it, and finished under it again.
+//! The README lists the steps.
 
 mod append;
 mod cleaning;
@@ -10,6 +10,8 @@ mod places;
 mod read;
 mod recovery;
 mod retention;
+mod roll;
+mod segment_age;
 mod swap;
 mod sync;
 mod timestamp;
@@ -31,7 +33,11 @@ use crate::{
     segment_file::SegmentFile,
 };
 
+pub use cleaning::SwapJob;
 pub use read::{FirstBatch, Slice};
+pub use retention::DeletionJob;
+pub use roll::RollJob;
+pub use segment_age::AgeLookup;
 pub(crate) use swap::remove_cleaned;
 pub use sync::SyncJob;
 pub use timestamp::{TimestampOffset, TimestampSearch};
@@ -62,6 +68,10 @@ pub struct Log {
     truncations: Arc<AtomicU64>,
     /// Whether a truncation has begun to remove records, and hasn't ended.
     is_cut_in_part: bool,
+    /// Whether a [`RollJob`] is in progress.
+    is_rolling: bool,
+    /// Whether a working copy is being truncated, so that the files may not match this log.
+    is_truncating: bool,
 }
 
 /// The changes to the partition's directory, counted.
@@ -100,7 +110,39 @@ impl Log {
             names: Names::default(),
             truncations: Arc::default(),
             is_cut_in_part: false,
+            is_rolling: false,
+            is_truncating: false,
         }
+    }
+
+    /// A copy that shares this log's files, to [`Log::close`] outside the partition lock. This log
+    /// must not be changed afterwards.
+    ///
+    /// # Panics
+    /// If a roll or a truncation is in progress.
+    #[must_use]
+    pub fn working_copy(&self) -> Self {
+        assert!(!self.is_rolling && !self.is_truncating, "another job is changing the log");
+        Self {
+            dir: Arc::clone(&self.dir),
+            path: self.path.clone(),
+            topic_partition: self.topic_partition.clone(),
+            config: self.config.clone(),
+            segments: self.segments.clone(),
+            epochs: self.epochs.clone(),
+            epochs_written: self.epochs_written.clone(),
+            snapshots: self.snapshots.clone(),
+            snapshots_unsynced: self.snapshots_unsynced.clone(),
+            truncations: Arc::clone(&self.truncations),
+            ..*self
+        }
+    }
+
+    /// Drops the file handles of a log that is about to be deleted. The last close of an unlinked
+    /// file frees its blocks, and must not be left to the thread that happens to drop the log.
+    pub fn close_files(&mut self) {
+        self.segments.values_mut().for_each(Segment::close_files);
+        self.snapshots_unsynced.clear();
     }
 
     /// Whose log this is.
@@ -264,27 +306,36 @@ impl Log {
     /// sync; a torn snapshot is recognised.
     fn write_snapshot(&mut self, producers: &[ProducerStateEntry]) -> Result<(), Error> {
         let offset = self.log_end_offset;
-        let file = SegmentFile::writable(&self.dir, self.snapshot_path(offset));
-        file.truncate(0)?;
-        file.append(&producer_snapshot::encode(producers), 0)?;
+        let file = write_snapshot_file(&self.dir, self.snapshot_path(offset), producers)?;
         self.snapshots.insert(offset);
         self.snapshots_unsynced.push(file);
         self.names.changed += 1;
-        self.remove_snapshots(|log, at| at != offset && !log.segments.contains_key(&at))
+        self.remove_snapshots(Self::is_snapshot_obsolete)
     }
 
-    /// Removes the producer snapshots that `which` picks. Kafka keeps the newest, and one per
-    /// segment: where a log may be cut.
+    /// Kafka keeps the snapshot at the log end offset, and one per segment for truncations.
+    fn is_snapshot_obsolete(&self, offset: Offset) -> bool {
+        offset != self.log_end_offset && !self.segments.contains_key(&offset)
+    }
+
+    fn snapshots_where(&self, which: impl Fn(&Self, Offset) -> bool) -> Vec<Offset> {
+        self.snapshots.iter().copied().filter(|offset| which(self, *offset)).collect()
+    }
+
+    /// Removes the producer snapshots that `which` picks.
     fn remove_snapshots(&mut self, which: impl Fn(&Self, Offset) -> bool) -> Result<(), Error> {
-        let removed: Vec<Offset> =
-            self.snapshots.iter().copied().filter(|offset| which(self, *offset)).collect();
-        for offset in removed {
-            let path = self.snapshot_path(offset);
-            self.remove_file(&path)?;
-            self.snapshots.remove(&offset);
-            self.snapshots_unsynced.retain(|file| file.path() != path);
+        for offset in self.snapshots_where(which) {
+            self.remove_file(&self.snapshot_path(offset))?;
+            self.forget_snapshot(offset);
         }
         Ok(())
+    }
+
+    /// Forgets a producer snapshot whose file is gone.
+    fn forget_snapshot(&mut self, offset: Offset) {
+        let path = self.snapshot_path(offset);
+        self.snapshots.remove(&offset);
+        self.snapshots_unsynced.retain(|file| file.path() != path);
     }
 
     /// Removes a file, if it is there.
@@ -301,12 +352,10 @@ impl Log {
     /// Removes all files of a segment that is no longer in the chain, the log file first: the others
     /// mean nothing without it, and are removed when the log is opened.
     fn remove_segment_files(&mut self, segment: &Segment) -> Result<(), Error> {
-        let paths: Vec<PathBuf> = segment.paths().collect();
-        for path in &paths {
-            self.remove_file(path)?;
-            self.snapshots_unsynced.retain(|file| file.path() != path);
+        for path in segment.paths() {
+            self.remove_file(&path)?;
         }
-        self.snapshots.remove(&segment.base_offset);
+        self.forget_snapshot(segment.base_offset);
         Ok(())
     }
 
@@ -320,5 +369,19 @@ impl Log {
     }
 }
 
+/// Writes a producer snapshot, without syncing it.
+fn write_snapshot_file(
+    dir: &Arc<LogDir>,
+    path: PathBuf,
+    producers: &[ProducerStateEntry],
+) -> Result<Arc<SegmentFile>, Error> {
+    let file = SegmentFile::writable(dir, path);
+    file.truncate(0)?;
+    file.append(&producer_snapshot::encode(producers), 0)?;
+    Ok(file)
+}
+
+#[cfg(test)]
+mod job_tests;
 #[cfg(test)]
 mod tests;

@@ -25,7 +25,9 @@ use crate::{
     Error, Log, LogConfig, MetaProperties, Replay, clean_shutdown,
     disk::{Disk, Lock, Space, TEMPORARY_SUFFIX, read_file, replace_file},
     error::{is_shortage, lacks_descriptors},
-    meta_properties, partition_metadata,
+    meta_properties,
+    no_wait::assert_may_wait,
+    partition_metadata,
 };
 use checkpoint::Checkpoint;
 
@@ -404,11 +406,31 @@ impl LogDir {
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn space(&self) -> Result<Space, Error> {
         self.online()?;
-        self.check(&self.path, self.disk.space(&self.path))
+        self.check(&self.path, self.disk().space(&self.path))
     }
 
+    /// The disk, for calls that may wait for the device.
+    #[track_caller]
     pub(crate) fn disk(&self) -> &dyn Disk {
+        assert_may_wait();
         &*self.disk
+    }
+
+    /// When a file was last written, if the disk keeps that.
+    pub(crate) fn modified(&self, path: &Path) -> Result<Option<Timestamp>, Error> {
+        self.check(path, self.disk().modified(path))
+    }
+
+    /// Removes a file, if it exists. Returns whether it did.
+    pub(crate) fn remove_if_exists(&self, path: &Path) -> Result<bool, Error> {
+        if !self.check(path, self.disk().exists(path))? {
+            return Ok(false);
+        }
+        match self.check(path, self.disk().remove_file(path)) {
+            // Another job removed it in between.
+            Err(error) if error.is_not_found() => self.online().map(|()| false),
+            removed => removed.map(|()| true),
+        }
     }
 
     pub(crate) fn log_path(&self, partition: &TopicPartition) -> PathBuf {
@@ -551,6 +573,7 @@ impl LogDir {
     /// The same for a sync: no failure is harmless, except that the file is gone by now, with the
     /// log that it belonged to.
     pub(crate) fn check_sync(&self, path: &Path, result: io::Result<()>) -> Result<(), Error> {
+        assert_may_wait();
         result.map_err(|source| {
             if source.kind() != ErrorKind::NotFound || self.has_vanished() {
                 self.fail(path, &format!("sync failed: {source}"));

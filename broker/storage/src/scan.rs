@@ -7,6 +7,7 @@ use protocol::records::{self, BatchError, BatchHeader, HEADER_SIZE};
 
 use crate::{
     Error,
+    no_wait::assert_may_wait,
     read_buffer::ReadBuffer,
     segment_file::{SegmentFile, Touch},
 };
@@ -71,6 +72,9 @@ impl Scan {
         let position = self.position;
         if position >= self.limit {
             return Ok(Step::End);
+        }
+        if self.touch == Touch::Disk {
+            assert_may_wait();
         }
         let Some(bytes) = self.read(position, HEADER_SIZE)? else { return Ok(Step::Blocked) };
         let header = match BatchHeader::parse(bytes) {

@@ -40,8 +40,8 @@ pub(crate) fn parse_file_name(name: &str) -> Option<(Offset, &str)> {
     well_formed.then(|| digits.parse().ok()).flatten().map(|base| (Offset(base), extension))
 }
 
-/// A segment.
-#[derive(Debug)]
+/// A segment. A clone shares its files, so that a job can work on them outside the partition lock.
+#[derive(Clone, Debug)]
 pub(crate) struct Segment {
     pub(crate) base_offset: Offset,
     pub(crate) log: Arc<SegmentFile>,
@@ -58,6 +58,10 @@ pub(crate) struct Segment {
     max_timestamp: OnceLock<TimeEntry>,
     /// The first batch's largest timestamp: what `segment.ms` counts from.
     rolling_timestamp: Option<Timestamp>,
+    /// The age of a segment whose records have no timestamp, once known.
+    fallback_timestamp: OnceLock<Timestamp>,
+    /// Whether the log and index files are open for writing, so that an append creates none.
+    pub(crate) has_files: bool,
     /// When this process created or opened the segment.
     pub(crate) created: Timestamp,
     bytes_since_index_entry: u64,
@@ -93,6 +97,8 @@ impl Segment {
             indexes_synced: false,
             max_timestamp: OnceLock::from(no_timestamp(base)),
             rolling_timestamp: None,
+            fallback_timestamp: OnceLock::new(),
+            has_files: false,
             created,
             bytes_since_index_entry: 0,
         }
@@ -134,7 +140,30 @@ impl Segment {
         let max = self.time_index.last().unwrap_or_else(|| no_timestamp(self.base_offset));
         self.max_timestamp = OnceLock::from(max);
         self.rolling_timestamp = self.first_timestamp()?;
+        self.has_files = self.size > 0;
         Ok(())
+    }
+
+    /// Creates the missing files of the active segment. The log file comes last: recovery takes it
+    /// for a segment, whereas it removes indexes that have no log file.
+    pub(crate) fn create_files(&mut self) -> Result<(), Error> {
+        for file in [self.offset_index.file(), self.time_index.file(), &self.log] {
+            file.open()?;
+        }
+        self.has_files = true;
+        if self.size == 0 { self.log.truncate(0) } else { Ok(()) }
+    }
+
+    /// Takes over the files that a clone has created, and the index entries that it has written.
+    pub(crate) fn adopt_files(&mut self, clone: Self) {
+        assert_eq!(
+            (self.base_offset, self.size),
+            (clone.base_offset, clone.size),
+            "nothing is appended or truncated during a roll"
+        );
+        self.offset_index = clone.offset_index;
+        self.time_index = clone.time_index;
+        self.has_files = clone.has_files;
     }
 
     /// Takes up a segment of which only what is below the recovery point is known to be durable.
@@ -173,6 +202,7 @@ impl Segment {
         self.indexes_synced = false;
         self.bytes_since_index_entry = 0;
         self.created = now;
+        self.has_files = true;
         let max = self.time_index.last().unwrap_or_else(|| no_timestamp(base));
         self.max_timestamp = OnceLock::from(max);
         self.rolling_timestamp = self.first_timestamp()?;
@@ -244,6 +274,11 @@ impl Segment {
             position += header.size_in_bytes() as u64;
         }
         Ok(())
+    }
+
+    /// Records the time of an append, which saves reading the file's modification time.
+    pub(crate) fn set_modified(&mut self, now: Timestamp) {
+        self.fallback_timestamp = OnceLock::from(self.rolling_timestamp.unwrap_or(now));
     }
 
     /// Takes a batch that is in the file into the indexes.
@@ -326,6 +361,16 @@ impl Segment {
         }
     }
 
+    /// Drops this segment's file handles. Readers keep theirs.
+    pub(crate) fn close_files(&mut self) {
+        self.log = self.log.reopened(Mode::Read);
+        let index = self.offset_index.file().reopened(Mode::Read);
+        self.offset_index.forget_handle(index);
+        let index = self.time_index.file().reopened(Mode::Read);
+        self.time_index.forget_handle(index);
+        self.has_files = false;
+    }
+
     /// The largest timestamp and the last offset of the batch that has it; -1 where none has.
     /// Reads one index entry, the first time that a closed segment is asked.
     pub(crate) fn max_timestamp(&self) -> Result<TimeEntry, Error> {
@@ -381,13 +426,35 @@ impl Segment {
         self.max_timestamp.get().copied()
     }
 
-    /// What retention goes by: the largest timestamp; where compaction has left no record, what the first batch had;
-    /// and where there never was one, when the segment was opened.
-    pub(crate) fn retention_timestamp(&self) -> Result<Timestamp, Error> {
-        Ok(match timestamp(self.max_timestamp()?.timestamp) {
-            Some(latest) => latest,
-            None => self.first_timestamp()?.unwrap_or(self.created),
+    /// The segment's age for retention and `min.compaction.lag.ms`: its largest timestamp; the first
+    /// batch's, if compaction has left no record; and without any, the file's last modification.
+    pub(crate) fn retention_timestamp(&self, dir: &LogDir) -> Result<Timestamp, Error> {
+        let known = self.fallback_timestamp.get().copied();
+        if let Some(latest) = timestamp(self.max_timestamp()?.timestamp).or(known) {
+            return Ok(latest);
+        }
+        let fallback = match self.first_timestamp()? {
+            Some(first) => first,
+            None => dir.modified(self.log.path())?.unwrap_or(self.created),
+        };
+        Ok(*self.fallback_timestamp.get_or_init(|| fallback))
+    }
+
+    /// Whether [`Segment::retention_timestamp`] needs no disk access.
+    pub(crate) fn knows_retention_timestamp(&self) -> bool {
+        self.known_max_timestamp().is_some_and(|max| {
+            timestamp(max.timestamp).is_some() || self.fallback_timestamp.get().is_some()
         })
+    }
+
+    /// Caches the timestamps that a clone has read, unless an append has set newer ones.
+    pub(crate) fn adopt_timestamps(&self, clone: &Self) {
+        if let Some(max) = clone.max_timestamp.get() {
+            self.max_timestamp.get_or_init(|| *max);
+        }
+        if let Some(fallback) = clone.fallback_timestamp.get() {
+            self.fallback_timestamp.get_or_init(|| *fallback);
+        }
     }
 
     /// The index's entry for the last batch that ends at or before an offset.
@@ -447,6 +514,7 @@ impl Segment {
         self.log.sync()?;
         self.size = position;
         self.synced_size = Some(position);
+        self.fallback_timestamp = OnceLock::new();
         if !bug!(S3) {
             self.offset_index.truncate_to(offset)?;
             self.time_index.truncate_to(offset)?;

@@ -3,10 +3,14 @@
 use std::{
     io,
     ops::Range,
-    path::Path,
-    sync::{Arc, Condvar, Mutex},
+    path::{Path, PathBuf},
+    sync::{
+        Arc, Condvar, Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
+use protocol::Timestamp;
 use storage::disk::{Disk, Entry, File, Lock, Mode, OsDisk, Space};
 use store::{Batch, Durability, Order, RocksStores, Store, Stores};
 
@@ -16,6 +20,8 @@ pub(crate) struct GatedDisk {
     gate: Arc<Gate>,
     /// Whether all calls wait there, not syncs alone.
     is_whole: bool,
+    /// If set, only calls on paths that contain it wait, and no page-cache read or write does.
+    pattern: Option<&'static str>,
 }
 
 /// RocksDB behind the same gate.
@@ -34,6 +40,7 @@ struct GatedStore {
 struct Gate {
     is_closed: Mutex<bool>,
     opened: Condvar,
+    waiters: AtomicUsize,
 }
 
 impl GatedDisk {
@@ -42,15 +49,35 @@ impl GatedDisk {
         Self { is_whole: true, ..Self::default() }
     }
 
+    /// One that stalls only for the paths that contain `pattern`.
+    pub(crate) fn for_paths_with(pattern: &'static str) -> Self {
+        Self { pattern: Some(pattern), ..Self::default() }
+    }
+
+    /// Whether a call is waiting at the closed gate.
+    pub(crate) fn has_waiter(&self) -> bool {
+        self.gate.waiters.load(Ordering::SeqCst) > 0
+    }
+
     /// Stores on the same device.
     pub(crate) fn stores(&self) -> Arc<dyn Stores> {
         Arc::new(GatedStores { gate: Arc::clone(&self.gate) })
     }
 
-    fn pass(&self) {
+    fn pass(&self, path: &Path) {
+        if self.is_whole || self.matches(path) {
+            self.gate.pass();
+        }
+    }
+
+    fn pass_page_cache(&self) {
         if self.is_whole {
             self.gate.pass();
         }
+    }
+
+    fn matches(&self, path: &Path) -> bool {
+        self.pattern.is_some_and(|pattern| path.to_string_lossy().contains(pattern))
     }
 }
 
@@ -68,64 +95,78 @@ impl GatedDisk {
 impl Gate {
     fn pass(&self) {
         let is_closed = self.is_closed.lock().unwrap();
-        let _open = self.opened.wait_while(is_closed, |is_closed| *is_closed).unwrap();
+        if *is_closed {
+            self.waiters.fetch_add(1, Ordering::SeqCst);
+            let _open = self.opened.wait_while(is_closed, |is_closed| *is_closed).unwrap();
+            self.waiters.fetch_sub(1, Ordering::SeqCst);
+        }
     }
 }
 
 impl Disk for GatedDisk {
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Arc<dyn File>> {
-        self.pass();
+        self.pass(path);
         let file = OsDisk.open(path, mode)?;
-        Ok(Arc::new(GatedFile { file, disk: self.clone() }))
+        Ok(Arc::new(GatedFile { file, path: path.to_owned(), disk: self.clone() }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.pass();
+        self.pass(to);
         OsDisk.rename(from, to)
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.pass();
+        self.pass(path);
         OsDisk.remove_file(path)
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.pass();
+        self.pass(path);
         OsDisk.create_dir_all(path)
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.pass();
+        self.pass(path);
         OsDisk.remove_dir_all(path)
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<Entry>> {
-        self.pass();
+        self.pass(dir);
         OsDisk.list(dir)
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
-        self.pass();
+        self.pass(path);
         OsDisk.exists(path)
     }
 
     fn file_len(&self, path: &Path) -> io::Result<u64> {
-        self.pass();
+        self.pass(path);
         OsDisk.file_len(path)
     }
 
+    fn modified(&self, path: &Path) -> io::Result<Option<Timestamp>> {
+        self.pass(path);
+        OsDisk.modified(path)
+    }
+
+    fn set_modified(&self, path: &Path, time: Timestamp) -> io::Result<()> {
+        self.pass(path);
+        OsDisk.set_modified(path, time)
+    }
+
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.pass();
+        self.pass(dir);
         OsDisk.sync_dir(dir)
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
-        self.pass();
+        self.pass(path);
         OsDisk.lock(path)
     }
 
     fn space(&self, dir: &Path) -> io::Result<Space> {
-        self.pass();
+        self.pass(dir);
         OsDisk.space(dir)
     }
 }
@@ -133,17 +174,18 @@ impl Disk for GatedDisk {
 #[derive(Debug)]
 struct GatedFile {
     file: Arc<dyn File>,
+    path: PathBuf,
     disk: GatedDisk,
 }
 
 impl File for GatedFile {
     fn len(&self) -> io::Result<u64> {
-        self.disk.pass();
+        self.disk.pass_page_cache();
         self.file.len()
     }
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        self.disk.pass();
+        self.disk.pass_page_cache();
         self.file.read_at(buffer, position)
     }
 
@@ -152,17 +194,19 @@ impl File for GatedFile {
     }
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        self.disk.pass();
+        self.disk.pass_page_cache();
         self.file.write_all_at(bytes, position)
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        self.disk.pass();
+        self.disk.pass(&self.path);
         self.file.truncate(len)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.disk.gate.pass();
+        if self.disk.pattern.is_none() || self.disk.matches(&self.path) {
+            self.disk.gate.pass();
+        }
         self.file.sync_data()
     }
 

@@ -48,6 +48,7 @@ mod replication_factors;
 mod retention;
 mod segment_files;
 mod stalled_disk;
+mod stalled_partition;
 mod start_faults;
 mod synced_acks;
 mod topics;

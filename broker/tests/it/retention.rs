@@ -1,7 +1,7 @@
 //! Logs grow by segments and lose the oldest: by size, by time, and never what readers may still
 //! expect without being told.
 
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
 use protocol::{
     ErrorCode, Offset, Timestamp,
@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     client::{Client, Topic},
+    cluster::until,
     node::{TestNode, files},
     records::{batch_at, batch_of_size, now},
 };
@@ -127,4 +128,30 @@ async fn dropped_segments_leave_the_disk() {
         }
     };
     timeout(Duration::from_secs(10), gone).await.unwrap();
+}
+
+#[tokio::test]
+async fn deleted_segments_stay_renamed_for_the_delay_or_until_a_restart() {
+    let node = TestNode::start(&[SETTINGS[0], "log.segment.delete.delay.ms=3600000"]).await;
+    let mut client = node.connect().await;
+    let expired = Timestamp(now().0 - 2 * 3_600_000);
+    let slow = client.create_topic("slow", 1, &[("retention.ms", "1000")]).await;
+    let configs = [("retention.ms", "1000"), ("file.delete.delay.ms", "1")];
+    let fast = client.create_topic("fast", 1, &configs).await;
+    let deleted = |node: &TestNode, topic| files(&node.partition_dir(topic, 0), ".deleted");
+
+    client.append(&slow, batch_at(expired, "old")).await;
+    until("the segment is renamed", async || deleted(&node, "slow").pop()).await;
+    client.append(&fast, batch_at(expired, "old")).await;
+    until("the segment with the short delay is removed", async || {
+        let files = files(&node.partition_dir("fast", 0), "");
+        let is_first = |path: &PathBuf| path.to_string_lossy().contains("00000000000000000000.");
+        (!files.iter().any(is_first)).then_some(())
+    })
+    .await;
+    assert_eq!(deleted(&node, "slow").len(), 3, "the log file and its indexes");
+
+    let node = node.restart().await;
+    assert_eq!(node.connect().await.append(&slow, batch_at(now(), "new")).await, Offset(1));
+    assert_eq!(deleted(&node, "slow"), Vec::<PathBuf>::new());
 }

@@ -124,9 +124,26 @@ impl Group {
         Ok(read)
     }
 
+    /// Gives the cleaned segment its originals' latest modification time. Records without a timestamp
+    /// age by it, and compaction must not make them young again.
+    fn keep_modification_time(&self) -> Result<(), Error> {
+        let mut latest = None;
+        for original in &self.read {
+            match self.dir.modified(original.log.path()) {
+                // Deleted since: the swap will be refused.
+                Err(error) if error.is_not_found() => {}
+                modified => latest = latest.max(modified?),
+            }
+        }
+        let Some(latest) = latest else { return Ok(()) };
+        let path = self.cleaned.log.path();
+        self.dir.check(path, self.dir.disk().set_modified(path, latest))
+    }
+
     /// Completes the segment's files, durably.
     pub(super) fn finish(mut self, clean_end: Option<Offset>) -> Result<CleanedSegment, Error> {
         self.cleaned.finish_indexes()?;
+        self.keep_modification_time()?;
         self.cleaned.log.sync()?;
         self.cleaned.sync_indexes()?;
         if !self.txn_index.is_empty() {

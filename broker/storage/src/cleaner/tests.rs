@@ -208,8 +208,10 @@ fn small_segments_become_one_with_kafkas_files() {
             "00000000000000000000.index",
             "00000000000000000000.log",
             "00000000000000000000.timeindex",
+            "00000000000000000008.index",
             "00000000000000000008.log",
             "00000000000000000008.snapshot",
+            "00000000000000000008.timeindex",
         ]
     );
     fixture.log.log_dir().checkpoint().unwrap();

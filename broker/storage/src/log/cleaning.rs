@@ -1,9 +1,65 @@
 //! What the cleaner needs of a log: to know what it may clean, and to have the result put in place.
 
+use std::{path::PathBuf, sync::Arc};
+
 use protocol::{Offset, Timestamp, bug};
 
-use super::{Log, swap};
-use crate::{CleanedSegment, Error, LogToClean, cleaner::SourceSegment, segment::Segment};
+use super::{AgeLookup, Log, swap};
+use crate::{
+    CleanedSegment, DeletedFiles, Error, LogDir, LogToClean,
+    cleaner::SourceSegment,
+    segment::{SNAPSHOT, Segment, file_name},
+};
+
+/// The replacement of segments by a cleaned one. Appends, rolls and reads go on; no sync, deletion,
+/// truncation or other swap of the log may overlap with it.
+#[derive(Debug)]
+#[must_use = "nothing is replaced before this is run and passed to `Log::finish_swap`"]
+pub struct SwapJob {
+    dir: Arc<LogDir>,
+    path: PathBuf,
+    base_offset: Offset,
+    size: u64,
+    clean_end: Option<Offset>,
+    originals: Vec<Segment>,
+    /// The producer snapshots inside the cleaned segment.
+    snapshots: Vec<Offset>,
+    is_swapped: bool,
+    removed_snapshots: usize,
+    files: DeletedFiles,
+}
+
+impl SwapJob {
+    /// Puts the cleaned segment's files in the place of the originals', durably. Blocks; needs no lock.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`]. A swap that fails halfway takes the log directory
+    /// offline: recovery finishes it.
+    pub fn run(&mut self) -> Result<(), Error> {
+        let (dir, path) = (&self.dir, &self.path);
+        dir.before_write()?;
+        // Readers find the originals until the swap is finished, and need these handles to read them.
+        for original in &self.originals {
+            original.open_files()?;
+            self.files.track_readers(original);
+        }
+        let originals: Vec<Offset> = self.originals.iter().map(|s| s.base_offset).collect();
+        swap::begin(dir, path, self.base_offset)
+            .and_then(|()| swap::finish(dir, path, self.base_offset, &originals, &mut self.files))
+            .inspect_err(|error| dir.fail(path, error))?;
+        self.is_swapped = true;
+        for offset in &self.snapshots {
+            dir.remove_if_exists(&path.join(file_name(*offset, SNAPSHOT)))?;
+            self.removed_snapshots += 1;
+        }
+        Ok(())
+    }
+
+    /// Closes the originals, and returns their renamed files. Call it outside the lock.
+    pub fn into_deleted_files(self) -> DeletedFiles {
+        self.files
+    }
+}
 
 impl Log {
     /// Tells what there is to clean; `None` if nothing is, or if the log isn't compacted.
@@ -61,6 +117,18 @@ impl Log {
         }))
     }
 
+    /// The lookup after which [`Log::to_clean`] needs no disk access; `None` if it needs none already.
+    #[must_use]
+    pub fn age_lookup_for_cleaning(&self) -> Option<AgeLookup> {
+        if !self.config.compact || self.config.min_compaction_lag_ms <= 0 {
+            return None;
+        }
+        let (first_dirty_offset, active) = (self.first_dirty_offset(), self.active().base_offset);
+        let closed = self.segments.range(..active).map(|(_, segment)| segment);
+        let dirty = closed.filter(|segment| self.end_of(segment.base_offset) > first_dirty_offset);
+        AgeLookup::of(&self.dir, dirty)
+    }
+
     /// Where the part begins that no round of cleaning has seen. A checkpoint that can't be true says
     /// nothing.
     fn first_dirty_offset(&self) -> Offset {
@@ -71,51 +139,67 @@ impl Log {
 
     fn is_too_young(&self, segment: &Segment, now: Timestamp) -> Result<bool, Error> {
         let lag_ms = self.config.min_compaction_lag_ms;
-        Ok(lag_ms > 0 && segment.retention_timestamp()?.0 > now.0.saturating_sub(lag_ms))
+        Ok(lag_ms > 0 && segment.retention_timestamp(&self.dir)?.0 > now.0.saturating_sub(lag_ms))
     }
 
-    /// Puts a cleaned segment in the place of its originals, durably. Who has located batches in those
-    /// and not read them yet still can. Returns false, and changes nothing, if the log has been
-    /// truncated since, the originals have been deleted or cleaned, or the log is no longer to be compacted.
-    ///
-    /// Drop the segment outside of the partition's lock: that is when the originals' bytes are freed.
+    /// Puts a cleaned segment in the place of its originals, durably: all steps of a swap in one call,
+    /// with no delay before the originals are removed. Blocks. Returns false where
+    /// [`Log::begin_swap`] returns `None`.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::LogDirOffline`]. A replacement that fails halfway takes the log
-    /// directory offline: recovery finishes it.
+    /// As [`SwapJob::run`].
     pub fn replace_segments(&mut self, cleaned: &CleanedSegment) -> Result<bool, Error> {
-        let CleanedSegment { base_offset, end_offset, size, .. } = *cleaned;
-        if cleaned.truncations.happened() || !self.config.compact || !self.has_originals(cleaned) {
-            return Ok(false);
-        }
-        self.dir.before_write()?;
-        let originals = || self.segments.range(base_offset..end_offset);
-        for (_, original) in originals() {
-            original.open_files()?;
-        }
-        let replaced: Vec<Offset> = originals().map(|(base_offset, _)| *base_offset).collect();
-        if let Err(error) = swap::begin(&self.dir, &self.path, base_offset)
-            .and_then(|()| swap::finish(&self.dir, &self.path, base_offset, &replaced))
-        {
-            self.dir.fail(&self.path, &error);
-            return Err(error);
-        }
+        let Some(mut job) = self.begin_swap(cleaned) else { return Ok(false) };
+        let result = job.run();
+        self.finish_swap(&job);
+        result.and_then(|()| job.into_deleted_files().remove()).map(|()| true)
+    }
 
+    /// Starts to replace the originals of a cleaned segment. Batches that were located in them can
+    /// still be read afterwards. `None` if the log has been truncated since, the originals have been
+    /// deleted or cleaned, or the log is no longer compacted.
+    #[must_use]
+    pub fn begin_swap(&self, cleaned: &CleanedSegment) -> Option<SwapJob> {
+        if cleaned.truncations.happened() || !self.config.compact || !self.has_originals(cleaned) {
+            return None;
+        }
+        let CleanedSegment { base_offset, end_offset, size, clean_end, .. } = *cleaned;
+        let originals = self.segments.range(base_offset..end_offset);
+        Some(SwapJob {
+            dir: Arc::clone(&self.dir),
+            path: self.path.clone(),
+            base_offset,
+            size,
+            clean_end,
+            originals: originals.map(|(_, segment)| segment.clone()).collect(),
+            snapshots: self.snapshots_where(|_, at| base_offset < at && at < end_offset),
+            is_swapped: false,
+            removed_snapshots: 0,
+            files: DeletedFiles::new(&self.dir),
+        })
+    }
+
+    /// Applies as much of a job as was done, whether or not it failed.
+    pub fn finish_swap(&mut self, job: &SwapJob) {
+        if !job.is_swapped {
+            return;
+        }
         let mut created = Timestamp::default();
-        for original in replaced.iter().filter_map(|base_offset| self.segments.remove(base_offset))
-        {
+        for original in &job.originals {
+            self.segments.remove(&original.base_offset);
             created = original.created;
         }
-        let segment = Segment::closed(&self.dir, &self.path, base_offset, size, created);
-        self.segments.insert(base_offset, segment);
-        self.remove_snapshots(|log, at| {
-            (base_offset..end_offset).contains(&at) && !log.segments.contains_key(&at)
-        })?;
-        if let Some(clean_end) = cleaned.clean_end {
+        let segment = Segment::closed(&self.dir, &self.path, job.base_offset, job.size, created);
+        self.segments.insert(job.base_offset, segment);
+        for offset in &job.snapshots[..job.removed_snapshots] {
+            self.forget_snapshot(*offset);
+        }
+        self.names.changed += 1;
+        if let Some(clean_end) = job.clean_end {
             self.dir.set_cleaner_offset(&self.topic_partition, clean_end);
         }
-        Ok(true)
     }
+
     /// Whether the segments are still those that a cleaned one was made of. Another cleaner may have been
     /// quicker, and have put more than they held into one file of the same name.
     fn has_originals(&self, cleaned: &CleanedSegment) -> bool {

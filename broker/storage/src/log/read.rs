@@ -97,7 +97,11 @@ impl Log {
             up_to,
             max_bytes,
             first_batch,
-            parts: if from < up_to { [part(), part()] } else { [None, None] },
+            parts: if from < up_to && !self.is_truncating {
+                [part(), part()]
+            } else {
+                [None, None]
+            },
             epochs: self.epochs.clone(),
             truncations: self.truncations(),
         })

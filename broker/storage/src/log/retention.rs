@@ -1,21 +1,72 @@
-//! Cutting the log's beginning off: whole segments that are too old or too many.
+//! Retention: deleting the oldest segments by age, by size, or because they precede the log start offset.
+//!
+//! The log start offset moves first, under the lock, so that no new reader finds the segments. Then
+//! [`DeletionJob::run`] renames their files, while appends, rolls and reads go on.
+
+use std::{path::PathBuf, sync::Arc};
 
 use protocol::{Offset, ProducerStateEntry, Timestamp, bug};
 
-use super::Log;
-use crate::{Error, segment::Segment};
+use super::{AgeLookup, Log};
+use crate::{DeletedFiles, Error, LogDir, segment::Segment, segment_file::SegmentFile};
 
-/// How many segments are deleted at a time. Each is waited for, and nobody reads or writes the log meanwhile.
+/// How many segments one job deletes. Each takes a directory sync, and the log's own syncs wait.
 const DELETED_AT_ONCE_MAX: usize = 8;
+
+/// The deletion of the oldest segments. No sync, swap, truncation or other deletion of the log may
+/// overlap with it.
+#[derive(Debug)]
+#[must_use = "nothing is deleted before this is run and passed to `Log::finish_deletion`"]
+pub struct DeletionJob {
+    dir: Arc<LogDir>,
+    path: PathBuf,
+    /// Oldest first.
+    segments: Vec<Segment>,
+    snapshots: Vec<Arc<SegmentFile>>,
+    /// How many of the segments have lost their log file.
+    deleted: usize,
+    is_complete: bool,
+    files: DeletedFiles,
+}
+
+impl DeletionJob {
+    /// Renames the segments' files to `.deleted`, durably. Blocks; needs no lock.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`]. Some of the segments may be deleted.
+    pub fn run(&mut self) -> Result<(), Error> {
+        self.dir.before_write()?;
+        // Only the snapshots will have the producer state of the deleted batches.
+        for snapshot in &self.snapshots {
+            snapshot.sync()?;
+        }
+        for (index, segment) in self.segments.iter().enumerate() {
+            // The names of newer segments must outlive those of older ones, or after a power loss the
+            // log would have a hole, or have lost its end offset.
+            self.dir.sync_dir(&self.path)?;
+            self.files.track_readers(segment);
+            for path in segment.paths() {
+                self.files.rename(&path)?;
+                self.deleted = index + 1;
+            }
+        }
+        self.dir.sync_dir(&self.path)?;
+        self.is_complete = true;
+        Ok(())
+    }
+
+    /// Closes the segments, and returns their renamed files. Call it outside the lock.
+    pub fn into_deleted_files(self) -> DeletedFiles {
+        self.files
+    }
+}
 
 impl Log {
     /// Deletes the segments that retention no longer keeps, oldest first, none that reaches beyond
-    /// the high watermark. If all records go, the active segment is rolled first; `producers` is
-    /// what is known about producers then. Returns how many segments were deleted:
-    /// there may be more.
+    /// the high watermark. If all records go, the active segment is rolled first; `producers` returns
+    /// the producer state for that. Returns how many segments were deleted: there may be more.
     ///
-    /// Call it every now and then, until there is nothing to delete: then it closes the files of
-    /// segments that nobody has read since it last did.
+    /// This is all steps of retention in one call, with no delay before the files are removed. Blocks.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -25,40 +76,88 @@ impl Log {
         high_watermark: Offset,
         producers: impl FnOnce() -> Vec<ProducerStateEntry>,
     ) -> Result<usize, Error> {
-        self.dir.online()?;
-        let mut count = self.deletable_segments(now, high_watermark)?.min(DELETED_AT_ONCE_MAX);
-        if count == 0 {
+        let rolled = match self.is_all_deletable(now, high_watermark)? {
+            true => self.roll(now, &producers()),
+            false => Ok(()),
+        };
+        // If the roll found the disk full, deleting the other segments frees space for it.
+        let Some(mut job) = self.begin_deletion(now, high_watermark)? else {
+            return rolled.map(|()| 0);
+        };
+        let result = job.run();
+        let count = self.finish_deletion(&job);
+        let removed = job.into_deleted_files().remove();
+        result.and(removed).and_then(|()| self.sync_names()).map(|()| count)
+    }
+
+    /// The lookup after which [`Log::is_all_deletable`] and [`Log::begin_deletion`] need no disk
+    /// access; `None` if they need none already.
+    #[must_use]
+    pub fn age_lookup_for_retention(&self) -> Option<AgeLookup> {
+        self.config.retention_ms.filter(|_| self.config.delete)?;
+        let oldest = self.segments.values().take(DELETED_AT_ONCE_MAX);
+        let active = self.active_base();
+        let candidates = oldest.filter(|segment| segment.size > 0 || segment.base_offset != active);
+        AgeLookup::of(&self.dir, candidates)
+    }
+
+    /// Whether retention deletes even the active segment, which has to be rolled first.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn is_all_deletable(&self, now: Timestamp, high_watermark: Offset) -> Result<bool, Error> {
+        Ok(self.deletable_segments(now, high_watermark)? == self.segments.len())
+    }
+
+    /// Moves the log start offset past the closed segments that retention no longer keeps, and returns
+    /// the job that deletes them. If there are none, it closes the files of segments that were not
+    /// read since the last such call.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn begin_deletion(
+        &mut self,
+        now: Timestamp,
+        high_watermark: Offset,
+    ) -> Result<Option<DeletionJob>, Error> {
+        let count = self.deletable_segments(now, high_watermark)?.min(self.segments.len() - 1);
+        let segments: Vec<Segment> = self.segments.values().take(count).cloned().collect();
+        let Some(last) = segments.last() else {
             self.close_idle_files();
-            return Ok(0);
+            return Ok(None);
+        };
+        let end = self.end_of(last.base_offset).min(self.log_end_offset);
+        self.start_at(self.log_start_offset.max(end));
+        Ok(Some(DeletionJob {
+            dir: Arc::clone(&self.dir),
+            path: self.path.clone(),
+            segments,
+            snapshots: self.snapshots_unsynced.clone(),
+            deleted: 0,
+            is_complete: false,
+            files: DeletedFiles::new(&self.dir),
+        }))
+    }
+
+    /// Drops the segments that a job has deleted, whether or not it failed. Returns how many. The
+    /// others precede the log start offset, so the next job takes them.
+    pub fn finish_deletion(&mut self, job: &DeletionJob) -> usize {
+        for segment in &job.segments[..job.deleted] {
+            self.segments.remove(&segment.base_offset);
+            self.forget_snapshot(segment.base_offset);
         }
-        self.dir.before_write()?;
-        if count == self.segments.len()
-            && let Err(fault) = self.roll(now, &producers())
-        {
-            // On a full disk the others make room for it.
-            count -= 1;
-            if count == 0 || !fault.is_shortage() {
-                return Err(fault);
-            }
+        if job.is_complete {
+            let synced =
+                |file: &Arc<SegmentFile>| job.snapshots.iter().any(|s| Arc::ptr_eq(s, file));
+            self.snapshots_unsynced.retain(|file| !synced(file));
         }
-        // What the batches to be deleted say of producers, only the snapshots will say.
-        for snapshot in self.snapshots_unsynced.drain(..) {
-            snapshot.sync()?;
-        }
-        for _ in 0..count {
-            // The names of newer segments must outlive those of older ones, or the log would have a
-            // hole after a power loss, or have forgotten where it ends.
-            self.sync_names()?;
-            let (_, segment) = self.segments.pop_first().expect("the active segment stays");
-            self.start_at(self.log_start_offset.max(self.first_base_offset()));
-            self.remove_segment_files(&segment)?;
-        }
-        self.sync_names()?;
-        Ok(count)
+        // Also covers the removal of the renamed files, if that comes before the next sync.
+        self.names.changed += 1;
+        job.deleted
     }
 
     /// Moves the log start offset up: records were deleted by request, or the leader's log starts
-    /// there. The segments go when [`Log::delete_old_segments`] is called.
+    /// there. Retention deletes the segments before it.
     ///
     /// # Errors
     /// [`Error::OffsetOutOfRange`] when the log ends before `offset`; [`Error::LogDirOffline`].
@@ -80,8 +179,9 @@ impl Log {
         self.epochs.truncate_from_start(offset);
     }
 
-    /// How many of the oldest segments go, by Kafka's three rules.
+    /// How many of the oldest segments the next job deletes, by Kafka's three rules.
     fn deletable_segments(&self, now: Timestamp, high_watermark: Offset) -> Result<usize, Error> {
+        self.dir.online()?;
         let mut count = 0;
         let mut excess = match self.config.retention_bytes {
             Some(retention_bytes) if self.config.delete => {
@@ -89,7 +189,7 @@ impl Log {
             }
             _ => 0,
         };
-        for segment in self.segments.values() {
+        for segment in self.segments.values().take(DELETED_AT_ONCE_MAX) {
             let end = self.end_of(segment.base_offset);
             let is_active = end == self.log_end_offset && segment.base_offset == self.active_base();
             if (end > high_watermark && !bug!(S7)) || (is_active && segment.size == 0) {
@@ -111,7 +211,7 @@ impl Log {
     fn is_expired(&self, segment: &Segment, now: Timestamp) -> Result<bool, Error> {
         match self.config.retention_ms {
             Some(retention_ms) if self.config.delete => {
-                let latest = segment.retention_timestamp()?;
+                let latest = segment.retention_timestamp(&self.dir)?;
                 Ok(now.0.saturating_sub(latest.0) > retention_ms)
             }
             _ => Ok(false),

@@ -4,7 +4,7 @@
 //! ```text
 //! 0.log.cleaned                       being written; the originals are the log
 //! 0.log.swap       0.log  5.log       complete; from here on it's finished, whatever happens
-//! 0.log.swap       0.log              the others are gone, and the new indexes in place
+//! 0.log.swap                          the originals are renamed to .deleted, the new indexes in place
 //! 0.log                               the new one
 //! ```
 //!
@@ -15,7 +15,8 @@ use std::{collections::BTreeSet, path::Path, sync::Arc};
 use protocol::Offset;
 
 use crate::{
-    Error, LogDir,
+    DeletedFiles, Error, LogDir,
+    deleted_files::DELETED,
     scan::{Scan, Step},
     segment::{CLEANED, INDEX, LOG, TIME_INDEX, corrupt, file_name, parse_file_name},
     segment_file::SegmentFile,
@@ -23,9 +24,6 @@ use crate::{
 };
 
 const SWAP: &str = ".swap";
-/// What Kafka appends to the originals' names, to remove them a minute later. Here their readers hold
-/// them open, and nothing needs a name for it.
-const DELETED: &str = ".deleted";
 
 const INDEXES: [&str; 3] = [INDEX, TIME_INDEX, txn_index::EXTENSION];
 
@@ -47,13 +45,16 @@ pub(super) fn finish(
     path: &Path,
     base_offset: Offset,
     originals: &[Offset],
+    deleted: &mut DeletedFiles,
 ) -> Result<(), Error> {
     sync(dir, path)?;
     for original in originals.iter().filter(|original| **original != base_offset) {
         for extension in INDEXES.into_iter().chain([LOG]) {
-            remove(dir, path, &file_name(*original, extension))?;
+            deleted.rename(&path.join(file_name(*original, extension)))?;
         }
     }
+    // Only the log file: when recovery repeats this, the indexes of that name may be the new ones.
+    deleted.rename(&path.join(file_name(base_offset, LOG)))?;
     for extension in INDEXES {
         let name = file_name(base_offset, extension);
         rename(dir, path, &(name.clone() + SWAP), &name)?;
@@ -98,7 +99,9 @@ pub(super) fn finish_interrupted(dir: &Arc<LogDir>, path: &Path) -> Result<(), E
                 })
                 .map(|(at, _)| at)
                 .collect();
-            finish(dir, path, base_offset, &originals)?;
+            let mut deleted = DeletedFiles::new(dir);
+            finish(dir, path, base_offset, &originals, &mut deleted)?;
+            deleted.remove()?;
         }
     }
     for name in ending(CLEANED).chain(ending(SWAP)).chain(ending(DELETED)) {

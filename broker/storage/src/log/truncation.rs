@@ -2,6 +2,9 @@
 //!
 //! Everything here is durable when it returns. Otherwise records that were cut off could come back
 //! after a power loss, behind others that were appended in their place.
+//!
+//! A truncation waits for the device many times, so the broker runs it on a working copy of the log,
+//! outside the partition lock, and then puts the copy in the log's place.
 
 use std::sync::{
     Arc,
@@ -33,7 +36,36 @@ impl Log {
     /// Those from now on.
     pub(super) fn truncations(&self) -> Truncations {
         let count = Arc::clone(&self.truncations);
-        Truncations { then: count.load(Ordering::Acquire), count }
+        // During a truncation every read is outdated from the start: the count never has this value.
+        let then = if self.is_truncating { u64::MAX } else { count.load(Ordering::Acquire) };
+        Truncations { count, then }
+    }
+
+    /// Returns a working copy to truncate outside the partition lock. Until [`Log::finish_truncation`],
+    /// this log reports its old offsets, reads of it are empty and outdated, and only its
+    /// configuration may be changed.
+    ///
+    /// # Panics
+    /// If a roll or another truncation is in progress.
+    #[must_use]
+    pub fn begin_truncation(&mut self) -> Self {
+        let copy = self.working_copy();
+        self.is_truncating = true;
+        copy
+    }
+
+    /// Whether a truncation has begun and is not finished.
+    #[must_use]
+    pub fn is_truncating(&self) -> bool {
+        self.is_truncating
+    }
+
+    /// Replaces this log with its working copy, whether or not the truncation failed. Returns the old
+    /// log: dropping it frees the blocks of the removed segments, so do that outside the lock.
+    #[must_use]
+    pub fn finish_truncation(&mut self, mut copy: Self) -> Self {
+        copy.config = self.config.clone();
+        std::mem::replace(self, copy)
     }
 
     /// Cuts the log so that it ends at or before `offset`: before the batch that holds it. Returns
@@ -56,7 +88,7 @@ impl Log {
         let (base_offset, segment) = floor.expect("the first segment starts before the offset");
         let (base_offset, (position, end)) = (*base_offset, segment.cut_before(offset)?);
 
-        self.begin_truncation(end, end)?;
+        self.lower_checkpoints(end, end)?;
         let was_active = self.active().base_offset == base_offset;
         // From the end, so that what is left after a crash is the beginning of the log.
         while self.active().base_offset > base_offset {
@@ -82,7 +114,7 @@ impl Log {
         offset: Offset,
         now: Timestamp,
     ) -> Result<(), Error> {
-        self.begin_truncation(Offset(0), offset)?;
+        self.lower_checkpoints(Offset(0), offset)?;
         self.empty_first_segment()?;
         // It's the last to go: what a crash leaves behind it is dropped, and without it would be taken for a log.
         while self.segments.len() > 1 {
@@ -154,7 +186,7 @@ impl Log {
     }
 
     /// Writes all that needs room on the disk, before anything is cut.
-    fn begin_truncation(
+    fn lower_checkpoints(
         &mut self,
         recovery_point: Offset,
         log_start_offset: Offset,

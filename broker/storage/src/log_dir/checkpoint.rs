@@ -11,6 +11,7 @@ use crate::{
     Error,
     disk::{Disk, read_file, replace_file},
     error::lacks_space,
+    no_wait::assert_may_wait,
     offset_checkpoint::{self, Offsets},
 };
 
@@ -50,7 +51,7 @@ impl Checkpoint {
 
     /// What the file says of it. Waits for whoever writes the file.
     pub(super) fn written(&self, partition: &TopicPartition) -> Option<Offset> {
-        lock(&self.written).as_ref()?.get(partition).copied()
+        self.lock_written().as_ref()?.get(partition).copied()
     }
 
     /// Notes an offset, to be written some time.
@@ -60,7 +61,7 @@ impl Checkpoint {
 
     /// Writes what has changed.
     pub(super) fn write(&self, disk: &dyn Disk) -> std::io::Result<()> {
-        self.write_over(disk, &mut lock(&self.written))
+        self.write_over(disk, &mut self.lock_written())
     }
 
     /// Makes sure that the file says no more than `offset`: whatever becomes of what is about to be
@@ -71,7 +72,7 @@ impl Checkpoint {
         partition: &TopicPartition,
         offset: Offset,
     ) -> std::io::Result<()> {
-        let mut written = lock(&self.written);
+        let mut written = self.lock_written();
         let before = self.get(partition);
         if let Some(before) = before {
             self.set(partition, before.min(offset));
@@ -94,7 +95,7 @@ impl Checkpoint {
         disk: &dyn Disk,
         partition: &TopicPartition,
     ) -> std::io::Result<()> {
-        let mut written = lock(&self.written);
+        let mut written = self.lock_written();
         if written.as_ref().is_some_and(|written| written.contains_key(partition)) {
             return Ok(());
         }
@@ -109,7 +110,7 @@ impl Checkpoint {
         partition: &TopicPartition,
     ) -> std::io::Result<()> {
         self.forget_soon(partition);
-        let mut written = lock(&self.written);
+        let mut written = self.lock_written();
         if written.as_ref().is_none_or(|written| written.contains_key(partition)) {
             return self.write_over(disk, &mut written);
         }
@@ -119,6 +120,12 @@ impl Checkpoint {
     /// Forgets a partition. The file does when it's written the next time.
     pub(super) fn forget_soon(&self, partition: &TopicPartition) {
         lock(&self.current).remove(partition);
+    }
+
+    /// The holder of this lock may be waiting for the device.
+    fn lock_written(&self) -> MutexGuard<'_, Option<Offsets>> {
+        assert_may_wait();
+        lock(&self.written)
     }
 
     fn write_over(&self, disk: &dyn Disk, written: &mut Option<Offsets>) -> std::io::Result<()> {

@@ -1,0 +1,210 @@
+//! Preparing the active segment for an append: creating its files, or closing it and starting the
+//! next one. Three steps, of which [`RollJob::run`] waits for the device and needs no lock.
+//!
+//! Nothing may be appended or truncated between the first step and the last: the producer snapshot
+//! and the new segment are named by the log end offset. Reads, syncs, retention and compaction go on.
+
+use std::{path::PathBuf, sync::Arc};
+
+use protocol::{Offset, ProducerStateEntry, Timestamp, TopicPartition, records::BatchHeader};
+
+use super::{Log, write_snapshot_file};
+use crate::{
+    Error, LogDir,
+    offset_index::is_in_reach,
+    segment::{SNAPSHOT, Segment, file_name},
+    segment_file::SegmentFile,
+};
+
+/// The device work that must precede an append.
+#[derive(Debug)]
+#[must_use = "the log takes no append until this is passed to `Log::finish_roll`"]
+pub struct RollJob {
+    dir: Arc<LogDir>,
+    /// A copy of the active segment.
+    active: Segment,
+    /// `None` if the active segment only lacks its files.
+    roll: Option<Roll>,
+}
+
+/// A roll, and how far it has got.
+#[derive(Debug)]
+struct Roll {
+    path: PathBuf,
+    topic_partition: TopicPartition,
+    has_unsynced_names: bool,
+    log_end_offset: Offset,
+    producers: Vec<ProducerStateEntry>,
+    obsolete_snapshots: Vec<Offset>,
+    next: Segment,
+    snapshot: Option<Arc<SegmentFile>>,
+    removed_snapshots: Vec<Offset>,
+}
+
+/// The reason why an append has to wait.
+#[derive(Clone, Copy, Debug)]
+enum Needed {
+    Files,
+    RollTo(Offset),
+}
+
+impl RollJob {
+    /// Does the device work. Blocks; needs no lock.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`]. The log keeps its records.
+    pub fn run(&mut self) -> Result<(), Error> {
+        let Self { dir, active, roll } = self;
+        dir.before_write()?;
+        let Some(roll) = roll else { return active.create_files() };
+        if active.size > 0 {
+            dir.mention_recovery_point(&roll.topic_partition)?;
+            active.finish_indexes()?;
+        }
+        // The older segments' names first. If a power loss took them and left the new one, recovery
+        // would take the missing segments for deleted. They are usually durable by now.
+        if roll.has_unsynced_names {
+            dir.sync_dir(&roll.path)?;
+        }
+        let snapshot_path = |offset| roll.path.join(file_name(offset, SNAPSHOT));
+        let path = snapshot_path(roll.log_end_offset);
+        roll.snapshot = Some(write_snapshot_file(dir, path, &roll.producers)?);
+        for offset in &roll.obsolete_snapshots {
+            dir.remove_if_exists(&snapshot_path(*offset))?;
+            roll.removed_snapshots.push(*offset);
+        }
+        // The empty file's name is the only trace of the log end offset, should all older segments
+        // be deleted before the next append.
+        roll.next.create_files()?;
+        if active.size == 0 {
+            for path in active.paths() {
+                dir.remove_if_exists(&path)?;
+            }
+            roll.removed_snapshots.push(active.base_offset);
+        }
+        Ok(())
+    }
+}
+
+impl Log {
+    /// Whether appending these batches takes only a page-cache write. If not, the caller runs
+    /// [`Log::begin_roll_for`], or waits for the roll that is in progress.
+    #[must_use]
+    pub fn can_append(&self, headers: &[BatchHeader], now: Timestamp) -> bool {
+        !self.is_rolling && !self.is_truncating && self.needed_for(headers, now).is_none()
+    }
+
+    /// Starts the work that must precede the append of these batches; `None` if there is none.
+    /// `producers` returns the producer state before them, and is called only for a new segment.
+    ///
+    /// # Panics
+    /// If a roll is in progress.
+    pub fn begin_roll_for(
+        &mut self,
+        headers: &[BatchHeader],
+        now: Timestamp,
+        producers: impl FnOnce() -> Vec<ProducerStateEntry>,
+    ) -> Option<RollJob> {
+        let roll = match self.needed_for(headers, now)? {
+            Needed::Files => None,
+            Needed::RollTo(base_offset) => Some(self.plan_roll(base_offset, now, producers())),
+        };
+        Some(self.roll_job(roll))
+    }
+
+    /// Starts a roll at the log end offset; `None` if the active segment is empty.
+    ///
+    /// # Panics
+    /// If a roll is in progress.
+    pub fn begin_roll(
+        &mut self,
+        now: Timestamp,
+        producers: Vec<ProducerStateEntry>,
+    ) -> Option<RollJob> {
+        if self.active().size == 0 {
+            return None;
+        }
+        let roll = self.plan_roll(self.log_end_offset, now, producers);
+        Some(self.roll_job(Some(roll)))
+    }
+
+    /// Applies as much of a job as was done, whether or not it failed.
+    pub fn finish_roll(&mut self, job: RollJob) {
+        self.is_rolling = false;
+        self.names.changed += 1;
+        self.active_mut().adopt_files(job.active);
+        let Some(roll) = job.roll else { return };
+        if let Some(snapshot) = roll.snapshot {
+            self.snapshots.insert(roll.log_end_offset);
+            self.snapshots_unsynced.push(snapshot);
+        }
+        for offset in roll.removed_snapshots {
+            self.forget_snapshot(offset);
+        }
+        if roll.next.has_files {
+            if self.active().size == 0 {
+                self.segments.pop_last();
+            }
+            self.segments.insert(roll.next.base_offset, roll.next);
+        }
+    }
+
+    /// Closes the active segment and starts another one at the log end offset. Does nothing when
+    /// the active one is empty. Blocks.
+    ///
+    /// # Errors
+    /// As [`RollJob::run`].
+    pub fn roll(&mut self, now: Timestamp, producers: &[ProducerStateEntry]) -> Result<(), Error> {
+        self.begin_roll(now, producers.to_vec()).map_or(Ok(()), |job| self.run_roll(job))
+    }
+
+    pub(super) fn run_roll(&mut self, mut job: RollJob) -> Result<(), Error> {
+        let result = job.run();
+        self.finish_roll(job);
+        result
+    }
+
+    fn needed_for(&self, headers: &[BatchHeader], now: Timestamp) -> Option<Needed> {
+        let (first, last) = headers.first().zip(headers.last())?;
+        let active = self.active();
+        let len = headers.iter().map(BatchHeader::size_in_bytes).sum();
+        // An empty segment may start beyond the log end offset, if the fetched batches that it was
+        // rolled for were never appended.
+        if first.base_offset < active.base_offset
+            || active.must_roll(len, headers, &self.config, now)
+        {
+            // In a compacted log, a fetched batch may be too far from the log end offset for the index.
+            let fits = is_in_reach(self.log_end_offset, last.last_offset());
+            let base_offset = if fits { self.log_end_offset } else { first.base_offset };
+            if base_offset != active.base_offset {
+                return Some(Needed::RollTo(base_offset));
+            }
+        }
+        (!active.has_files).then_some(Needed::Files)
+    }
+
+    fn plan_roll(
+        &self,
+        base_offset: Offset,
+        now: Timestamp,
+        producers: Vec<ProducerStateEntry>,
+    ) -> Roll {
+        Roll {
+            path: self.path.clone(),
+            topic_partition: self.topic_partition.clone(),
+            has_unsynced_names: self.names.changed != self.names.synced,
+            log_end_offset: self.log_end_offset,
+            producers,
+            obsolete_snapshots: self.snapshots_where(Self::is_snapshot_obsolete),
+            next: Segment::new(&self.dir, &self.path, base_offset, now),
+            snapshot: None,
+            removed_snapshots: Vec::new(),
+        }
+    }
+
+    fn roll_job(&mut self, roll: Option<Roll>) -> RollJob {
+        assert!(!self.is_rolling, "one roll at a time");
+        self.is_rolling = true;
+        RollJob { dir: Arc::clone(&self.dir), active: self.active().clone(), roll }
+    }
+}

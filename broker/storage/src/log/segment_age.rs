@@ -1,0 +1,48 @@
+//! Loading the timestamps that retention and `min.compaction.lag.ms` go by, outside the partition
+//! lock. A closed segment's timestamp is read from its files once, and then cached.
+
+use std::sync::Arc;
+
+use super::Log;
+use crate::{Error, LogDir, segment::Segment};
+
+/// Segments whose age is not in memory yet.
+#[derive(Debug)]
+#[must_use = "nothing is loaded before this is run and passed to `Log::finish_age_lookup`"]
+pub struct AgeLookup {
+    dir: Arc<LogDir>,
+    segments: Vec<Segment>,
+}
+
+impl AgeLookup {
+    /// `None` if the ages of all these segments are in memory.
+    pub(super) fn of<'a>(
+        dir: &Arc<LogDir>,
+        segments: impl Iterator<Item = &'a Segment>,
+    ) -> Option<Self> {
+        let unknown = segments.filter(|segment| !segment.knows_retention_timestamp());
+        let segments: Vec<Segment> = unknown.cloned().collect();
+        (!segments.is_empty()).then(|| Self { dir: Arc::clone(dir), segments })
+    }
+
+    /// Reads the timestamps. Blocks; needs no lock.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn run(&self) -> Result<(), Error> {
+        self.segments
+            .iter()
+            .try_for_each(|segment| segment.retention_timestamp(&self.dir).map(drop))
+    }
+}
+
+impl Log {
+    /// Caches the timestamps. The log must not have been truncated or compacted since the lookup began.
+    pub fn finish_age_lookup(&mut self, lookup: &AgeLookup) {
+        for loaded in &lookup.segments {
+            if let Some(segment) = self.segments.get(&loaded.base_offset) {
+                segment.adopt_timestamps(loaded);
+            }
+        }
+    }
+}
