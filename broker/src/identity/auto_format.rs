@@ -77,7 +77,9 @@ fn format_voter_automatically(
     doors: &Doors,
     cluster_id: &str,
 ) -> Result<(), Error> {
-    format_store(config, doors, cluster_id, &InitialControllers::Configured).map(drop)
+    format_store(config, doors, cluster_id, &InitialControllers::Configured)?;
+    // Before `meta.properties`, so that a crash in between repeats this.
+    Ok(format::mark_automatic(&*doors.stores, &store_path(config))?)
 }
 
 /// Refuses a directory without `meta.properties` that holds partition logs, whose cluster is

@@ -13,6 +13,7 @@ mod node;
 mod node_log;
 mod records;
 
+mod automatic_format;
 mod bad_batches;
 mod bad_frames;
 mod bad_requests;

@@ -43,6 +43,7 @@ pub(crate) struct Site {
     controller_port: u16,
     settings: Vec<String>,
     has_file: bool,
+    environment: Vec<(String, String)>,
     log: NodeLog,
 }
 
@@ -56,6 +57,7 @@ impl Site {
             controller_port: free_port(),
             settings: settings.iter().map(|&setting| setting.to_owned()).collect(),
             has_file: false,
+            environment: Vec::new(),
             log: NodeLog::default(),
         }
     }
@@ -94,6 +96,10 @@ impl Site {
     }
 
     /// What is logged here.
+    pub(crate) fn set_variable(&mut self, name: &str, value: &str) {
+        self.environment.push((name.to_owned(), value.to_owned()));
+    }
+
     pub(crate) fn log(&self) -> &NodeLog {
         &self.log
     }
@@ -137,6 +143,7 @@ impl Site {
             }
             false => Sources { sets, ..Sources::default() },
         };
+        let sources = Sources { environment: self.environment.clone(), ..sources };
         BrokerConfig::load(&sources).unwrap().config
     }
 
