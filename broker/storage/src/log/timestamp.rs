@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use protocol::{
     LeaderEpoch, Offset, Timestamp,
-    records::{Batch, BatchError, BatchHeader},
+    records::{BatchError, BatchHeader, RecordStream},
 };
 
 use super::Log;
@@ -17,9 +18,6 @@ use crate::{
     sparse_index::IndexView,
     time_index::TimeEntry,
 };
-
-/// The most that one batch may hold decompressed before a search gives up on it.
-const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
 /// A record found by its timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,7 +132,7 @@ impl TimestampSearch {
             let mut latest = latest_record(&header);
             if header.base_offset < self.log_start_offset {
                 let batch = part.read_batch(&mut scan, position, header)?;
-                latest = batch.and_then(|batch| self.latest_in(&batch)).unwrap_or(latest);
+                latest = self.latest_in(&header, &batch).unwrap_or(latest);
             }
             max = max.max(latest);
         }
@@ -167,8 +165,8 @@ impl TimestampSearch {
                 continue;
             }
             let batch = part.read_batch(&mut scan, position, header)?;
-            let found = batch.and_then(|batch| self.first_in(&batch, timestamp));
-            // Its producer compressed something else than records: whoever reads from there finds out.
+            let found = self.first_in(&header, &batch, timestamp);
+            // A malformed batch that was stored without validation counts as its first record.
             let found = found.unwrap_or_else(|_| {
                 let offset = header.base_offset.max(self.log_start_offset);
                 Some(found_in(&header, header.max_timestamp, offset))
@@ -202,30 +200,31 @@ impl TimestampSearch {
 
     fn first_in(
         &self,
-        batch: &Batch,
+        header: &BatchHeader,
+        batch: &[u8],
         at_or_after: Timestamp,
     ) -> Result<Option<TimestampOffset>, BatchError> {
         let is_wanted = |found: &TimestampOffset| found.timestamp >= at_or_after;
-        self.left_in(batch).find(|found| found.as_ref().map_or(true, is_wanted)).transpose()
+        self.left_in(header, batch)?
+            .find(|found| found.as_ref().map_or(true, is_wanted))
+            .transpose()
     }
 
-    fn latest_in(&self, batch: &Batch) -> Result<Timestamp, BatchError> {
-        let mut left = self.left_in(batch);
+    fn latest_in(&self, header: &BatchHeader, batch: &[u8]) -> Result<Timestamp, BatchError> {
+        let mut left = self.left_in(header, batch)?;
         left.try_fold(Timestamp::default(), |max, found| Ok(max.max(found?.timestamp)))
     }
 
     /// The records of a batch that aren't deleted.
-    fn left_in(&self, batch: &Batch) -> impl Iterator<Item = Result<TimestampOffset, BatchError>> {
-        let header = batch.header();
-        let found = batch.records().map(|record| {
-            let record = record?;
-            let offset = header.base_offset.plus(record.offset_delta.into());
-            Ok(found_in(header, header.timestamp(record.timestamp_delta), offset))
-        });
-        let log_start_offset = self.log_start_offset;
-        found.filter(move |found| {
-            found.as_ref().map_or(true, |found: &TimestampOffset| found.offset >= log_start_offset)
-        })
+    fn left_in(
+        &self,
+        header: &BatchHeader,
+        batch: &[u8],
+    ) -> Result<impl Iterator<Item = Result<TimestampOffset, BatchError>>, BatchError> {
+        let is_left = |found: &TimestampOffset| found.offset >= self.log_start_offset;
+        let found = RecordStream::stored(header, batch)?
+            .map(|record| record.map(|record| found_in(header, record.timestamp, record.offset)));
+        Ok(found.filter(move |found| found.as_ref().map_or(true, is_left)))
     }
 }
 
@@ -276,10 +275,9 @@ impl Part {
         scan: &mut Scan,
         position: u64,
         header: BatchHeader,
-    ) -> Result<Result<Batch, BatchError>, Error> {
+    ) -> Result<Bytes, Error> {
         let bytes = scan.validated(position, &header)?;
         let bytes = bytes.expect("a walk that may touch the disk never blocks");
-        let bytes = bytes.map_err(|error| corrupt(&self.log, position, &error))?;
-        Ok(Batch::decode_validated(header, &bytes, DECOMPRESSED_BYTES_MAX))
+        bytes.map_err(|error| corrupt(&self.log, position, &error))
     }
 }
