@@ -121,7 +121,7 @@ impl Broker {
             partitions: Partitions::default(),
             groups: GroupCoordinators::default(),
             producer_ids: ProducerIds::default(),
-            batch_validator: BatchValidator::new(true),
+            batch_validator: BatchValidator::new(config.compressed_batch_validation_enable),
             metrics: Arc::default(),
             fetch_sessions: Mutex::new(FetchSessions::new(config.fetch_sessions_max)),
             request_memory: MemoryBudget::new(config.request_bytes_queued_max),

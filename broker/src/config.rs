@@ -108,6 +108,8 @@ pub struct BrokerConfig {
     pub log_flush_scheduler_interval: Option<Duration>,
     /// How often recovery points are written down.
     pub recovery_point_checkpoint_interval: Duration,
+    /// Whether the records of compressed batches are validated.
+    pub compressed_batch_validation_enable: bool,
     /// Whether compacted topics are cleaned.
     pub log_cleaner_enable: bool,
     /// How many logs are cleaned at a time.
@@ -281,6 +283,8 @@ impl BrokerConfig {
                 .filter(|interval| *interval < FOREVER),
             recovery_point_checkpoint_interval: settings
                 .millis("log.flush.offset.checkpoint.interval.ms")?,
+            compressed_batch_validation_enable: settings
+                .boolean("ottla.compressed.batch.validation.enable"),
             log_cleaner_enable: settings.boolean("log.cleaner.enable"),
             log_cleaner_threads: settings.count("log.cleaner.threads")?,
             log_cleaner_dedupe_buffer_size: settings.count("log.cleaner.dedupe.buffer.size")?,

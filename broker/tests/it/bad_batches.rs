@@ -110,6 +110,15 @@ async fn a_topic_overrides_the_brokers_limit_of_decompressed_records() {
 }
 
 #[tokio::test]
+async fn validation_of_compressed_batches_can_be_turned_off() {
+    let node = TestNode::start(&["ottla.compressed.batch.validation.enable=false"]).await;
+    let mut client = node.connect().await;
+    let topic = client.create_topic("t", 1, &[]).await;
+    let not_gzip = forge(&batch(&["plain"]), ATTRIBUTES, &[0, 1]);
+    assert_eq!(client.append(&topic, not_gzip).await, Offset(0));
+}
+
+#[tokio::test]
 async fn a_request_without_records_is_refused() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;

@@ -11,6 +11,10 @@ metadata::config_keys! {
     /// are refused there, and replicas elsewhere take over what it leads. With less than a quarter of it,
     /// nothing is replicated there either.
     "ottla.log.dir.free.bytes.min": Long = "268435456", at_least(0), high;
+    /// Whether the records of compressed batches are validated, as in Kafka. Turning it off saves
+    /// their decompression, but one faulty producer can then stop every consumer of a partition, and
+    /// `max.decompressed.message.bytes` and the timestamp limits no longer hold for each record.
+    "ottla.compressed.batch.validation.enable": Boolean = "true";
     /// How long a node that stops may hand its partitions to others, in milliseconds, before it
     /// stops all the same.
     "ottla.controlled.shutdown.max.ms": Long = "30000", at_least(0);
