@@ -303,7 +303,10 @@ fn apply(
     }
     let joined = elements.join(",");
     if joined.len() > VALUE_BYTES_MAX {
-        let message = format!("The list {key} would have more than {VALUE_BYTES_MAX} bytes.");
+        let message = format!(
+            "The list {key} would have {} bytes, more than the limit of {VALUE_BYTES_MAX}.",
+            joined.len()
+        );
         return Err(Refusal::new(ErrorCode::InvalidConfig, message));
     }
     values.insert(key.clone(), joined);
