@@ -16,8 +16,8 @@ use tracing_subscriber::{
     registry,
 };
 
-/// Where a broker tells what it has cut off a log.
-const FOLLOWERS: &str = "broker::partition::following";
+/// The module that logs truncations.
+const FOLLOWERS: &str = "broker::partition::truncation";
 
 // A run of the simulator has a thread of its own.
 thread_local! {
