@@ -3,17 +3,18 @@
 //! In production this is tokio's pool. A simulation has no threads, so it installs a [`DeviceModel`] that says how
 //! much simulated time each job takes; other tasks run meanwhile.
 
-use std::{cell::RefCell, sync::Arc, time::Duration};
+use std::{cell::RefCell, sync::Arc};
 
-use tokio::{task::JoinHandle, time::sleep};
+use futures_util::future::BoxFuture;
+use tokio::task::JoinHandle;
 
 /// The time that jobs take on the node of the current task.
 pub trait DeviceModel: Send + Sync {
-    /// How long a job waits before it takes effect.
-    fn queue_time(&self) -> Duration;
+    /// The time before a job takes effect.
+    fn queue(&self) -> BoxFuture<'static, ()>;
 
-    /// Runs a job, and returns how long it waited for devices.
-    fn run(&self, job: &mut dyn FnMut()) -> Duration;
+    /// Runs a job, and returns the time that it waits for devices.
+    fn run(&self, job: &mut dyn FnMut()) -> BoxFuture<'static, ()>;
 }
 
 thread_local! {
@@ -37,10 +38,10 @@ fn spawn_boxed<T: Send + 'static>(job: Box<dyn FnOnce() -> T + Send>) -> JoinHan
         return tokio::task::spawn_blocking(job);
     };
     tokio::spawn(async move {
-        wait(model.queue_time()).await;
+        model.queue().await;
         let (mut job, mut result) = (Some(job), None);
-        let took = model.run(&mut || result = job.take().map(|job| job()));
-        wait(took).await;
+        let device_time = model.run(&mut || result = job.take().map(|job| job()));
+        device_time.await;
         result.expect("the model runs the job once")
     })
 }
@@ -52,11 +53,5 @@ pub(crate) async fn run<T: Send + 'static>(job: impl FnOnce() -> T + Send + 'sta
         Err(error) if error.is_panic() => panic!("a blocking job panicked"),
         // The runtime is shutting down, and drops the caller next.
         Err(_) => std::future::pending().await,
-    }
-}
-
-async fn wait(time: Duration) {
-    if !time.is_zero() {
-        sleep(time).await;
     }
 }

@@ -14,6 +14,7 @@ use std::{
 };
 
 use controller::blocking::{self, DeviceModel};
+use futures_util::future::BoxFuture;
 use madsim::{
     rand::{Rng, thread_rng},
     runtime::Handle,
@@ -44,6 +45,7 @@ pub(crate) struct Latency {
     healthy_sync: Duration,
     state: Mutex<State>,
     worker_blocked: Notify,
+    healed: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -66,6 +68,7 @@ impl Latency {
             healthy_sync: Duration::from_micros(thread_rng().gen_range(HEALTHY_SYNC_MICROS)),
             state: Mutex::default(),
             worker_blocked: Notify::new(),
+            healed: Notify::new(),
         });
         MACHINES.with_borrow_mut(|machines| machines.insert(node, Arc::clone(&latency)));
         blocking::install(Arc::new(Pool));
@@ -87,10 +90,11 @@ impl Latency {
         self.state().stalled_until = Some(Instant::now() + time);
     }
 
-    /// Makes the machine healthy again. Operations that have begun take their time.
+    /// Makes the machine healthy again. Operations that have begun complete now.
     pub(crate) fn reset(&self) {
-        let mut state = self.state();
-        *state = State { blocked_until: state.blocked_until, ..State::default() };
+        *self.state() = State::default();
+        self.healed.notify_waiters();
+        self.worker_blocked.notify_one();
     }
 
     /// Waits until the process has been paused because a worker waits for the device, and until that wait is over.
@@ -150,22 +154,33 @@ fn time_until(moment: Option<Instant>) -> Duration {
 /// The blocking pools of all machines.
 struct Pool;
 
-impl DeviceModel for Pool {
-    fn queue_time(&self) -> Duration {
+impl Pool {
+    /// Waits on the current machine for the time that `time` gives, or until the machine is healthy again.
+    fn wait(time: impl FnOnce(&Latency) -> Duration) -> BoxFuture<'static, ()> {
         let node = madsim::plugin::node();
-        let Some(machine) = MACHINES.with_borrow(|machines| machines.get(&node).cloned()) else {
-            return Duration::ZERO;
-        };
+        let machine = MACHINES.with_borrow(|machines| machines.get(&node).cloned());
+        let wait = machine.map(|machine| (time(&machine), machine));
+        Box::pin(async move {
+            if let Some((time, machine)) = wait.filter(|(time, _)| !time.is_zero()) {
+                let _ = timeout(time, machine.healed.notified()).await;
+            }
+        })
+    }
+}
+
+impl DeviceModel for Pool {
+    fn queue(&self) -> BoxFuture<'static, ()> {
         // Either order occurs: the job takes effect and its result is late, or it takes effect late.
-        match thread_rng().gen_bool(0.5) {
+        Self::wait(|machine| match thread_rng().gen_bool(0.5) {
             true => Duration::ZERO,
             false => machine.stall_left() + machine.healthy_sync,
-        }
+        })
     }
 
-    fn run(&self, job: &mut dyn FnMut()) -> Duration {
+    fn run(&self, job: &mut dyn FnMut()) -> BoxFuture<'static, ()> {
         JOB_TIME.set(Some(Duration::ZERO));
         job();
-        JOB_TIME.take().unwrap_or_default()
+        let time = JOB_TIME.take().unwrap_or_default();
+        Self::wait(|_| time)
     }
 }
