@@ -44,8 +44,8 @@ use crate::{
     },
 };
 
-/// After a forwarded change succeeded, its answer waits this long for the change to show here too,
-/// so that who created a topic can use it at once.
+/// How long the response to a forwarded change waits for the change to show here, so that a client can use the topic
+/// that it has created. Time in which this broker applies metadata does not count: on a slow disk that takes longer.
 const IMAGE_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// How long a forwarded request waits before it's sent again, unless the active controller moves.
@@ -221,14 +221,25 @@ impl Broker {
 
     /// Waits until the image shows something, within a bound.
     pub(crate) async fn until_image_shows(&self, shows: impl Fn(&ClusterImage) -> bool) {
-        let deadline = Instant::now() + IMAGE_WAIT_MAX;
+        let began = Instant::now();
+        let mut deadline = began + IMAGE_WAIT_MAX;
+        let mut was_applying = false;
         loop {
             let changed = self.image_changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
-            let left = deadline.saturating_duration_since(Instant::now());
-            if shows(&self.image.load()) || timeout(left, changed).await.is_err() {
+            if shows(&self.image.load()) {
                 return;
+            }
+            let left = deadline.saturating_duration_since(Instant::now());
+            let is_late = timeout(left, changed).await.is_err();
+            let is_applying = is_late
+                && self.image_index() < self.metrics.controller_index.load(Ordering::Relaxed);
+            if is_late && !is_applying || began.elapsed() >= self.config.request_timeout {
+                return;
+            }
+            if std::mem::replace(&mut was_applying, is_applying) || is_applying {
+                deadline = Instant::now() + IMAGE_WAIT_MAX;
             }
         }
     }

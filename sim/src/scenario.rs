@@ -24,6 +24,7 @@ mod rebalances;
 mod recreation;
 mod replaced_disk;
 mod silence;
+mod slow_disk;
 mod slow_quorum;
 mod story;
 mod swarm;
@@ -202,6 +203,7 @@ scenarios! {
     }
     SINGLE_STORIES on (Shape::single) {
         directed::a_crash_during_recovery_loses_nothing,
+        slow_disk::created_topic_is_visible_at_once_on_a_slow_disk,
         directed::a_crash_while_formatting_is_overcome_by_the_next_start,
         directed::a_log_directory_that_was_there_already_survives_a_power_loss,
         directed::a_full_disk_refuses_produce_and_serves_reads,

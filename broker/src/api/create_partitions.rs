@@ -37,7 +37,9 @@ pub(super) async fn handle(
         Ok(response)
     };
     let shows = |image: &ClusterImage, response: &CreatePartitionsResponse| {
-        let failed = response.results.iter().filter(|result| !result.error_code.is_none());
+        // A retry finds the partitions that its first attempt added.
+        let exist = |code| matches!(code, ErrorCode::None | ErrorCode::InvalidPartitions);
+        let failed = response.results.iter().filter(|result| !exist(result.error_code));
         let failed: BTreeSet<_> = failed.map(|result| &result.name).collect();
         let shows =
             |(name, count): &(TopicName, i32)| failed.contains(name) || has(image, name, *count);

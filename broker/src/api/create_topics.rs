@@ -34,7 +34,9 @@ pub(super) async fn handle(
         Ok(response)
     };
     let shows = |image: &ClusterImage, response: &CreateTopicsResponse| {
-        let mut created = response.topics.iter().filter(|topic| topic.error_code.is_none());
+        // A retry finds the topic that its first attempt created.
+        let exists = |code| matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists);
+        let mut created = response.topics.iter().filter(|topic| exists(topic.error_code));
         validate_only || created.all(|topic| image.topics().get(topic.name.as_str()).is_some())
     };
     let decided = decide_or_forward(&broker, &context, request, decide, shows).await;
