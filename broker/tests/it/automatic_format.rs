@@ -22,6 +22,7 @@ async fn a_voter_with_an_empty_disk_is_refilled_and_then_votes() {
     let site = nodes.pop().unwrap().kill().await;
     site.wipe();
     nodes.push(site.start().await);
+    nodes[2].log().line(&["votes from now on"]).await;
 
     // The next quorum needs it.
     let _down = nodes.remove(0).kill().await;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::{
-    cluster::{self, create_on, leader_and_isr, three, until, until_brokers_are},
+    cluster::{create_on, leader_and_isr, three, until, until_brokers_are},
     node::{TestNode, files},
 };
 
@@ -43,7 +43,8 @@ async fn a_voter_is_refilled_and_votes_again() {
     until("node 3 has the topic", async || leader_and_isr(&nodes[2], &topic, 0).await).await;
     let site = nodes.pop().unwrap().kill().await;
     flip_bit_in_topic(&site.metadata_dir(), "damaged");
-    nodes.extend(cluster::start(vec![site]).await);
+    nodes.push(site.start().await);
+    nodes[2].log().line(&["votes from now on"]).await;
 
     // The next quorum needs it.
     let _down = nodes.remove(0).kill().await;

@@ -202,7 +202,7 @@ async fn stalled_truncation_holds_up_no_other_partition_of_its_fetcher() {
     until_isr_is(leader, &other, 0, &[1, 3]).await;
     let replicated = cluster::produce(leader, &other, 0, "x", Duration::from_secs(10)).await;
     assert_eq!(replicated.error_code, ErrorCode::None);
-    follower.connect().await.assert_served().await;
+    cluster::until_brokers_are(&follower, &[1, 2, 3]).await;
 
     disk.open_again();
     until_isr_is(leader, &stalled, 0, &[1, 3]).await;
