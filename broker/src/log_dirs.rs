@@ -248,7 +248,8 @@ impl LogDirs {
             }
         })?;
         let topic_id = if exists { handle.dir.topic_id(&opening.name)? } else { None };
-        let topic_id = if bug!(R16) { topic_id.map(|_| opening.topic_id) } else { topic_id };
+        let topic_id =
+            if bug!(LogOpenedByTopicName) { topic_id.map(|_| opening.topic_id) } else { topic_id };
         if topic_id.is_some_and(|id| id != opening.topic_id) {
             // KAFKA-14616: a log of an earlier topic of that name is not this topic's.
             handle.set_aside(&opening.name, broker.doors.entropy.uuid())?;
@@ -299,7 +300,8 @@ impl LogDirs {
         producers: ProducerStates,
     ) -> Replica {
         let offsets = partition::log_offsets(log);
-        let producers = if bug!(T4) { ProducerStates::new() } else { producers };
+        let producers =
+            if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers };
         let high_watermark = handle.dir.high_watermark(&opening.name).unwrap_or(Offset(0));
         let config = partition::replica_config(&opening.config);
         Replica::open(broker.id(), config, offsets, high_watermark, producers)

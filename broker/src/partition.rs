@@ -291,7 +291,7 @@ impl Partition {
         self.take_assignment(&mut state, assignment);
         // KIP-101: a follower keeps the records above its high watermark, which may lag. The leader's
         // epochs tell which of them diverge.
-        if bug!(R1) && state.replica.leader_epoch() != leader_epoch {
+        if bug!(TruncateToHighWatermark) && state.replica.leader_epoch() != leader_epoch {
             self.truncate_to_high_watermark(&state);
         }
         state.replica.may_anyone_join_isr()

@@ -206,7 +206,7 @@ impl QuorumLoop {
             return answer(std::mem::take(requests), Err(ErrorCode::NotController));
         }
         let Decided { requests: mut decided, proposal, events, after } = self.decide(requests);
-        if bug!(Q11) {
+        if bug!(PublishUncommittedMetadata) {
             self.acknowledge(std::mem::take(&mut decided), after);
         }
         if let Err(error) = self.propose(proposal).await {

@@ -189,7 +189,7 @@ impl Quorum {
                 let newcomer = Newcomer::load(&*store, log.has_voted(), election_timeout)?;
                 let machine =
                     StateMachine::load(&log, Arc::new(Snapshots::new(store)), shown, alarm)?;
-                Ok::<_, Error>((log, newcomer.filter(|_| !bug!(Q14)), machine))
+                Ok::<_, Error>((log, newcomer.filter(|_| !bug!(WipedVoterVotes)), machine))
             }
         };
         let (log, newcomer, machine) = blocking::run(loading).await?;
@@ -205,7 +205,7 @@ impl Quorum {
                 .await;
         let raft = raft.map_err(stopped)?;
         let _first = network.metrics.set(raft.metrics());
-        let may_have_promised = log.has_voted() && !bug!(Q12);
+        let may_have_promised = log.has_voted() && !bug!(VoteImmediatelyAfterRestart);
         let timer = ElectionTimer::new(config.election_timeout, may_have_promised, Instant::now());
         let quorum = Self {
             raft,

@@ -99,9 +99,15 @@ impl Tier {
 }
 
 impl Exhibit {
-    /// What the bug is called.
+    /// The bug's short code, or its name if it has no code.
     #[must_use]
     pub fn id(&self) -> String {
+        self.bug.code().map_or_else(|| self.name(), str::to_owned)
+    }
+
+    /// The bug's name.
+    #[must_use]
+    pub fn name(&self) -> String {
         format!("{:?}", self.bug)
     }
 }
@@ -121,10 +127,10 @@ exhibits! {
     epoch_advances_between_revocations, retried_heartbeat_advances_epoch,
 }
 
-/// The bug of that id.
+/// The bug with that name or code.
 #[must_use]
 pub fn find(id: &str) -> Option<&'static Exhibit> {
-    ALL.iter().find(|exhibit| exhibit.id().eq_ignore_ascii_case(id))
+    ALL.iter().find(|bug| [bug.name(), bug.id()].iter().any(|it| it.eq_ignore_ascii_case(id)))
 }
 
 #[cfg(test)]
@@ -147,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_bug_is_found_by_its_id() {
-        assert_eq!(find("r1").map(|exhibit| exhibit.bug), Some(Bug::R1));
+        assert_eq!(find("r1").map(|exhibit| exhibit.bug), Some(Bug::TruncateToHighWatermark));
         assert!(find("R0").is_none());
     }
 }

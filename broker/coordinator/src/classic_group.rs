@@ -148,7 +148,7 @@ impl ClassicGroup {
         instance: Option<&GroupInstanceId>,
     ) -> Result<(), ErrorCode> {
         let names_generation = generation_id >= GenerationId(0);
-        if (!names_generation && self.is_empty()) || bug!(G1) {
+        if (!names_generation && self.is_empty()) || bug!(OffsetCommitSkipsFencing) {
             return Ok(());
         }
         let names_member = !member_id.as_str().is_empty() || instance.is_some();
@@ -188,7 +188,9 @@ impl ClassicGroup {
         match self.state {
             _ if self.protocol_type.is_none() => OffsetExpiry::since_commit(),
             // KAFKA-13636: a group that rebalances has members, however long ago it was empty.
-            _ if self.is_empty() || bug!(G5) => OffsetExpiry::SinceEmpty(self.state_since),
+            _ if self.is_empty() || bug!(OffsetsExpireWithMembers) => {
+                OffsetExpiry::SinceEmpty(self.state_since)
+            }
             State::Stable => match self.subscribed_topics() {
                 Some(except) => OffsetExpiry::SinceCommit { except },
                 None => OffsetExpiry::Never,

@@ -131,7 +131,7 @@ impl ConsumerGroup {
     ) -> Result<(), ErrorCode> {
         let member_epoch = MemberEpoch(request.generation_id_or_member_epoch);
         let (member_id, instance) = (&request.member_id, request.group_instance_id.as_ref());
-        if (member_epoch < MemberEpoch(0) && self.is_empty()) || bug!(G1) {
+        if (member_epoch < MemberEpoch(0) && self.is_empty()) || bug!(OffsetCommitSkipsFencing) {
             return Ok(());
         }
         let Some(member) = self.members.get(member_id) else {

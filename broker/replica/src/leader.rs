@@ -168,14 +168,20 @@ impl Leader {
         local_end: Offset,
         min_insync_replicas: usize,
     ) -> Option<Offset> {
-        if !self.has_min_isr(min_insync_replicas) && !bug!(R4) && !bug!(R10) {
+        if !self.has_min_isr(min_insync_replicas)
+            && !bug!(LastReplicaCommitsAlone)
+            && !bug!(MinIsrCheckedOnlyOnAppend)
+        {
             return None;
         }
         let in_sync = self.maximal_isr().filter(|broker| *broker != self.local);
         let end = in_sync
             .map(|broker| self.follower_end_offset(broker))
             .try_fold(local_end, |end, follower| Some(end.min(follower?)))?;
-        let awaited = self.followers.values().filter(|follower| follower.is_awaited && !bug!(R3));
+        let awaited = self
+            .followers
+            .values()
+            .filter(|follower| follower.is_awaited && !bug!(HighWatermarkIgnoresPendingIsr));
         Some(awaited.filter_map(|follower| follower.log_end_offset).fold(end, Offset::min))
     }
 }

@@ -245,7 +245,7 @@ impl Replica {
         let before = self.visible();
         self.log.log_end_offset = header.next_offset();
         let is_leader = matches!(self.role, Role::Leader(_));
-        let completed = match is_leader || !bug!(T4) {
+        let completed = match is_leader || !bug!(ProducerStateNotRebuilt) {
             true => self.producers.replay(header, marker),
             false => None,
         };
@@ -275,9 +275,12 @@ impl Replica {
         match wait.acks {
             Acks::None => Some(Ok(())),
             Acks::Leader => (self.acknowledged_end() >= wait.end).then_some(Ok(())),
-            Acks::All if self.high_watermark < wait.end && !bug!(R17) => None,
+            Acks::All if self.high_watermark < wait.end && !bug!(AckBeforeReplication) => None,
             // The in-sync replicas may have become fewer since the batch was appended.
-            Acks::All if !leader.has_min_isr(self.config.min_insync_replicas) && !bug!(R10) => {
+            Acks::All
+                if !leader.has_min_isr(self.config.min_insync_replicas)
+                    && !bug!(MinIsrCheckedOnlyOnAppend) =>
+            {
                 Some(Err(ErrorCode::NotEnoughReplicasAfterAppend))
             }
             Acks::All => Some(Ok(())),

@@ -31,7 +31,7 @@ pub(super) async fn handle(
     context: RequestContext,
     request: DescribeConfigsRequest,
 ) -> DescribeConfigsResponse {
-    if !bug!(Q15) {
+    if !bug!(DescribeConfigsSkipsReadBarrier) {
         let _is_current = broker.know_all_until(Instant::now()).await;
     }
     // Named again, a resource isn't answered again: an answer is much longer than the question.

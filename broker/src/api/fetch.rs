@@ -284,7 +284,7 @@ impl Fetch<'_> {
                 () = self.broker.shutdown.requested() => {}
                 _in_time = timeout(at_most, waiter.woken()) => {}
                 // One that is left alone with too few in sync shows consumers what it has heard to be committed.
-                () = waiter.outdated().then(|()| sleep(HIGH_WATERMARK_LINGER)), if !bug!(R20) => {
+                () = waiter.outdated().then(|()| sleep(HIGH_WATERMARK_LINGER)), if !bug!(ParkedFetchMissesHighWatermark) => {
                     deadline = Instant::now();
                 }
             }
@@ -394,7 +394,7 @@ impl Fetch<'_> {
             Err(ErrorCode::OffsetOutOfRange)
                 if self.follower.is_none()
                     && partition.leader_log_start_offset() < Some(spec.offset)
-                    && !bug!(R18) =>
+                    && !bug!(DeposedLeaderReportsOutOfRange) =>
             {
                 // It isn't there yet. But another broker may lead by now, and have it.
                 self.broker.know_all_until(began).await?;

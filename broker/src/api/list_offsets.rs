@@ -84,7 +84,7 @@ async fn find(
         || partition.find_offset(at, isolation, served_by, wanted.current_leader_epoch, began);
     let found = match find().await {
         // Another broker may lead by now, and have such a record.
-        Ok(None) if at != OffsetAt::NoTier && !bug!(R18) => {
+        Ok(None) if at != OffsetAt::NoTier && !bug!(DeposedLeaderReportsOutOfRange) => {
             broker.know_all_until(began).await?;
             find().await
         }

@@ -257,7 +257,7 @@ impl Shard {
             _ => None,
         };
         let is_over = match in_office {
-            Some(_) => in_office != epoch && !bug!(G4),
+            Some(_) => in_office != epoch && !bug!(CoordinatorDoesNotResign),
             // A term may end while it's loading.
             None => epoch.is_none(),
         };
@@ -270,7 +270,7 @@ impl Shard {
             // Until the view has all that earlier leaders may have acknowledged, an offset that isn't
             // in it may have been committed all the same. An earlier term of this broker's may have been one of
             // them, in the same epoch.
-            if read < log_end && !bug!(G6) {
+            if read < log_end && !bug!(CoordinatorServesBeforeLoad) {
                 self.change(Duty::Loading);
             } else {
                 let mut groups = view.groups(self.config)?;

@@ -207,7 +207,7 @@ impl Term {
     /// What follows from the first write that is committed by now.
     fn next_committed(&mut self, now: Now) -> Option<Effects> {
         let first = self.writes.front()?;
-        if first.end > self.applied && !bug!(G3) {
+        if first.end > self.applied && !bug!(OffsetCommitAckBeforeReplication) {
             return None;
         }
         let Appending { write, .. } = self.writes.pop_front()?;

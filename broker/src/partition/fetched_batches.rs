@@ -37,7 +37,7 @@ impl FetchedBatches {
         for batch in Batches::new(&bytes) {
             let unusable = |reason: String| UnusableBatch { at: end, reason };
             let (header, batch) = batch.map_err(|error| unusable(error.to_string()))?;
-            if !bug!(S5) {
+            if !bug!(FollowerSkipsCrcCheck) {
                 validate(batch).map_err(|error| unusable(error.to_string()))?;
             }
             if header.base_offset < end {

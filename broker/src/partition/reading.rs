@@ -127,7 +127,7 @@ impl Partition {
     pub(crate) fn read(self: &Arc<Self>, spec: &ReadSpec) -> Result<Read, ErrorCode> {
         let mut state = self.state();
         let is_replica = spec.isolation == Isolation::LogEnd;
-        let asks_epochs = !(is_replica && bug!(R7));
+        let asks_epochs = !(is_replica && bug!(FetchSkipsEpochCheck));
         if asks_epochs {
             state.replica.check_leader_epoch(spec.current_leader_epoch)?;
         }

@@ -48,7 +48,7 @@ impl Truncation {
         let mut producers = Rebuilt::default();
         log.replay_producers(&mut producers)
             .map_err(|fault| Failure { fault, is_retriable: false })?;
-        Ok(if bug!(T4) { ProducerStates::new() } else { producers.states })
+        Ok(if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers.states })
     }
 }
 

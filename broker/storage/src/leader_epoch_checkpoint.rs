@@ -133,7 +133,7 @@ impl LeaderEpochs {
             return None;
         }
         // An epoch older than the log: its records are gone, and what is there starts with `next`.
-        let known = higher.checked_sub(1).filter(|_| !bug!(R6));
+        let known = higher.checked_sub(1).filter(|_| !bug!(UnknownEpochEndsAtLaterEpoch));
         let epoch = known.map_or(requested, |index| self.entries[index].epoch);
         Some((epoch, next.start_offset))
     }

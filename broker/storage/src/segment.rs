@@ -479,7 +479,7 @@ impl Segment {
     ) -> Result<u64, Error> {
         let Some(entry) = entry else { return Ok(0) };
         let position = u64::from(entry.position);
-        if bug!(S3) {
+        if bug!(IndexNotTruncated) {
             return Ok(position);
         }
         Ok(match Scan::new(log, position, size).next()? {
@@ -515,7 +515,7 @@ impl Segment {
         self.size = position;
         self.synced_size = Some(position);
         self.fallback_timestamp = OnceLock::new();
-        if !bug!(S3) {
+        if !bug!(IndexNotTruncated) {
             self.offset_index.truncate_to(offset)?;
             self.time_index.truncate_to(offset)?;
         }

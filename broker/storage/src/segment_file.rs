@@ -151,7 +151,7 @@ impl SegmentFile {
         self.dir.check_sync(&self.path, synced).inspect_err(|_| {
             // Linux goes on showing the pages that it couldn't write, and calls them clean. The next process would
             // recover them, sync nothing, and append behind a hole. The fault to tell is the first one.
-            if !bug!(S10) {
+            if !bug!(FailedSyncStaysInPageCache) {
                 let _evicted = handle.evict();
             }
         })

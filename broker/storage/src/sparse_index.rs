@@ -130,7 +130,7 @@ impl<E: IndexEntry> SparseIndex<E> {
     pub(crate) fn append(&mut self, entry: E) -> Result<(), Error> {
         assert!(self.stored.is_some(), "a closed index is not appended to");
         let ascends = self.last.is_none_or(|last| entry.follows(&last));
-        assert!(ascends || bug!(S3), "index entries ascend");
+        assert!(ascends || bug!(IndexNotTruncated), "index entries ascend");
         self.tail.push(entry);
         self.last = Some(entry);
         if self.tail.len() < TAIL_ENTRIES_MAX {

@@ -1,10 +1,10 @@
 //! Planted bugs: a switch beside each rule that others got wrong, for the simulator to throw.
 //!
-//! `if bug!(R1) { .. }` asks whether one is armed. It's a constant `false` except in the
+//! `if bug!(TruncateToHighWatermark) { .. }` asks whether one is armed. It's a constant `false` except in the
 //! simulator's own build, so that production contains neither the switches nor what is behind
 //! them. What each bug does, who had it and what catches it is told where the simulator is.
 
-/// Asks whether a planted bug is armed: `bug!(R1)`.
+/// Asks whether a planted bug is armed: `bug!(TruncateToHighWatermark)`.
 #[macro_export]
 macro_rules! bug {
     ($name:ident) => {
@@ -28,90 +28,90 @@ macro_rules! bugs {
 }
 
 bugs! {
-    /// A follower truncates to its own high watermark.
-    R1,
-    /// A leader drops replicas from its in-sync ones before the controller has decided.
-    R2,
-    /// The high watermark forgets replicas that were proposed and not yet decided.
-    R3,
-    /// The last replica standing commits alone, and leads again whatever it lost.
-    R4,
-    /// The controller lets a broker's stale registration into the in-sync replicas.
-    R5,
-    /// The end of an epoch that isn't known is that of a later one.
-    R6,
-    /// A leader doesn't ask in which epoch a follower fetches.
-    R7,
-    /// A follower is in sync before it has reached the start of the leader's epoch.
-    R8,
-    /// A follower appends what an earlier leader answered.
-    R9,
-    /// Whether enough replicas are in sync is asked when a batch is appended, and not again.
-    R10,
-    /// A replica is elected that isn't in sync, though nobody allowed it.
-    R12,
-    /// A log is found by its topic's name, whosever it was.
-    R16,
-    /// acks=all is answered when the leader has it.
-    R17,
-    /// A leader that was deposed says that what its successor has isn't there.
-    R18,
-    /// A replica that was refused is let in by a request from before.
-    R19,
-    /// A follower that waits for records isn't told that the high watermark has moved.
-    R20,
-    /// A vote is answered before it's synced.
-    Q1,
-    /// An entry of the quorum's log is acknowledged before it's synced.
-    Q2,
-    /// The state of the quorum and how far it's applied are written apart.
-    Q8,
-    /// A controller answers as active without asking the quorum.
-    Q10,
-    /// A controller acts on what isn't committed yet.
-    Q11,
-    /// A controller that comes back votes at once, whoever relies on what it answered before.
-    Q12,
-    /// A broker that comes back quickly is taken for the one that left.
-    Q13,
-    /// A controller that lost its disk votes before the others have filled it.
-    Q14,
-    /// A broker describes configurations without asking what was decided last.
-    Q15,
-    /// Recovery believes in the length of a file.
-    S1,
-    /// The recovery point is ahead of what is synced.
-    S2,
-    /// An index isn't truncated with its log.
-    S3,
-    /// Nobody checks the checksum of what is replicated.
-    S5,
-    /// Retention deletes what isn't replicated yet.
-    S7,
-    /// Compaction goes by records that aren't replicated yet.
-    S8,
-    /// Compaction leaves nothing of an epoch all of whose records were replaced.
-    S9,
-    /// What a failed sync has lost stays in memory, for the next process to find.
-    S10,
-    /// Only the last batch of a producer is remembered.
-    T3,
-    /// What is known of producers isn't rebuilt from the log.
-    T4,
-    /// Nobody asks who commits an offset, and in which generation.
-    G1,
-    /// A partition's next owner doesn't wait for the last one.
-    G2,
-    /// A commit is answered before it's replicated.
-    G3,
-    /// Who coordinated groups goes on when another broker leads their partition.
-    G4,
+    /// A follower truncates to its own high watermark instead of by leader epoch (KIP-101).
+    TruncateToHighWatermark,
+    /// A leader shrinks its ISR before the controller commits the change (KIP-497).
+    ShrinkIsrBeforeCommit,
+    /// The high watermark ignores replicas that a pending ISR expansion adds.
+    HighWatermarkIgnoresPendingIsr,
+    /// The last in-sync replica commits alone, and leads again after losing data (KIP-966).
+    LastReplicaCommitsAlone,
+    /// The controller admits a replica with a stale broker epoch to the ISR (KIP-903).
+    StaleBrokerEpochJoinsIsr,
+    /// The end offset of an unknown leader epoch is that of a later epoch (KIP-279).
+    UnknownEpochEndsAtLaterEpoch,
+    /// A leader does not check the leader epoch of a follower's fetch (KIP-320).
+    FetchSkipsEpochCheck,
+    /// A follower joins the ISR before it reaches the start offset of the leader's epoch.
+    ExpandIsrBeforeEpochStart,
+    /// A follower appends a fetch response from an earlier leader epoch.
+    AppendStaleFetchResponse,
+    /// `min.insync.replicas` is checked on append, and not again before the acknowledgement.
+    MinIsrCheckedOnlyOnAppend,
+    /// A replica outside the ISR is elected although unclean election is disabled.
+    UncleanElectionWhileDisabled,
+    /// A log is opened by topic name, whichever topic id it has (KIP-516).
+    LogOpenedByTopicName,
+    /// An acks=all produce is acknowledged after the leader's own append.
+    AckBeforeReplication,
+    /// A deposed leader reports offsets that its successor wrote as out of range.
+    DeposedLeaderReportsOutOfRange,
+    /// A delayed AlterPartition request adds a replica that was since rejected.
+    StaleAlterPartitionExpandsIsr,
+    /// A follower's parked fetch is not completed when the high watermark advances.
+    ParkedFetchMissesHighWatermark,
+    /// A vote is granted before it is synced.
+    VoteBeforeSync,
+    /// A Raft log entry is acknowledged before it is synced.
+    AppendAckBeforeSync,
+    /// The state machine and its applied index are not written atomically.
+    AppliedIndexWrittenSeparately,
+    /// A controller responds as active without confirming its leadership with the quorum.
+    ActiveWithoutQuorumCheck,
+    /// A controller acts on uncommitted metadata.
+    PublishUncommittedMetadata,
+    /// A restarted controller votes while the leader's lease may still rely on it.
+    VoteImmediatelyAfterRestart,
+    /// A broker that restarts quickly is taken for its previous incarnation.
+    RestartedBrokerKeepsRegistration,
+    /// A controller that lost its disk votes before the quorum has refilled it.
+    WipedVoterVotes,
+    /// A broker serves DescribeConfigs without the read barrier.
+    DescribeConfigsSkipsReadBarrier,
+    /// Log recovery trusts the length of a segment file.
+    RecoveryTrustsFileLength,
+    /// The recovery point is ahead of the synced data.
+    RecoveryPointAheadOfSync,
+    /// An index is not truncated with its log.
+    IndexNotTruncated,
+    /// A follower does not check the CRC of replicated batches.
+    FollowerSkipsCrcCheck,
+    /// Retention deletes records that are not yet replicated.
+    RetentionAboveHighWatermark,
+    /// Compaction takes records that are not yet replicated into account.
+    CompactionAboveHighWatermark,
+    /// Compaction leaves no batch of a leader epoch whose records were all superseded.
+    CompactionDropsEpoch,
+    /// Data that a failed sync lost stays in the page cache, where the next process reads it.
+    FailedSyncStaysInPageCache,
+    /// Only a producer's last batch is kept for duplicate detection.
+    OnlyLastProducerBatchCached,
+    /// Producer state is not rebuilt from the log.
+    ProducerStateNotRebuilt,
+    /// OffsetCommit checks neither the member nor its generation.
+    OffsetCommitSkipsFencing,
+    /// A partition is assigned before its previous owner has revoked it.
+    AssignBeforeRevocation,
+    /// An offset commit is acknowledged before it is replicated.
+    OffsetCommitAckBeforeReplication,
+    /// A coordinator keeps serving after another broker leads its partition.
+    CoordinatorDoesNotResign,
     /// Offsets expire while the group has members.
-    G5,
-    /// A new coordinator answers before it has read what the others wrote.
-    G6,
-    /// A static member's old process goes on when the new one has taken its place.
-    G8,
+    OffsetsExpireWithMembers,
+    /// A new coordinator serves requests before it has loaded its partition.
+    CoordinatorServesBeforeLoad,
+    /// A static member's old process is not fenced when a new one replaces it.
+    StaticMemberNotFenced,
     /// A member's epoch advances between two revocations.
     EpochAdvancesBetweenRevocations,
     /// A heartbeat retried with the previous epoch advances the member's epoch again.
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn outside_of_the_simulation_no_bug_is_armed() {
-        const { assert!(!Bug::R1.is_armed()) };
-        assert!(!Bug::ALL.iter().any(|bug| bug.is_armed()) && !crate::bug!(R17));
+        const { assert!(!Bug::TruncateToHighWatermark.is_armed()) };
+        assert!(!Bug::ALL.iter().any(|bug| bug.is_armed()) && !crate::bug!(AckBeforeReplication));
     }
 }

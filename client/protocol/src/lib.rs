@@ -4,6 +4,7 @@ pub mod api;
 mod api_key;
 mod bug;
 pub mod consumer_protocol;
+mod deprecated;
 mod error_code;
 pub mod group_record;
 mod header;

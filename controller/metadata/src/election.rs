@@ -243,13 +243,17 @@ impl<'a> Election<'a> {
             let candidates = outcome.last_known_elr.iter().chain(&self.partition.replicas);
             candidates.copied().find(|id| (self.may_lead)(*id))
         };
-        last_known.or_else(|| if self.unclean || bug!(R12) { anybody() } else { None })
+        last_known.or_else(|| {
+            if self.unclean || bug!(UncleanElectionWhileDisabled) { anybody() } else { None }
+        })
     }
 
     /// Replicas that aren't in sync and yet hold all that was committed: those that were eligible
     /// or in sync, as long as too few are in sync for anything to be committed without them.
     fn eligible(&self, isr: &[BrokerId], loser: Option<BrokerId>) -> Vec<BrokerId> {
-        if isr.len() >= self.min_insync_replicas || (bug!(R4) && !isr.is_empty()) {
+        if isr.len() >= self.min_insync_replicas
+            || (bug!(LastReplicaCommitsAlone) && !isr.is_empty())
+        {
             return Vec::new();
         }
         let candidates = self.partition.elr.iter().chain(&self.partition.isr);

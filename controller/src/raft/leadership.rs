@@ -43,7 +43,7 @@ impl Quorum {
             let voters = metrics.membership_config.voter_ids().count();
             (metrics.vote.leader_id().term, voters, metrics.last_quorum_acked.map(|at| *at))
         };
-        let acknowledged = match voters == 1 || bug!(Q10) {
+        let acknowledged = match voters == 1 || bug!(ActiveWithoutQuorumCheck) {
             true => Some(RuntimeInstant::now()),
             false => acknowledged,
         };

@@ -327,7 +327,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let mut batch = Batch::new();
         batch.put(keys::VOTE, StoredVote { ballot: vote.into() }.to_bytes());
-        let durability = if bug!(Q1) { Durability::Buffered } else { Durability::Synced };
+        let durability =
+            if bug!(VoteBeforeSync) { Durability::Buffered } else { Durability::Synced };
         self.writer.write(self.write(batch, durability, Some(vote_of(vote)))).await?;
         locked(&self.state).vote = Some(*vote);
         Ok(())
@@ -369,7 +370,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             state.last = last.or(state.last);
         }
-        let durability = if bug!(Q2) { Durability::Buffered } else { Durability::Synced };
+        let durability =
+            if bug!(AppendAckBeforeSync) { Durability::Buffered } else { Durability::Synced };
         let (state, witness, node) = (self.state.clone(), self.witness.clone(), self.node);
         let done = move |written: Result<(), Error>| {
             if let (Ok(()), Some(last)) = (&written, last) {

@@ -286,7 +286,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = Bytes;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        if bug!(Q8) {
+        if bug!(AppliedIndexWrittenSeparately) {
             // What is shown goes on meanwhile.
             tokio::time::sleep(Duration::from_millis(500)).await;
             self.applied.image = self.shown.published.current().image.clone();

@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{Exhibit, GROUP_SWARM, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::G1,
+    bug: Bug::OffsetCommitSkipsFencing,
     title: "A zombie takes back what its group has read",
     tier: Tier::A,
     hunting_ground: GROUP_SWARM,

@@ -9,7 +9,7 @@ use protocol::Bug;
 use super::{Exhibit, OWNERS, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::G2,
+    bug: Bug::AssignBeforeRevocation,
     title: "A partition's next owner doesn't wait for the last one",
     tier: Tier::A,
     hunting_ground: OWNERS,

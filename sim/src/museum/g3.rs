@@ -9,7 +9,7 @@ use protocol::Bug;
 use super::{Exhibit, GROUP_SWARM, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::G3,
+    bug: Bug::OffsetCommitAckBeforeReplication,
     title: "A commit is answered before it's replicated",
     tier: Tier::A,
     hunting_ground: GROUP_SWARM,

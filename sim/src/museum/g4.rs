@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{DEPOSED, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::G4,
+    bug: Bug::CoordinatorDoesNotResign,
     title: "Who coordinated groups goes on when another broker does",
     tier: Tier::B,
     hunting_ground: DEPOSED,

@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{Exhibit, QUIET, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::G5,
+    bug: Bug::OffsetsExpireWithMembers,
     title: "Offsets expire while the group has members",
     tier: Tier::B,
     hunting_ground: QUIET,

@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{Exhibit, TRAILING, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::G6,
+    bug: Bug::CoordinatorServesBeforeLoad,
     title: "A new coordinator answers before it knows what the others wrote",
     tier: Tier::A,
     hunting_ground: TRAILING,

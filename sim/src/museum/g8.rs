@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{Exhibit, GROUP_SWARM, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::G8,
+    bug: Bug::StaticMemberNotFenced,
     title: "A static member's old process goes on beside the new one",
     tier: Tier::A,
     hunting_ground: GROUP_SWARM,

@@ -9,7 +9,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::Q1,
+    bug: Bug::VoteBeforeSync,
     title: "A vote is answered before it's synced",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

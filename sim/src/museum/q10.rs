@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::Q10,
+    bug: Bug::ActiveWithoutQuorumCheck,
     title: "A controller is active without asking the quorum",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -9,7 +9,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::Q11,
+    bug: Bug::PublishUncommittedMetadata,
     title: "A controller acts on what isn't committed",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{ASKED_FOR_ITS_VOTE, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::Q12,
+    bug: Bug::VoteImmediatelyAfterRestart,
     title: "A controller that comes back votes at once",
     tier: Tier::A,
     hunting_ground: ASKED_FOR_ITS_VOTE,

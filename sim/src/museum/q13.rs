@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::Q13,
+    bug: Bug::RestartedBrokerKeepsRegistration,
     title: "A quick return isn't noticed",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{Exhibit, FORGETFUL, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::Q14,
+    bug: Bug::WipedVoterVotes,
     title: "A controller that lost its disk votes at once",
     tier: Tier::A,
     hunting_ground: FORGETFUL,

@@ -8,7 +8,7 @@ use protocol::Bug;
 use super::{Exhibit, LATE_NEWS, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::Q15,
+    bug: Bug::DescribeConfigsSkipsReadBarrier,
     title: "A broker describes a configuration as it was",
     tier: Tier::Canary,
     hunting_ground: LATE_NEWS,

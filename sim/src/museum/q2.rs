@@ -9,7 +9,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::Q2,
+    bug: Bug::AppendAckBeforeSync,
     title: "An entry is acknowledged before it's synced",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

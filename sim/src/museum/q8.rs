@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::Q8,
+    bug: Bug::AppliedIndexWrittenSeparately,
     title: "State and applied index are written apart",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -13,7 +13,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R1,
+    bug: Bug::TruncateToHighWatermark,
     title: "A follower truncates to its own high watermark",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

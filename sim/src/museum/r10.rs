@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R10,
+    bug: Bug::MinIsrCheckedOnlyOnAppend,
     title: "The minimum of replicas is asked for once only",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -9,7 +9,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R12,
+    bug: Bug::UncleanElectionWhileDisabled,
     title: "An unclean election that nobody allowed",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R16,
+    bug: Bug::LogOpenedByTopicName,
     title: "A log is found by the name of its topic",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -8,7 +8,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R17,
+    bug: Bug::AckBeforeReplication,
     title: "acks=all is answered when the leader has it",
     tier: Tier::Canary,
     hunting_ground: CLUSTER_SWARM,

@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{DENIED, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R18,
+    bug: Bug::DeposedLeaderReportsOutOfRange,
     title: "A deposed leader denies what its successor has",
     tier: Tier::A,
     hunting_ground: DENIED,

@@ -11,7 +11,7 @@ use protocol::Bug;
 use super::{Exhibit, REFUSED, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R19,
+    bug: Bug::StaleAlterPartitionExpandsIsr,
     title: "A refused replica is let in by an earlier request",
     tier: Tier::A,
     hunting_ground: REFUSED,

@@ -12,7 +12,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R2,
+    bug: Bug::ShrinkIsrBeforeCommit,
     title: "A leader drops replicas before the controller has decided",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

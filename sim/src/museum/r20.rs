@@ -9,7 +9,7 @@ use protocol::Bug;
 use super::{Exhibit, LEFT_ALONE, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R20,
+    bug: Bug::ParkedFetchMissesHighWatermark,
     title: "A follower hears of the high watermark only with its next records",
     tier: Tier::Canary,
     hunting_ground: LEFT_ALONE,

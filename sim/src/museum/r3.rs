@@ -11,7 +11,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R3,
+    bug: Bug::HighWatermarkIgnoresPendingIsr,
     title: "The high watermark forgets replicas that were proposed",
     tier: Tier::B,
     hunting_ground: CLUSTER_SWARM,

@@ -11,7 +11,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R4,
+    bug: Bug::LastReplicaCommitsAlone,
     title: "The last replica standing commits alone",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -11,7 +11,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R5,
+    bug: Bug::StaleBrokerEpochJoinsIsr,
     title: "A stale registration joins the in-sync replicas",
     tier: Tier::B,
     hunting_ground: CLUSTER_SWARM,

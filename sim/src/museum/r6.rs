@@ -11,7 +11,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R6,
+    bug: Bug::UnknownEpochEndsAtLaterEpoch,
     title: "The end of an unknown epoch is taken from a later one",
     tier: Tier::B,
     hunting_ground: CLUSTER_SWARM,

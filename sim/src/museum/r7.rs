@@ -12,7 +12,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R7,
+    bug: Bug::FetchSkipsEpochCheck,
     title: "A leader doesn't ask in which epoch a follower fetches",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R8,
+    bug: Bug::ExpandIsrBeforeEpochStart,
     title: "A follower joins before it has reached the epoch's start",
     tier: Tier::B,
     hunting_ground: CLUSTER_SWARM,

@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::R9,
+    bug: Bug::AppendStaleFetchResponse,
     title: "An answer of an earlier leader is appended",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

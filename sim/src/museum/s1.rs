@@ -9,7 +9,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::S1,
+    bug: Bug::RecoveryTrustsFileLength,
     title: "Recovery believes in the length of a file",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{Exhibit, STARTED_AGAIN, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::S10,
+    bug: Bug::FailedSyncStaysInPageCache,
     title: "What a failed sync has lost is recovered from memory",
     tier: Tier::Canary,
     hunting_ground: STARTED_AGAIN,

@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::S2,
+    bug: Bug::RecoveryPointAheadOfSync,
     title: "The recovery point is ahead of what is synced",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -9,7 +9,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::S3,
+    bug: Bug::IndexNotTruncated,
     title: "An index isn't truncated with its log",
     tier: Tier::B,
     hunting_ground: CLUSTER_SWARM,

@@ -9,7 +9,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::S5,
+    bug: Bug::FollowerSkipsCrcCheck,
     title: "Nobody checks what is replicated",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -9,7 +9,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::S7,
+    bug: Bug::RetentionAboveHighWatermark,
     title: "Retention deletes what isn't replicated yet",
     tier: Tier::B,
     hunting_ground: CLUSTER_SWARM,

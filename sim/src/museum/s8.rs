@@ -9,7 +9,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::S8,
+    bug: Bug::CompactionAboveHighWatermark,
     title: "Compaction goes by records that aren't replicated yet",
     tier: Tier::B,
     hunting_ground: CLUSTER_SWARM,

@@ -11,7 +11,7 @@ use protocol::Bug;
 use super::{COMPACTED, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::S9,
+    bug: Bug::CompactionDropsEpoch,
     title: "Compaction leaves nothing of an epoch all of whose records were replaced",
     tier: Tier::Canary,
     hunting_ground: COMPACTED,

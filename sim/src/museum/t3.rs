@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::T3,
+    bug: Bug::OnlyLastProducerBatchCached,
     title: "Only the last batch of a producer is remembered",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

@@ -10,7 +10,7 @@ use protocol::Bug;
 use super::{CLUSTER_SWARM, Exhibit, Tier};
 
 pub(super) const EXHIBIT: Exhibit = Exhibit {
-    bug: Bug::T4,
+    bug: Bug::ProducerStateNotRebuilt,
     title: "What is known of producers isn't rebuilt",
     tier: Tier::A,
     hunting_ground: CLUSTER_SWARM,

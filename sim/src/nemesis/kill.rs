@@ -125,7 +125,8 @@ mod tests {
 
     #[test]
     fn a_leader_comes_to_speak_of_a_broker_that_has_been_replaced() {
-        let heard = play(Some(Bug::R5)).expect_err("whoever takes its word is misled");
+        let heard = play(Some(Bug::StaleBrokerEpochJoinsIsr))
+            .expect_err("whoever takes its word is misled");
         assert_eq!(heard.property(), Some("M3"));
         play(None).expect("whoever minds the registration isn't");
     }

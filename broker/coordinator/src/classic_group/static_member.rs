@@ -38,7 +38,7 @@ impl ClassicGroup {
         turn: &mut Turn,
     ) {
         // KAFKA-8500: from here on the old process is fenced, whatever state the group is in.
-        let member_id = if bug!(G8) { old_member_id.clone() } else { member_id };
+        let member_id = if bug!(StaticMemberNotFenced) { old_member_id.clone() } else { member_id };
         let mut old_member = self.members.remove(&old_member_id).expect("it's a member");
         old_member.dismiss(old_member_id.clone(), ErrorCode::FencedInstanceId, turn);
         let old_leader = self.leader.clone();

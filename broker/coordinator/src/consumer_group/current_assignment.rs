@@ -112,8 +112,10 @@ impl CurrentAssignment {
             };
         }
         // KAFKA-16147: a partition goes to its next owner only after the last one has revoked it.
-        let (free, taken): (Assignment, Assignment) =
-            target.difference(&kept).copied().partition(|partition| is_free(partition) || bug!(G2));
+        let (free, taken): (Assignment, Assignment) = target
+            .difference(&kept)
+            .copied()
+            .partition(|partition| is_free(partition) || bug!(AssignBeforeRevocation));
         let next = Self {
             state: if taken.is_empty() { State::Stable } else { State::UnreleasedPartitions },
             epoch: target_epoch,

@@ -99,7 +99,7 @@ impl Leader {
             && follower.may_return
             && !follower.is_stalled()
             && end >= high_watermark
-            && (end >= self.epoch_start || bug!(R8))
+            && (end >= self.epoch_start || bug!(ExpandIsrBeforeEpochStart))
             && !self.is_ineligible(broker, active)
     }
 
@@ -159,9 +159,10 @@ impl Leader {
         let proposed = self.proposed_isr.as_ref();
         let decided = self.isr.iter().filter(move |broker| {
             let stays = proposed.is_none_or(|proposed| proposed.contains(broker));
-            stays || !bug!(R2)
+            stays || !bug!(ShrinkIsrBeforeCommit)
         });
-        let joining = proposed.into_iter().flatten().filter(|_| !bug!(R3));
+        let joining =
+            proposed.into_iter().flatten().filter(|_| !bug!(HighWatermarkIgnoresPendingIsr));
         decided.chain(joining).copied()
     }
 }

@@ -146,7 +146,7 @@ impl Producer {
     }
 
     fn remember(&mut self, batch: BatchSequence) {
-        if self.batches.len() == BATCHES_REMEMBERED || bug!(T3) {
+        if self.batches.len() == BATCHES_REMEMBERED || bug!(OnlyLastProducerBatchCached) {
             self.batches.pop_front();
         }
         self.batches.push_back(batch);

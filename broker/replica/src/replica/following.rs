@@ -52,7 +52,7 @@ impl Replica {
         let is_same = leader == Some(asked.leader)
             && self.leader_epoch == asked.leader_epoch
             && self.truncations == asked.truncations;
-        (is_same || bug!(R9)) && self.log.log_end_offset == asked.offset
+        (is_same || bug!(AppendStaleFetchResponse)) && self.log.log_end_offset == asked.offset
     }
 
     /// The leader's high watermark has come with a fetch response, whose records have been

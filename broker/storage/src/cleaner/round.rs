@@ -172,7 +172,7 @@ impl Round {
     /// from batches alone. As a leader who lacks one it would have others cut off what is committed: back to
     /// the end of the last epoch that both know.
     fn begins_epoch(&self, header: &BatchHeader) -> bool {
-        self.epochs.start_at(header.base_offset) && !bug!(S9)
+        self.epochs.start_at(header.base_offset) && !bug!(CompactionDropsEpoch)
     }
 
     fn is_last_of_producer(&self, header: &BatchHeader) -> bool {

@@ -79,7 +79,11 @@ impl Log {
             return Ok(None);
         }
         let first_dirty_offset = self.first_dirty_offset();
-        let stable_end = if bug!(S8) { self.log_end_offset } else { last_stable_offset };
+        let stable_end = if bug!(CompactionAboveHighWatermark) {
+            self.log_end_offset
+        } else {
+            last_stable_offset
+        };
         let mut segments = Vec::new();
         for segment in self.segments.range(..self.active().base_offset).map(|(_, segment)| segment)
         {

@@ -195,7 +195,7 @@ impl Slice {
             let step = scan.next()?;
             if let Some(entry) = expected.take()
                 && !matches!(&step, Step::Blocked)
-                && !bug!(S3)
+                && !bug!(IndexNotTruncated)
                 && !matches!(&step, Step::Batch(_, h) if h.last_offset() == entry.offset)
             {
                 return Ok(None);
@@ -322,7 +322,7 @@ impl Slice {
                 return Err((len, format!("a batch of {size} bytes, cut to {}", rest.len())));
             };
             // Also of what was written a moment ago: its pages may have been read back from the device since.
-            if !bug!(S5) {
+            if !bug!(FollowerSkipsCrcCheck) {
                 validate(batch).map_err(|error| (len, error.to_string()))?;
                 self.check_epoch(&header).map_err(|reason| (len, reason))?;
             }

@@ -116,7 +116,7 @@ impl Log {
                 log.recover(recovery_point, now)?;
             }
         }
-        if !clean && log.log_end_offset < recovery_point && !bug!(S2) {
+        if !clean && log.log_end_offset < recovery_point && !bug!(RecoveryPointAheadOfSync) {
             let lost = format!("ends at {}, durable up to {recovery_point}", log.log_end_offset);
             return Err(corrupt(&log.active().log, log.active().size, &lost));
         }
@@ -135,7 +135,7 @@ impl Log {
         if !clean {
             log.names.changed += 1; // Indexes may have been created.
             if let Some(job) = log.begin_sync() {
-                if !bug!(S2) {
+                if !bug!(RecoveryPointAheadOfSync) {
                     job.run()?;
                 }
                 log.finish_sync(job);
@@ -192,7 +192,7 @@ impl Log {
         let mut end = from;
         for base_offset in &scanned {
             if !self.may_follow(*base_offset, end) {
-                if end < recovery_point && !bug!(S2) {
+                if end < recovery_point && !bug!(RecoveryPointAheadOfSync) {
                     break; // Which is an error, and nothing is to be deleted before it is told.
                 }
                 self.drop_segments_from(*base_offset)?;
@@ -272,7 +272,7 @@ impl Log {
                 Step::Blocked => unreachable!("a walk that may touch the disk never blocks"),
             };
             if header.next_offset() > recovery_point
-                && !bug!(S1)
+                && !bug!(RecoveryTrustsFileLength)
                 && let Err(error) = scan.validate(position, &header)?
             {
                 break Some((position, error.to_string()));
@@ -289,7 +289,7 @@ impl Log {
         let Some((position, reason)) = broken else {
             return Ok(RecoveredSegment { end, is_cut: false });
         };
-        if end < recovery_point && !bug!(S2) {
+        if end < recovery_point && !bug!(RecoveryPointAheadOfSync) {
             return Err(corrupt(&segment.log, position, &reason));
         }
         segment.cut(position, end)?;

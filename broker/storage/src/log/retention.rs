@@ -192,7 +192,9 @@ impl Log {
         for segment in self.segments.values().take(DELETED_AT_ONCE_MAX) {
             let end = self.end_of(segment.base_offset);
             let is_active = end == self.log_end_offset && segment.base_offset == self.active_base();
-            if (end > high_watermark && !bug!(S7)) || (is_active && segment.size == 0) {
+            if (end > high_watermark && !bug!(RetentionAboveHighWatermark))
+                || (is_active && segment.size == 0)
+            {
                 break;
             }
             let is_excess = segment.size > 0 && segment.size <= excess;

@@ -154,7 +154,9 @@ impl<'a> Altered<'a> {
         wanted.check_epochs(partition)?;
         let leader_recovery_state = wanted.check_state(partition)?;
         if !wanted.isr.iter().all(|member| self.may_be_in_sync(partition, member)) {
-            if wanted.isr.iter().any(|member| self.may_return_as_it_is(member)) && !bug!(R19) {
+            if wanted.isr.iter().any(|member| self.may_return_as_it_is(member))
+                && !bug!(StaleAlterPartitionExpandsIsr)
+            {
                 // Its leader will acknowledge without it. An earlier copy of this request may still come, when that
                 // broker is back: by then it has to build on a state that is over.
                 records.push(self.same_again(index).into());
@@ -193,7 +195,9 @@ impl<'a> Altered<'a> {
         let known = |epoch| member.broker_epoch.0 == -1 || member.broker_epoch == epoch;
         let directory = partition.directory(member.broker_id).unwrap_or_default();
         self.image.brokers().get(member.broker_id).is_some_and(|broker| {
-            broker.is_active() && broker.has_online(directory) && (known(broker.epoch) || bug!(R5))
+            broker.is_active()
+                && broker.has_online(directory)
+                && (known(broker.epoch) || bug!(StaleBrokerEpochJoinsIsr))
         })
     }
 }

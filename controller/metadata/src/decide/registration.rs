@@ -61,7 +61,8 @@ impl ClusterImage {
         if let Some(known) = known {
             let mut turns = vec![Turn::LoseDirectories(known.id, lost_directories(known, request))];
             if known.epoch != broker_epoch {
-                let is_clean = known.epoch == request.previous_broker_epoch || bug!(R4);
+                let is_clean =
+                    known.epoch == request.previous_broker_epoch || bug!(LastReplicaCommitsAlone);
                 let out = if is_clean { Turn::Out } else { Turn::OutUncleanly };
                 turns.push(out(known.id));
             }
@@ -134,7 +135,8 @@ fn is_known_as(
     request: &BrokerRegistrationRequest,
     session_is_alive: bool,
 ) -> bool {
-    known.incarnation_id == request.incarnation_id || (bug!(Q13) && session_is_alive)
+    known.incarnation_id == request.incarnation_id
+        || (bug!(RestartedBrokerKeepsRegistration) && session_is_alive)
 }
 
 /// The directories that a broker had and has no longer. A replica that wasn't said to be in any may
