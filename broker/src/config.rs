@@ -22,6 +22,7 @@ mod roles;
 mod rules;
 mod sources;
 mod system;
+pub(crate) mod topic_config;
 
 #[cfg(test)]
 mod tests;

@@ -1,45 +1,31 @@
 #![doc = include_str!("../README.md")]
 
-mod active_controller;
-mod advertised_check;
-mod api;
-mod assignment_log;
-mod auto_creation;
-mod barrier;
-mod blocking;
-mod broker;
-pub mod cli;
-mod clock_check;
-pub mod config;
-mod controller_channel;
-pub mod descriptors;
-mod directory_assignments;
-mod doors;
-mod error;
-mod fetch_session;
-mod group_coordinator;
-mod housekeeping;
-mod identity;
-mod initial_controllers;
-mod lifecycle;
-pub mod log_bursts;
-mod log_cleaner;
-mod log_dirs;
-mod metadata_follower;
-mod metrics;
-mod node;
-mod partition;
-mod partitions;
-mod producer_ids;
-mod replication;
-mod served_by;
-mod server;
-mod topic_config;
-mod turn;
-pub mod witness;
+// The layers, lowest first. Each imports only those before it; `cargo xtask test layers` checks that.
+mod runtime;
 
-pub use doors::Doors;
+pub mod config;
+mod error;
+mod metrics;
+
+mod security;
+
+mod network;
+
+mod cluster;
+
+mod replica_manager;
+
+mod coordinators;
+
+mod admin;
+mod api;
+
+mod node;
+
+pub mod cli;
+
 pub use error::Error;
-pub use identity::{DirectoryFormatted, FormatMode, format_node};
-pub use initial_controllers::{InitialController, InitialControllers};
-pub use node::Node;
+pub use node::{
+    DirectoryFormatted, FormatMode, InitialController, InitialControllers, Node, format_node,
+};
+pub use runtime::{Doors, descriptors, log_bursts, witness};

@@ -1,30 +1,15 @@
-//! What operators measure a node by, in Prometheus' words, on a port of its own.
-//!
-//! What is so at the moment (who leads, who lags) is looked up when somebody asks; only what has
-//! happened is counted as it happens. Where Kafka has a number, it's called as Kafka's users know it
-//! from the JMX exporter, so that their dashboards show it; ours begin with `ottla_`.
-
-mod controllers;
-mod exposition;
-mod groups;
-mod replicas;
-mod server;
+//! Metric instruments: counters that are updated as events happen. The `admin` layer collects them,
+//! together with gauges that it computes at scrape time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
         Mutex,
-        atomic::{AtomicI64, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
 };
 
-use protocol::{ApiKey, BrokerId, PartitionIndex, TopicId};
-
-pub(crate) use server::AdminListener;
-
-use crate::broker::Broker;
-use exposition::{Exposition, Format};
-use groups::{Groups, Leaders};
+use protocol::{ApiKey, PartitionIndex, TopicId};
 
 /// What has happened since the node's process started.
 #[derive(Debug, Default)]
@@ -37,18 +22,16 @@ pub(crate) struct Metrics {
     pub(crate) requests: Requests,
     /// Logs whose compaction has failed: they grow until the next start.
     pub(crate) uncleanable: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
-    /// How far a controller has applied the metadata log, as it said last.
-    pub(crate) controller_index: AtomicI64,
 }
 
 /// What went through a partition, or through all of them.
 #[derive(Debug, Default)]
 pub(crate) struct Traffic {
-    messages_in: Counter,
-    bytes_in: Counter,
-    bytes_out: Counter,
-    replication_bytes_in: Counter,
-    replication_bytes_out: Counter,
+    pub(crate) messages_in: Counter,
+    pub(crate) bytes_in: Counter,
+    pub(crate) bytes_out: Counter,
+    pub(crate) replication_bytes_in: Counter,
+    pub(crate) replication_bytes_out: Counter,
 }
 
 impl Traffic {
@@ -85,7 +68,7 @@ impl Counter {
         self.0.fetch_add(more, Ordering::Relaxed);
     }
 
-    fn get(&self) -> u64 {
+    pub(crate) fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -93,7 +76,7 @@ impl Counter {
 /// Requests, by their API.
 #[derive(Debug)]
 pub(crate) struct Requests {
-    by_api: BTreeMap<ApiKey, Counter>,
+    pub(crate) by_api: BTreeMap<ApiKey, Counter>,
 }
 
 impl Default for Requests {
@@ -111,29 +94,7 @@ impl Requests {
     }
 }
 
-/// All of a node's metrics, now.
-async fn page(broker: &Broker, leaders: &Leaders, format: Format) -> String {
-    let groups = Groups::of(broker, leaders).await;
-    let mut page = Exposition::new(format);
-    let BrokerId(id) = broker.id();
-    page.gauge("ottla_build_info", "The version of ottla, and the node that runs it.")
-        .sample(&[("version", env!("CARGO_PKG_VERSION")), ("node_id", &id.to_string())], 1_u64);
-    if broker.config.roles.broker {
-        replicas::write(broker, &mut page);
-        groups.write(&mut page);
-    }
-    if let Ok(controller) = broker.controller() {
-        controllers::write(controller, &mut page);
-    }
-    let name = "kafka_network_requestmetrics_requests";
-    let mut requests = page.counter(name, "Requests that have come, by their API.");
-    for (key, counter) in &broker.metrics.requests.by_api {
-        requests.sample(&[("request", key.name())], counter.get());
-    }
-    page.finish()
-}
-
 /// A number of things, as it's shown.
-fn count(things: usize) -> u64 {
+pub(crate) fn count(things: usize) -> u64 {
     u64::try_from(things).expect("a usize has no more than 64 bits")
 }

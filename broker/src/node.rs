@@ -1,5 +1,12 @@
 //! A node: the one assembly of all parts, which production and the simulator both start.
 
+pub(crate) mod advertised_check;
+mod background_tasks;
+pub(crate) mod identity;
+mod initial_controllers;
+mod lifecycle;
+mod metadata_publisher;
+
 use std::{
     net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
@@ -17,18 +24,23 @@ use tokio::{
 use tracing::{error, info, warn};
 
 use crate::{
-    Doors, Error, blocking,
-    broker::Broker,
-    config::{self, Address, BrokerConfig, Listener, Voter},
-    housekeeping,
-    identity::{self, Identity},
-    lifecycle::{self, Introduction, Lifecycle},
-    log_dirs::LogDirs,
-    metadata_follower::MetadataFollower,
-    metrics::AdminListener,
-    server::{Acceptor, request_context::ListenerKind},
-    topic_config,
+    admin::AdminListener,
+    api::{Broker, RequestHandler},
+    cluster::{ClusterView, Forwarder, MetadataFollower, ProducerIds, ReadBarrier},
+    config::{self, Address, BrokerConfig, Listener, Voter, topic_config},
+    coordinators::group::GroupCoordinator,
+    error::Error,
+    metrics::Metrics,
+    network::{Acceptor, ListenerKind, SocketServer},
+    replica_manager::{ReplicaManager, log_dirs::LogDirs},
+    runtime::{Doors, Shutdown, ShutdownPhases, Supervisor, blocking},
+    security::Authorizer,
 };
+use identity::Identity;
+pub use identity::{DirectoryFormatted, FormatMode, format_node};
+pub use initial_controllers::{InitialController, InitialControllers};
+use lifecycle::{Introduction, Lifecycle};
+use metadata_publisher::BrokerMetadataPublisher;
 
 /// How often a running node looks whether all its log directories have failed.
 const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -43,6 +55,8 @@ pub struct Node {
     lifecycle: Option<JoinHandle<()>>,
     controller: Option<Arc<Controller>>,
     vital: Vital,
+    /// Requested when another process has registered with this broker's id.
+    replaced: Shutdown,
 }
 
 /// Tasks without which the node is none. A fault or a bug in one of them ends the process, rather than leave a
@@ -105,16 +119,20 @@ impl Node {
             established.await.expect("opening directories doesn't panic")?
         };
         let bound = Listeners::bind(&config, &doors).await?;
-        let (found, lacks_some) = (identity.log_dirs, identity.lacks_log_dirs);
-        let free_bytes_min = config.log_dir_free_bytes_min;
-        let log_dirs =
-            blocking::begin(move || LogDirs::new(found, lacks_some, free_bytes_min)).await;
+        let (config, metrics) = (Arc::new(config), Arc::<Metrics>::default());
+        let log_dirs = {
+            let (found, lacks_some) = (identity.log_dirs, identity.lacks_log_dirs);
+            let (config, doors, metrics) =
+                (Arc::clone(&config), doors.clone(), Arc::clone(&metrics));
+            blocking::begin(move || LogDirs::new(found, lacks_some, config, doors, metrics)).await
+        };
         let log_dirs = log_dirs.expect("listing directories doesn't panic")?;
         let controller = match config.roles.controller {
             true => Some(start_controller(&config, &doors, &identity.cluster_id).await?),
             false => None,
         };
-        let broker = Broker::new(config, doors, identity.cluster_id, log_dirs, controller.clone());
+        let broker =
+            assemble(config, doors, metrics, identity.cluster_id, log_dirs, controller.clone());
         let broker = Arc::new(broker);
 
         let mut node = Self {
@@ -123,16 +141,17 @@ impl Node {
             chores: Vec::new(),
             lifecycle: None,
             vital: Vital::default(),
+            replaced: Shutdown::default(),
             broker,
             controller,
         };
         if let Some(admin) = bound.admin {
             // From the first moment, and until the last request is answered.
-            let running = admin.run(Arc::clone(&node.broker), node.broker.closing.clone());
+            let running = admin.run(Arc::clone(&node.broker), node.broker.shutdown.closing.clone());
             node.chores.push(tokio::spawn(running));
         }
         for acceptor in bound.controllers {
-            let running = acceptor.run(Arc::clone(&node.broker), node.broker.shutdown.clone());
+            let running = serve(acceptor, &node.broker);
             node.acceptors.for_nodes.push(node.broker.doors.quorum_runtime.spawn(running));
         }
         let (controller, vital) = (node.controller.clone(), node.vital.clone());
@@ -163,17 +182,35 @@ impl Node {
     async fn start_broker(&mut self, acceptors: Vec<Acceptor>) -> Result<(), Error> {
         let broker = &self.broker;
         let incarnation_id = broker.doors.entropy.uuid();
-        let follower = MetadataFollower::new(Arc::clone(broker), incarnation_id);
-        self.chores.push(self.vital.spawn("following the metadata", follower.run()));
-        self.chores.extend(housekeeping::start(broker));
+        let follower = MetadataFollower::new(
+            Arc::clone(&broker.cluster),
+            broker.controller.clone(),
+            Arc::clone(&broker.doors.clock),
+            incarnation_id,
+        );
+        let publisher = Arc::new(BrokerMetadataPublisher::new(Arc::clone(broker)));
+        let following = {
+            let (publisher, shutdown) = (Arc::clone(&publisher), broker.shutdown.draining.clone());
+            async move { follower.run(&*publisher, &shutdown).await }
+        };
+        self.chores.push(self.vital.spawn("the metadata follower", following));
+        let supervisor = supervisor(&broker.config, &broker.shutdown);
+        self.chores.extend(background_tasks::start(broker, publisher, &supervisor));
 
         let introduction = Introduction {
             incarnation_id,
-            previous_epoch: broker.log_dirs.previous_broker_epoch(),
+            previous_epoch: broker.replicas.log_dirs.previous_broker_epoch(),
             listeners: lifecycle::advertised(&broker.config, &self.addresses),
-            log_dirs: broker.log_dirs.ids(),
+            log_dirs: broker.replicas.log_dirs.ids(),
         };
-        let mut lifecycle = Lifecycle::new(Arc::clone(broker), introduction);
+        let mut lifecycle = Lifecycle::new(
+            Arc::clone(&broker.config),
+            Arc::clone(&broker.cluster),
+            Arc::clone(&broker.replicas.log_dirs),
+            introduction,
+            broker.shutdown.controlled.clone(),
+            self.replaced.clone(),
+        );
         let in_service = lifecycle.in_service();
         if let Some(controller) = &self.controller {
             // However late the last of the first voters starts.
@@ -193,13 +230,12 @@ impl Node {
         }
         // The controller has said so; what follows from it is done here when the image shows it.
         let own = broker.id();
-        broker.until_image_shows(|image| image.brokers().is_active(own)).await;
-        if let Some(warning) = topic_config::overruled_minimum(&broker.config, &broker.image.load())
-        {
+        broker.cluster.metadata.wait_until(|image| image.brokers().is_active(own)).await;
+        if let Some(warning) = topic_config::overruled_minimum(&broker.config, &broker.image()) {
             warn!("{warning}");
         }
         for acceptor in acceptors {
-            let running = acceptor.run(Arc::clone(broker), broker.shutdown.clone());
+            let running = serve(acceptor, broker);
             self.acceptors.for_clients.push(tokio::spawn(running));
         }
         Ok(())
@@ -208,7 +244,7 @@ impl Node {
     /// The cluster that the node belongs to.
     #[must_use]
     pub fn cluster_id(&self) -> &str {
-        &self.broker.cluster_id
+        &self.broker.cluster.cluster_id
     }
 
     /// Where the node listens, by listener name, with the ports that the system chose.
@@ -224,7 +260,7 @@ impl Node {
         let log_dirs = async {
             loop {
                 sleep(FAILURE_CHECK_INTERVAL).await;
-                let dirs = self.broker.log_dirs.all();
+                let dirs = self.broker.replicas.log_dirs.all();
                 let failures: Vec<_> = dirs.iter().filter_map(|dir| dir.failure()).collect();
                 if failures.len() == dirs.len() && self.broker.config.roles.broker {
                     return Error::NoLogDir(failures.join("; "));
@@ -235,7 +271,7 @@ impl Node {
             biased;
             error = quorum => error,
             error = self.vital.failed() => error,
-            () = self.broker.replaced.requested() => Error::Replaced(self.broker.id()),
+            () = self.replaced.requested() => Error::Replaced(self.broker.id()),
             error = log_dirs => error,
         }
     }
@@ -243,13 +279,13 @@ impl Node {
     /// Stops the node: hands its leaderships over, answers what it has begun, syncs and closes its
     /// logs, and marks its directories as closed cleanly.
     pub async fn shutdown(self) {
-        self.broker.leaving.request();
+        self.broker.shutdown.controlled.request();
         if let Some(lifecycle) = self.lifecycle
             && lifecycle.await.is_err()
         {
             error!("a bug in the lifecycle");
         }
-        self.broker.shutdown.request();
+        self.broker.shutdown.draining.request();
         let nobody_is_active_here = async {
             until_closed(self.acceptors.for_nodes).await;
             if let Some(controller) = self.controller {
@@ -264,20 +300,69 @@ impl Node {
             until_closed(self.acceptors.for_clients).await;
         };
         tokio::join!(nobody_is_active_here, clients_are_gone);
-        self.broker.closing.request();
+        self.broker.shutdown.closing.request();
         for chore in self.chores {
             if chore.await.is_err() {
                 error!("a bug in a chore");
             }
         }
         if self.broker.config.roles.broker {
-            let broker = &self.broker;
-            let held = broker.partitions.all();
-            broker.log_dirs.checkpoint_high_watermarks(&held);
-            broker.log_dirs.close(held, broker.epoch()).await;
+            self.broker.replicas.close().await;
         }
         info!("stopped");
     }
+}
+
+/// Creates the broker's components, lowest layer first.
+fn assemble(
+    config: Arc<BrokerConfig>,
+    doors: Doors,
+    metrics: Arc<Metrics>,
+    cluster_id: String,
+    log_dirs: LogDirs,
+    controller: Option<Arc<Controller>>,
+) -> Broker {
+    let shutdown = ShutdownPhases::default();
+    let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&doors.net), cluster_id));
+    let supervisor = supervisor(&config, &shutdown);
+    Broker {
+        authorizer: Authorizer,
+        socket_server: SocketServer::new(Arc::clone(&config), doors.connections_max),
+        forwarder: Forwarder::new(
+            Arc::clone(&cluster),
+            config.request_timeout,
+            shutdown.draining.clone(),
+        ),
+        read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
+        producer_ids: ProducerIds::new(Arc::clone(&cluster)),
+        replicas: ReplicaManager::new(
+            Arc::clone(&config),
+            &doors,
+            Arc::clone(&cluster),
+            log_dirs,
+            supervisor,
+        ),
+        groups: GroupCoordinator::new(&config, &doors, Arc::clone(&cluster.active_controller)),
+        config,
+        doors,
+        shutdown,
+        metrics,
+        cluster,
+        controller,
+    }
+}
+
+/// Supervised tasks outlive the connections, whose last requests may need them.
+fn supervisor(config: &BrokerConfig, shutdown: &ShutdownPhases) -> Supervisor {
+    Supervisor { until: shutdown.closing.clone(), restart_backoff: config.replica_fetch_backoff }
+}
+
+/// Serves the broker's APIs on a listener until shutdown.
+fn serve(acceptor: Acceptor, broker: &Arc<Broker>) -> impl Future<Output = ()> + use<> {
+    let (server, shutdown) = (broker.socket_server.clone(), broker.shutdown.draining.clone());
+    let broker = Arc::clone(broker);
+    let new_handler = move |connection| RequestHandler::new(Arc::clone(&broker), connection);
+    acceptor.run(server, new_handler, shutdown)
 }
 
 /// The tasks that accept connections.
@@ -417,7 +502,7 @@ fn explain(
 pub(crate) mod tests {
     use client::{Admin, Cluster, ClusterOptions, Endpoint, NewTopic};
 
-    use crate::{config::Sources, group_coordinator::OFFSETS_TOPIC};
+    use crate::{config::Sources, coordinators::group::OFFSETS_TOPIC};
 
     use super::*;
 
@@ -446,14 +531,14 @@ pub(crate) mod tests {
         let created = Admin::new(cluster.unwrap()).create_topics(&[topic], false).await.unwrap();
         assert!(created.values().all(Result::is_ok), "{created:?}");
         let broker = Arc::clone(&node.broker);
-        while broker.groups.all().len() < 3 {
+        while broker.groups.shards().len() < 3 {
             sleep(Duration::from_millis(1)).await;
         }
 
         broker.groups.stop().await;
         // What the last heartbeat changed may arrive after that. Nobody would end what begins now.
-        broker.groups.follow(&broker, &broker.partitions.all());
-        assert!(broker.groups.all().is_empty());
+        broker.groups.update_partitions(&broker.replicas.partitions.all());
+        assert!(broker.groups.shards().is_empty());
         Box::pin(node.shutdown()).await;
     }
 }

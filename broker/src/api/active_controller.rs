@@ -10,8 +10,9 @@ use controller::Controller;
 use protocol::{ErrorCode, Request};
 
 use crate::{
-    broker::{Broker, Operation, Resource},
-    server::request_context::{ListenerKind, RequestContext},
+    api::{Broker, RequestContext},
+    network::ListenerKind,
+    security::{Operation, Resource},
 };
 
 /// Has a request decided.
@@ -37,8 +38,11 @@ pub(super) async fn decide_or_forward<R: Request>(
             decided
         }
         ListenerKind::Broker => {
-            let response = broker.forward(context, &request, context.api_version).await?;
-            broker.until_image_shows(|image| shows(image, &response)).await;
+            let response = broker
+                .forwarder
+                .forward(context.requester(), &request, context.api_version)
+                .await?;
+            broker.cluster.metadata.wait_until(|image| shows(image, &response)).await;
             Ok(response)
         }
     }

@@ -6,10 +6,7 @@ use protocol::api::allocate_producer_ids::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse,
 };
 
-use crate::{
-    api::active_controller::controller_for_nodes, broker::Broker,
-    server::request_context::RequestContext,
-};
+use crate::api::{Broker, RequestContext, active_controller::controller_for_nodes};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
-use ::metadata::{ClusterImage, ConfigResource, ResourceType};
+use ::metadata::{ClusterImage, ConfigResource};
 use controller::Controller;
-use protocol::api::alter_configs::{
-    AlterConfigsRequest, AlterConfigsResource, AlterConfigsResponse,
+use protocol::{
+    ErrorCode,
+    api::{
+        alter_configs::{AlterConfigsRequest, AlterConfigsResource, AlterConfigsResponse},
+        incremental_alter_configs::AlterConfigsResourceResponse,
+    },
 };
 
-use crate::{
-    api::{
-        active_controller::decide_or_forward,
-        incremental_alter_configs::{altered, refusal, refused},
-    },
-    broker::Broker,
-    server::request_context::RequestContext,
+use crate::api::{
+    Broker, RequestContext,
+    config_alteration::{Alteration, alter},
 };
 
 pub(super) async fn handle(
@@ -22,43 +22,39 @@ pub(super) async fn handle(
     context: RequestContext,
     request: AlterConfigsRequest,
 ) -> AlterConfigsResponse {
-    let resources = request.resources.clone();
-    let validate_only = request.validate_only;
-    let refusal = |resource: &AlterConfigsResource| {
-        refusal(&broker, &context, resource.resource_type, &resource.resource_name)
-    };
-    let refused = |resource: &AlterConfigsResource, error_code| {
-        refused(resource.resource_type, &resource.resource_name, error_code)
-    };
-    let decide = async |controller: &Controller, mut request: AlterConfigsRequest| {
-        let (allowed, forbidden): (Vec<_>, Vec<_>) = std::mem::take(&mut request.resources)
-            .into_iter()
-            .partition(|resource| refusal(resource).is_none());
-        request.resources = allowed;
-        let mut response = controller.alter_configs(request).await?;
-        let refused = |resource| refusal(resource).map(|error| refused(resource, error));
-        response.responses.extend(forbidden.iter().filter_map(refused));
-        Ok(response)
-    };
-    let shows = |image: &ClusterImage, response: &AlterConfigsResponse| {
-        let altered = altered(&response.responses);
-        let is_altered = |resource: &&AlterConfigsResource| {
-            altered.contains(&(resource.resource_type, resource.resource_name.as_str()))
-        };
-        validate_only || resources.iter().filter(is_altered).all(|altered| has_all(image, altered))
-    };
-    let decided = decide_or_forward(&broker, &context, request, decide, shows).await;
-    decided.unwrap_or_else(|error_code| AlterConfigsResponse {
-        responses: resources.iter().map(|resource| refused(resource, error_code)).collect(),
-        ..AlterConfigsResponse::default()
-    })
+    alter(&broker, &context, request).await
 }
 
-/// Whether a resource is configured so, and no further.
-fn has_all(image: &ClusterImage, altered: &AlterConfigsResource) -> bool {
-    let Some(kind) = ResourceType::from_code(altered.resource_type) else { return true };
-    let resource = ConfigResource { kind, name: altered.resource_name.clone() };
-    let own = image.configs().of(&resource);
-    own.len() == altered.configs.len()
-        && altered.configs.iter().all(|config| own.get(&config.name) == config.value.as_ref())
+impl Alteration for AlterConfigsRequest {
+    type Resource = AlterConfigsResource;
+
+    fn resources(&mut self) -> &mut Vec<AlterConfigsResource> {
+        &mut self.resources
+    }
+
+    fn validate_only(&self) -> bool {
+        self.validate_only
+    }
+
+    fn id(resource: &AlterConfigsResource) -> (i8, &str) {
+        (resource.resource_type, &resource.resource_name)
+    }
+
+    fn is_applied(image: &ClusterImage, id: &ConfigResource, resource: &Self::Resource) -> bool {
+        let own = image.configs().of(id);
+        own.len() == resource.configs.len()
+            && resource.configs.iter().all(|config| own.get(&config.name) == config.value.as_ref())
+    }
+
+    fn results(response: &Self::Response) -> &[AlterConfigsResourceResponse] {
+        &response.responses
+    }
+
+    fn response(responses: Vec<AlterConfigsResourceResponse>) -> Self::Response {
+        AlterConfigsResponse { responses, ..Default::default() }
+    }
+
+    async fn decide(self, controller: &Controller) -> Result<Self::Response, ErrorCode> {
+        controller.alter_configs(self).await
+    }
 }

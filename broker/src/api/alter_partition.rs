@@ -4,10 +4,7 @@ use std::sync::Arc;
 
 use protocol::api::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 
-use crate::{
-    api::active_controller::controller_for_nodes, broker::Broker,
-    server::request_context::RequestContext,
-};
+use crate::api::{Broker, RequestContext, active_controller::controller_for_nodes};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -11,11 +11,7 @@ use protocol::{
     },
 };
 
-use crate::{
-    api::{Incoming, Served},
-    broker::Broker,
-    server::{answer::Answer, connection::Outcome, request_context::RequestContext},
-};
+use crate::api::{Broker, RequestContext, table::Api};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -28,7 +24,7 @@ pub(super) async fn handle(
             ..ApiVersionsResponse::default()
         };
     }
-    let image = broker.image.load();
+    let image = broker.image();
     // KAFKA-17011: a client that speaks version 3 can't read a lowest level of 0.
     let is_told = |feature: &Feature| context.api_version > 3 || feature.min_level > 0;
     let supported = |Feature { name, min_level, max_level }| SupportedFeatureKey {
@@ -48,34 +44,28 @@ pub(super) async fn handle(
         .collect();
     ApiVersionsResponse {
         error_code: ErrorCode::None,
-        api_keys: Served::on(context.connection.kind).map(advertised).collect(),
+        api_keys: Api::on(context.connection.kind).map(advertised).collect(),
         supported_features,
-        finalized_features_epoch: broker.image_index(),
+        finalized_features_epoch: broker.cluster.metadata.index(),
         finalized_features,
         ..ApiVersionsResponse::default()
     }
 }
 
-/// The answer to a version that isn't served: in version 0's form, and of this API alone, so that
-/// any client can read it and ask again (KIP-511).
-pub(super) fn refuse(incoming: &Incoming) -> Outcome {
-    let own = Served::on(incoming.context.connection.kind)
-        .filter(|served| served.key == protocol::ApiKey::ApiVersions)
-        .map(advertised)
-        .collect();
-    let response = ApiVersionsResponse {
+/// The response to an unsupported version of ApiVersions: it lists only that API (KIP-511).
+pub(super) fn unsupported_version(api_versions: &Api) -> ApiVersionsResponse {
+    ApiVersionsResponse {
         error_code: ErrorCode::UnsupportedVersion,
-        api_keys: own,
+        api_keys: vec![advertised(api_versions)],
         ..ApiVersionsResponse::default()
-    };
-    Outcome::Answer(Answer::new(incoming.header.correlation_id, 0, &response))
+    }
 }
 
-fn advertised(served: &Served) -> ApiVersion {
+fn advertised(api: &Api) -> ApiVersion {
     ApiVersion {
-        api_key: served.key as i16,
-        min_version: *served.versions.start(),
-        max_version: *served.versions.end(),
+        api_key: api.key as i16,
+        min_version: *api.versions.start(),
+        max_version: *api.versions.end(),
     }
 }
 

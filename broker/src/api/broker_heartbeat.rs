@@ -4,10 +4,7 @@ use std::sync::Arc;
 
 use protocol::api::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
-use crate::{
-    api::active_controller::controller_for_nodes, broker::Broker,
-    server::request_context::RequestContext,
-};
+use crate::api::{Broker, RequestContext, active_controller::controller_for_nodes};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -21,7 +18,7 @@ pub(super) async fn handle(
     if answered.as_ref().is_ok_and(|response| response.error_code.is_none()) {
         // Should the connection break, this is whom the controller looks for.
         let mut heartbeats_of =
-            context.connection.heartbeats_of.lock().expect("no panic while it's set");
+            context.connection_state.heartbeats_of.lock().expect("no panic while it's set");
         *heartbeats_of = Some(sender);
     }
     answered.unwrap_or_else(|error_code| BrokerHeartbeatResponse {

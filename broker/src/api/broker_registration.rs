@@ -9,10 +9,7 @@ use protocol::{
 };
 use tracing::warn;
 
-use crate::{
-    api::active_controller::controller_for_nodes, broker::Broker,
-    server::request_context::RequestContext,
-};
+use crate::api::{Broker, RequestContext, active_controller::controller_for_nodes};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

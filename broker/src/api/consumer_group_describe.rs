@@ -11,8 +11,8 @@ use protocol::{
 
 use super::group_access::coordinator_of;
 use crate::{
-    broker::{Broker, Operation, Resource},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    security::{Operation, Resource},
 };
 
 pub(super) async fn handle(
@@ -48,7 +48,7 @@ fn describe(
         return Err(ErrorCode::UnsupportedVersion);
     }
     let coordinator = coordinator_of(broker, context, group, Operation::Describe)?;
-    let described = coordinator.serve(|term, _| term.groups().describe_consumer_group(group))?;
+    let described = coordinator.serve(|shard, _| shard.groups().describe_consumer_group(group))?;
     let may_describe =
         |topic: &TopicName| broker.authorize(context, Operation::Describe, Resource::Topic(topic));
     if !topics_of(&described).all(may_describe) {

@@ -12,8 +12,8 @@ use protocol::{
 
 use super::group_access;
 use crate::{
-    broker::{Broker, Operation, Resource},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    security::{Operation, Resource},
 };
 
 pub(super) async fn handle(

@@ -10,9 +10,8 @@ use protocol::{
 };
 
 use crate::{
-    api::active_controller::decide_or_forward,
-    broker::{Broker, Operation, Resource},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    security::{Operation, Resource},
 };
 
 pub(super) async fn handle(

@@ -4,27 +4,65 @@
 use std::collections::BTreeMap;
 
 use ::metadata::{BrokerRegistration, ClusterImage, record::BrokerEndpoint};
-use protocol::{BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, TopicId, TopicName};
+use protocol::{
+    BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, TopicId, TopicName,
+    api::{fetch, produce},
+};
+
+/// Produce and Fetch carry the same hints in wire types of their own.
+macro_rules! add_to_response {
+    ($function:ident, $api:ident::$response:ident, $name:ident, $partitions:ident, $index:ident) => {
+        /// Adds the current leader to each partition whose error redirects the client.
+        pub(super) fn $function(
+            image: &ClusterImage,
+            listener: &str,
+            response: &mut $api::$response,
+        ) {
+            let mut leaders = CurrentLeaders::new(image, listener);
+            for topic in &mut response.responses {
+                for partition in &mut topic.$partitions {
+                    let topic = (&topic.$name, topic.topic_id);
+                    if let Some((leader_id, leader_epoch)) =
+                        leaders.of(partition.error_code, topic, partition.$index)
+                    {
+                        partition.current_leader =
+                            $api::LeaderIdAndEpoch { leader_id, leader_epoch };
+                    }
+                }
+            }
+            let nodes = leaders.nodes().map(|(broker, endpoint)| $api::NodeEndpoint {
+                node_id: broker.id,
+                host: endpoint.host.clone(),
+                port: i32::from(endpoint.port),
+                rack: broker.rack.clone(),
+            });
+            response.node_endpoints = nodes.collect();
+        }
+    };
+}
+
+add_to_response!(add_to_produce, produce::ProduceResponse, name, partition_responses, index);
+add_to_response!(add_to_fetch, fetch::FetchResponse, topic, partitions, partition_index);
 
 /// The leaders that one response names.
-pub(super) struct CurrentLeaders<'a> {
+struct CurrentLeaders<'a> {
     image: &'a ClusterImage,
     listener: &'a str,
     named: BTreeMap<BrokerId, Node<'a>>,
 }
 
 /// Where a leader is reached.
-pub(super) type Node<'a> = (&'a BrokerRegistration, &'a BrokerEndpoint);
+type Node<'a> = (&'a BrokerRegistration, &'a BrokerEndpoint);
 
 impl<'a> CurrentLeaders<'a> {
     /// For a client of that listener.
-    pub(super) fn new(image: &'a ClusterImage, listener: &'a str) -> Self {
+    fn new(image: &'a ClusterImage, listener: &'a str) -> Self {
         Self { image, listener, named: BTreeMap::new() }
     }
 
     /// The leader to tell with an error, where another broker is worth a try and is known. The
     /// topic is given by the one that isn't empty.
-    pub(super) fn of(
+    fn of(
         &mut self,
         error: ErrorCode,
         (name, id): (&TopicName, TopicId),
@@ -42,7 +80,7 @@ impl<'a> CurrentLeaders<'a> {
     }
 
     /// Where those are reached that were named.
-    pub(super) fn nodes(self) -> impl Iterator<Item = Node<'a>> {
+    fn nodes(self) -> impl Iterator<Item = Node<'a>> {
         self.named.into_values()
     }
 }

@@ -16,10 +16,9 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use crate::{
-    api::metadata::is_internal,
-    broker::{Broker, Operation, Resource},
-    partition::Partition,
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext, metadata::is_internal},
+    replica_manager::partition::Partition,
+    security::{Operation, Resource},
 };
 
 /// How often it's looked whether followers have followed: they need a fetch or two.
@@ -94,8 +93,8 @@ fn begin(
     if is_internal(topic) {
         return Err(ErrorCode::InvalidTopicException);
     }
-    let image = broker.image.load();
-    let partition = broker.partitions.by_name(&image, topic, wanted.partition_index)?;
+    let image = broker.image();
+    let partition = broker.replicas.partitions.by_name(&image, topic, wanted.partition_index)?;
     let offset = partition.delete_records(wanted.offset)?;
     Ok((partition, offset))
 }

@@ -12,9 +12,9 @@ use protocol::{
 use tokio::time::Instant;
 
 use crate::{
-    api::metadata::one_for_the_controller,
-    broker::{Broker, Operation, Resource},
-    server::request_context::{ListenerKind, RequestContext},
+    api::{Broker, RequestContext, metadata::one_for_the_controller},
+    network::ListenerKind,
+    security::{Operation, Resource},
 };
 
 const BROKERS: i8 = 1;
@@ -49,15 +49,16 @@ pub(super) async fn handle(
         true if !broker.authorize(&context, Operation::Describe, Resource::Cluster) => 0,
         true => broker.authorized_operations(&context, Resource::Cluster),
     };
-    let is_stale =
-        request.catch_up && own == BROKERS && broker.know_all_until(Instant::now()).await.is_err();
+    let is_stale = request.catch_up
+        && own == BROKERS
+        && broker.read_barrier.wait(Instant::now()).await.is_err();
     let (controller_id, brokers) = match context.connection.kind {
         ListenerKind::Broker => brokers(&broker, &context, request.include_fenced_brokers),
         ListenerKind::Controller => controllers(&broker),
     };
     DescribeClusterResponse {
         endpoint_type: request.endpoint_type,
-        cluster_id: broker.cluster_id.clone(),
+        cluster_id: broker.cluster.cluster_id.clone(),
         controller_id,
         brokers,
         cluster_authorized_operations: operations,
@@ -71,7 +72,7 @@ fn brokers(
     context: &RequestContext,
     include_fenced: bool,
 ) -> (BrokerId, Vec<DescribeClusterBroker>) {
-    let image = broker.image.load();
+    let image = broker.image();
     let reached = |registration: &BrokerRegistration| {
         let endpoint = registration.endpoint(&context.connection.listener)?;
         Some(DescribeClusterBroker {

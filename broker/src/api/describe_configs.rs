@@ -20,10 +20,9 @@ use protocol::{
 use tokio::time::Instant;
 
 use crate::{
-    broker::{Broker, Operation, Resource},
-    config::{describe_broker, describe_cluster_default},
-    server::request_context::RequestContext,
-    topic_config,
+    api::{Broker, RequestContext},
+    config::{describe_broker, describe_cluster_default, topic_config},
+    security::{Operation, Resource},
 };
 
 pub(super) async fn handle(
@@ -32,7 +31,7 @@ pub(super) async fn handle(
     request: DescribeConfigsRequest,
 ) -> DescribeConfigsResponse {
     if !bug!(DescribeConfigsSkipsReadBarrier) {
-        let _is_current = broker.know_all_until(Instant::now()).await;
+        let _is_current = broker.read_barrier.wait(Instant::now()).await;
     }
     // Named again, a resource isn't answered again: an answer is much longer than the question.
     let mut answered = BTreeSet::new();
@@ -105,7 +104,7 @@ fn describe_named_topic(
     if let Err(reason) = ::metadata::validate_topic_name(name) {
         return Err((ErrorCode::InvalidTopicException, reason.to_string()));
     }
-    let image = broker.image.load();
+    let image = broker.image();
     if image.topics().get(name).is_none() {
         let message = "This server does not host this topic-partition.".to_owned();
         return Err((ErrorCode::UnknownTopicOrPartition, message));
@@ -121,7 +120,7 @@ fn describe_node(
     if !broker.authorize(context, Operation::DescribeConfigs, Resource::Cluster) {
         return Err((ErrorCode::ClusterAuthorizationFailed, String::new()));
     }
-    let image = broker.image.load();
+    let image = broker.image();
     let dynamic = |resource: &ConfigResource| image.configs().of(resource);
     let dynamic_cluster = dynamic(&ConfigResource::every_broker());
     if name.is_empty() {

@@ -9,8 +9,8 @@ use protocol::{
 
 use super::group_access::coordinator_of;
 use crate::{
-    broker::{Broker, Operation, Resource},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    security::{Operation, Resource},
 };
 
 pub(super) async fn handle(
@@ -40,5 +40,5 @@ fn describe(
     group: &GroupId,
 ) -> Result<DescribedGroup, ErrorCode> {
     let coordinator = coordinator_of(broker, context, group, Operation::Describe)?;
-    coordinator.serve(|term, _| term.groups().describe_group(context.api_version, group))
+    coordinator.serve(|shard, _| shard.groups().describe_group(context.api_version, group))
 }

@@ -15,9 +15,9 @@ use protocol::{
 };
 
 use crate::{
-    broker::{Broker, Operation, Resource},
-    log_dirs::{LogDirHandle, RoomFor},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    replica_manager::log_dirs::{LogDirHandle, RoomFor},
+    security::{Operation, Resource},
 };
 
 type Logs = BTreeMap<TopicName, Vec<DescribeLogDirsPartition>>;
@@ -40,7 +40,7 @@ pub(super) async fn handle(
     let mut logs = logs_by_dir(&broker, wanted.as_ref());
     let mut results = Vec::new();
     for path in &broker.config.log_dirs {
-        let dir = broker.log_dirs.all().iter().find(|dir| dir.path() == path);
+        let dir = broker.replicas.log_dirs.all().iter().find(|dir| dir.path() == path);
         results.push(describe(path, dir, logs.remove(path.as_path()).unwrap_or_default()));
     }
     DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() }
@@ -51,7 +51,7 @@ fn logs_by_dir(
     wanted: Option<&BTreeSet<(TopicName, PartitionIndex)>>,
 ) -> BTreeMap<Box<Path>, Logs> {
     let mut by_dir: BTreeMap<_, Logs> = BTreeMap::new();
-    for partition in broker.partitions.all() {
+    for partition in broker.replicas.partitions.all() {
         let (topic, index) = (partition.topic(), partition.name().partition);
         if wanted.is_some_and(|wanted| !wanted.contains(&(topic.clone(), index))) {
             continue;

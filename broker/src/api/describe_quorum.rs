@@ -10,9 +10,9 @@ use protocol::{
 };
 
 use crate::{
-    api::active_controller::decide_or_forward,
-    broker::{Broker, Operation, Resource},
-    server::request_context::{ListenerKind, RequestContext},
+    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    network::ListenerKind,
+    security::{Operation, Resource},
 };
 
 pub(super) async fn handle(

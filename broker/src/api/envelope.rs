@@ -1,98 +1,69 @@
-//! Envelope (KIP-590): a request that a broker forwards in its client's name.
+//! Envelope (KIP-590): a request that a broker forwards on behalf of its client.
 
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
 };
 
+use bytes::Bytes;
 use protocol::{
-    ApiKey, ErrorCode, Reader, RequestHeader, Stored,
+    ErrorCode, RequestHeader, Stored,
     api::envelope::{EnvelopeRequest, EnvelopeResponse},
 };
-
 use tracing::debug;
 
 use crate::{
-    api::{Incoming, REQUEST_ELEMENTS_MAX, Served, active_controller::controller_for_nodes},
-    server::{
-        answer::Answer,
-        connection::Outcome,
-        request_context::{ListenerKind, Principal},
+    api::{
+        Broker, RequestContext, active_controller::controller_for_nodes, dispatch::Call, table::Api,
     },
+    network::{Frame, ListenerKind, Outcome, Share},
+    security::Principal,
 };
 
-/// What brokers forward: what only the active controller may decide, or knows.
-const FORWARDED: &[ApiKey] = &[
-    ApiKey::CreateTopics,
-    ApiKey::DeleteTopics,
-    ApiKey::CreatePartitions,
-    ApiKey::ElectLeaders,
-    ApiKey::AlterConfigs,
-    ApiKey::IncrementalAlterConfigs,
-    ApiKey::DescribeQuorum,
-    ApiKey::UpdateFeatures,
-    ApiKey::UnregisterBroker,
-    ApiKey::ClusterEvents,
-];
-
-pub(super) async fn start(mut incoming: Incoming) -> Outcome {
-    let envelope: EnvelopeRequest = match incoming.decode() {
-        Ok(envelope) => envelope,
-        Err(refused) => return refused,
-    };
-    let (correlation_id, version) = (incoming.header.correlation_id, incoming.header.api_version);
-    let response = match unwrap(incoming, envelope) {
-        Err(error_code) => error(error_code),
-        Ok((inner, misdirected)) => match inner.dispatch().await {
-            // As Kafka has it: the broker, and not its client, looks for the active controller.
-            Outcome::Answer(_) if misdirected.load(Ordering::SeqCst) => {
-                error(ErrorCode::NotController)
-            }
-            Outcome::Answer(answer) => EnvelopeResponse {
-                response_data: Some(answer.into_bytes()),
-                ..EnvelopeResponse::default()
-            },
-            // Other clients' requests come over the same connection: it stays.
-            Outcome::Close(reason) => {
-                debug!(reason, "forwarded request refused");
-                error(ErrorCode::InvalidRequest)
-            }
-            // What is forwarded is answered at once.
-            Outcome::Later(_) | Outcome::Nothing => error(ErrorCode::UnknownServerError),
-        },
-    };
-    Outcome::Answer(Answer::new(correlation_id, version, &response))
-}
-
-fn error(error_code: ErrorCode) -> EnvelopeResponse {
-    EnvelopeResponse { error_code, ..EnvelopeResponse::default() }
-}
-
-fn unwrap(
-    outer: Incoming,
+pub(super) async fn handle(
+    broker: Arc<Broker>,
+    context: RequestContext,
     envelope: EnvelopeRequest,
-) -> Result<(Incoming, Arc<AtomicBool>), ErrorCode> {
-    controller_for_nodes(&outer.broker, &outer.context)?;
-    let principal = envelope.request_principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
-    let principal =
-        Principal::from_bytes(principal).map_err(|_| ErrorCode::PrincipalDeserializationFailure)?;
-    let bytes = envelope.request_data;
-    let mut body = Reader::with_elements_max(bytes.clone(), REQUEST_ELEMENTS_MAX);
-    let header = RequestHeader::read(&mut body).map_err(|_| ErrorCode::InvalidRequest)?;
-    if !FORWARDED.iter().any(|key| *key as i16 == header.api_key) {
-        return Err(ErrorCode::InvalidRequest);
+) -> EnvelopeResponse {
+    match dispatch_inner(broker, context, envelope).await {
+        Ok(data) => EnvelopeResponse { response_data: Some(data), ..EnvelopeResponse::default() },
+        Err(error_code) => EnvelopeResponse { error_code, ..EnvelopeResponse::default() },
     }
-    let served = Served::find(ListenerKind::Controller, header.api_key);
-    if !served.is_some_and(|served| served.versions.contains(&header.api_version)) {
+}
+
+/// Dispatches the enclosed request as the enclosed principal. Returns the encoded response.
+async fn dispatch_inner(
+    broker: Arc<Broker>,
+    outer: RequestContext,
+    envelope: EnvelopeRequest,
+) -> Result<Bytes, ErrorCode> {
+    controller_for_nodes(&broker, &outer)?;
+    let principal = envelope.request_principal.and_then(|bytes| Principal::from_bytes(bytes).ok());
+    let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
+    let misdirected = Arc::<AtomicBool>::default();
+    let context = |header: &RequestHeader| RequestContext {
+        principal,
+        misdirected: Some(Arc::clone(&misdirected)),
+        ..RequestContext::new(outer.connection, outer.connection_state, header)
+    };
+    // The Envelope's own memory permit covers these bytes.
+    let frame = Frame { bytes: envelope.request_data, share: Share::default() };
+    let call = Call::new(broker, frame, context).map_err(|_| ErrorCode::InvalidRequest)?;
+    let api = Api::find(ListenerKind::Controller, call.header.api_key);
+    let api = api.filter(|api| api.is_forwardable).ok_or(ErrorCode::InvalidRequest)?;
+    if !api.versions.contains(&call.header.api_version) {
         return Err(ErrorCode::UnsupportedVersion);
     }
-    let mut context = outer.context;
-    context.principal = principal;
-    context.client_id.clone_from(&header.client_id);
-    context.correlation_id = header.correlation_id;
-    context.api_version = header.api_version;
-    let misdirected = Arc::<AtomicBool>::default();
-    context.misdirected = Some(Arc::clone(&misdirected));
-    let share = outer.share;
-    Ok((Incoming { broker: outer.broker, context, header, bytes, body, share }, misdirected))
+    match call.dispatch().await {
+        // As in Kafka, the broker looks for the active controller, not its client.
+        Outcome::Answer(_) if misdirected.load(Ordering::SeqCst) => Err(ErrorCode::NotController),
+        Outcome::Answer(response) => Ok(response.into_bytes()),
+        // The connection stays open: it carries other clients' requests too.
+        Outcome::Close(reason) => {
+            debug!(reason, "forwarded request refused");
+            Err(ErrorCode::InvalidRequest)
+        }
+        // No forwardable API defers or omits its response.
+        Outcome::Later(_) | Outcome::Nothing => Err(ErrorCode::UnknownServerError),
+    }
 }

@@ -13,8 +13,7 @@ use futures_util::FutureExt as _;
 use protocol::{
     BrokerId, ErrorCode, Offset, TopicId, TopicName,
     api::fetch::{
-        EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
-        NodeEndpoint, PartitionData,
+        EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData,
     },
     bug,
     records::Batches,
@@ -24,13 +23,15 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
 use crate::{
-    api::{Incoming, current_leaders::CurrentLeaders},
-    broker::{Broker, Operation, Resource},
-    fetch_session::{Begun, FetchKey, FetchPartition, FetchTopic, SessionRequest, Told},
-    partition::{FetchWaiter, Follower, Isolation, Partition, Read, ReadSpec, Stall},
-    served_by::ServedBy,
-    server::{Share, answer::Answer, connection::Outcome, request_context::RequestContext},
-    turn::Turn,
+    api::{Broker, RequestContext, current_leaders::add_to_fetch, dispatch::Reply},
+    network::Share,
+    replica_manager::{
+        fetch_session::{Begun, FetchKey, FetchPartition, FetchTopic, SessionRequest, Told},
+        partition::{FetchWaiter, Follower, Isolation, Partition, Read, ReadSpec, Stall},
+        served_by::ServedBy,
+    },
+    runtime::Turn,
+    security::{Operation, Resource},
 };
 
 /// The last version whose clients don't look for another leader when they hear of a failed disk.
@@ -56,24 +57,21 @@ const PARTITIONS_MAX: usize = 200_000;
 /// theirs, something is left for the next.
 const MEMORY_PART: usize = 8;
 
-pub(super) async fn start(mut incoming: Incoming) -> Outcome {
-    let request: FetchRequest = match incoming.decode() {
-        Ok(request) => request,
-        Err(refused) => return refused,
-    };
-    let Incoming { broker, context, header, bytes, body, share } = incoming;
-    // What is decoded is small, and a fetch may wait for long.
-    drop((bytes, body, share));
+pub(super) async fn handle(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: FetchRequest,
+) -> Reply<FetchResponse> {
     let partitions = named(&request);
     if partitions > PARTITIONS_MAX {
         let peer = context.connection.peer;
         warn!(%peer, partitions, limit = PARTITIONS_MAX, "Fetch refused: too many partitions");
         let response =
             FetchResponse { error_code: ErrorCode::InvalidRequest, ..Default::default() };
-        return Outcome::Answer(Answer::new(header.correlation_id, header.api_version, &response));
+        return Reply::Now(response);
     }
     let (share, response) = fetch(&broker, &context, request).await;
-    Outcome::Answer(Answer::holding(share, header.correlation_id, header.api_version, &response))
+    Reply::WithPermit(response, share)
 }
 
 /// How many partitions a request names.
@@ -89,11 +87,11 @@ async fn record_stalls(broker: &Broker, follower: Follower, request: &FetchReque
     for stalled in &request.stalled_partitions {
         turn.give_way().await;
         let found =
-            broker.partitions.by_id(&broker.image.load(), stalled.topic_id, stalled.partition);
+            broker.replicas.partitions.by_id(&broker.image(), stalled.topic_id, stalled.partition);
         if let Ok(partition) = found {
             let stall = Stall { leader_epoch: stalled.leader_epoch, offset: stalled.offset };
             partition.follower_stalled(follower, stall);
-            broker.partitions.replication().isr.look_at(&partition);
+            broker.replicas.alter_partition.look_at(&partition);
         }
     }
 }
@@ -178,7 +176,7 @@ fn begin_session(
     };
     let entropy = &broker.doors.entropy;
     let new_id = || i32::try_from(entropy.number() >> 33).expect("31 bits");
-    let begun = broker.fetch_sessions().begin(session, Instant::now(), new_id)?;
+    let begun = broker.replicas.fetch_sessions().begin(session, Instant::now(), new_id)?;
     if let Some(limit) = &begun.session_limit {
         // The fetch is served in full, and the client asks for a session again with each request.
         debug!(peer = %context.connection.peer, "no fetch session: {limit}");
@@ -265,7 +263,7 @@ impl Fetch<'_> {
                 return round;
             }
             let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() || self.broker.shutdown.is_requested() {
+            if left.is_zero() || self.broker.shutdown.draining.is_requested() {
                 return round;
             }
             let missing = self.limits.bytes_min - round.bytes;
@@ -281,7 +279,7 @@ impl Fetch<'_> {
             let at_most = if changed { left.min(READING_INTERVAL) } else { left };
             tokio::select! {
                 biased;
-                () = self.broker.shutdown.requested() => {}
+                () = self.broker.shutdown.draining.requested() => {}
                 _in_time = timeout(at_most, waiter.woken()) => {}
                 // One that is left alone with too few in sync shows consumers what it has heard to be committed.
                 () = waiter.outdated().then(|()| sleep(HIGH_WATERMARK_LINGER)), if !bug!(ParkedFetchMissesHighWatermark) => {
@@ -331,7 +329,7 @@ impl Fetch<'_> {
             };
             // Whoever reads at the same time must know of it: the disk may take its time.
             let wanted_bytes = usize::try_from(wanted.max_bytes).unwrap_or(0).min(left.bytes_max);
-            let memory = &self.broker.response_memory;
+            let memory = &self.broker.socket_server.response_memory;
             let reserved = self.follower.is_none().then(|| memory.take_rest(wanted_bytes));
             let answered = match self.read_partition(wanted, left, acknowledges, began).await {
                 Ok(answered) => answered,
@@ -355,12 +353,12 @@ impl Fetch<'_> {
     fn free_bytes(&self) -> usize {
         match self.follower {
             Some(_) => usize::MAX,
-            None => self.broker.response_memory.free_bytes(),
+            None => self.broker.socket_server.response_memory.free_bytes(),
         }
     }
 
     fn partition(&self, wanted: &FetchPartition) -> Result<Arc<Partition>, ErrorCode> {
-        let (held, image) = (&self.broker.partitions, self.broker.image.load());
+        let (held, image) = (&self.broker.replicas.partitions, self.broker.image());
         match &wanted.topic {
             FetchTopic::Id(id) => held.by_id(&image, *id, wanted.partition),
             FetchTopic::Name(name) => held.by_name(&image, name, wanted.partition),
@@ -397,7 +395,7 @@ impl Fetch<'_> {
                     && !bug!(DeposedLeaderReportsOutOfRange) =>
             {
                 // It isn't there yet. But another broker may lead by now, and have it.
-                self.broker.know_all_until(began).await?;
+                self.broker.read_barrier.wait(began).await?;
                 self.read_bytes(&partition, &spec, wanted).await
             }
             read => read,
@@ -413,7 +411,7 @@ impl Fetch<'_> {
         let read = partition.read(spec)?;
         let Read { told, readable_end, diverging, aborted, may_join_isr, slice } = read;
         if may_join_isr {
-            self.broker.partitions.replication().isr.look_at(partition);
+            self.broker.replicas.alter_partition.look_at(partition);
         }
         let mut records = match slice {
             Some(slice) => partition.read_slice(slice, spec.offset).await?,
@@ -477,7 +475,7 @@ impl Fetch<'_> {
     }
 
     fn respond(&self, round: Round) -> (Share, FetchResponse) {
-        let mut sessions = self.broker.fetch_sessions();
+        let mut sessions = self.broker.replicas.fetch_sessions();
         let mut topics: Vec<FetchableTopicResponse> = Vec::new();
         let mut places: BTreeMap<FetchTopic, usize> = BTreeMap::new();
         for (key, answered) in round.answers {
@@ -508,7 +506,7 @@ impl Fetch<'_> {
             responses: topics,
             ..FetchResponse::default()
         };
-        name_leaders(self.broker, self.context, &mut response);
+        add_to_fetch(&self.broker.image(), &self.context.connection.listener, &mut response);
         (round.share, response)
     }
 }
@@ -520,25 +518,4 @@ fn end_of_nothing(batches: &[u8]) -> Option<Offset> {
     headers.try_fold(first.next_offset(), |_, header| {
         (header.record_count == 0).then(|| header.next_offset())
     })
-}
-
-/// Tells with the errors who leads instead (KIP-951).
-fn name_leaders(broker: &Broker, context: &RequestContext, response: &mut FetchResponse) {
-    let image = broker.image.load();
-    let mut leaders = CurrentLeaders::new(&image, &context.connection.listener);
-    for topic in &mut response.responses {
-        for data in &mut topic.partitions {
-            let name = (&topic.topic, topic.topic_id);
-            if let Some((id, epoch)) = leaders.of(data.error_code, name, data.partition_index) {
-                data.current_leader = LeaderIdAndEpoch { leader_id: id, leader_epoch: epoch };
-            }
-        }
-    }
-    let nodes = leaders.nodes().map(|(broker, endpoint)| NodeEndpoint {
-        node_id: broker.id,
-        host: endpoint.host.clone(),
-        port: i32::from(endpoint.port),
-        rack: broker.rack.clone(),
-    });
-    response.node_endpoints = nodes.collect();
 }

@@ -14,10 +14,9 @@ use protocol::{
 };
 
 use crate::{
-    auto_creation,
-    broker::{Broker, Operation, Resource},
-    group_coordinator::{OFFSETS_TOPIC, partition_of},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext, auto_creation},
+    coordinators::group::{OFFSETS_TOPIC, partition_of},
+    security::{Operation, Resource},
 };
 
 /// The first version that asks for several keys.
@@ -32,7 +31,7 @@ pub(super) async fn handle(
         true => request.coordinator_keys,
         false => vec![request.key],
     };
-    let has_offsets_topic = || broker.image.load().topics().get(OFFSETS_TOPIC).is_some();
+    let has_offsets_topic = || broker.image().topics().get(OFFSETS_TOPIC).is_some();
     if request.key_type == KEY_GROUP && !has_offsets_topic() {
         auto_creation::create_offsets_topic(&broker, &context).await;
     }
@@ -86,7 +85,7 @@ fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: String) ->
 
 /// Groups of a cluster that is too small for its own topic wait for ever.
 fn explain(broker: &Broker, key_type: i8, error_code: ErrorCode) -> String {
-    let image = broker.image.load();
+    let image = broker.image();
     let needed = usize::from(broker.config.offsets_topic.replication_factor.unsigned_abs());
     let there = image.brokers().unfenced().count();
     let is_too_small = there < needed && image.topics().get(OFFSETS_TOPIC).is_none();
@@ -111,7 +110,7 @@ fn coordinator_of(
     if !broker.authorize(context, Operation::Describe, Resource::Group(group)) {
         return Err(ErrorCode::GroupAuthorizationFailed);
     }
-    let image = broker.image.load();
+    let image = broker.image();
     let found = partition_of(&image, &GroupId::from(group)).and_then(|at| {
         let partition = image.topics().get(OFFSETS_TOPIC)?.partition(at.partition)?;
         let leader = image.brokers().get(partition.leader?).filter(|leader| !leader.fenced)?;

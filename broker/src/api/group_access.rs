@@ -7,9 +7,12 @@ use coordinator::{Effects, Groups, Joiner, Now, Response, Ticket};
 use protocol::{ErrorCode, GroupId};
 
 use crate::{
-    broker::{Broker, Operation, Resource},
-    group_coordinator::{Appended, Shard},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    coordinators::{
+        group::{Appended, GroupShard},
+        runtime::Shard,
+    },
+    security::{Operation, Resource},
 };
 
 /// The group's coordinator, if it's here.
@@ -20,11 +23,11 @@ pub(super) fn coordinator_of(
     context: &RequestContext,
     group: &GroupId,
     operation: Operation,
-) -> Result<Arc<Shard>, ErrorCode> {
+) -> Result<Arc<Shard<GroupShard>>, ErrorCode> {
     if !broker.authorize(context, operation, Resource::Group(group.as_str())) {
         return Err(ErrorCode::GroupAuthorizationFailed);
     }
-    broker.groups.of(&broker.image.load(), group)
+    broker.groups.shard_for(&broker.image(), group)
 }
 
 /// Who asks to be a member.
@@ -48,5 +51,10 @@ pub(super) async fn ask(
     operation: Operation,
     request: impl FnOnce(&mut Groups, Ticket, &Appended<'_>, Now) -> Effects,
 ) -> Result<Response, ErrorCode> {
-    coordinator_of(broker, context, group, operation)?.ask(request).await
+    let coordinator = coordinator_of(broker, context, group, operation)?;
+    coordinator
+        .submit(|shard, ticket, now| {
+            shard.decide(|groups, offsets| request(groups, ticket, offsets, now))
+        })
+        .await
 }

@@ -9,8 +9,8 @@ use protocol::{
 
 use super::group_access::coordinator_of;
 use crate::{
-    broker::{Broker, Operation},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    security::Operation,
 };
 
 pub(super) async fn handle(
@@ -20,7 +20,7 @@ pub(super) async fn handle(
 ) -> HeartbeatResponse {
     let coordinator = coordinator_of(&broker, &context, &request.group_id, Operation::Read);
     let answer = coordinator.and_then(|coordinator| {
-        coordinator.serve(|term, now| term.groups().heartbeat(&request, now))
+        coordinator.serve(|shard, now| shard.groups().heartbeat(&request, now))
     });
     answer.unwrap_or_else(|error_code| HeartbeatResponse {
         error_code: match error_code {

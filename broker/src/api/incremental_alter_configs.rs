@@ -1,21 +1,20 @@
 //! IncrementalAlterConfigs: decided by the active controller; a broker forwards it there.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
-use ::metadata::{ClusterImage, ConfigResource, ResourceType};
+use ::metadata::{ClusterImage, ConfigResource};
 use controller::Controller;
 use protocol::{
-    ErrorCode, TopicName,
+    ErrorCode,
     api::incremental_alter_configs::{
         APPEND, AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig, DELETE,
         IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, SET, SUBTRACT,
     },
 };
 
-use crate::{
-    api::active_controller::decide_or_forward,
-    broker::{Broker, Operation, Resource},
-    server::request_context::RequestContext,
+use crate::api::{
+    Broker, RequestContext,
+    config_alteration::{Alteration, alter},
 };
 
 pub(super) async fn handle(
@@ -23,70 +22,39 @@ pub(super) async fn handle(
     context: RequestContext,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
-    let resources = request.resources.clone();
-    let validate_only = request.validate_only;
-    let refusal = |resource: &AlterConfigsResource| {
-        refusal(&broker, &context, resource.resource_type, &resource.resource_name)
-    };
-    let refused = |resource: &AlterConfigsResource, error_code| {
-        refused(resource.resource_type, &resource.resource_name, error_code)
-    };
-    let decide = async |controller: &Controller, mut request: IncrementalAlterConfigsRequest| {
-        let (allowed, forbidden): (Vec<_>, Vec<_>) = std::mem::take(&mut request.resources)
-            .into_iter()
-            .partition(|resource| refusal(resource).is_none());
-        request.resources = allowed;
-        let mut response = controller.incremental_alter_configs(request).await?;
-        let refused = |resource| refusal(resource).map(|error| refused(resource, error));
-        response.responses.extend(forbidden.iter().filter_map(refused));
-        Ok(response)
-    };
-    let shows = |image: &ClusterImage, response: &IncrementalAlterConfigsResponse| {
-        let altered = altered(&response.responses);
-        let is_altered = |resource: &&AlterConfigsResource| {
-            altered.contains(&(resource.resource_type, resource.resource_name.as_str()))
-        };
-        validate_only
-            || resources.iter().filter(is_altered).all(|resource| shows_all(image, resource))
-    };
-    let decided = decide_or_forward(&broker, &context, request, decide, shows).await;
-    decided.unwrap_or_else(|error_code| IncrementalAlterConfigsResponse {
-        responses: resources.iter().map(|resource| refused(resource, error_code)).collect(),
-        ..IncrementalAlterConfigsResponse::default()
-    })
+    alter(&broker, &context, request).await
 }
 
-/// Of the resources that were asked about, those that were altered, by type and name.
-pub(super) fn altered(responses: &[AlterConfigsResourceResponse]) -> BTreeSet<(i8, &str)> {
-    let altered = responses.iter().filter(|resource| resource.error_code.is_none());
-    altered.map(|resource| (resource.resource_type, resource.resource_name.as_str())).collect()
-}
+impl Alteration for IncrementalAlterConfigsRequest {
+    type Resource = AlterConfigsResource;
 
-/// Why the principal may not alter a resource, if so. What has no configuration is refused by the
-/// controller.
-pub(super) fn refusal(
-    broker: &Broker,
-    context: &RequestContext,
-    resource_type: i8,
-    name: &str,
-) -> Option<ErrorCode> {
-    let may = |resource| broker.authorize(context, Operation::AlterConfigs, resource);
-    match ResourceType::from_code(resource_type) {
-        Some(ResourceType::Topic) => {
-            let name = TopicName::from(name);
-            (!may(Resource::Topic(&name))).then_some(ErrorCode::TopicAuthorizationFailed)
-        }
-        Some(ResourceType::Broker) | None => {
-            (!may(Resource::Cluster)).then_some(ErrorCode::ClusterAuthorizationFailed)
-        }
+    fn resources(&mut self) -> &mut Vec<AlterConfigsResource> {
+        &mut self.resources
     }
-}
 
-/// Whether an image shows what a successful request did to a resource.
-fn shows_all(image: &ClusterImage, altered: &AlterConfigsResource) -> bool {
-    let Some(kind) = ResourceType::from_code(altered.resource_type) else { return true };
-    let resource = ConfigResource { kind, name: altered.resource_name.clone() };
-    altered.configs.iter().all(|config| shows(image.configs().get(&resource, &config.name), config))
+    fn validate_only(&self) -> bool {
+        self.validate_only
+    }
+
+    fn id(resource: &AlterConfigsResource) -> (i8, &str) {
+        (resource.resource_type, &resource.resource_name)
+    }
+
+    fn is_applied(image: &ClusterImage, id: &ConfigResource, resource: &Self::Resource) -> bool {
+        resource.configs.iter().all(|config| shows(image.configs().get(id, &config.name), config))
+    }
+
+    fn results(response: &Self::Response) -> &[AlterConfigsResourceResponse] {
+        &response.responses
+    }
+
+    fn response(responses: Vec<AlterConfigsResourceResponse>) -> Self::Response {
+        IncrementalAlterConfigsResponse { responses, ..Default::default() }
+    }
+
+    async fn decide(self, controller: &Controller) -> Result<Self::Response, ErrorCode> {
+        controller.incremental_alter_configs(self).await
+    }
 }
 
 fn shows(value: Option<&str>, config: &AlterableConfig) -> bool {
@@ -100,19 +68,6 @@ fn shows(value: Option<&str>, config: &AlterableConfig) -> bool {
         APPEND => given.split(',').all(has),
         SUBTRACT => !given.split(',').any(has),
         _ => true,
-    }
-}
-
-pub(super) fn refused(
-    resource_type: i8,
-    name: &str,
-    error_code: ErrorCode,
-) -> AlterConfigsResourceResponse {
-    AlterConfigsResourceResponse {
-        error_code,
-        error_message: None,
-        resource_type,
-        resource_name: name.to_owned(),
     }
 }
 

@@ -12,8 +12,8 @@ use protocol::{
 };
 
 use crate::{
-    broker::{Broker, Operation, Resource},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    security::{Operation, Resource},
 };
 
 pub(super) async fn handle(
@@ -51,6 +51,6 @@ async fn init(
         None if !broker.authorize(context, Operation::IdempotentWrite, Resource::Cluster) => {
             Err(ErrorCode::ClusterAuthorizationFailed)
         }
-        None => broker.producer_ids.next(broker).await,
+        None => broker.producer_ids.next().await,
     }
 }

@@ -7,8 +7,8 @@ use protocol::api::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
 
 use super::group_access;
 use crate::{
-    broker::{Broker, Operation},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    security::Operation,
 };
 
 pub(super) async fn handle(

@@ -8,8 +8,8 @@ use protocol::{
 };
 
 use crate::{
-    broker::{Broker, Operation, Resource},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    security::{Operation, Resource},
 };
 
 pub(super) async fn handle(
@@ -23,9 +23,9 @@ pub(super) async fn handle(
         may_describe_all || broker.authorize(&context, Operation::Describe, group)
     };
     let mut response = ListGroupsResponse::default();
-    for coordinator in broker.groups.all() {
+    for coordinator in broker.groups.shards() {
         let listed = coordinator
-            .serve(|term, _| term.groups().list_groups(&request).collect::<Vec<ListedGroup>>());
+            .serve(|shard, _| shard.groups().list_groups(&request).collect::<Vec<ListedGroup>>());
         match listed {
             Ok(groups) => response.groups.extend(groups.into_iter().filter(may_describe)),
             // Others list those.

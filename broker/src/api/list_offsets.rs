@@ -13,11 +13,13 @@ use protocol::{
 use tokio::time::Instant;
 
 use crate::{
-    broker::{Broker, Operation, Resource},
-    partition::{Isolation, OffsetAt, OffsetFound},
-    served_by::ServedBy,
-    server::request_context::RequestContext,
-    turn::Turn,
+    api::{Broker, RequestContext},
+    replica_manager::{
+        partition::{Isolation, OffsetAt, OffsetFound},
+        served_by::ServedBy,
+    },
+    runtime::Turn,
+    security::{Operation, Resource},
 };
 
 /// The first version whose client understands OFFSET_NOT_AVAILABLE (KIP-207).
@@ -79,13 +81,13 @@ async fn find(
     }
     let at = OffsetAt::from_request(wanted.timestamp, context.api_version)?;
     let partition =
-        broker.partitions.by_name(&broker.image.load(), topic, wanted.partition_index)?;
+        broker.replicas.partitions.by_name(&broker.image(), topic, wanted.partition_index)?;
     let find =
         || partition.find_offset(at, isolation, served_by, wanted.current_leader_epoch, began);
     let found = match find().await {
         // Another broker may lead by now, and have such a record.
         Ok(None) if at != OffsetAt::NoTier && !bug!(DeposedLeaderReportsOutOfRange) => {
-            broker.know_all_until(began).await?;
+            broker.read_barrier.wait(began).await?;
             find().await
         }
         found => found,

@@ -12,9 +12,8 @@ use protocol::{
 };
 
 use crate::{
-    auto_creation,
-    broker::{Broker, Operation, Resource},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext, auto_creation},
+    security::{Operation, Resource},
 };
 
 /// The first version that can ask for a topic by its id alone.
@@ -35,11 +34,11 @@ pub(super) async fn handle(
     {
         auto_creation::create_missing(&broker, &context, names).await;
     }
-    let image = broker.image.load();
+    let image = broker.image();
     let view = View { broker: &broker, context: &context, image: &image, request: &request };
     let brokers = view.brokers();
     MetadataResponse {
-        cluster_id: Some(broker.cluster_id.clone()),
+        cluster_id: Some(broker.cluster.cluster_id.clone()),
         controller_id: one_for_the_controller(&broker, brokers.iter().map(|b| b.node_id)),
         brokers,
         topics: view.topics(wanted),
@@ -58,7 +57,7 @@ pub(super) fn one_for_the_controller(
     broker: &Broker,
     live: impl Iterator<Item = BrokerId> + Clone,
 ) -> BrokerId {
-    preferred([broker.active_controller.leader(), Some(broker.id())], live)
+    preferred([broker.cluster.active_controller.leader(), Some(broker.id())], live)
 }
 
 fn preferred(

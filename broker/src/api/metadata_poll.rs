@@ -5,10 +5,7 @@ use std::sync::Arc;
 use controller::metadata_poll::{MetadataPollRequest, MetadataPollResponse};
 use protocol::ErrorCode;
 
-use crate::{
-    api::active_controller::controller_for_nodes, broker::Broker,
-    server::request_context::RequestContext,
-};
+use crate::api::{Broker, RequestContext, active_controller::controller_for_nodes};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -20,7 +17,7 @@ pub(super) async fn handle(
         tokio::select! {
             biased;
             // A poll waits long: whoever follows the metadata here has to look elsewhere now.
-            () = broker.shutdown.requested() => Err(ErrorCode::NotController),
+            () = broker.shutdown.draining.requested() => Err(ErrorCode::NotController),
             answered = controller.metadata_poll(request) => answered,
         }
     };

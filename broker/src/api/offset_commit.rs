@@ -14,8 +14,8 @@ use protocol::{
 
 use super::group_access;
 use crate::{
-    broker::{Broker, Operation, Resource},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    security::{Operation, Resource},
 };
 
 /// The first version that names topics by id.
@@ -66,7 +66,7 @@ fn sort_out(
     context: &RequestContext,
     mut topic: OffsetCommitRequestTopic,
 ) -> (OffsetCommitRequestTopic, OffsetCommitResponseTopic) {
-    let image = broker.image.load();
+    let image = broker.image();
     let by_id = context.api_version >= TOPIC_ID_FROM;
     let found = match by_id {
         true => image.topics().by_id(topic.topic_id).ok_or(ErrorCode::UnknownTopicId),

@@ -13,8 +13,8 @@ use protocol::{
 
 use super::group_access;
 use crate::{
-    broker::{Broker, Operation, Resource},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    security::{Operation, Resource},
 };
 
 pub(super) async fn handle(
@@ -24,7 +24,7 @@ pub(super) async fn handle(
 ) -> OffsetDeleteResponse {
     let mut refused = Vec::new();
     for topic in &mut request.topics {
-        let image = broker.image.load();
+        let image = broker.image();
         let may_read = broker.authorize(&context, Operation::Read, Resource::Topic(&topic.name));
         let known = image.topics().get(topic.name.as_str());
         let error_code = match may_read {

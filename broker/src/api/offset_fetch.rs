@@ -18,9 +18,9 @@ use tracing::error;
 
 use super::group_access::coordinator_of;
 use crate::{
-    broker::{Broker, Operation, Resource},
-    group_coordinator::View,
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    coordinators::group::OffsetsView,
+    security::{Operation, Resource},
 };
 
 /// The first version that names topics by id.
@@ -37,7 +37,11 @@ pub(super) async fn handle(
     context: RequestContext,
     request: OffsetFetchRequest,
 ) -> OffsetFetchResponse {
-    let reader = Reader { broker: &broker, context: &context, image: &broker.image.load_full() };
+    let reader = Reader {
+        broker: &broker,
+        context: &context,
+        image: &broker.cluster.metadata.owned_image(),
+    };
     if context.api_version >= GROUPS_FROM {
         // Who is named twice is answered once: an answer may be a thousand times as long.
         let mut asked = BTreeSet::new();
@@ -88,7 +92,7 @@ impl Reader<'_> {
         &self,
         group: &GroupId,
         topics: &[OffsetFetchRequestTopic],
-        view: &View,
+        view: &OffsetsView,
     ) -> Vec<OffsetFetchResponseTopic> {
         let by_id = self.context.api_version >= TOPIC_ID_FROM;
         let mut responses = Vec::with_capacity(topics.len());
@@ -124,7 +128,7 @@ impl Reader<'_> {
     fn all(
         &self,
         group: &GroupId,
-        view: &View,
+        view: &OffsetsView,
     ) -> Result<Vec<OffsetFetchResponseTopic>, ErrorCode> {
         let mut topics = BTreeMap::<TopicName, Vec<OffsetFetchResponsePartition>>::new();
         for found in view.offsets_of(group) {
@@ -160,12 +164,12 @@ impl Reader<'_> {
     }
 
     /// What is committed, if the group is here and whoever asks may know, and is who it says.
-    fn view(&self, asked: &OffsetFetchRequestGroup) -> Result<Arc<View>, ErrorCode> {
+    fn view(&self, asked: &OffsetFetchRequestGroup) -> Result<OffsetsView, ErrorCode> {
         let OffsetFetchRequestGroup { group_id, member_id, member_epoch, .. } = asked;
         let coordinator = coordinator_of(self.broker, self.context, group_id, Operation::Describe)?;
-        coordinator.serve(|term, _| {
-            term.groups().check_offset_fetch(group_id, member_id.as_ref(), *member_epoch)?;
-            Ok(Arc::clone(term.view()))
+        coordinator.serve(|shard, _| {
+            shard.groups().check_offset_fetch(group_id, member_id.as_ref(), *member_epoch)?;
+            Ok(shard.view().clone())
         })?
     }
 
@@ -208,10 +212,10 @@ fn missing(partition_index: PartitionIndex, error_code: ErrorCode) -> OffsetFetc
     }
 }
 
-fn failed(view: &View, fault: store::Error) -> ErrorCode {
+fn failed(view: &OffsetsView, fault: store::Error) -> ErrorCode {
     error!(%fault, "committed offsets can't be read");
     if fault.is_damage() {
-        view.failed(&fault);
+        view.report_failure(&fault);
     }
     // Java's consumers before 3.9 give up at COORDINATOR_NOT_AVAILABLE (KAFKA-17279).
     ErrorCode::NotCoordinator

@@ -13,9 +13,9 @@ use protocol::{
 use tokio::time::Instant;
 
 use crate::{
-    broker::{Broker, Operation, Resource},
-    server::request_context::RequestContext,
-    turn::Turn,
+    api::{Broker, RequestContext},
+    runtime::Turn,
+    security::{Operation, Resource},
 };
 
 pub(super) async fn handle(
@@ -52,10 +52,10 @@ async fn find(
     if !broker.authorize(context, Operation::Describe, Resource::Topic(topic)) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
-    let partition = broker.partitions.by_name(&broker.image.load(), topic, wanted.partition)?;
+    let partition = broker.replicas.partitions.by_name(&broker.image(), topic, wanted.partition)?;
     if wanted.leader_epoch > partition.leader_epoch() {
         // Somebody was told of another leader, or of a topic that had this one's name.
-        broker.know_all_until(began).await?;
+        broker.read_barrier.wait(began).await?;
     }
     partition.epoch_end_offset(wanted.current_leader_epoch, wanted.leader_epoch)
 }

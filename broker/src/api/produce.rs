@@ -6,14 +6,14 @@
 //! patched in place. Only a segment roll and the validation of a large compressed batch leave the
 //! task, which waits for them, so the order holds.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use protocol::{
     ErrorCode, Offset, PartitionIndex, Timestamp,
     api::produce::{
-        BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
-        ProduceRequest, ProduceResponse, TopicProduceResponse,
+        BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceRequest, ProduceResponse,
+        TopicProduceResponse,
     },
     records::BatchHeader,
 };
@@ -23,11 +23,13 @@ use tokio::{
 };
 
 use crate::{
-    api::{Incoming, current_leaders::CurrentLeaders, metadata::is_internal},
-    broker::{Broker, Operation, Resource},
-    partition::{Acks, Append, Appended, ProduceTerms, RecordError, RefusedBatch},
-    server::{answer::Answer, connection::Outcome, request_context::RequestContext},
-    turn::Turn,
+    api::{
+        Broker, RequestContext, current_leaders::add_to_produce, dispatch::Reply,
+        metadata::is_internal,
+    },
+    replica_manager::partition::{Acks, Append, Appended, ProduceTerms, RecordError, RefusedBatch},
+    runtime::Turn,
+    security::{Operation, Resource},
 };
 
 /// The first version whose producer understands zstd.
@@ -36,15 +38,14 @@ const ZSTD_FROM: i16 = 7;
 /// The name of the one client that may write to the brokers' own topics: operators' last resort.
 const ADMIN_CLIENT: &str = "__admin_client";
 
-pub(super) async fn start(mut incoming: Incoming) -> Outcome {
-    let mut request: ProduceRequest = match incoming.decode() {
-        Ok(request) => request,
-        Err(refused) => return refused,
-    };
-    let Incoming { broker, context, header, bytes, body, share: _held_until_appended } = incoming;
-    drop(body);
+pub(super) async fn handle(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    mut request: ProduceRequest,
+    frame: Bytes,
+) -> Reply<ProduceResponse> {
     let acks = Acks::try_from(request.acks);
-    let mut batches = reclaim(bytes, &mut request);
+    let mut batches = reclaim(frame, &mut request);
 
     let mut turn = Turn::begin();
     let mut waits = Vec::new();
@@ -83,17 +84,16 @@ pub(super) async fn start(mut incoming: Incoming) -> Outcome {
     if acks == Ok(Acks::None) {
         return unanswered(&response);
     }
-    let (correlation_id, version) = (header.correlation_id, header.api_version);
     if waits.is_empty() {
-        name_leaders(&broker, &context, &mut response);
-        return Outcome::Answer(Answer::new(correlation_id, version, &response));
+        add_to_produce(&broker.image(), &context.connection.listener, &mut response);
+        return Reply::Now(response);
     }
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let deadline = Instant::now() + timeout;
-    Outcome::Later(Box::pin(async move {
+    Reply::Later(Box::pin(async move {
         await_all(&mut response, waits, deadline).await;
-        name_leaders(&broker, &context, &mut response);
-        Some(Answer::new(correlation_id, version, &response))
+        add_to_produce(&broker.image(), &context.connection.listener, &mut response);
+        response
     }))
 }
 
@@ -146,7 +146,7 @@ async fn append(
     };
     let lane = (to.topic.clone(), to.topic_id, to.partition, header.producer_id);
     let refused =
-        || context.connection.refused_batches.lock().expect("no panic while it's looked at");
+        || context.connection_state.refused_batches.lock().expect("no panic while it's looked at");
     let follows_refused = refused().precede(&lane, &header, Instant::now());
     let appended = try_append(broker, context, to, batch, acks, follows_refused).await;
     match &appended {
@@ -171,9 +171,9 @@ async fn try_append(
 ) -> Result<Append, RefusedBatch> {
     let by_id = context.api_version >= 13;
     let partition = if by_id {
-        broker.partitions.by_id(&broker.image.load(), to.topic_id, to.partition)?
+        broker.replicas.partitions.by_id(&broker.image(), to.topic_id, to.partition)?
     } else {
-        broker.partitions.by_name(&broker.image.load(), to.topic, to.partition)?
+        broker.replicas.partitions.by_name(&broker.image(), to.topic, to.partition)?
     };
     if !broker.authorize(context, Operation::Write, Resource::Topic(partition.topic())) {
         return Err(ErrorCode::TopicAuthorizationFailed.into());
@@ -187,7 +187,9 @@ async fn try_append(
     };
     refuse_transactions(broker, context, to.transactional_id, &batch)?;
     let terms = ProduceTerms { zstd_allowed: context.api_version >= ZSTD_FROM, follows_refused };
-    partition.append(&broker.batch_validator, batch, acks, terms, broker.doors.clock.now()).await
+    partition
+        .append(&broker.replicas.batch_validator, batch, acks, terms, broker.doors.clock.now())
+        .await
 }
 
 /// A transaction that was begun here could never end: there is no coordinator yet to begin one at.
@@ -246,7 +248,7 @@ fn respond(
 }
 
 /// acks=0: a client that asked for no answer learns of an error by the connection's end.
-fn unanswered(response: &ProduceResponse) -> Outcome {
+fn unanswered(response: &ProduceResponse) -> Reply<ProduceResponse> {
     let error = response
         .responses
         .iter()
@@ -254,8 +256,8 @@ fn unanswered(response: &ProduceResponse) -> Outcome {
         .map(|partition| partition.error_code)
         .find(|error| !error.is_none());
     match error {
-        None => Outcome::Nothing,
-        Some(error) => Outcome::Close(format!("{error} in a produce with acks=0")),
+        None => Reply::None,
+        Some(error) => Reply::Close(format!("{error} in a produce with acks=0")),
     }
 }
 
@@ -290,25 +292,4 @@ async fn await_all(
             answer.log_start_offset = Offset(-1);
         }
     }
-}
-
-/// Tells with the errors who leads instead (KIP-951).
-fn name_leaders(broker: &Broker, context: &RequestContext, response: &mut ProduceResponse) {
-    let image = broker.image.load();
-    let mut leaders = CurrentLeaders::new(&image, &context.connection.listener);
-    for topic in &mut response.responses {
-        for answer in &mut topic.partition_responses {
-            let name = (&topic.name, topic.topic_id);
-            if let Some((id, epoch)) = leaders.of(answer.error_code, name, answer.index) {
-                answer.current_leader = LeaderIdAndEpoch { leader_id: id, leader_epoch: epoch };
-            }
-        }
-    }
-    let nodes = leaders.nodes().map(|(broker, endpoint)| NodeEndpoint {
-        node_id: broker.id,
-        host: endpoint.host.clone(),
-        port: i32::from(endpoint.port),
-        rack: broker.rack.clone(),
-    });
-    response.node_endpoints = nodes.collect();
 }

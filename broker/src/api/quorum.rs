@@ -11,10 +11,7 @@ use controller::{
     },
 };
 
-use crate::{
-    api::active_controller::controller_for_nodes, broker::Broker,
-    server::request_context::RequestContext,
-};
+use crate::api::{Broker, RequestContext, active_controller::controller_for_nodes};
 
 pub(super) async fn append(
     broker: Arc<Broker>,

@@ -10,8 +10,8 @@ use protocol::{
 
 use super::group_access;
 use crate::{
-    broker::{Broker, Operation},
-    server::request_context::RequestContext,
+    api::{Broker, RequestContext},
+    security::Operation,
 };
 
 pub(super) async fn handle(

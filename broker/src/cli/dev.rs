@@ -19,7 +19,9 @@ use self::{
     node::{Event, NodeProcess},
 };
 use super::{Error, Process, start::first_lines};
-use crate::{Doors, FormatMode, InitialControllers, config::BrokerConfig, format_node, identity};
+use crate::{
+    Doors, FormatMode, InitialControllers, config::BrokerConfig, format_node, node::identity,
+};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -13,7 +13,7 @@ use futures_util::{
 use protocol::ErrorCode;
 use tokio::time::{Instant, timeout};
 
-use crate::blocking;
+use crate::runtime::blocking;
 
 /// How many unreachable brokers a message names.
 const BROKERS_NAMED_MAX: usize = 3;

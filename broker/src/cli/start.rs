@@ -6,8 +6,9 @@ use clap::Args;
 use tracing::{info, warn};
 
 use crate::{
-    Doors, Node, advertised_check,
+    Doors, Node,
     config::{Address, BrokerConfig, Loaded},
+    node::advertised_check,
 };
 
 use super::{Error, Process, attached, configuration::Configuration};

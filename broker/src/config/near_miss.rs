@@ -17,37 +17,17 @@ pub(crate) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> O
         .map(|(_, _, candidate)| candidate)
 }
 
-/// A name without what people mix up most: case, and which separator.
-fn plain(name: &str) -> Vec<u8> {
-    name.bytes()
-        .map(|byte| match byte {
-            b'_' | b'-' => b'.',
-            other => other.to_ascii_lowercase(),
-        })
-        .collect()
+/// A name without the differences that people most often get wrong: case and separators.
+fn plain(name: &str) -> String {
+    name.to_ascii_lowercase().replace(['_', '-'], ".")
 }
 
-/// How many letters must be put in, taken out, replaced, or swapped with their neighbour to make
-/// one name of the other; `None` = more than `most`.
-fn edits(a: &[u8], b: &[u8], most: usize) -> Option<usize> {
-    if a.len().abs_diff(b.len()) > most {
-        return None;
-    }
-    let mut before: Vec<usize> = Vec::new();
-    let mut above: Vec<usize> = (0..=b.len()).collect();
-    for (i, &from) in a.iter().enumerate() {
-        let mut row = vec![i + 1];
-        for (j, &to) in b.iter().enumerate() {
-            let replaced = above[j] + usize::from(from != to);
-            let mut best = replaced.min(above[j + 1] + 1).min(row[j] + 1);
-            if i > 0 && j > 0 && from == b[j - 1] && a[i - 1] == to {
-                best = best.min(before[j - 1] + 1);
-            }
-            row.push(best);
-        }
-        before = std::mem::replace(&mut above, row);
-    }
-    above.last().copied().filter(|edits| *edits <= most)
+/// The edit distance, with a swap of neighbors counting once. `None` if it exceeds `most`.
+fn edits(a: &str, b: &str, most: usize) -> Option<usize> {
+    // The length check bounds the work for a very long name.
+    (a.len().abs_diff(b.len()) <= most)
+        .then(|| strsim::osa_distance(a, b))
+        .filter(|edits| *edits <= most)
 }
 
 #[cfg(test)]
@@ -79,10 +59,10 @@ mod tests {
 
     #[test]
     fn swapped_neighbours_count_once() {
-        assert_eq!(edits(b"abcd", b"abdc", 4), Some(1));
-        assert_eq!(edits(b"abc", b"abc", 4), Some(0));
-        assert_eq!(edits(b"", b"abc", 4), Some(3));
-        assert_eq!(edits(b"kitten", b"sitting", 4), Some(3));
-        assert_eq!(edits(b"kitten", b"sitting", 2), None);
+        assert_eq!(edits("abcd", "abdc", 4), Some(1));
+        assert_eq!(edits("abc", "abc", 4), Some(0));
+        assert_eq!(edits("", "abc", 4), Some(3));
+        assert_eq!(edits("kitten", "sitting", 4), Some(3));
+        assert_eq!(edits("kitten", "sitting", 2), None);
     }
 }

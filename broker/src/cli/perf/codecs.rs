@@ -28,11 +28,11 @@ use super::{
     watch::watch,
 };
 use crate::{
-    blocking,
     cli::{
         Error, Process,
         output::{Output, Table},
     },
+    runtime::blocking,
 };
 
 const EXAMPLES: &str = "\

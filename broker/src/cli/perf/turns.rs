@@ -20,7 +20,7 @@ use tokio::{
 };
 
 use super::schedule::Schedule;
-use crate::{blocking, cli::Error};
+use crate::{cli::Error, runtime::blocking};
 
 /// How long the thread may sleep before it looks whether it is still needed.
 const SLEEP_MAX: Duration = Duration::from_millis(100);

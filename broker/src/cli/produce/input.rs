@@ -17,7 +17,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tracing::warn;
 
-use crate::{blocking, cli::Error};
+use crate::{cli::Error, runtime::blocking};
 
 /// How much is read at once.
 const BLOCK_BYTES: usize = 64 << 10;

@@ -1,0 +1,80 @@
+//! The struct that holds all components of a node. Only `api`, `admin` and `node` see it.
+
+use std::sync::Arc;
+
+use arc_swap::Guard;
+use controller::Controller;
+use metadata::{ClusterImage, Feature};
+use protocol::{BrokerId, ErrorCode};
+
+use super::RequestContext;
+use crate::{
+    cluster::{ClusterView, Forwarder, ProducerIds, ReadBarrier},
+    config::BrokerConfig,
+    coordinators::group::GroupCoordinator,
+    metrics::Metrics,
+    network::SocketServer,
+    replica_manager::ReplicaManager,
+    runtime::{Doors, ShutdownPhases},
+    security::{Authorizer, Operation, Resource},
+};
+
+/// The components that request handlers use, by layer.
+#[derive(Debug)]
+pub(crate) struct Broker {
+    pub(crate) doors: Doors,
+    pub(crate) shutdown: ShutdownPhases,
+    pub(crate) config: Arc<BrokerConfig>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) authorizer: Authorizer,
+    pub(crate) socket_server: SocketServer,
+    pub(crate) cluster: Arc<ClusterView>,
+    pub(crate) forwarder: Forwarder,
+    pub(crate) read_barrier: ReadBarrier,
+    pub(crate) producer_ids: ProducerIds,
+    pub(crate) replicas: ReplicaManager,
+    pub(crate) groups: GroupCoordinator,
+    /// The controller in this process, if the node has that role.
+    pub(crate) controller: Option<Arc<Controller>>,
+}
+
+impl Broker {
+    pub(crate) fn id(&self) -> BrokerId {
+        self.config.node_id
+    }
+
+    /// The current cluster image.
+    pub(crate) fn image(&self) -> Guard<Arc<ClusterImage>> {
+        self.cluster.metadata.image()
+    }
+
+    /// The controller in this process, whether or not it is active.
+    pub(crate) fn controller(&self) -> Result<&Controller, ErrorCode> {
+        self.controller.as_deref().ok_or(ErrorCode::NotController)
+    }
+
+    /// Whether both `group.version` and the configuration enable the consumer protocol (KIP-848).
+    pub(super) fn serves_consumer_protocol(&self) -> bool {
+        let level = self.image().features().level(Feature::GROUP_VERSION.name);
+        level > 0 && self.config.serves_consumer_protocol
+    }
+
+    /// Whether the request's principal may perform an operation on a resource.
+    pub(super) fn authorize(
+        &self,
+        context: &RequestContext,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        self.authorizer.authorize(&context.principal, operation, resource)
+    }
+
+    /// See [`Authorizer::authorized_operations`].
+    pub(super) fn authorized_operations(
+        &self,
+        context: &RequestContext,
+        resource: Resource<'_>,
+    ) -> i32 {
+        self.authorizer.authorized_operations(&context.principal, resource)
+    }
+}

@@ -1,0 +1,111 @@
+//! The steps that AlterConfigs and IncrementalAlterConfigs share: authorize each resource, have the
+//! active controller decide, and wait until the local image shows the change.
+
+use std::collections::BTreeSet;
+
+use ::metadata::{ClusterImage, ConfigResource, ResourceType};
+use controller::Controller;
+use protocol::{
+    ErrorCode, Request, TopicName, api::incremental_alter_configs::AlterConfigsResourceResponse,
+};
+
+use crate::{
+    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    security::{Operation, Resource},
+};
+
+/// A request that alters the configuration of resources.
+pub(super) trait Alteration: Request {
+    type Resource: Clone;
+
+    fn resources(&mut self) -> &mut Vec<Self::Resource>;
+
+    fn validate_only(&self) -> bool;
+
+    /// The resource's type and name.
+    fn id(resource: &Self::Resource) -> (i8, &str);
+
+    /// Whether an image shows the requested configuration of a resource.
+    fn is_applied(image: &ClusterImage, id: &ConfigResource, resource: &Self::Resource) -> bool;
+
+    fn results(response: &Self::Response) -> &[AlterConfigsResourceResponse];
+
+    fn response(results: Vec<AlterConfigsResourceResponse>) -> Self::Response;
+
+    fn decide(
+        self,
+        controller: &Controller,
+    ) -> impl Future<Output = Result<Self::Response, ErrorCode>> + Send;
+}
+
+pub(super) async fn alter<R: Alteration>(
+    broker: &Broker,
+    context: &RequestContext,
+    mut request: R,
+) -> R::Response {
+    let (resources, validate_only) = (request.resources().clone(), request.validate_only());
+    let decide = async |controller: &Controller, mut request: R| {
+        let mut denied = Vec::new();
+        request.resources().retain(|resource| {
+            let id = R::id(resource);
+            authorize(broker, context, id).map_err(|error| denied.push(failure(id, error))).is_ok()
+        });
+        let response = request.decide(controller).await?;
+        Ok(R::response([R::results(&response), &denied].concat()))
+    };
+    let is_visible = |image: &ClusterImage, response: &R::Response| {
+        validate_only || all_applied::<R>(image, &resources, R::results(response))
+    };
+    let decided = decide_or_forward(broker, context, request, decide, is_visible).await;
+    decided.unwrap_or_else(|error| {
+        R::response(resources.iter().map(|resource| failure(R::id(resource), error)).collect())
+    })
+}
+
+/// Whether an image shows the change of every resource that was altered without an error.
+fn all_applied<R: Alteration>(
+    image: &ClusterImage,
+    resources: &[R::Resource],
+    results: &[AlterConfigsResourceResponse],
+) -> bool {
+    let altered = results.iter().filter(|result| result.error_code.is_none());
+    let altered: BTreeSet<_> =
+        altered.map(|result| (result.resource_type, result.resource_name.as_str())).collect();
+    resources.iter().filter(|resource| altered.contains(&R::id(resource))).all(|resource| {
+        let (code, name) = R::id(resource);
+        ResourceType::from_code(code).is_none_or(|kind| {
+            R::is_applied(image, &ConfigResource { kind, name: name.to_owned() }, resource)
+        })
+    })
+}
+
+/// An unknown resource type needs the cluster permission; the controller then refuses it.
+fn authorize(
+    broker: &Broker,
+    context: &RequestContext,
+    (resource_type, name): (i8, &str),
+) -> Result<(), ErrorCode> {
+    let check = |resource, error| {
+        broker.authorize(context, Operation::AlterConfigs, resource).then_some(()).ok_or(error)
+    };
+    match ResourceType::from_code(resource_type) {
+        Some(ResourceType::Topic) => {
+            check(Resource::Topic(&TopicName::from(name)), ErrorCode::TopicAuthorizationFailed)
+        }
+        Some(ResourceType::Broker) | None => {
+            check(Resource::Cluster, ErrorCode::ClusterAuthorizationFailed)
+        }
+    }
+}
+
+fn failure(
+    (resource_type, name): (i8, &str),
+    error_code: ErrorCode,
+) -> AlterConfigsResourceResponse {
+    AlterConfigsResourceResponse {
+        error_code,
+        error_message: None,
+        resource_type,
+        resource_name: name.to_owned(),
+    }
+}

@@ -1,0 +1,161 @@
+//! The table of served APIs. It drives both dispatch and the ApiVersions response, so that exactly the
+//! served APIs are advertised. As in Kafka, a request for any other API closes the connection.
+
+use std::{ops::RangeInclusive, sync::Arc};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use protocol::{ApiKey, Request};
+
+use super::{dispatch::Call, *};
+use crate::network::{ListenerKind, Outcome};
+
+/// A served API.
+#[derive(Debug)]
+pub(super) struct Api {
+    pub(super) key: ApiKey,
+    /// The versions that ApiVersions advertises.
+    pub(super) versions: RangeInclusive<i16>,
+    pub(super) flexible_from: i16,
+    listeners: Listeners,
+    /// Whether a broker may send it to a controller in an Envelope (KIP-590).
+    pub(super) is_forwardable: bool,
+    /// Whether the request's memory permit is released once it is decoded. Such a request may wait
+    /// for minutes, and its handler keeps little of it.
+    pub(super) releases_memory: bool,
+    pub(super) serve: Serve,
+}
+
+type Serve = fn(Call, &'static Api) -> BoxFuture<'static, Outcome>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Listeners {
+    Brokers,
+    Controllers,
+    Both,
+}
+
+/// A table entry. The handler's request type determines the key and the versions.
+macro_rules! api {
+    ($handler:path, $listeners:ident) => {
+        api!(
+            with_frame | broker,
+            context,
+            request,
+            _ | $handler(broker, context, request),
+            $listeners
+        )
+    };
+    (with_frame $handler:expr, $listeners:ident) => {
+        Api::new(&$handler, Listeners::$listeners, |call, api| Box::pin(call.serve(api, $handler)))
+    };
+}
+
+/// In ascending order of key.
+static APIS: &[Api] = &[
+    // Versions 0 to 2 are advertised but refused: without them, an old librdkafka disables
+    // compression (KAFKA-18659).
+    Api { versions: 0..=13, ..api!(with_frame produce::handle, Brokers) },
+    api!(fetch::handle, Brokers).releasing_memory(),
+    api!(list_offsets::handle, Brokers),
+    api!(metadata::handle, Brokers),
+    api!(offset_commit::handle, Brokers),
+    api!(offset_fetch::handle, Brokers),
+    api!(find_coordinator::handle, Brokers),
+    api!(join_group::handle, Brokers).releasing_memory(),
+    api!(heartbeat::handle, Brokers),
+    api!(leave_group::handle, Brokers),
+    api!(sync_group::handle, Brokers).releasing_memory(),
+    api!(describe_groups::handle, Brokers),
+    api!(list_groups::handle, Brokers),
+    api!(api_versions::handle, Both),
+    api!(create_topics::handle, Both).forwardable(),
+    api!(delete_topics::handle, Both).forwardable(),
+    api!(delete_records::handle, Brokers).releasing_memory(),
+    api!(init_producer_id::handle, Brokers),
+    api!(offset_for_leader_epoch::handle, Brokers),
+    api!(describe_configs::handle, Brokers),
+    api!(alter_configs::handle, Both).forwardable(),
+    api!(describe_log_dirs::handle, Brokers),
+    api!(create_partitions::handle, Both).forwardable(),
+    api!(delete_groups::handle, Brokers),
+    api!(elect_leaders::handle, Both).forwardable(),
+    api!(incremental_alter_configs::handle, Both).forwardable(),
+    api!(offset_delete::handle, Brokers),
+    api!(describe_quorum::handle, Both).forwardable(),
+    api!(alter_partition::handle, Controllers),
+    api!(update_features::handle, Both).forwardable(),
+    api!(envelope::handle, Controllers),
+    api!(describe_cluster::handle, Both),
+    api!(broker_registration::handle, Controllers),
+    api!(broker_heartbeat::handle, Controllers),
+    api!(unregister_broker::handle, Both).forwardable(),
+    api!(allocate_producer_ids::handle, Controllers),
+    api!(consumer_group_heartbeat::handle, Brokers),
+    api!(consumer_group_describe::handle, Brokers),
+    api!(assign_replicas_to_dirs::handle, Controllers),
+    api!(quorum::append, Controllers),
+    api!(quorum::vote, Controllers),
+    api!(quorum::snapshot, Controllers),
+    api!(metadata_poll::handle, Controllers),
+    api!(quorum::identity, Controllers),
+    api!(cluster_events::handle, Both).forwardable(),
+];
+
+impl Api {
+    const fn new<R: Request, Handling>(
+        _handler: &impl FnOnce(Arc<Broker>, RequestContext, R, Bytes) -> Handling,
+        listeners: Listeners,
+        serve: Serve,
+    ) -> Self {
+        Self {
+            key: R::KEY,
+            versions: R::VERSIONS,
+            flexible_from: R::FLEXIBLE_FROM,
+            listeners,
+            is_forwardable: false,
+            releases_memory: false,
+            serve,
+        }
+    }
+
+    const fn forwardable(self) -> Self {
+        Self { is_forwardable: true, ..self }
+    }
+
+    const fn releasing_memory(self) -> Self {
+        Self { releases_memory: true, ..self }
+    }
+
+    /// The APIs that a kind of listener serves, in ascending order of key.
+    pub(super) fn on(kind: ListenerKind) -> impl Iterator<Item = &'static Self> {
+        APIS.iter().filter(move |api| match api.listeners {
+            Listeners::Brokers => kind == ListenerKind::Broker,
+            Listeners::Controllers => kind == ListenerKind::Controller,
+            Listeners::Both => true,
+        })
+    }
+
+    pub(super) fn find(kind: ListenerKind, key: i16) -> Option<&'static Self> {
+        Self::on(kind).find(|api| api.key as i16 == key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_api_key_has_one_entry_in_ascending_order() {
+        let mut known: Vec<_> = ApiKey::ALL.iter().map(|key| *key as i16).collect();
+        known.sort_unstable();
+        assert_eq!(APIS.iter().map(|api| api.key as i16).collect::<Vec<_>>(), known);
+    }
+
+    #[test]
+    fn forwardable_apis_are_served_on_both_listeners() {
+        for api in APIS.iter().filter(|api| api.is_forwardable) {
+            assert_eq!(api.listeners, Listeners::Both, "{:?}", api.key);
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! This node's view of the cluster: the metadata cache and the connections to the controllers.
+
+mod active_controller;
+mod clock_check;
+mod controller_channel;
+mod forwarding;
+mod metadata_cache;
+mod metadata_follower;
+mod producer_ids;
+mod read_barrier;
+mod view;
+
+pub(crate) use active_controller::ActiveController;
+pub(crate) use controller_channel::{
+    ChannelError, ChannelTimeouts, ControllerChannel, ControllerChannels,
+};
+pub(crate) use forwarding::{Forwarder, Requester};
+pub(crate) use metadata_cache::MetadataCache;
+pub(crate) use metadata_follower::{MetadataFollower, MetadataPublisher};
+pub(crate) use producer_ids::ProducerIds;
+pub(crate) use read_barrier::ReadBarrier;
+pub(crate) use view::ClusterView;

@@ -1,0 +1,139 @@
+//! Forwards a client's request to the active controller in an Envelope (KIP-590).
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use bytes::{Bytes, BytesMut};
+use protocol::{
+    CorrelationId, ErrorCode, Reader, Request, RequestHeader, ResponseHeader, Stored,
+    api::envelope::EnvelopeRequest,
+};
+use tokio::time::timeout;
+use tracing::debug;
+
+use super::{ChannelError, ClusterView};
+use crate::{runtime::Shutdown, security::Principal};
+
+/// How long a forwarded request waits before it's sent again, unless the active controller moves.
+const FORWARD_PAUSE: Duration = Duration::from_millis(50);
+
+/// The client on whose behalf a request is forwarded.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Requester<'a> {
+    pub(crate) principal: &'a Principal,
+    pub(crate) address: IpAddr,
+    pub(crate) client_id: Option<&'a str>,
+    pub(crate) correlation_id: CorrelationId,
+}
+
+#[derive(Debug)]
+pub(crate) struct Forwarder {
+    cluster: Arc<ClusterView>,
+    request_timeout: Duration,
+    shutdown: Shutdown,
+}
+
+impl Forwarder {
+    pub(crate) fn new(
+        cluster: Arc<ClusterView>,
+        request_timeout: Duration,
+        shutdown: Shutdown,
+    ) -> Self {
+        Self { cluster, request_timeout, shutdown }
+    }
+
+    /// Sends a client's request on to the active controller, in the client's name (KIP-590), at the
+    /// highest version up to `version_max` that the controller has too.
+    ///
+    /// While no controller is active it's sent again, for as long as a request to another node may
+    /// take: clients ride through an election.
+    pub(crate) async fn forward<R: Request>(
+        &self,
+        requester: Requester<'_>,
+        request: &R,
+        version_max: i16,
+    ) -> Result<R::Response, ErrorCode> {
+        debug!(api = R::KEY.name(), "forwarding to the active controller");
+        let trying = async {
+            loop {
+                match self.forward_once(requester, request, version_max).await {
+                    Err(ErrorCode::NotController) => {
+                        let moved = self.cluster.active_controller.moved();
+                        let _sooner = timeout(FORWARD_PAUSE, moved).await;
+                    }
+                    forwarded => return forwarded,
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            // Whoever waits for an answer is better off elsewhere.
+            () = self.shutdown.requested() => Err(ErrorCode::NotController),
+            forwarded = timeout(self.request_timeout, trying) => {
+                // What Kafka's clients retry while there is no controller.
+                forwarded.unwrap_or(Err(ErrorCode::NotController))
+            }
+        }
+    }
+
+    async fn forward_once<R: Request>(
+        &self,
+        requester: Requester<'_>,
+        request: &R,
+        version_max: i16,
+    ) -> Result<R::Response, ErrorCode> {
+        let asking = async {
+            let reached = self.cluster.channel.reach().await?;
+            let versions = *R::VERSIONS.start()..=version_max;
+            let version = reached.connection.version_within::<R>(versions)?;
+            let envelope = envelope(requester, request, version);
+            let answered =
+                self.cluster.channel.ask(&reached, &envelope, |response| response.error_code);
+            Ok((version, answered.await?))
+        };
+        let (version, response) = asking.await.map_err(|error| {
+            debug!(api = R::KEY.name(), %error, "not forwarded");
+            match error {
+                ChannelError::Client(client::Error::UnsupportedVersion { .. }) => {
+                    ErrorCode::UnsupportedVersion
+                }
+                ChannelError::Client(client::Error::Malformed { .. }) => {
+                    ErrorCode::UnknownServerError
+                }
+                _ => ErrorCode::NotController,
+            }
+        })?;
+        if !response.error_code.is_none() {
+            return Err(response.error_code);
+        }
+        let mut inner = Reader::new(response.response_data.unwrap_or_default());
+        let header = ResponseHeader::read::<R::Response>(&mut inner, version);
+        if !header.is_ok_and(|header| header.correlation_id == requester.correlation_id) {
+            return Err(ErrorCode::UnknownServerError);
+        }
+        protocol::Message::read(&mut inner, version).map_err(|_| ErrorCode::UnknownServerError)
+    }
+}
+
+fn envelope<R: Request>(requester: Requester<'_>, request: &R, version: i16) -> EnvelopeRequest {
+    let mut data = BytesMut::new();
+    let header = RequestHeader {
+        api_key: R::KEY as i16,
+        api_version: version,
+        correlation_id: requester.correlation_id,
+        client_id: requester.client_id.map(str::to_owned),
+    };
+    header.write::<R>(&mut data);
+    request.write(version, &mut data);
+    EnvelopeRequest {
+        request_data: data.freeze(),
+        request_principal: Some(requester.principal.to_bytes()),
+        client_host_address: address_bytes(requester),
+    }
+}
+
+fn address_bytes(requester: Requester<'_>) -> Bytes {
+    match requester.address {
+        IpAddr::V4(address) => Bytes::copy_from_slice(&address.octets()),
+        IpAddr::V6(address) => Bytes::copy_from_slice(&address.octets()),
+    }
+}

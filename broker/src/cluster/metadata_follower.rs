@@ -1,0 +1,199 @@
+//! Follows the metadata log: polls a controller for committed records, does what they say here, and
+//! then publishes the image that they make.
+//!
+//! Any controller answers, but one that's cut off from the others has no news and doesn't know it. So
+//! the one to poll is the active one, which takes this broker's heartbeats; another one is polled only
+//! while that one isn't known or doesn't answer.
+//!
+//! Nothing is done or published before the image shows this process's own registration: until then
+//! it speaks of an earlier incarnation, whose leaderships are none of ours.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use client::door::Clock;
+use controller::{
+    Controller, VoterEndpoint,
+    metadata_poll::{MetadataPollRequest, MetadataPollResponse},
+};
+use metadata::{ClusterImage, MetadataRecord, RecordBatch};
+use protocol::{DecodeError, Stored, Uuid};
+use tokio::time::{Instant, sleep};
+use tracing::debug;
+
+use super::{ChannelError, ClusterView, ControllerChannel, clock_check::ClockCheck};
+use crate::{error::Error, runtime::Shutdown};
+
+/// How long a poll may wait for news at the controller. An answer without any tells that it's there.
+const POLL_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Beyond its wait, how long the answer to a poll may take: then another controller is asked.
+const POLL_GRACE: Duration = Duration::from_secs(3);
+
+/// How many times in a row that doubles after answers that came too late: a snapshot of a large cluster takes its time
+/// on a slow link, and is the same the next time.
+const PATIENCE_DOUBLES_MAX: u32 = 5;
+
+/// How often the controller in this process is asked whom it follows.
+const OWN_CONTROLLER_INTERVAL: Duration = Duration::from_millis(250);
+
+/// After a failed poll, or one that brought nothing before its time.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// Applies a new image to the broker, and then publishes it in the metadata cache.
+pub(crate) trait MetadataPublisher {
+    fn publish(&self, image: Arc<ClusterImage>, index: i64) -> impl Future<Output = ()> + Send;
+}
+
+pub(crate) struct MetadataFollower {
+    cluster: Arc<ClusterView>,
+    /// The controller in this process, if the node has that role.
+    controller: Option<Arc<Controller>>,
+    clock: Arc<dyn Clock>,
+    channel: ControllerChannel,
+    incarnation_id: Uuid,
+    image: ClusterImage,
+    index: i64,
+    /// How many polls in a row weren't answered in time.
+    late_answers: u32,
+    clocks: ClockCheck,
+}
+
+impl MetadataFollower {
+    pub(crate) fn new(
+        cluster: Arc<ClusterView>,
+        controller: Option<Arc<Controller>>,
+        clock: Arc<dyn Clock>,
+        incarnation_id: Uuid,
+    ) -> Self {
+        let channel = cluster.channels.open(POLL_WAIT_MAX + POLL_GRACE);
+        Self {
+            cluster,
+            controller,
+            clock,
+            channel,
+            incarnation_id,
+            image: ClusterImage::default(),
+            index: -1,
+            late_answers: 0,
+            clocks: ClockCheck::default(),
+        }
+    }
+
+    /// Follows until shutdown.
+    ///
+    /// # Errors
+    /// [`Error::UnreadableMetadata`]. A broker that went on without it would seem to live, and hear of no election.
+    pub(crate) async fn run(
+        mut self,
+        publisher: &impl MetadataPublisher,
+        shutdown: &Shutdown,
+    ) -> Result<(), Error> {
+        loop {
+            let (asked_at, wall_clock) = (Instant::now(), self.clock.now());
+            let polled = tokio::select! {
+                biased;
+                () = shutdown.requested() => return Ok(()),
+                polled = self.poll() => polled,
+                never = hear_own_controller(self.controller.as_deref(), &self.cluster) => never,
+            };
+            let response = match polled {
+                Ok(response) => {
+                    self.late_answers = 0;
+                    response
+                }
+                Err(reason) => {
+                    debug!(reason, "metadata poll failed");
+                    self.late_answers += u32::from(asked_at.elapsed() >= self.patience());
+                    sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+            };
+            self.clocks.compare(wall_clock, response.wall_clock, self.clock.now());
+            let (is_active, latest) = (response.is_active, response.controller_index);
+            let has_news = response.index != self.index;
+            if has_news {
+                self.take(response, publisher).await.map_err(Error::UnreadableMetadata)?;
+            }
+            // What isn't about this process was read, and not done.
+            if is_active && self.cluster.metadata.index() >= latest {
+                self.cluster.active_controller.told_everything(asked_at);
+            }
+            // A controller that holds too many polls answers this one at once.
+            if !has_news && asked_at.elapsed() < POLL_WAIT_MAX {
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    fn patience(&self) -> Duration {
+        POLL_WAIT_MAX + POLL_GRACE * (1 << self.late_answers.min(PATIENCE_DOUBLES_MAX))
+    }
+
+    async fn poll(&self) -> Result<MetadataPollResponse, String> {
+        let request = MetadataPollRequest {
+            cluster_id: self.cluster.cluster_id.clone(),
+            broker_id: self.cluster.node_id,
+            applied_index: self.index,
+            max_wait_ms: i32::try_from(POLL_WAIT_MAX.as_millis()).expect("seconds"),
+            ..MetadataPollRequest::default()
+        };
+        let answered = async {
+            let reached = self.channel.reach().await?;
+            let error_of = |response: &MetadataPollResponse| response.error_code;
+            self.channel.ask_whoever(&reached, &request, self.patience(), error_of).await
+        };
+        let response = answered.await.map_err(|error: ChannelError| error.to_string())?;
+        if !response.error_code.is_none() {
+            return Err(response.error_code.to_string());
+        }
+        self.cluster.metadata.set_controller_index(response.controller_index);
+        if let Some(VoterEndpoint { host, port }) = &response.active_endpoint {
+            let (term, leader) = (response.term, response.active_controller);
+            self.cluster.active_controller.hint(term, leader, &(host.clone(), *port));
+        }
+        Ok(response)
+    }
+
+    async fn take(
+        &mut self,
+        response: MetadataPollResponse,
+        publisher: &impl MetadataPublisher,
+    ) -> Result<(), DecodeError> {
+        let is_snapshot = response.snapshot.is_some();
+        let batches = response.entries.into_iter().map(|entry| entry.batch);
+        let records = decode(response.snapshot.into_iter().chain(batches))?;
+        if is_snapshot {
+            self.image = ClusterImage::default();
+        }
+        for record in &records {
+            self.image.replay(record);
+        }
+        self.index = response.index;
+        let own = self.image.brokers().get(self.cluster.node_id);
+        if own.is_some_and(|own| own.incarnation_id == self.incarnation_id) {
+            publisher.publish(Arc::new(self.image.clone()), self.index).await;
+        }
+        Ok(())
+    }
+}
+
+/// Passes on whom the controller in this process knows to lead: sooner than a controller that has
+/// fallen silent is given up. Never returns.
+async fn hear_own_controller<T>(controller: Option<&Controller>, cluster: &ClusterView) -> T {
+    let Some(controller) = controller else { return std::future::pending().await };
+    loop {
+        if let Some((term, leader, VoterEndpoint { host, port })) = controller.leading() {
+            cluster.active_controller.hint(term, leader, &(host, port));
+        }
+        sleep(OWN_CONTROLLER_INTERVAL).await;
+    }
+}
+
+fn decode(batches: impl Iterator<Item = Bytes>) -> Result<Vec<MetadataRecord>, DecodeError> {
+    let mut records = Vec::new();
+    for batch in batches {
+        records.extend(RecordBatch::from_bytes(batch)?.unpack()?);
+    }
+    Ok(records)
+}

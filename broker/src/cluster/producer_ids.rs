@@ -1,0 +1,48 @@
+//! Ids for idempotent producers, handed out from a block that the controller gave to this broker.
+//!
+//! A block is never given twice, so an id is never handed out twice, whatever crashes; what was
+//! left of a block when the broker stopped is lost.
+
+use std::sync::Arc;
+
+use protocol::{ErrorCode, ProducerId, api::allocate_producer_ids::AllocateProducerIdsRequest};
+use tokio::sync::Mutex;
+
+use super::ClusterView;
+
+#[derive(Debug)]
+pub(crate) struct ProducerIds {
+    cluster: Arc<ClusterView>,
+    block: Mutex<std::ops::Range<i64>>,
+}
+
+impl ProducerIds {
+    pub(crate) fn new(cluster: Arc<ClusterView>) -> Self {
+        Self { cluster, block: Mutex::default() }
+    }
+
+    /// The next id. Waits for a new block where the last one is used up.
+    pub(crate) async fn next(&self) -> Result<ProducerId, ErrorCode> {
+        let mut block = self.block.lock().await;
+        if block.is_empty() {
+            *block = self.allocate().await?;
+        }
+        block.next().map(ProducerId).ok_or(ErrorCode::CoordinatorLoadInProgress)
+    }
+
+    async fn allocate(&self) -> Result<std::ops::Range<i64>, ErrorCode> {
+        let request = AllocateProducerIdsRequest {
+            broker_id: self.cluster.node_id,
+            broker_epoch: self.cluster.broker_epoch(),
+        };
+        let response = self.cluster.channel.call(&request, |response| response.error_code).await;
+        match response {
+            Ok(response) if response.error_code.is_none() => {
+                let start = response.producer_id_start.0;
+                Ok(start..start + i64::from(response.producer_id_len))
+            }
+            // Kafka's producers retry this one, whatever kept the controller from answering.
+            Ok(_) | Err(_) => Err(ErrorCode::CoordinatorLoadInProgress),
+        }
+    }
+}

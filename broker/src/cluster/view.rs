@@ -1,0 +1,52 @@
+//! The state that every client of the controller needs: this broker's registration, the metadata
+//! cache, and the way to the active controller.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicI64, Ordering},
+};
+
+use client::net::Net;
+use protocol::{BrokerEpoch, BrokerId};
+
+use super::{ActiveController, ControllerChannel, ControllerChannels, MetadataCache};
+use crate::config::BrokerConfig;
+
+/// This node's place in the cluster, and its knowledge of the rest.
+#[derive(Debug)]
+pub(crate) struct ClusterView {
+    pub(crate) cluster_id: String,
+    pub(crate) node_id: BrokerId,
+    broker_epoch: AtomicI64,
+    pub(crate) metadata: MetadataCache,
+    pub(crate) active_controller: Arc<ActiveController>,
+    /// Opens a dedicated channel, for requests that may wait long.
+    pub(crate) channels: ControllerChannels,
+    /// The shared channel, for requests that get a prompt response.
+    pub(crate) channel: ControllerChannel,
+}
+
+impl ClusterView {
+    pub(crate) fn new(config: &BrokerConfig, net: Arc<dyn Net>, cluster_id: String) -> Self {
+        let active_controller = Arc::<ActiveController>::default();
+        let channels = ControllerChannels::new(config, net, Arc::clone(&active_controller));
+        Self {
+            cluster_id,
+            node_id: config.node_id,
+            broker_epoch: AtomicI64::new(-1),
+            metadata: MetadataCache::new(config.request_timeout),
+            active_controller,
+            channel: channels.open(config.request_timeout),
+            channels,
+        }
+    }
+
+    /// The epoch of the current registration; -1 before the first.
+    pub(crate) fn broker_epoch(&self) -> BrokerEpoch {
+        BrokerEpoch(self.broker_epoch.load(Ordering::SeqCst))
+    }
+
+    pub(crate) fn set_broker_epoch(&self, epoch: BrokerEpoch) {
+        self.broker_epoch.store(epoch.0, Ordering::SeqCst);
+    }
+}

@@ -1,0 +1,95 @@
+//! The group coordinator: runs the `coordinator` crate's groups on the coordinator runtime, with
+//! `__consumer_offsets` as their log.
+
+mod committed_offsets;
+mod known_topics;
+mod offsets_view;
+mod shard;
+mod uncommitted;
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use metadata::ClusterImage;
+use protocol::{ErrorCode, GroupId, TopicName, TopicPartition};
+
+use super::runtime::{CoordinatorRuntime, Shard, ShardContext};
+use crate::{
+    cluster::ActiveController, config::BrokerConfig, replica_manager::partition::Partition,
+    runtime::Doors,
+};
+pub(crate) use committed_offsets::Appended;
+use known_topics::KnownTopics;
+pub(crate) use offsets_view::OffsetsView;
+pub(crate) use shard::GroupShard;
+use shard::GroupShardConfig;
+
+/// The topic that holds committed offsets and group metadata.
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+#[derive(Debug)]
+pub(crate) struct GroupCoordinator {
+    runtime: CoordinatorRuntime<GroupShard>,
+    topics: Arc<ArcSwap<KnownTopics>>,
+}
+
+impl GroupCoordinator {
+    pub(crate) fn new(
+        config: &BrokerConfig,
+        doors: &Doors,
+        active_controller: Arc<ActiveController>,
+    ) -> Self {
+        let topics = Arc::default();
+        let shard_config = GroupShardConfig { groups: config.groups, topics: Arc::clone(&topics) };
+        let context = ShardContext {
+            clock: Arc::clone(&doors.clock),
+            active_controller,
+            broker_session_timeout: config.broker_session_timeout,
+            commit_timeout: config.offsets_commit_timeout,
+        };
+        Self {
+            runtime: CoordinatorRuntime::new(shard_config, context, Arc::clone(&doors.stores)),
+            topics,
+        }
+    }
+
+    /// See [`CoordinatorRuntime::shard_for`].
+    pub(crate) fn shard_for(
+        &self,
+        image: &ClusterImage,
+        group: &GroupId,
+    ) -> Result<Arc<Shard<GroupShard>>, ErrorCode> {
+        self.runtime.shard_for(image, group.as_str())
+    }
+
+    pub(crate) fn shards(&self) -> Vec<Arc<Shard<GroupShard>>> {
+        self.runtime.shards()
+    }
+
+    /// See [`CoordinatorRuntime::update_partitions`].
+    pub(crate) fn update_partitions(&self, hosted: &[Arc<Partition>]) {
+        self.runtime.update_partitions(hosted);
+    }
+
+    /// Sets the image from which the groups resolve their subscriptions, at their next request.
+    pub(crate) fn set_image(&self, image: Arc<ClusterImage>, index: i64) {
+        self.topics.store(Arc::new(KnownTopics { image, index }));
+    }
+
+    /// Schedules the removal of the committed offsets for deleted topics.
+    pub(crate) fn topics_deleted(&self, topics: &[TopicName]) {
+        for shard in self.shards() {
+            shard.notify(|shard, now| shard.groups().topics_deleted(topics.iter().cloned(), now));
+        }
+    }
+
+    /// See [`CoordinatorRuntime::stop`].
+    pub(crate) async fn stop(&self) {
+        self.runtime.stop().await;
+    }
+}
+
+/// The partition whose leader coordinates a group, if the offsets topic exists.
+pub(crate) fn partition_of(image: &ClusterImage, group: &GroupId) -> Option<TopicPartition> {
+    CoordinatorRuntime::<GroupShard>::partition_for(image, group.as_str())
+}

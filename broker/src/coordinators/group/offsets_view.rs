@@ -1,0 +1,122 @@
+//! The offsets view: committed offsets and groups, read from the view of a `__consumer_offsets`
+//! partition.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use coordinator::{GroupConfig, Groups};
+use protocol::{
+    GroupId, TopicPartition, Versioned,
+    group_record::{GroupMetadataKey, GroupRecord, OffsetCommitKey, OffsetCommitValue},
+};
+use store::Error;
+
+use crate::coordinators::runtime::View;
+
+/// How many entries are read from the store at a time.
+const SCAN_MAX: usize = 1000;
+
+/// The group records below a partition's high watermark. It can be read without the shard's lock.
+#[derive(Clone, Debug)]
+pub(crate) struct OffsetsView(pub(super) Arc<View>);
+
+impl OffsetsView {
+    /// See [`View::report_failure`].
+    pub(crate) fn report_failure(&self, error: &Error) {
+        self.0.report_failure(error);
+    }
+
+    /// A group's committed offset for a partition.
+    pub(crate) fn offset_of(
+        &self,
+        group: &GroupId,
+        partition: &TopicPartition,
+    ) -> Result<Option<OffsetCommitValue>, Error> {
+        let value = self.0.get(&offset_key(group, partition))?;
+        Ok(value.and_then(|value| OffsetCommitValue::from_bytes(value).ok()))
+    }
+
+    /// All committed offsets of a group.
+    pub(crate) fn offsets_of(
+        &self,
+        group: &GroupId,
+    ) -> impl Iterator<Item = Result<(TopicPartition, OffsetCommitValue), Error>> {
+        self.offsets_after(group, None)
+    }
+
+    /// The committed offsets of a group after partition `last`, in key order.
+    pub(super) fn offsets_after(
+        &self,
+        group: &GroupId,
+        last: Option<&TopicPartition>,
+    ) -> impl Iterator<Item = Result<(TopicPartition, OffsetCommitValue), Error>> {
+        let prefix = offsets_prefix(group);
+        let from = match last {
+            None => prefix.clone(),
+            Some(last) => [&offset_key(group, last)[..], &[0]].concat(),
+        };
+        self.records(&from, Some(&prefix_end(prefix)), SCAN_MAX).filter_map(|record| match record {
+            Ok(GroupRecord::OffsetCommit(OffsetCommitKey { topic, partition, .. }, value)) => {
+                Some(Ok((TopicPartition { topic, partition }, value?)))
+            }
+            Ok(_) => None,
+            Err(error) => Some(Err(error)),
+        })
+    }
+
+    /// Loads all groups. It reads one offset per group, so the time does not depend on their number.
+    pub(super) fn groups(&self, config: GroupConfig) -> Result<Groups, Error> {
+        let mut groups = Groups::new(config);
+        // A key starts with its record type, and offset commits sort before all other types.
+        let offsets_end = record_key(&GroupMetadataKey::default()).slice(..size_of::<i16>());
+        let mut from = Vec::new();
+        while let Some(record) = self.records(&from, Some(&offsets_end), 1).next() {
+            let record = record?;
+            let GroupRecord::OffsetCommit(key, _) = &record else { break };
+            from = prefix_end(offsets_prefix(&key.group));
+            groups.replay(&record);
+        }
+        for record in self.records(&offsets_end, None, SCAN_MAX) {
+            groups.replay(&record?);
+        }
+        Ok(groups)
+    }
+
+    /// The records in a key range. As in Kafka, records of an unknown type or version are skipped.
+    fn records<'a>(
+        &'a self,
+        from: &[u8],
+        until: Option<&[u8]>,
+        at_a_time: usize,
+    ) -> impl Iterator<Item = Result<GroupRecord, Error>> + use<'a> {
+        self.0.scan(from, until, at_a_time).filter_map(|entry| {
+            entry.map(|(key, value)| GroupRecord::from_bytes(key, Some(value)).ok()).transpose()
+        })
+    }
+}
+
+fn record_key<K: Versioned>(key: &K) -> Bytes {
+    key.to_bytes(*K::VERSIONS.end())
+}
+
+fn offset_key(group: &GroupId, partition: &TopicPartition) -> Bytes {
+    let TopicPartition { topic, partition } = partition.clone();
+    record_key(&OffsetCommitKey { group: group.clone(), topic, partition })
+}
+
+/// The common prefix of the keys of a group's offsets.
+fn offsets_prefix(group: &GroupId) -> Vec<u8> {
+    let key = record_key(&OffsetCommitKey { group: group.clone(), ..OffsetCommitKey::default() });
+    let (empty_topic_bytes, partition_bytes) = (size_of::<i16>(), size_of::<i32>());
+    key[..key.len() - empty_topic_bytes - partition_bytes].to_vec()
+}
+
+/// The first key after all keys with this prefix.
+fn prefix_end(mut prefix: Vec<u8>) -> Vec<u8> {
+    while prefix.pop_if(|last| *last == u8::MAX).is_some() {}
+    *prefix.last_mut().expect("a key starts with its record type, which is below 0xff") += 1;
+    prefix
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,81 @@
+use coordinator::Groups;
+use protocol::{
+    Offset, PartitionIndex, TopicName,
+    api::list_groups::ListGroupsRequest,
+    group_record::{GroupMetadataValue, OffsetCommitValue},
+};
+
+use super::*;
+
+fn view() -> OffsetsView {
+    OffsetsView(Arc::new(View::in_memory()))
+}
+
+fn at(topic: &str, partition: i32) -> TopicPartition {
+    TopicPartition { topic: TopicName::from(topic), partition: PartitionIndex(partition) }
+}
+
+fn commit(group: &str, of: &TopicPartition, offset: Option<i64>) -> GroupRecord {
+    let TopicPartition { topic, partition } = of.clone();
+    let key = OffsetCommitKey { group: GroupId::from(group), topic, partition };
+    let value = |offset| OffsetCommitValue {
+        offset: Offset(offset),
+        expire_timestamp: protocol::Timestamp(-1),
+        ..Default::default()
+    };
+    GroupRecord::OffsetCommit(key, offset.map(value))
+}
+
+fn apply(view: &OffsetsView, end: i64, records: &[GroupRecord]) {
+    view.0.commit(end, records.iter().map(GroupRecord::to_bytes).collect());
+}
+
+fn offsets(view: &OffsetsView, group: &str) -> Vec<(TopicPartition, i64)> {
+    let group = GroupId::from(group);
+    let offsets = view.offsets_of(&group);
+    offsets.map(|found| found.map(|(at, value)| (at, value.offset.0)).unwrap()).collect()
+}
+
+fn names(groups: &Groups) -> Vec<String> {
+    let everything = ListGroupsRequest::default();
+    let all = groups.list_groups(&everything);
+    all.map(|group| group.group_id.as_str().to_owned()).collect()
+}
+
+#[test]
+fn the_latest_commit_of_each_partition_is_there() {
+    let view = view();
+    apply(&view, 3, &[commit("a", &at("t", 0), Some(1)), commit("a", &at("t", 1), Some(5))]);
+    apply(&view, 5, &[commit("a", &at("t", 0), Some(2)), commit("a", &at("t", 1), None)]);
+    assert_eq!(offsets(&view, "a"), [(at("t", 0), 2)]);
+    let found = |partition| view.offset_of(&GroupId::from("a"), &at("t", partition)).unwrap();
+    assert_eq!(found(0).map(|value| value.offset), Some(Offset(2)));
+    assert_eq!(found(1), None);
+}
+
+#[test]
+fn groups_whose_names_begin_alike_are_told_apart() {
+    let view = view();
+    let records =
+        ["a", "ab", "a\u{0}", "", "\u{ff}"].map(|group| commit(group, &at("t", 0), Some(7)));
+    apply(&view, 5, &records);
+    for group in ["a", "ab", "a\u{0}", "", "\u{ff}"] {
+        assert_eq!(offsets(&view, group), [(at("t", 0), 7)], "{group:?}");
+    }
+    assert!(offsets(&view, "b").is_empty());
+}
+
+#[test]
+fn a_group_is_found_by_its_record_or_by_any_of_its_offsets() {
+    let view = view();
+    let many =
+        (0..i32::try_from(2 * SCAN_MAX).unwrap() + 1).map(|i| commit("a", &at("t", i), Some(1)));
+    let metadata = GroupRecord::GroupMetadata(
+        GroupMetadataKey { group: GroupId::from("c") },
+        Some(GroupMetadataValue { protocol_type: "consumer".to_owned(), ..Default::default() }),
+    );
+    let records: Vec<_> = many.chain([commit("b", &at("t", 0), Some(1)), metadata]).collect();
+    apply(&view, 5, &records);
+    assert_eq!(offsets(&view, "a").len(), 2 * SCAN_MAX + 1);
+    assert_eq!(names(&view.groups(GroupConfig::default()).unwrap()), ["a", "b", "c"]);
+}

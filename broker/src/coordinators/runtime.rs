@@ -1,0 +1,165 @@
+//! The coordinator runtime, generic over the [`StateMachine`] and its records, like Kafka's
+//! `CoordinatorRuntime`.
+//!
+//! Each hosted partition of the coordinator's topic has a [`Shard`]. On every replica it applies
+//! committed records to a [`View`] in the store. On the leader it also loads the state machine from
+//! that view, appends its records, responds once they are committed, and resigns with the leadership.
+//! A failover therefore replays no log.
+
+mod active;
+mod log_chunk;
+mod shard;
+mod state_machine;
+mod view;
+mod view_stores;
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use arc_swap::ArcSwap;
+use metadata::ClusterImage;
+use protocol::{ErrorCode, PartitionIndex, TopicName, TopicPartition};
+use store::Stores;
+use tokio::task::JoinHandle;
+use tracing::error;
+
+use crate::replica_manager::partition::Partition;
+pub(crate) use shard::Shard;
+pub(super) use shard::ShardContext;
+pub(crate) use state_machine::{Effects, RawRecord, StateMachine};
+pub(crate) use view::View;
+use view_stores::ViewStores;
+
+/// The shards of one kind of coordinator on this broker.
+#[derive(Debug)]
+pub(super) struct CoordinatorRuntime<M: StateMachine> {
+    config: M::Config,
+    context: ShardContext,
+    stores: Arc<ViewStores>,
+    shards: ArcSwap<BTreeMap<PartitionIndex, Arc<Shard<M>>>>,
+    /// Locked while the set of shards changes.
+    tasks: Mutex<Tasks<M>>,
+}
+
+#[derive(Debug)]
+struct Tasks<M: StateMachine> {
+    running: Vec<(Arc<Shard<M>>, JoinHandle<()>)>,
+    /// Set at shutdown. A shard that started later would never be stopped.
+    is_stopped: bool,
+}
+
+impl<M: StateMachine> CoordinatorRuntime<M> {
+    pub(super) fn new(config: M::Config, context: ShardContext, stores: Arc<dyn Stores>) -> Self {
+        Self {
+            config,
+            context,
+            stores: Arc::new(ViewStores::new(stores, M::STORE_DIRECTORY)),
+            shards: ArcSwap::default(),
+            tasks: Mutex::new(Tasks { running: Vec::new(), is_stopped: false }),
+        }
+    }
+
+    /// The partition that holds a key's records, if the topic exists.
+    pub(super) fn partition_for(image: &ClusterImage, key: &str) -> Option<TopicPartition> {
+        let topic = image.topics().get(M::TOPIC)?;
+        let count = i32::try_from(topic.partitions().count()).ok().filter(|count| *count > 0)?;
+        let partition = PartitionIndex(positive_hash(key) % count);
+        Some(TopicPartition { topic: TopicName::from(M::TOPIC), partition })
+    }
+
+    /// The shard for a key, if this broker hosts its partition.
+    ///
+    /// # Errors
+    /// NOT_COORDINATOR, also while the image lacks the topic. Java consumers before 3.9 retry that
+    /// error, but give up on COORDINATOR_NOT_AVAILABLE (KAFKA-17279).
+    pub(super) fn shard_for(
+        &self,
+        image: &ClusterImage,
+        key: &str,
+    ) -> Result<Arc<Shard<M>>, ErrorCode> {
+        let partition = Self::partition_for(image, key).ok_or(ErrorCode::NotCoordinator)?;
+        self.shards.load().get(&partition.partition).cloned().ok_or(ErrorCode::NotCoordinator)
+    }
+
+    pub(super) fn shards(&self) -> Vec<Arc<Shard<M>>> {
+        self.shards.load().values().cloned().collect()
+    }
+
+    /// Starts a shard for each newly hosted partition of the topic, and stops those of removed ones.
+    pub(super) fn update_partitions(&self, hosted: &[Arc<Partition>]) {
+        let hosted = hosted.iter().filter(|partition| partition.topic().as_str() == M::TOPIC);
+        let hosted: BTreeMap<_, _> =
+            hosted.map(|partition| (partition.name().partition, partition)).collect();
+        let mut tasks = self.tasks();
+        if tasks.is_stopped {
+            return;
+        }
+        tasks.running.retain(|(_, task)| !task.is_finished());
+        let mut shards = BTreeMap::new();
+        for (index, shard) in self.shards.load().iter() {
+            let is_hosted = hosted
+                .get(index)
+                .is_some_and(|partition| Arc::ptr_eq(partition, shard.partition()));
+            // A shard whose task panicked is replaced, and the new one loads from the log.
+            if is_hosted && tasks.running.iter().any(|(running, _)| Arc::ptr_eq(running, shard)) {
+                shards.insert(*index, Arc::clone(shard));
+            } else {
+                shard.stop();
+            }
+        }
+        for (index, partition) in hosted {
+            shards.entry(index).or_insert_with(|| {
+                let shard =
+                    Shard::new(Arc::clone(partition), self.config.clone(), self.context.clone());
+                let task = tokio::spawn(Arc::clone(&shard).run(Arc::clone(&self.stores)));
+                tasks.running.push((Arc::clone(&shard), task));
+                shard
+            });
+        }
+        self.shards.store(Arc::new(shards));
+    }
+
+    /// Stops all shards. Waiting requests fail with NOT_COORDINATOR.
+    pub(super) async fn stop(&self) {
+        let running = {
+            let mut tasks = self.tasks();
+            tasks.is_stopped = true;
+            self.shards.swap(Arc::default()).values().for_each(|shard| shard.stop());
+            std::mem::take(&mut tasks.running)
+        };
+        for (shard, task) in running {
+            if task.await.is_err() {
+                error!(partition = %shard.partition().name(), "coordinator task panicked");
+            }
+        }
+    }
+
+    fn tasks(&self) -> MutexGuard<'_, Tasks<M>> {
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Kafka's `Utils.abs(key.hashCode())`, so that a key keeps its partition when a cluster migrates.
+fn positive_hash(text: &str) -> i32 {
+    let hash = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(unit.into());
+    text.encode_utf16().fold(0, hash).checked_abs().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_is_where_kafka_has_it() {
+        // "console-consumer-1".hashCode() and others, as Java counts.
+        for (group, expected) in
+            [("", 0), ("a", 97), ("group", 98_629_247), ("\u{1F600}", 1_772_899)]
+        {
+            assert_eq!(positive_hash(group), expected, "{group}");
+        }
+        // The one number that has no positive.
+        assert_eq!(positive_hash("polygenelubricants"), 0);
+    }
+}

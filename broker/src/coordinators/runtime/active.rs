@@ -1,0 +1,234 @@
+//! An active coordinator: a loaded state machine with its uncommitted writes and waiting requests. It
+//! lasts for one leader epoch at most.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use bytes::BytesMut;
+use coordinator::{Now, Ticket};
+use protocol::{
+    ErrorCode, LeaderEpoch, Offset, bug,
+    records::{BatchBuilder, BatchOptions},
+};
+use tokio::sync::oneshot;
+
+use super::{Effects, StateMachine};
+use crate::replica_manager::partition::Partition;
+
+/// How many background timers fire in a row before requests get the lock again.
+const BACKGROUND_TIMERS_MAX: usize = 16;
+
+#[derive(Debug)]
+pub(super) struct ActiveCoordinator<M: StateMachine> {
+    pub(super) machine: M,
+    pub(super) leader_epoch: LeaderEpoch,
+    partition: Arc<Partition>,
+    /// In log order, and so in the order of their timeouts.
+    pending: VecDeque<PendingWrite<M::Write>>,
+    commit_timeout: Duration,
+    log_end_offset: Offset,
+    /// The view holds all records below this offset.
+    applied_offset: Offset,
+    waiters: Waiters<M::Response>,
+    last_request_id: Ticket,
+    /// A store error during a request, which the shard's task has not yet seen.
+    store_error: Option<store::Error>,
+}
+
+type Waiters<Response> = BTreeMap<Ticket, oneshot::Sender<Response>>;
+
+/// A write that is appended but not yet committed.
+#[derive(Debug)]
+struct PendingWrite<Write> {
+    write: Write,
+    end_offset: Offset,
+    times_out_at: Duration,
+}
+
+impl<M: StateMachine> ActiveCoordinator<M> {
+    /// `machine` reflects the whole log, which ends at `log_end_offset` and has no other writer.
+    pub(super) fn new(
+        machine: M,
+        partition: Arc<Partition>,
+        leader_epoch: LeaderEpoch,
+        log_end_offset: Offset,
+        commit_timeout: Duration,
+    ) -> Self {
+        Self {
+            machine,
+            leader_epoch,
+            partition,
+            pending: VecDeque::new(),
+            commit_timeout,
+            log_end_offset,
+            applied_offset: log_end_offset,
+            waiters: BTreeMap::new(),
+            last_request_id: Ticket(0),
+            store_error: None,
+        }
+    }
+
+    /// The time at which [`Self::fire_timers`] has work, on the scale of [`Now::elapsed`].
+    pub(super) fn deadline(&self) -> Duration {
+        if self.store_error.is_some() {
+            return Duration::ZERO;
+        }
+        let timeout = self.pending.front().map_or(Duration::MAX, |first| first.times_out_at);
+        timeout.min(self.machine.deadline())
+    }
+
+    /// Passes a request to the state machine, which responds now or later.
+    pub(super) fn submit(
+        &mut self,
+        now: Now,
+        request: impl FnOnce(&mut M, Ticket, Now) -> Result<Effects<M>, store::Error>,
+    ) -> oneshot::Receiver<M::Response> {
+        let (sender, receiver) = oneshot::channel();
+        self.last_request_id.0 += 1;
+        self.waiters.insert(self.last_request_id, sender);
+        match request(&mut self.machine, self.last_request_id, now) {
+            Ok(effects) => self.perform(effects, now),
+            // The decision may rest on a failed read. The shard's task unloads the state machine.
+            Err(error) => self.store_error = Some(error),
+        }
+        receiver
+    }
+
+    /// Completes the writes below `end`, up to which the view has been applied.
+    pub(super) fn view_advanced(&mut self, end: Offset, now: Now) {
+        self.applied_offset = end;
+        self.machine.view_advanced(end);
+        self.perform(Effects { responses: Vec::new(), write: None }, now);
+    }
+
+    /// Times out late writes, and fires the state machine's timers that are due.
+    pub(super) fn fire_timers(&mut self, now: Now) -> Result<(), store::Error> {
+        if let Some(error) = self.store_error.take() {
+            return Err(error);
+        }
+        while self.pending.front().is_some_and(|first| first.times_out_at <= now.elapsed)
+            && let Some(late) = self.pending.pop_front()
+        {
+            let effects = self.machine.timed_out(late.write, now);
+            self.perform(effects, now);
+        }
+        let mut background_timers = 0;
+        while self.machine.deadline() <= now.elapsed && background_timers < BACKGROUND_TIMERS_MAX {
+            background_timers += usize::from(!self.machine.has_urgent_timer(now));
+            let effects = self.machine.fire_timer(now)?;
+            self.perform(effects, now);
+        }
+        Ok(())
+    }
+
+    /// Fails all waiting requests, whose clients then look for the new coordinator.
+    pub(super) fn resign(mut self) {
+        let pending = self.pending.into_iter().map(|pending| pending.write);
+        respond(&mut self.waiters, self.machine.resign(pending));
+    }
+
+    /// Performs the effects, and those of every write that is refused or committed as a result.
+    fn perform(&mut self, effects: Effects<M>, now: Now) {
+        let mut next = Some(effects);
+        while let Some(Effects { responses, write }) = next {
+            respond(&mut self.waiters, responses);
+            let refused = write.and_then(|write| self.append(write, now));
+            next = refused.or_else(|| self.next_committed(now));
+        }
+    }
+
+    /// Appends a write. If the log refuses it, returns the effects of that.
+    fn append(&mut self, write: M::Write, now: Now) -> Option<Effects<M>> {
+        let records = M::records(&write);
+        if !records.is_empty() {
+            let bytes_max = self.partition.batch_bytes_max();
+            let appended = match M::is_divisible(&write) {
+                true => split::<M>(records, bytes_max / 2)
+                    .try_for_each(|part| self.append_batch(part, bytes_max, now)),
+                false => self.append_batch(records, bytes_max, now),
+            };
+            match appended {
+                Ok(()) => self.machine.appended(&write),
+                Err(error) => return Some(self.machine.refused(write, error, now)),
+            }
+        }
+        let times_out_at = now.elapsed + self.commit_timeout;
+        self.pending.push_back(PendingWrite {
+            write,
+            end_offset: self.log_end_offset,
+            times_out_at,
+        });
+        None
+    }
+
+    fn append_batch(
+        &mut self,
+        records: &[M::Record],
+        bytes_max: usize,
+        now: Now,
+    ) -> Result<(), ErrorCode> {
+        let batch = encode_batch::<M>(records, now, bytes_max)?;
+        self.log_end_offset =
+            self.partition.append_in_epoch(self.leader_epoch, batch, now.timestamp)?;
+        self.machine.batch_appended(records, self.log_end_offset);
+        Ok(())
+    }
+
+    /// Completes the oldest pending write, if it is committed.
+    fn next_committed(&mut self, now: Now) -> Option<Effects<M>> {
+        let first = self.pending.front()?;
+        if first.end_offset > self.applied_offset && !bug!(OffsetCommitAckBeforeReplication) {
+            return None;
+        }
+        let PendingWrite { write, .. } = self.pending.pop_front()?;
+        Some(self.machine.committed(write, now))
+    }
+}
+
+fn respond<Response>(waiters: &mut Waiters<Response>, responses: Vec<(Ticket, Response)>) {
+    for (request_id, response) in responses {
+        let waiter = waiters.remove(&request_id).expect("a request gets only one response");
+        // The client may have disconnected.
+        let _ = waiter.send(response);
+    }
+}
+
+/// Splits records, in order, into parts of at most about `bytes`. A larger record is a part alone.
+fn split<M: StateMachine>(
+    records: &[M::Record],
+    bytes: usize,
+) -> impl Iterator<Item = &[M::Record]> {
+    let mut rest = records;
+    std::iter::from_fn(move || {
+        let mut size = 0;
+        let mut fits = |record: &M::Record| {
+            let (key, value) = M::encode(record);
+            size += key.len() + value.map_or(0, |value| value.len());
+            size <= bytes
+        };
+        let count = rest.iter().take_while(|record| fits(record)).count().max(1).min(rest.len());
+        let part = rest.split_off(..count)?;
+        (!part.is_empty()).then_some(part)
+    })
+}
+
+/// Fails with MESSAGE_TOO_LARGE before the batch grows far beyond `bytes_max`: a short request can
+/// repeat a long key in many records.
+fn encode_batch<M: StateMachine>(
+    records: &[M::Record],
+    now: Now,
+    bytes_max: usize,
+) -> Result<BytesMut, ErrorCode> {
+    let mut batch = BatchBuilder::new();
+    for record in records {
+        if batch.size_in_bytes() > bytes_max {
+            return Err(ErrorCode::MessageTooLarge);
+        }
+        let (key, value) = M::encode(record);
+        batch.append(now.timestamp, Some(&key), value.as_deref(), &[]);
+    }
+    Ok(BytesMut::from(batch.finish(&BatchOptions::default())))
+}

@@ -1,0 +1,338 @@
+//! One partition of a coordinator's topic on this broker.
+//!
+//! The shard's task applies committed records to the view, and loads or unloads the state machine as
+//! the leadership changes. Requests run on their own tasks, under the lock of the shard's state.
+
+use std::{
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use client::door::Clock;
+use coordinator::{Now, Ticket};
+use protocol::{ErrorCode, Offset, bug, records::BatchError};
+use storage::FirstBatch;
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep_until, timeout},
+};
+use tracing::{error, info, warn};
+
+use super::{
+    Effects, StateMachine,
+    active::ActiveCoordinator,
+    log_chunk::LogChunk,
+    view::{Stamp, View},
+    view_stores::ViewStores,
+};
+use crate::{
+    cluster::ActiveController,
+    replica_manager::partition::{Committed, FetchWaiter, Partition},
+    runtime::{Shutdown, blocking},
+};
+
+/// How much of the log is read at a time.
+const READ_BYTES_MAX: usize = 1 << 20;
+
+/// The pause after a storage error, before the view is reopened. Also the poll interval of a shard
+/// that is not active.
+const RETRY_BACKOFF: Duration = Duration::from_secs(5);
+
+/// The settings and dependencies that all shards of a coordinator share.
+#[derive(Clone, Debug)]
+pub(in crate::coordinators) struct ShardContext {
+    pub(in crate::coordinators) clock: Arc<dyn Clock>,
+    pub(in crate::coordinators) active_controller: Arc<ActiveController>,
+    /// After this long without contact to the controller, another broker may be the leader.
+    pub(in crate::coordinators) broker_session_timeout: Duration,
+    /// How long a request waits for its records to be committed.
+    pub(in crate::coordinators) commit_timeout: Duration,
+}
+
+#[derive(Debug)]
+pub(crate) struct Shard<M: StateMachine> {
+    partition: Arc<Partition>,
+    config: M::Config,
+    context: ShardContext,
+    /// The origin of [`Now::elapsed`].
+    started_at: Instant,
+    state: Mutex<CoordinatorState<M>>,
+    /// Whether a request was refused because the leadership was in doubt.
+    has_refused: AtomicBool,
+    /// Wakes the task when a deadline moves before the time that it sleeps until.
+    deadline_moved: Notify,
+    stop: Shutdown,
+}
+
+#[derive(Debug)]
+enum CoordinatorState<M: StateMachine> {
+    /// This broker does not lead the partition, or its view has failed.
+    Inactive,
+    /// This broker leads, but the view lacks records of earlier leaders.
+    Loading,
+    /// This broker is the coordinator. The shard's task sleeps until `wake_at`.
+    Active { coordinator: Box<ActiveCoordinator<M>>, wake_at: Duration },
+}
+
+/// The reason why a shard must reopen its view.
+#[derive(Debug, thiserror::Error)]
+enum ShardError {
+    #[error(transparent)]
+    Store(#[from] store::Error),
+    #[error("cannot read the log: {0}")]
+    Log(ErrorCode),
+    #[error("the log contains a malformed batch: {0}")]
+    Batch(#[from] BatchError),
+}
+
+impl<M: StateMachine> Shard<M> {
+    pub(super) fn new(
+        partition: Arc<Partition>,
+        config: M::Config,
+        context: ShardContext,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            partition,
+            config,
+            context,
+            started_at: Instant::now(),
+            state: Mutex::new(CoordinatorState::Inactive),
+            has_refused: AtomicBool::new(false),
+            deadline_moved: Notify::new(),
+            stop: Shutdown::default(),
+        })
+    }
+
+    pub(super) fn partition(&self) -> &Arc<Partition> {
+        &self.partition
+    }
+
+    /// Ends the shard's task.
+    pub(super) fn stop(&self) {
+        self.stop.request();
+    }
+
+    /// Runs a client's request that may write records, and waits for its response.
+    ///
+    /// # Errors
+    /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
+    pub(crate) async fn submit(
+        &self,
+        request: impl FnOnce(&mut M, Ticket, Now) -> Result<Effects<M>, store::Error>,
+    ) -> Result<M::Response, ErrorCode> {
+        self.check_leadership()?;
+        let response = self.with_active(|coordinator, now| coordinator.submit(now, request))?;
+        // The sender is dropped without a response after a store error or a panic.
+        response.await.map_err(|_| ErrorCode::NotCoordinator)
+    }
+
+    /// Runs a client's request that writes no records.
+    ///
+    /// # Errors
+    /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
+    pub(crate) fn serve<R>(&self, request: impl FnOnce(&mut M, Now) -> R) -> Result<R, ErrorCode> {
+        self.check_leadership()?;
+        self.with_active(|coordinator, now| request(&mut coordinator.machine, now))
+    }
+
+    /// Passes an event of this broker's to the state machine, if it is loaded.
+    pub(in crate::coordinators) fn notify(&self, event: impl FnOnce(&mut M, Now)) {
+        let _inactive = self.with_active(|coordinator, now| event(&mut coordinator.machine, now));
+    }
+
+    fn with_active<R>(
+        &self,
+        work: impl FnOnce(&mut ActiveCoordinator<M>, Now) -> R,
+    ) -> Result<R, ErrorCode> {
+        let now = self.now();
+        match &mut *self.state() {
+            CoordinatorState::Inactive => Err(ErrorCode::NotCoordinator),
+            CoordinatorState::Loading => Err(ErrorCode::CoordinatorLoadInProgress),
+            CoordinatorState::Active { coordinator, wake_at } => {
+                coordinator.machine.refresh();
+                let result = work(coordinator, now);
+                if coordinator.deadline() < *wake_at {
+                    self.deadline_moved.notify_one();
+                }
+                Ok(result)
+            }
+        }
+    }
+
+    /// Requires that the controller or a follower confirmed this leader within the session timeout.
+    /// An isolated leader commits nothing, but would otherwise serve stale reads forever.
+    fn check_leadership(&self) -> Result<(), ErrorCode> {
+        let timeout = self.context.broker_session_timeout;
+        if self.context.active_controller.has_told_all_but(timeout)
+            || self.partition.was_followed_within(timeout)
+        {
+            return Ok(());
+        }
+        self.has_refused.store(true, Ordering::Relaxed);
+        Err(ErrorCode::NotCoordinator)
+    }
+
+    /// The shard's task. It runs until [`Self::stop`], and reopens the view after each error.
+    pub(super) async fn run(self: Arc<Self>, stores: Arc<ViewStores>) {
+        while !self.stop.is_requested() {
+            let result = self.run_with_view(&stores).await;
+            self.transition(CoordinatorState::Inactive);
+            if let Err(error) = result {
+                error!(partition = %self.partition.name(), %error, "coordinator failed; retrying");
+                let _stopped = timeout(RETRY_BACKOFF, self.stop.requested()).await;
+            }
+        }
+    }
+
+    async fn run_with_view(&self, stores: &ViewStores) -> Result<(), ShardError> {
+        let (topic, index) = self.partition.key();
+        let view = Arc::new(View::new(stores.open(self.partition.log_dir().path())?, topic, index));
+        let result = self.follow_log(&view).await;
+        if let Err(ShardError::Store(error)) = &result {
+            view.report_failure(error);
+        }
+        result
+    }
+
+    async fn follow_log(&self, view: &Arc<View>) -> Result<(), ShardError> {
+        let mut applied = view.stamp()?;
+        while !self.stop.is_requested() && !view.failure().is_requested() {
+            let waiter = FetchWaiter::new(1);
+            let log = self.partition.committed(&waiter, (applied.leader_epoch, applied.offset));
+            // Records that retention deleted before they were applied also invalidate the view.
+            if !log.is_same_log || applied.offset < log.log_start_offset {
+                if applied.offset > Offset(0) {
+                    warn!(partition = %self.partition.name(), "view does not match the log; rebuilding it");
+                }
+                applied = view.reset(log.log_start_offset)?;
+            }
+            if applied.offset < log.high_watermark {
+                applied = self.apply_next(view, applied, log.high_watermark).await?;
+            }
+            self.load_or_resign(view, &log, applied.offset)?;
+            let wake_at = self.complete_writes_and_timers(applied.offset)?;
+            if applied.offset >= log.high_watermark {
+                tokio::select! {
+                    biased;
+                    () = self.stop.requested() => {}
+                    () = view.failure().requested() => {}
+                    () = waiter.woken() => {}
+                    () = self.deadline_moved.notified() => {}
+                    () = sleep_until(wake_at) => {}
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the next chunk of committed records to the view. Returns the view's new stamp.
+    async fn apply_next(
+        &self,
+        view: &Arc<View>,
+        from: Stamp,
+        high_watermark: Offset,
+    ) -> Result<Stamp, ShardError> {
+        let first = FirstBatch::Whole;
+        let reading =
+            self.partition.read_committed(from.offset, high_watermark, READ_BYTES_MAX, first);
+        let bytes = match reading.await {
+            Ok(bytes) => bytes,
+            // The records were deleted meanwhile. The next round sees the new log start offset.
+            Err(ErrorCode::OffsetOutOfRange) => return Ok(from),
+            Err(error) => return Err(ShardError::Log(error)),
+        };
+        let view = Arc::clone(view);
+        let applying = blocking::begin(move || {
+            let LogChunk { records, end } = LogChunk::read(&bytes, from.offset)?;
+            // Compaction may have left no batch below the high watermark.
+            let end = end.unwrap_or(Stamp { offset: high_watermark, ..from });
+            view.apply(records, &end)?;
+            Ok(end)
+        });
+        applying.await.expect("applying records does not panic")
+    }
+
+    /// Makes the coordinator's state follow the partition's leadership.
+    fn load_or_resign(
+        &self,
+        view: &Arc<View>,
+        log: &Committed,
+        applied: Offset,
+    ) -> Result<(), store::Error> {
+        let leading_epoch = log.leads.map(|(epoch, _)| epoch);
+        let active_epoch = match &*self.state() {
+            CoordinatorState::Active { coordinator, .. } => Some(coordinator.leader_epoch),
+            _ => None,
+        };
+        let must_resign = match active_epoch {
+            Some(_) => active_epoch != leading_epoch && !bug!(CoordinatorDoesNotResign),
+            // The leadership can also end during loading.
+            None => leading_epoch.is_none(),
+        };
+        if must_resign {
+            self.transition(CoordinatorState::Inactive);
+        }
+        let Some((leader_epoch, log_end_offset)) = log.leads else { return Ok(()) };
+        if active_epoch == Some(leader_epoch) {
+            return Ok(());
+        }
+        // Any record in the log may have been acknowledged: by an earlier leader, or by an earlier
+        // coordinator on this broker in the same epoch.
+        if applied < log_end_offset && !bug!(CoordinatorServesBeforeLoad) {
+            self.transition(CoordinatorState::Loading);
+            return Ok(());
+        }
+        let machine = M::load(&self.config, Arc::clone(view), self.now())?;
+        let (partition, timeout) = (Arc::clone(&self.partition), self.context.commit_timeout);
+        let coordinator =
+            ActiveCoordinator::new(machine, partition, leader_epoch, applied, timeout);
+        let coordinator = Box::new(coordinator);
+        self.transition(CoordinatorState::Active { coordinator, wake_at: Duration::ZERO });
+        info!(partition = %self.partition.name(), %leader_epoch, "coordinator loaded");
+        Ok(())
+    }
+
+    /// Returns the time at which to call it again.
+    fn complete_writes_and_timers(&self, applied: Offset) -> Result<Instant, store::Error> {
+        let now = self.now();
+        let CoordinatorState::Active { coordinator, wake_at } = &mut *self.state() else {
+            // A change of the replica's role wakes the task sooner.
+            return Ok(self.started_at + now.elapsed + RETRY_BACKOFF);
+        };
+        coordinator.machine.refresh();
+        coordinator.view_advanced(applied, now);
+        if self.has_refused.swap(false, Ordering::Relaxed) {
+            coordinator.machine.requests_were_refused(now);
+        }
+        coordinator.fire_timers(now)?;
+        *wake_at = coordinator.deadline();
+        Ok(self.started_at + *wake_at)
+    }
+
+    /// Changes the state. An active coordinator resigns.
+    fn transition(&self, next: CoordinatorState<M>) {
+        let previous = std::mem::replace(&mut *self.state(), next);
+        if let CoordinatorState::Active { coordinator, .. } = previous {
+            info!(partition = %self.partition.name(), "coordinator resigned");
+            coordinator.resign();
+        }
+    }
+
+    fn now(&self) -> Now {
+        Now { elapsed: self.started_at.elapsed(), timestamp: self.context.clock.now() }
+    }
+
+    fn state(&self) -> MutexGuard<'_, CoordinatorState<M>> {
+        self.state.lock().unwrap_or_else(|poisoned| {
+            self.state.clear_poison();
+            let mut state = poisoned.into_inner();
+            error!(partition = %self.partition.name(), "coordinator panicked; reloading it");
+            *state = CoordinatorState::Inactive;
+            self.deadline_moved.notify_one();
+            state
+        })
+    }
+}

@@ -1,0 +1,17 @@
+//! Listeners, connections and frames. Requests go to a [`Handler`]; nothing here knows an API.
+
+mod answer;
+mod answer_writer;
+mod connection;
+mod frame_reader;
+mod handler;
+mod listener;
+mod memory_budget;
+mod socket_server;
+
+pub(crate) use answer::Answer;
+pub(crate) use frame_reader::Frame;
+pub(crate) use handler::{ConnectionContext, Handler, ListenerKind, Outcome};
+pub(crate) use listener::Acceptor;
+pub(crate) use memory_budget::{MemoryBudget, Share};
+pub(crate) use socket_server::SocketServer;

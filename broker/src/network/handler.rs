@@ -1,0 +1,48 @@
+//! The interface between a connection and the layer that serves its requests.
+
+use std::net::SocketAddr;
+
+use futures_util::future::BoxFuture;
+
+use super::{Answer, Frame};
+use crate::security::Principal;
+
+/// Serves the requests of one connection.
+pub(crate) trait Handler: Send + 'static {
+    /// Starts a request. The connection starts its next request only after this future completes.
+    fn start(&self, frame: Frame) -> BoxFuture<'static, Outcome>;
+
+    /// Called when the connection has ended, unless its task was aborted.
+    fn closed(&self);
+}
+
+/// The result of starting a request.
+pub(crate) enum Outcome {
+    /// The response is ready.
+    Answer(Answer),
+    /// The response follows later, and the next request can start meanwhile.
+    Later(BoxFuture<'static, Answer>),
+    /// The client expects no response (acks=0).
+    Nothing,
+    /// The connection must close, for this reason: the protocol has no response for the case.
+    Close(String),
+}
+
+/// The set of APIs that a listener serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ListenerKind {
+    /// Requests from clients and followers.
+    Broker,
+    /// Requests from brokers and other controllers.
+    Controller,
+}
+
+/// The facts about a connection that are known before its first request.
+#[derive(Debug)]
+pub(crate) struct ConnectionContext {
+    pub(crate) peer: SocketAddr,
+    pub(crate) kind: ListenerKind,
+    /// The listener's name, which selects the endpoints in a Metadata response.
+    pub(crate) listener: String,
+    pub(crate) principal: Principal,
+}

@@ -1,0 +1,240 @@
+//! One listener: accepts connections up to a limit, and gives each a task of its own.
+
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use client::net::Listener;
+use tokio::{
+    sync::Semaphore,
+    task::JoinHandle,
+    time::{Instant, sleep, timeout},
+};
+use tracing::{info, warn};
+
+use super::{ConnectionContext, Handler, ListenerKind, SocketServer, connection::Connection};
+use crate::{config::BrokerConfig, runtime::Shutdown, security::Principal};
+
+/// After a failed accept (out of file descriptors, say) the listener pauses, so as not to spin.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The minimum time between two warnings that a listener is at its connection limit.
+const LIMIT_WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// After a shutdown was requested, open connections may take this long to answer what they have
+/// read. Then they are cut off.
+const CONNECTIONS_END_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// A bound listener that doesn't accept yet: connections wait in the kernel's backlog.
+pub(crate) struct Acceptor {
+    pub(crate) listener: Box<dyn Listener>,
+    pub(crate) name: String,
+    pub(crate) kind: ListenerKind,
+}
+
+impl Acceptor {
+    /// Accepts until shutdown is requested. Returns when every connection has ended, by itself or
+    /// by force.
+    pub(crate) async fn run<H: Handler>(
+        mut self,
+        server: SocketServer,
+        new_handler: impl Fn(ConnectionContext) -> H,
+        shutdown: Shutdown,
+    ) {
+        let config = &server.config;
+        let (seats, room) = match self.kind {
+            ListenerKind::Broker => {
+                let is_sharing = |name: &str| !config.is_controller_listener(name);
+                let sharing =
+                    config.listeners.iter().filter(|listener| is_sharing(&listener.name)).count();
+                (Seats::of(config), server.connections_max / sharing.max(1))
+            }
+            // Brokers and controllers may all have the same address, and none is to be kept out. But logs and the
+            // metadata's store need descriptors too, whoever has found this port.
+            ListenerKind::Controller => (Seats::unlimited(), server.connections_max / 2),
+        };
+        let max = config.connections_max.min(room).min(Semaphore::MAX_PERMITS);
+        let limited_by = match max == config.connections_max {
+            true => "max.connections",
+            false => "this listener's share of the open file limit (ulimit -n)",
+        };
+        let free = Arc::new(Semaphore::new(max));
+        let mut warned_at: Option<Instant> = None;
+        let mut connections = Connections::default();
+        info!(listener = self.name, address = %self.listener.local_addr(), "accepting connections");
+        loop {
+            // Beyond the limit nobody is refused: connections wait until another one ends.
+            if free.available_permits() == 0
+                && warned_at.is_none_or(|at| at.elapsed() >= LIMIT_WARNING_INTERVAL)
+            {
+                warned_at = Some(Instant::now());
+                warn!(
+                    listener = self.name,
+                    limit = max,
+                    limited_by,
+                    "connection limit reached: new connections wait until one closes"
+                );
+            }
+            let permit = tokio::select! {
+                biased;
+                () = shutdown.requested() => break,
+                permit = Arc::clone(&free).acquire_owned() => permit.expect("never closed"),
+            };
+            let accepted = tokio::select! {
+                biased;
+                () = shutdown.requested() => break,
+                accepted = self.listener.accept() => accepted,
+            };
+            let (stream, peer) = match accepted {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    warn!(listener = self.name, %error, "accept failed");
+                    sleep(ACCEPT_PAUSE).await;
+                    continue;
+                }
+            };
+            // Any dual-stack `Net` may report IPv4 peers as IPv4-mapped IPv6 addresses.
+            let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
+            let Some(seat) = seats.take(peer.ip()) else {
+                let (limit, limited_by) = seats.limit(peer.ip());
+                warn!(%peer, limit, limited_by, "connection refused: too many from this address");
+                continue;
+            };
+            let context = ConnectionContext {
+                peer,
+                kind: self.kind,
+                listener: self.name.clone(),
+                principal: Principal::anonymous(),
+            };
+            let connection = Connection::new(&server, context, &new_handler, stream);
+            let shutdown = shutdown.clone();
+            connections.add(tokio::spawn(async move {
+                connection.run(shutdown).await;
+                drop((seat, permit));
+            }));
+        }
+        drop(self.listener);
+        connections.end(Instant::now() + CONNECTIONS_END_TIME_MAX).await;
+    }
+}
+
+/// The tasks of the connections, some of which may have ended.
+#[derive(Default)]
+struct Connections {
+    tasks: Vec<JoinHandle<()>>,
+    /// Those that ended are cleared when the list has grown to this length, so that it's at most
+    /// twice as long as there are connections.
+    clear_at: usize,
+}
+
+impl Connections {
+    fn add(&mut self, task: JoinHandle<()>) {
+        if self.tasks.len() >= self.clear_at {
+            self.tasks.retain(|task| !task.is_finished());
+            self.clear_at = self.tasks.len() * 2 + 1;
+        }
+        self.tasks.push(task);
+    }
+
+    /// Waits for all of them, and aborts those that haven't ended by then.
+    async fn end(self, deadline: Instant) {
+        for mut task in self.tasks {
+            let left = deadline.saturating_duration_since(Instant::now());
+            if timeout(left, &mut task).await.is_err() {
+                task.abort();
+                let _ended = task.await;
+            }
+        }
+    }
+}
+
+/// How many connections each address has and may have.
+#[derive(Debug, Default)]
+struct Seats {
+    taken: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
+    max: usize,
+    overrides: BTreeMap<IpAddr, usize>,
+}
+
+/// One connection's place, until it's dropped.
+#[derive(Debug)]
+struct Seat {
+    address: IpAddr,
+    taken: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
+}
+
+impl Seats {
+    fn of(config: &BrokerConfig) -> Self {
+        Self {
+            max: config.connections_per_ip_max,
+            overrides: config.connections_per_ip_overrides.clone(),
+            ..Self::default()
+        }
+    }
+
+    fn unlimited() -> Self {
+        Self { max: usize::MAX, ..Self::default() }
+    }
+
+    /// The connection limit of an address, and the configuration key that sets it.
+    fn limit(&self, address: IpAddr) -> (usize, &'static str) {
+        match self.overrides.get(&address) {
+            Some(max) => (*max, "max.connections.per.ip.overrides"),
+            None => (self.max, "max.connections.per.ip"),
+        }
+    }
+
+    fn take(&self, address: IpAddr) -> Option<Seat> {
+        let (max, _) = self.limit(address);
+        let mut taken = self.taken.lock().expect("no panic while counting");
+        let count = taken.get(&address).copied().unwrap_or(0);
+        if count >= max {
+            return None;
+        }
+        taken.insert(address, count + 1);
+        Some(Seat { address, taken: Arc::clone(&self.taken) })
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        let mut taken = self.taken.lock().expect("no panic while counting");
+        let count = taken.get_mut(&self.address).expect("a seat is counted");
+        *count -= 1;
+        if *count == 0 {
+            taken.remove(&self.address);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_address_has_its_limit_and_leaves_no_trace() {
+        let (limited, special) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
+        let seats = Seats { max: 1, overrides: [(special, 0)].into(), ..Seats::default() };
+        let seat = seats.take(limited).unwrap();
+        assert!(seats.take(limited).is_none());
+        assert!(seats.take(special).is_none());
+        drop(seat);
+        assert!(seats.taken.lock().unwrap().is_empty());
+        assert!(seats.take(limited).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn connections_that_do_not_end_are_cut_off() {
+        let mut connections = Connections::default();
+        for _ in 0..10 {
+            connections.add(tokio::spawn(async {}));
+        }
+        connections.add(tokio::spawn(std::future::pending()));
+        let started = Instant::now();
+        connections.end(started + CONNECTIONS_END_TIME_MAX).await;
+        assert_eq!(started.elapsed(), CONNECTIONS_END_TIME_MAX);
+    }
+}

@@ -1,0 +1,374 @@
+//! The node's identity, on which all its directories must agree.
+//!
+//! Every log directory names its cluster and node in `meta.properties`, and a controller's store
+//! names them again. An unformatted node doesn't start: two wiped disks must not elect an empty
+//! cluster. There are two exceptions. A node whose environment gives a cluster id formats its empty
+//! directories (`auto_format`). A quorum of one without a file formats itself with a random id, and
+//! only once, since a directory that is empty later may be a disk that isn't mounted.
+//!
+//! As with Kafka, a log directory that can't be used keeps nobody from starting who has others.
+
+mod auto_format;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use controller::{Format, VoterEndpoint, VoterKey, format};
+use protocol::DirectoryId;
+use storage::{LogDir, MetaProperties};
+use tracing::{error, info, warn};
+
+use crate::{
+    config::{BrokerConfig, Origin},
+    error::Error,
+    node::{InitialController, InitialControllers},
+    runtime::Doors,
+};
+
+/// The directory of the controller's store, within `metadata.log.dir`.
+const STORE_DIRECTORY: &str = "controller";
+
+/// Where a node's controller keeps its store.
+pub(crate) fn store_path(config: &BrokerConfig) -> PathBuf {
+    config.metadata_log_dir.join(STORE_DIRECTORY)
+}
+
+/// A node's directories, locked and known to belong to it.
+#[derive(Debug)]
+pub(crate) struct Identity {
+    pub(crate) cluster_id: String,
+    /// The directories of `log.dirs`, in their order, with their ids.
+    pub(crate) log_dirs: Vec<(Arc<LogDir>, DirectoryId)>,
+    /// Whether some couldn't be opened.
+    pub(crate) lacks_log_dirs: bool,
+    /// Keeps `metadata.log.dir` locked where it isn't one of them.
+    _metadata_dir: Option<Arc<LogDir>>,
+}
+
+impl Identity {
+    /// Opens and checks the directories. Formats empty ones where that is allowed. Blocks.
+    pub(crate) fn establish(config: &BrokerConfig, doors: &Doors) -> Result<Self, Error> {
+        let mut directories = Directories::open(config, doors)?;
+        // The image's default id is for new nodes only: nobody has asked for it.
+        let is_new = directories.cluster_id(config)?.is_none();
+        let given = config.cluster_id.as_ref().filter(|id| is_new || id.origin != Origin::Default);
+        if let Some(given) = given.filter(|_| directories.unformatted().is_some()) {
+            auto_format::format_empty_directories(config, doors, directories, given)?;
+            directories = Directories::open(config, doors)?;
+        }
+        if let Some(path) = directories.unformatted() {
+            let known = directories.cluster_id(config)?;
+            let empty = |path: PathBuf, cluster_id| {
+                let advice = directories.advice_for_new_disks(config, cluster_id);
+                Error::EmptyDirectory { path, node_id: config.node_id, advice }
+            };
+            if !config.is_quorum_of_one {
+                return Err(match known {
+                    Some(cluster_id) => empty(path, &cluster_id),
+                    None => Error::Unformatted { path },
+                });
+            }
+            // The store is formatted before any directory is. A formatting that got no further has already
+            // named the cluster.
+            let store = format::formatted(&*doors.stores, &store_path(config))?;
+            let has_begun = format::has_begun(&*doors.stores, &store_path(config))?;
+            let cluster_id = match (known, store) {
+                (Some(_), None) => return Err(Error::StoreLost { path: store_path(config) }),
+                (Some(cluster_id), Some(_)) if has_begun || !config.formats_itself => {
+                    return Err(empty(path, &cluster_id));
+                }
+                (Some(cluster_id), Some(_)) => cluster_id,
+                (None, _) if !config.formats_itself => return Err(Error::Unformatted { path }),
+                (None, Some(store)) => store.format.cluster_id,
+                (None, None) => doors.entropy.uuid().to_string(),
+            };
+            drop(directories);
+            let alone = InitialControllers::Configured;
+            format_node(config, doors, &cluster_id, &alone, FormatMode::MissingOnly)?;
+            info!(cluster_id, "formatted");
+            directories = Directories::open(config, doors)?;
+        }
+        let cluster_id = directories.cluster_id(config)?.expect("formatted, as checked above");
+        if let Some(given) = given.filter(|given| given.id != cluster_id) {
+            warn!(
+                cluster_id,
+                ignored = given.id,
+                origin = %given.origin,
+                "the directories are formatted with another cluster id, which is kept"
+            );
+        }
+        if directories.give_ids(config, doors, &cluster_id)? {
+            directories = Directories::open(config, doors)?;
+        }
+        let Directories { mut opened, failed } = directories;
+        for (path, fault) in &failed {
+            error!(path = %path.display(), error = %fault, "a log directory can't be used");
+        }
+        let log_dirs = config.log_dirs.iter().filter_map(|path| {
+            let dir = opened.remove(path)?;
+            let id = dir.meta_properties().and_then(|meta| meta.directory_id);
+            Some((dir, id.unwrap_or(DirectoryId::ZERO)))
+        });
+        let log_dirs = log_dirs.collect();
+        let lacks_log_dirs = failed.iter().any(|(path, _)| config.log_dirs.contains(path));
+        let _metadata_dir = opened.into_values().next();
+        Ok(Self { cluster_id, log_dirs, lacks_log_dirs, _metadata_dir })
+    }
+}
+
+struct Directories {
+    opened: BTreeMap<PathBuf, Arc<LogDir>>,
+    /// Log directories whose disks failed.
+    failed: Vec<(PathBuf, storage::Error)>,
+}
+
+/// `log.dirs` and `metadata.log.dir`, each once.
+fn paths(config: &BrokerConfig) -> BTreeSet<&Path> {
+    let all = config.log_dirs.iter().chain([&config.metadata_log_dir]);
+    all.map(PathBuf::as_path).collect()
+}
+
+impl Directories {
+    fn open(config: &BrokerConfig, doors: &Doors) -> Result<Self, Error> {
+        let (mut opened, mut failed) = (BTreeMap::new(), Vec::new());
+        for path in paths(config) {
+            match LogDir::open(Arc::clone(&doors.disk), path) {
+                Ok(dir) => drop(opened.insert(path.to_owned(), dir)),
+                Err(fault @ storage::Error::Io { .. })
+                    if !config.roles.controller || *path != config.metadata_log_dir =>
+                {
+                    failed.push((path.to_owned(), fault));
+                }
+                Err(fault) => return Err(fault.into()),
+            }
+        }
+        if !config.log_dirs.iter().any(|path| opened.contains_key(path)) {
+            return Err(failed.remove(0).1.into());
+        }
+        Ok(Self { opened, failed })
+    }
+
+    /// The first that isn't formatted.
+    fn unformatted(&self) -> Option<PathBuf> {
+        let mut unformatted = self.opened.iter().filter(|(_, dir)| dir.meta_properties().is_none());
+        unformatted.next().map(|(path, _)| path.clone())
+    }
+
+    /// How to format those that aren't, of a node that was formatted before.
+    fn advice_for_new_disks(&self, config: &BrokerConfig, cluster_id: &str) -> String {
+        let store = self.opened.get(&config.metadata_log_dir);
+        let lacks_store =
+            config.roles.controller && store.is_some_and(|dir| dir.meta_properties().is_none());
+        // The others fill it again if it has the directory that they know it with.
+        let whom = if lacks_store && !config.is_quorum_of_one {
+            "--no-initial-controllers --directory-id ID_IN_CLUSTER_QUORUM "
+        } else {
+            ""
+        };
+        format!("ottla format --ignore-formatted {whom}--cluster-id {cluster_id} --config FILE")
+    }
+
+    /// Gives an id to the directories of a Kafka that didn't give any (KIP-858). Returns whether
+    /// there were such; they are closed then.
+    fn give_ids(
+        &mut self,
+        config: &BrokerConfig,
+        doors: &Doors,
+        cluster_id: &str,
+    ) -> Result<bool, Error> {
+        let has_id = |dir: &LogDir| dir.meta_properties().is_some_and(|m| m.directory_id.is_some());
+        let without: Vec<_> = self.opened.extract_if(.., |_, dir| !has_id(dir)).collect();
+        for (path, _) in &without {
+            write_meta(config, doors, cluster_id, path, doors.entropy.uuid())?;
+        }
+        if !without.is_empty() {
+            self.opened.clear();
+        }
+        Ok(!without.is_empty())
+    }
+
+    /// The cluster that the formatted directories belong to, which must be one; none if none is.
+    fn cluster_id(&self, config: &BrokerConfig) -> Result<Option<String>, Error> {
+        let mut cluster_id: Option<String> = None;
+        for (path, dir) in &self.opened {
+            let Some(meta) = dir.meta_properties() else { continue };
+            let foreign = |reason| Error::ForeignDirectory { path: path.clone(), reason };
+            if meta.node_id != config.node_id {
+                return Err(foreign(format!(
+                    "belongs to node {}, but node.id is {}: set node.id={} or another log.dirs",
+                    meta.node_id, config.node_id, meta.node_id
+                )));
+            }
+            let expected = cluster_id.get_or_insert_with(|| meta.cluster_id.clone());
+            if meta.cluster_id != *expected {
+                return Err(foreign(format!(
+                    "belongs to cluster {}, other directories to {expected}: remove one of them \
+                     from log.dirs",
+                    meta.cluster_id
+                )));
+            }
+        }
+        Ok(cluster_id)
+    }
+}
+
+/// The cluster that a node was formatted for; none if it wasn't. Blocks.
+///
+/// # Errors
+/// A directory that can't be used, is in use, or belongs to somebody else.
+pub(crate) fn known_cluster(config: &BrokerConfig, doors: &Doors) -> Result<Option<String>, Error> {
+    Directories::open(config, doors)?.cluster_id(config)
+}
+
+/// Which directories are to be formatted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FormatMode {
+    /// All; it's an error if one of them is formatted already.
+    All,
+    /// Those that aren't formatted yet.
+    MissingOnly,
+}
+
+/// What became of a directory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DirectoryFormatted {
+    /// It belongs to the node now.
+    Formatted(PathBuf),
+    /// It was formatted before, and is left as it was.
+    AlreadyFormatted(PathBuf),
+}
+
+/// Formats a node's directories for a cluster: the store of the controller if the node has that
+/// role, then `meta.properties` in each. In this order a crash between the two leaves nothing that
+/// looks whole and isn't. Blocks. This is all that `ottla format` does.
+///
+/// # Errors
+/// A directory that can't be used, is in use, belongs to somebody else, or, with
+/// [`FormatMode::All`], is formatted already. Initial controllers that don't fit the configuration.
+pub fn format_node(
+    config: &BrokerConfig,
+    doors: &Doors,
+    cluster_id: &str,
+    initial: &InitialControllers,
+    mode: FormatMode,
+) -> Result<Vec<DirectoryFormatted>, Error> {
+    let mut directories = Directories::open(config, doors)?;
+    if let Some((_, fault)) = directories.failed.pop() {
+        return Err(fault.into());
+    }
+    let known = directories.cluster_id(config)?;
+    for (path, dir) in &directories.opened {
+        let foreign = |reason| Err(Error::ForeignDirectory { path: path.clone(), reason });
+        match &known {
+            _ if dir.meta_properties().is_none() => {}
+            Some(known) if known != cluster_id => {
+                return foreign(format!("belongs to cluster {known}, not {cluster_id}"));
+            }
+            _ if mode == FormatMode::All => {
+                let advice = "is formatted already: add --ignore-formatted to leave it as it is";
+                return foreign(advice.to_owned());
+            }
+            _ => {}
+        }
+    }
+    let metadata_meta = directories.opened[&config.metadata_log_dir].meta_properties();
+    if metadata_meta.is_none() {
+        initial.check(config).map_err(Error::InitialControllers)?;
+    }
+    let metadata_id = match metadata_meta {
+        // Its store was made with it. One that is gone isn't made again: what it held is lost, and
+        // starting says so.
+        Some(meta) => meta.directory_id.unwrap_or(DirectoryId::ZERO),
+        None if config.roles.controller => format_store(config, doors, cluster_id, initial)?,
+        None => doors.entropy.uuid(),
+    };
+    let mut done = Vec::new();
+    for (path, dir) in &directories.opened {
+        if dir.meta_properties().is_some() {
+            done.push(DirectoryFormatted::AlreadyFormatted(path.clone()));
+            continue;
+        }
+        // The quorum knows a controller that lost its disk by the old directory. The brokers mustn't: what the
+        // logs were that it had is to be seen.
+        let is_its_own = *path == config.metadata_log_dir && initial.may_be_first();
+        let id = if is_its_own { metadata_id } else { doors.entropy.uuid() };
+        write_meta(config, doors, cluster_id, path, id)?;
+        done.push(DirectoryFormatted::Formatted(path.clone()));
+    }
+    Ok(done)
+}
+
+fn write_meta(
+    config: &BrokerConfig,
+    doors: &Doors,
+    cluster_id: &str,
+    path: &Path,
+    id: DirectoryId,
+) -> Result<(), Error> {
+    let meta = MetaProperties {
+        cluster_id: cluster_id.to_owned(),
+        node_id: config.node_id,
+        directory_id: Some(id),
+    };
+    let written = meta.write(&*doors.disk, path);
+    Ok(written.map_err(|source| storage::Error::Io { path: path.to_owned(), source })?)
+}
+
+/// Formats the controller's store, unless an earlier formatting got that far and no further.
+/// Returns the id of the directory that it belongs to.
+fn format_store(
+    config: &BrokerConfig,
+    doors: &Doors,
+    cluster_id: &str,
+    initial: &InitialControllers,
+) -> Result<DirectoryId, Error> {
+    let path = store_path(config);
+    for other in config.log_dirs.iter().filter(|other| **other != config.metadata_log_dir) {
+        let store = other.join(STORE_DIRECTORY);
+        let exists = doors.disk.exists(&store);
+        let exists = exists.map_err(|source| storage::Error::Io { path: other.clone(), source })?;
+        // One that was never formatted is what an interrupted formatting left.
+        if exists && format::formatted(&*doors.stores, &store)?.is_some() {
+            // `metadata.log.dir` is the first of `log.dirs` where it isn't set.
+            let reason =
+                format!("holds the controller's store: set metadata.log.dir={}", other.display());
+            return Err(Error::ForeignDirectory { path: other.clone(), reason });
+        }
+    }
+    if let Some(found) = format::formatted(&*doors.stores, &path)?
+        && found.format.cluster_id == cluster_id
+        && found.format.key.node_id == config.node_id
+    {
+        let directory_id = found.format.key.directory_id;
+        let is_other = initial.directory_of(config.node_id).is_some_and(|id| id != directory_id);
+        let (is_founder, may_be) = (!found.format.voters.is_empty(), initial.may_be_first());
+        if is_other || is_founder && !may_be {
+            let reason = "is half formatted, and not so: remove it first".to_owned();
+            return Err(Error::ForeignDirectory { path, reason });
+        }
+        return Ok(directory_id);
+    }
+    let (host, port) = config.own_controller_address().ok_or_else(|| Error::ForeignDirectory {
+        path: path.clone(),
+        reason: "a controller needs a listener of controller.listener.names".to_owned(),
+    })?;
+    let directory_id = initial.directory_of(config.node_id).unwrap_or_else(|| doors.entropy.uuid());
+    let key = VoterKey { node_id: config.node_id, directory_id };
+    let voters = match initial {
+        InitialControllers::Known(all) => all.iter().map(InitialController::voter).collect(),
+        InitialControllers::Configured if !config.is_quorum_of_one => BTreeMap::new(),
+        InitialControllers::Configured | InitialControllers::Standalone => {
+            BTreeMap::from([(key, VoterEndpoint { host, port })])
+        }
+        InitialControllers::Others | InitialControllers::Replaced(_) => BTreeMap::new(),
+    };
+    let format = Format { cluster_id: cluster_id.to_owned(), key, voters };
+    match initial.may_be_first() {
+        true => format::format(&*doors.stores, &path, &format)?,
+        false => format::format_newcomer(&*doors.stores, &path, &format)?,
+    }
+    Ok(directory_id)
+}

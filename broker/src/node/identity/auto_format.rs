@@ -1,0 +1,132 @@
+//! Formatting at start, for a node whose environment names its cluster, as Kafka's container images do.
+
+use std::{collections::BTreeSet, path::Path};
+
+use controller::format;
+use tracing::{info, warn};
+
+use crate::{
+    config::{BrokerConfig, ClusterId},
+    error::Error,
+    node::InitialControllers,
+    runtime::Doors,
+};
+
+use super::{
+    Directories, FormatMode, STORE_DIRECTORY, format_node, format_store, paths, store_path,
+};
+
+/// Formats the directories that have no `meta.properties`. Nothing is written unless all of them
+/// can be formatted safely.
+pub(super) fn format_empty_directories(
+    config: &BrokerConfig,
+    doors: &Doors,
+    directories: Directories,
+    cluster_id: &ClusterId,
+) -> Result<(), Error> {
+    let ClusterId { id, origin } = cluster_id;
+    let known = directories.cluster_id(config)?;
+    let mut empty = BTreeSet::new();
+    for (path, dir) in &directories.opened {
+        match dir.meta_properties() {
+            Some(meta) if meta.cluster_id != *id => {
+                let reason = format!("belongs to cluster {}, not {id} ({origin})", meta.cluster_id);
+                return Err(Error::ForeignDirectory { path: path.clone(), reason });
+            }
+            Some(_) => {}
+            None => {
+                check_unused(config, doors, path, id)?;
+                empty.insert(path.clone());
+            }
+        }
+    }
+    let initial = InitialControllers::Configured;
+    if config.roles.controller && empty.contains(&config.metadata_log_dir) {
+        initial.check(config).map_err(|reason| {
+            Error::InitialControllers(format!(
+                "to format itself, a controller needs controller.quorum.voters, or an entry in \
+                 KAFKA_INITIAL_CONTROLLERS; with `ottla format`, {reason}"
+            ))
+        })?;
+        // A sole voter has no peer to refill it: a new store would orphan every log of the node.
+        let store = store_path(config);
+        if config.is_quorum_of_one
+            && known.is_some()
+            && format::formatted(&*doors.stores, &store)?.is_none()
+        {
+            return Err(Error::StoreLost { path: store });
+        }
+        format_voter_automatically(config, doors, id)?;
+    }
+    drop(directories);
+    // Keeps the store that was just formatted, and writes `meta.properties`.
+    format_node(config, doors, id, &initial, FormatMode::MissingOnly)?;
+    for path in empty {
+        let path = path.display();
+        match known {
+            Some(_) => warn!(%path, "formatted an empty directory beside formatted ones"),
+            None => info!(%path, cluster_id = id, %origin, "formatted"),
+        }
+    }
+    Ok(())
+}
+
+/// Formats the controller store of a voter that starts with an empty `metadata.log.dir`. The quorum
+/// is [`BrokerConfig::listed_voters`], or this node alone. A store that an interrupted attempt
+/// has formatted is kept.
+fn format_voter_automatically(
+    config: &BrokerConfig,
+    doors: &Doors,
+    cluster_id: &str,
+) -> Result<(), Error> {
+    format_store(config, doors, cluster_id, &InitialControllers::Configured)?;
+    // Before `meta.properties`, so that a crash in between repeats this.
+    Ok(format::mark_automatic(&*doors.stores, &store_path(config))?)
+}
+
+/// Refuses a directory without `meta.properties` that holds partition logs, whose cluster is
+/// unknown, or the controller store of another cluster or node.
+fn check_unused(
+    config: &BrokerConfig,
+    doors: &Doors,
+    path: &Path,
+    cluster_id: &str,
+) -> Result<(), Error> {
+    let refuse = |reason| Err(Error::ForeignDirectory { path: path.to_owned(), reason });
+    let entries = doors.disk.list(path);
+    let entries = entries.map_err(|source| storage::Error::Io { path: path.to_owned(), source })?;
+    for entry in entries.iter().filter(|entry| entry.is_dir) {
+        let child = path.join(&entry.name);
+        if paths(config).iter().any(|configured| configured.starts_with(&child)) {
+            continue;
+        }
+        if is_partition_directory(&entry.name) {
+            return refuse(format!(
+                "holds the log {} but no meta.properties, so its cluster is unknown: empty the \
+                 directory, or run `ottla format` if the logs belong to cluster {cluster_id}",
+                entry.name
+            ));
+        }
+        if entry.name == STORE_DIRECTORY
+            && let Some(found) = format::formatted(&*doors.stores, &child)?
+            && (found.format.cluster_id != cluster_id || found.format.key.node_id != config.node_id)
+        {
+            return refuse(format!(
+                "holds the controller store of node {} of cluster {}, not of node {} of cluster \
+                 {cluster_id}",
+                found.format.key.node_id, found.format.cluster_id, config.node_id
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Whether a name is `topic-0`, or that of a stray, future or deleted log.
+fn is_partition_directory(name: &str) -> bool {
+    name.rsplit_once('-').is_some_and(|(_, suffix)| {
+        suffix.parse::<u32>().is_ok() || matches!(suffix, "stray" | "future" | "delete")
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,54 @@
+//! Applies each new cluster image to the broker's components, and then publishes it.
+
+use std::sync::Arc;
+
+use metadata::ClusterImage;
+use tokio::sync::Mutex;
+
+use crate::{api::Broker, cluster::MetadataPublisher};
+
+/// Serializes all changes to the set of hosted partitions.
+#[derive(Debug)]
+pub(super) struct BrokerMetadataPublisher {
+    broker: Arc<Broker>,
+    changing: Mutex<()>,
+}
+
+impl BrokerMetadataPublisher {
+    pub(super) fn new(broker: Arc<Broker>) -> Self {
+        Self { broker, changing: Mutex::default() }
+    }
+
+    /// Reports failed replicas to the controller, and retries logs that could not be opened: a disk
+    /// that was full may have space by now. New images are applied between the steps.
+    pub(super) async fn retry_failed_replicas(&self) {
+        let Broker { replicas, groups, .. } = &*self.broker;
+        replicas.give_up_failed();
+        let mut last = None;
+        loop {
+            let _changing = self.changing.lock().await;
+            last = replicas.reopen_some(last).await;
+            if last.is_none() {
+                return;
+            }
+            groups.update_partitions(&replicas.partitions.all());
+        }
+    }
+}
+
+impl MetadataPublisher for BrokerMetadataPublisher {
+    async fn publish(&self, image: Arc<ClusterImage>, index: i64) {
+        let Broker { replicas, groups, cluster, doors, .. } = &*self.broker;
+        let _changing = self.changing.lock().await;
+        let delta = replicas.apply_delta(&image).await;
+        groups.update_partitions(&replicas.partitions.all());
+        let deleted: Vec<_> =
+            delta.removed_topics.values().map(|topic| topic.name.clone()).collect();
+        if !deleted.is_empty() {
+            groups.topics_deleted(&deleted);
+        }
+        doors.witness.published(cluster.node_id, index, &image);
+        groups.set_image(Arc::clone(&image), index);
+        cluster.metadata.publish(image, index);
+    }
+}

@@ -1,0 +1,117 @@
+//! The replicas on this broker: partitions, log directories, the log cleaner, replica fetchers and
+//! fetch sessions.
+//!
+//! This layer performs the I/O. The `replica` crate decides what may be appended, acknowledged or
+//! proposed to the controller, and the `storage` crate holds the logs.
+
+mod alter_partition;
+mod assignment_log;
+mod delta;
+mod directory_assignments;
+pub(crate) mod fetch_session;
+mod log_cleaner;
+pub(crate) mod log_dirs;
+pub(crate) mod partition;
+mod partitions;
+mod replica_fetcher;
+pub(crate) mod served_by;
+mod storage_error;
+
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use protocol::{PartitionIndex, TopicId};
+use tokio::task::JoinHandle;
+
+use crate::{
+    cluster::ClusterView,
+    config::BrokerConfig,
+    metrics::Metrics,
+    runtime::{Doors, Shutdown, Supervisor},
+};
+use alter_partition::AlterPartitionManager;
+use directory_assignments::DirectoryAssignments;
+use fetch_session::FetchSessions;
+use log_dirs::LogDirs;
+use partition::BatchValidator;
+use partitions::Partitions;
+use replica_fetcher::{FetcherContext, ReplicaFetcherManager};
+
+/// A partition, identified by its topic's id.
+type Key = (TopicId, PartitionIndex);
+
+/// The replicas on this broker, and the components that maintain them.
+#[derive(Debug)]
+pub(crate) struct ReplicaManager {
+    config: Arc<BrokerConfig>,
+    cluster: Arc<ClusterView>,
+    supervisor: Supervisor,
+    pub(crate) partitions: Arc<Partitions>,
+    pub(crate) log_dirs: Arc<LogDirs>,
+    pub(crate) alter_partition: Arc<AlterPartitionManager>,
+    pub(crate) batch_validator: BatchValidator,
+    fetchers: Arc<ReplicaFetcherManager>,
+    directory_assignments: Arc<DirectoryAssignments>,
+    fetch_sessions: Mutex<FetchSessions>,
+}
+
+impl ReplicaManager {
+    pub(crate) fn new(
+        config: Arc<BrokerConfig>,
+        doors: &Doors,
+        cluster: Arc<ClusterView>,
+        log_dirs: LogDirs,
+        supervisor: Supervisor,
+    ) -> Self {
+        let context = FetcherContext {
+            config: Arc::clone(&config),
+            cluster: Arc::clone(&cluster),
+            net: Arc::clone(&doors.net),
+            clock: Arc::clone(&doors.clock),
+        };
+        Self {
+            partitions: Arc::default(),
+            log_dirs: Arc::new(log_dirs),
+            alter_partition: Arc::default(),
+            batch_validator: BatchValidator::new(config.compressed_batch_validation_enable),
+            fetchers: Arc::new(ReplicaFetcherManager::new(context, supervisor.clone())),
+            directory_assignments: Arc::default(),
+            fetch_sessions: Mutex::new(FetchSessions::new(config.fetch_sessions_max)),
+            config,
+            cluster,
+            supervisor,
+        }
+    }
+
+    /// Starts the log cleaners, which end with `shutdown`, and the tasks that talk to the controller,
+    /// which the supervisor ends. The logs may be closed once all returned handles have completed.
+    pub(crate) fn start(
+        &self,
+        doors: &Doors,
+        metrics: &Arc<Metrics>,
+        shutdown: &Shutdown,
+    ) -> Vec<JoinHandle<()>> {
+        let Self { config, cluster, partitions, supervisor, .. } = self;
+        let mut tasks = log_cleaner::start(config, doors, partitions, metrics, shutdown);
+        tasks.extend([
+            self.alter_partition.start(supervisor, config, cluster, partitions),
+            tokio::spawn(Arc::clone(&self.fetchers).join_at_shutdown()),
+            self.directory_assignments.start(supervisor, cluster),
+        ]);
+        tasks
+    }
+
+    pub(crate) fn fetch_sessions(&self) -> MutexGuard<'_, FetchSessions> {
+        self.fetch_sessions.lock().expect("the fetch session cache does not panic")
+    }
+
+    /// Writes the high watermark checkpoint of every log directory. Blocks.
+    pub(crate) fn checkpoint_high_watermarks(&self) {
+        self.log_dirs.checkpoint_high_watermarks(&self.partitions.all());
+    }
+
+    /// Syncs and closes all logs, and writes the clean shutdown markers.
+    pub(crate) async fn close(&self) {
+        self.checkpoint_high_watermarks();
+        self.log_dirs.close(self.partitions.all(), self.cluster.broker_epoch()).await;
+    }
+}

@@ -1,0 +1,287 @@
+//! One log directory: whether it works and has room, and the loop that syncs its partitions.
+
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use protocol::{BrokerEpoch, DirectoryId, Offset, TopicId, TopicPartition, Uuid};
+use storage::{DeletedFiles, LogDir, Removal, disk::Space};
+use tokio::{
+    sync::{Notify, Semaphore, SemaphorePermit},
+    time::{Instant, sleep_until},
+};
+use tracing::{error, info, warn};
+
+use super::{
+    delayed_deletes::DelayedDeletes,
+    room::{Room, RoomFor},
+};
+use crate::{
+    replica_manager::partition::Partition,
+    runtime::{Shutdown, blocking},
+};
+
+/// How long after a sync the checkpoint tells of it: what it doesn't tell of is read through at the
+/// next start, if this process is killed.
+const CHECKPOINT_DELAY: Duration = Duration::from_secs(1);
+
+/// How many searches for a timestamp run at a time: each may hold a batch decompressed.
+const SEARCHES_MAX: usize = 4;
+
+/// How many logs roll at a time, so that a stalled directory cannot fill the blocking pool.
+const ROLLS_MAX: usize = 32;
+
+/// One log directory with its queue of partitions to sync.
+#[derive(Debug)]
+pub(crate) struct LogDirHandle {
+    pub(super) dir: Arc<LogDir>,
+    pub(super) id: DirectoryId,
+    room: Room,
+    space: Mutex<Option<Space>>,
+    /// Each partition once, however often it asked.
+    to_sync: Mutex<BTreeMap<TopicPartition, Arc<Partition>>>,
+    wake: Notify,
+    searches: Semaphore,
+    rolls: Semaphore,
+    deletes: DelayedDeletes,
+}
+
+impl LogDirHandle {
+    /// Producers leave so many bytes of the disk free.
+    pub(super) fn new(dir: Arc<LogDir>, id: DirectoryId, free_bytes_min: u64) -> Self {
+        Self {
+            dir,
+            id,
+            room: Room::new(free_bytes_min),
+            space: Mutex::default(),
+            to_sync: Mutex::default(),
+            searches: Semaphore::new(SEARCHES_MAX),
+            rolls: Semaphore::new(ROLLS_MAX),
+            deletes: DelayedDeletes::default(),
+            wake: Notify::new(),
+        }
+    }
+
+    pub(crate) fn id(&self) -> DirectoryId {
+        self.id
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.dir.path()
+    }
+
+    pub(crate) fn is_offline(&self) -> bool {
+        self.dir.failure().is_some()
+    }
+
+    /// Why it's offline.
+    pub(crate) fn failure(&self) -> Option<&str> {
+        self.dir.failure()
+    }
+
+    /// Who may write to it.
+    pub(crate) fn has_room_for(&self) -> RoomFor {
+        self.room.is_for()
+    }
+
+    /// A log is about to grow by so many bytes.
+    pub(crate) fn take_room(&self, bytes: usize) {
+        self.room.take(bytes);
+    }
+
+    /// Waits for a turn to search a log of this directory by time.
+    pub(crate) async fn turn_to_search(&self) -> SemaphorePermit<'_> {
+        self.searches.acquire().await.expect("it's never closed")
+    }
+
+    /// Waits for a permit to roll a log of this directory.
+    pub(crate) async fn roll_permit(&self) -> SemaphorePermit<'_> {
+        self.rolls.acquire().await.expect("it's never closed")
+    }
+
+    /// Removes the files of deleted segments after a delay.
+    pub(crate) async fn delete_later(&self, files: DeletedFiles, delay: Duration) {
+        self.deletes.add(files, delay).await;
+    }
+
+    /// Removes the files of deleted segments when they are due, and at once while the disk is almost full.
+    pub(crate) async fn delete_loop(self: Arc<Self>, shutdown: Shutdown) {
+        self.deletes.run(&shutdown, || self.has_room_for() < RoomFor::Everybody).await;
+    }
+
+    /// How large its file system was when somebody looked last.
+    pub(crate) fn space(&self) -> Option<Space> {
+        *self.space.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether there is room to compact a log. Blocks.
+    pub(crate) fn has_room_to_compact(&self) -> bool {
+        self.dir.space().is_ok_and(|space| self.room.of(space.free) >= RoomFor::Replicas)
+    }
+
+    /// Looks how much room is left. Blocks.
+    pub(crate) fn look_for_room(&self) {
+        let Ok(space) = self.dir.space() else { return };
+        *self.space.lock().unwrap_or_else(PoisonError::into_inner) = Some(space);
+        let free = space.free;
+        let path = self.path().display();
+        match self.room.found(free) {
+            Some(RoomFor::Everybody) => info!(%path, free, "has room again"),
+            Some(RoomFor::Replicas) => warn!(
+                %path,
+                free,
+                "almost full: refusing produce requests (ottla.log.dir.free.bytes.min)"
+            ),
+            Some(RoomFor::Nobody) => warn!(%path, free, "full: no log on it grows"),
+            None => {}
+        }
+    }
+
+    /// Asks for a partition to be synced soon.
+    pub(crate) fn want_sync(&self, partition: Arc<Partition>) {
+        let mut to_sync = self.to_sync.lock().unwrap_or_else(PoisonError::into_inner);
+        to_sync.insert(partition.name().clone(), partition);
+        self.wake.notify_one();
+    }
+
+    /// Schedules a checkpoint, after a sync outside of [`LogDirHandle::sync_loop`].
+    pub(crate) fn checkpoint_soon(&self) {
+        self.wake.notify_one();
+    }
+
+    /// Syncs what was asked for, each partition once per round, so that many of them share the cost
+    /// of waiting for the device.
+    pub(crate) async fn sync_loop(self: Arc<Self>, shutdown: Shutdown) {
+        let mut checkpoint_at = None;
+        loop {
+            tokio::select! {
+                biased;
+                () = sleep_until(checkpoint_at.unwrap_or_else(Instant::now)),
+                    if checkpoint_at.is_some() =>
+                {
+                    checkpoint_at = None;
+                    self.checkpoint_on_pool().await;
+                    continue;
+                }
+                () = self.wake.notified() => {}
+                () = shutdown.requested() => return,
+            }
+            let round = {
+                let mut to_sync = self.to_sync.lock().unwrap_or_else(PoisonError::into_inner);
+                std::mem::take(&mut *to_sync)
+            };
+            let syncs: Vec<_> = round.values().filter_map(Partition::try_begin_sync).collect();
+            let done = blocking::begin(move || {
+                syncs
+                    .into_iter()
+                    .map(|sync| {
+                        let done = sync.run();
+                        (sync, done)
+                    })
+                    .collect::<Vec<_>>()
+            });
+            for (sync, done) in done.await.expect("a sync calls the disk and nothing else") {
+                sync.finish(done);
+            }
+            checkpoint_at = checkpoint_at.or_else(|| Some(Instant::now() + CHECKPOINT_DELAY));
+        }
+    }
+
+    /// Checkpoints on the blocking pool.
+    pub(super) async fn checkpoint_on_pool(self: &Arc<Self>) {
+        let dir = Arc::clone(self);
+        let done = blocking::begin(move || dir.checkpoint()).await;
+        done.expect("a checkpoint calls the disk and nothing else");
+    }
+
+    /// Forgets a partition that is going to be deleted.
+    pub(super) fn forget(&self, partition: &TopicPartition) {
+        let mut to_sync = self.to_sync.lock().unwrap_or_else(PoisonError::into_inner);
+        to_sync.remove(partition);
+    }
+
+    /// Makes the names of created logs durable. Where that fails, the directory is offline. Blocks.
+    pub(super) fn sync_names(&self) {
+        if let Err(fault) = self.dir.sync_names() {
+            error!(error = %fault, "new logs are not durable");
+        }
+    }
+
+    /// Takes a log of this directory out of use. Its files are still to be removed. Blocks.
+    pub(crate) fn delete(
+        &self,
+        partition: &TopicPartition,
+        unique: Uuid,
+    ) -> Result<Removal, storage::Error> {
+        self.dir.delete_log(partition, unique)
+    }
+
+    /// The same of a log that couldn't be opened, unless it is another topic's. Blocks.
+    pub(super) fn delete_unopened(
+        &self,
+        partition: &TopicPartition,
+        of: TopicId,
+        unique: Uuid,
+    ) -> Result<Option<Removal>, storage::Error> {
+        let is_its_own = self.dir.has_log(partition)?
+            && match self.dir.topic_id(partition) {
+                Ok(topic_id) => topic_id.is_none_or(|topic_id| topic_id == of),
+                // It may be why the log couldn't be opened.
+                Err(storage::Error::Malformed { .. }) => true,
+                Err(fault) => return Err(fault),
+            };
+        is_its_own.then(|| self.dir.delete_log(partition, unique)).transpose()
+    }
+
+    pub(super) fn set_aside(
+        &self,
+        partition: &TopicPartition,
+        unique: Uuid,
+    ) -> Result<(), storage::Error> {
+        let path = self.dir.set_aside(partition, unique)?;
+        warn!(%partition, path = %path.display(), "a log of no topic of this cluster is set aside");
+        Ok(())
+    }
+
+    /// Writes recovery points and log start offsets. Blocks.
+    pub(crate) fn checkpoint(&self) {
+        if let Err(fault) = self.dir.checkpoint() {
+            error!(error = %fault, "checkpoints not written");
+        }
+    }
+
+    /// The least that a partition's high watermark can be after a crash. Blocks.
+    pub(crate) fn durable_high_watermark(&self, partition: &TopicPartition) -> Offset {
+        self.dir.durable_high_watermark(partition).unwrap_or_default()
+    }
+
+    /// Notes a high watermark for the next checkpoint.
+    pub(crate) fn note_high_watermark(&self, partition: &TopicPartition, offset: Offset) {
+        self.dir.note_high_watermark(partition, offset);
+    }
+
+    /// Writes the high watermarks that were noted. Blocks.
+    pub(crate) fn checkpoint_high_watermarks(&self) {
+        if let Err(fault) = self.dir.checkpoint_high_watermarks() {
+            error!(error = %fault, "high watermarks not written");
+        }
+    }
+
+    /// Whether the mark of a clean stop is there: nothing was written since.
+    pub(crate) fn is_marked_clean(&self) -> bool {
+        self.dir.is_marked_clean()
+    }
+
+    /// Takes the mark of a clean stop away, before anything is written. Blocks.
+    pub(super) fn begin_writing(&self) -> Result<(), storage::Error> {
+        self.dir.begin_writing()
+    }
+
+    /// Marks the directory as closed cleanly, once all its logs are. Blocks.
+    pub(crate) fn close(&self, epoch: BrokerEpoch) -> Result<(), storage::Error> {
+        self.dir.close(epoch)
+    }
+}

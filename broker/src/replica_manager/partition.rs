@@ -1,0 +1,356 @@
+//! One partition on this broker: its replica and its log under one lock, and those who wait for it.
+//!
+//! The replica decides, the log stores, and this file joins the two: the order of appends, and which
+//! waiters are woken. The holder of the state lock touches only memory and the page cache, which builds
+//! with debug assertions check. Work that waits for the device has three steps: prepare under the lock,
+//! run on the blocking pool, finish under the lock. Two async locks order that work: `upkeep`, then
+//! `rolling`.
+
+mod ack_queue;
+mod cleaning;
+mod committed;
+mod fetch_waiter;
+mod fetched_batches;
+mod following;
+mod leading;
+mod produced_batch;
+mod queued_appends;
+mod reading;
+mod retention;
+mod rolling;
+mod sight;
+mod stall;
+mod standing;
+mod state;
+mod truncation;
+mod unseen_batches;
+mod upkeep;
+
+use std::{
+    ops::{Deref, DerefMut},
+    sync::{Arc, Mutex, MutexGuard, atomic::AtomicBool},
+};
+
+use bytes::BytesMut;
+use metadata::config::TopicConfig;
+use protocol::{
+    ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
+    bug,
+    records::{set_base_offset, set_partition_leader_epoch},
+};
+use replica::Append as Decided;
+pub(crate) use replica::{Acks, ActiveBrokers, Assignment};
+use storage::NoWaitScope;
+use tokio::time::Instant;
+use tracing::error;
+
+pub(crate) use ack_queue::Acknowledged;
+pub(crate) use cleaning::Cleaning;
+pub(crate) use committed::Committed;
+pub(crate) use fetch_waiter::FetchWaiter;
+use fetched_batches::FetchedBatches;
+pub(crate) use following::{FollowerFetch, NoFetch, Taken};
+pub(crate) use leading::Follower;
+use produced_batch::ProducedBatch;
+pub(crate) use produced_batch::{BatchValidator, RecordError, RefusedBatch};
+pub(crate) use reading::{Isolation, OffsetAt, OffsetFound, Read, ReadSpec};
+pub(crate) use sight::Sight;
+pub(crate) use stall::Stall;
+pub(crate) use standing::Standing;
+pub(crate) use state::{State, log_config, log_offsets, replica_config};
+
+use crate::{
+    metrics::{Metrics, Traffic},
+    replica_manager::{
+        log_dirs::{LogDirHandle, RoomFor},
+        storage_error::error_code_for,
+    },
+};
+
+/// A partition that this broker holds a replica of.
+#[derive(Debug)]
+pub(crate) struct Partition {
+    name: TopicPartition,
+    is_new: bool,
+    topic_id: TopicId,
+    log_dir: Arc<LogDirHandle>,
+    state: Mutex<State>,
+    /// Held during a sync, retention, a step of compaction, a truncation, closing and deletion.
+    upkeep: Arc<tokio::sync::Mutex<()>>,
+    /// Held while appends must wait: during a roll, a truncation, closing and deletion.
+    rolling: tokio::sync::Mutex<()>,
+    /// Whether a task waits for `upkeep` in order to sync.
+    is_sync_waiting: AtomicBool,
+    traffic: Traffic,
+    /// Of the whole broker.
+    metrics: Arc<Metrics>,
+}
+
+/// The locked state of a partition.
+pub(crate) struct StateGuard<'a> {
+    state: MutexGuard<'a, State>,
+    _no_wait: NoWaitScope,
+}
+
+impl Deref for StateGuard<'_> {
+    type Target = State;
+
+    fn deref(&self) -> &State {
+        &self.state
+    }
+}
+
+impl DerefMut for StateGuard<'_> {
+    fn deref_mut(&mut self) -> &mut State {
+        &mut self.state
+    }
+}
+
+/// What a produce response says of an appended batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Appended {
+    pub(crate) base_offset: Offset,
+    pub(crate) log_append_time: Option<Timestamp>,
+    pub(crate) log_start_offset: Offset,
+}
+
+/// What only the connection knows of a batch.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ProduceTerms {
+    /// Whether its producer may know zstd.
+    pub(crate) zstd_allowed: bool,
+    /// Whether one of the same producer was refused before it, and hasn't come again.
+    pub(crate) follows_refused: bool,
+}
+
+/// An appended batch, and its acknowledgement if that isn't there yet.
+#[derive(Debug)]
+pub(crate) struct Append {
+    pub(crate) appended: Appended,
+    pub(crate) wait: Option<Acknowledged>,
+}
+
+impl Partition {
+    pub(crate) fn new(
+        name: TopicPartition,
+        log_dir: Arc<LogDirHandle>,
+        state: State,
+        metrics: Arc<Metrics>,
+        is_new: bool,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            name,
+            is_new,
+            topic_id: state.sight.of.topic,
+            log_dir,
+            state: Mutex::new(state),
+            upkeep: Arc::default(),
+            rolling: tokio::sync::Mutex::default(),
+            is_sync_waiting: AtomicBool::new(false),
+            traffic: Traffic::default(),
+            metrics,
+        })
+    }
+
+    /// Whether there was nothing of it when this process opened it.
+    pub(crate) fn is_new(&self) -> bool {
+        self.is_new
+    }
+
+    /// The topic's id and the partition's number.
+    pub(crate) fn key(&self) -> (TopicId, PartitionIndex) {
+        (self.topic_id, self.name.partition)
+    }
+
+    pub(crate) fn name(&self) -> &TopicPartition {
+        &self.name
+    }
+
+    pub(crate) fn topic(&self) -> &TopicName {
+        &self.name.topic
+    }
+
+    pub(crate) fn log_dir(&self) -> &Arc<LogDirHandle> {
+        &self.log_dir
+    }
+
+    /// Whether this replica can't be used before a restart, though its directory works.
+    pub(crate) fn has_failed_alone(&self) -> bool {
+        self.state().is_offline() && !self.log_dir.is_offline()
+    }
+
+    /// Appends a producer's batch. If the log has to roll first, it waits without holding the lock.
+    pub(crate) async fn append(
+        self: &Arc<Self>,
+        validator: &BatchValidator,
+        batch: BytesMut,
+        acks: Acks,
+        terms: ProduceTerms,
+        now: Timestamp,
+    ) -> Result<Append, RefusedBatch> {
+        // Before anything else that is wrong here: the leader may well take it.
+        let config = {
+            let state = self.state();
+            state.replica.leader()?;
+            Arc::clone(&state.config)
+        };
+        if self.log_dir.has_room_for() < RoomFor::Everybody {
+            // Reading, replicating and deleting go on: that is how room comes back.
+            let message =
+                "The disk of this broker is almost full: nothing is taken until it has space.";
+            return Err(RefusedBatch::new(ErrorCode::KafkaStorageError, message));
+        }
+        let mut batch = validator.check(batch, config, terms.zstd_allowed, now).await?;
+        loop {
+            {
+                let mut state = self.state();
+                if !state.queued.is_empty() {
+                    // The coordinator's queued batches have the next offsets.
+                    return Err(ErrorCode::RequestTimedOut.into());
+                }
+                if let Some(append) = self.try_append(&mut state, &mut batch, acks, terms, now)? {
+                    return Ok(append);
+                }
+            }
+            // Boxed, to keep the future of a produce request small.
+            Box::pin(self.roll_for_leader(batch.header, now)).await?;
+        }
+    }
+
+    /// Assigns offsets to a batch and writes it. `None` if the log has to roll first.
+    fn try_append(
+        self: &Arc<Self>,
+        state: &mut State,
+        batch: &mut ProducedBatch,
+        acks: Acks,
+        terms: ProduceTerms,
+        now: Timestamp,
+    ) -> Result<Option<Append>, RefusedBatch> {
+        let (bytes, mut header) = (&mut batch.bytes, batch.header);
+        let log_append_time = batch.log_append_time;
+        let decided = state.replica.append(&header, acks)?;
+        if terms.follows_refused && !state.replica.producers().knows(header.producer_id) {
+            return Err(ErrorCode::OutOfOrderSequenceNumber.into());
+        }
+        let wait = decided.wait(&header, acks);
+        let mut appended = Appended {
+            base_offset: decided.base_offset(),
+            log_append_time,
+            log_start_offset: state.replica.log().log_start_offset,
+        };
+        match decided {
+            Decided::New { base_offset, leader_epoch } => {
+                (header.base_offset, header.partition_leader_epoch) = (base_offset, leader_epoch);
+                if !state.log.can_append(std::slice::from_ref(&header), now) {
+                    return Ok(None);
+                }
+                set_base_offset(bytes, base_offset);
+                set_partition_leader_epoch(bytes, leader_epoch);
+                self.log_dir.take_room(bytes.len());
+                state.write(bytes, &header, now).map_err(|fault| self.fault(state, &fault))?;
+                self.count_produced(bytes.len(), header.record_count);
+                if state.wants_sync(Instant::now()) {
+                    self.log_dir.want_sync(Arc::clone(self));
+                }
+            }
+            Decided::Duplicate { batch, .. } => {
+                appended.log_append_time = log_append_time.map(|_| batch.timestamp);
+            }
+        }
+        let wait = match (acks, state.replica.completion(&wait)) {
+            (Acks::None, _) => None,
+            (_, Some(Ok(()))) => {
+                state.sight.saw_acknowledged(&state.replica, &wait);
+                None
+            }
+            (_, Some(Err(error))) => return Err(error.into()),
+            (_, None) => Some(state.acks.push(wait)),
+        };
+        Ok(Some(Append { appended, wait }))
+    }
+
+    /// Takes a decision of the controller, made when these brokers were in service, and by these rules if they
+    /// are others than before. Returns whether a follower may become in sync by that.
+    pub(crate) fn assign(
+        self: &Arc<Self>,
+        assignment: &Assignment,
+        config: Option<&TopicConfig>,
+        active: &Arc<ActiveBrokers>,
+    ) -> bool {
+        let mut state = self.state();
+        let advance = state.replica.brokers_changed(Arc::clone(active));
+        state.advanced_by_others(advance);
+        if let Some(config) = config {
+            // Both at once. A leader that went by one of them alone could acknowledge what an eligible replica
+            // lacks, or what nobody has any more.
+            state.replica.expect_config(replica_config(config));
+        }
+        if state.log.is_truncating() && !state.is_offline() {
+            state.deferred_assignment = Some(assignment.clone());
+            return false;
+        }
+        let leader_epoch = state.replica.leader_epoch();
+        self.take_assignment(&mut state, assignment);
+        // KIP-101: a follower keeps the records above its high watermark, which may lag. The leader's
+        // epochs tell which of them diverge.
+        if bug!(TruncateToHighWatermark) && state.replica.leader_epoch() != leader_epoch {
+            self.truncate_to_high_watermark(&state);
+        }
+        state.replica.may_anyone_join_isr()
+    }
+
+    /// Takes over a changed configuration of the topic.
+    pub(crate) fn configure(self: &Arc<Self>, config: Arc<TopicConfig>) {
+        let mut state = self.state();
+        state.configure(config);
+        if state.has_unsynced() && state.config.flush_messages.is_some() {
+            // What waits for a sync from now on was appended when nobody asked for one.
+            self.log_dir.want_sync(Arc::clone(self));
+        }
+    }
+
+    /// The newest one that this broker has heard of.
+    pub(crate) fn leader_epoch(&self) -> LeaderEpoch {
+        self.state().replica.leader_epoch()
+    }
+
+    /// The end offset of a leader's epoch, for who compares logs (KIP-101, KIP-279).
+    pub(crate) fn epoch_end_offset(
+        &self,
+        current_leader_epoch: LeaderEpoch,
+        epoch: LeaderEpoch,
+    ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
+        let state = self.state();
+        state.replica.check_leader_epoch(current_leader_epoch)?;
+        state.replica.leader()?;
+        Ok(state.epoch_end_offset(epoch))
+    }
+
+    pub(crate) fn state(&self) -> StateGuard<'_> {
+        let state = self.state.lock().unwrap_or_else(|poisoned| {
+            // A panic under the lock is a bug in this partition: what it left is not to be used.
+            self.state.clear_poison();
+            let mut state = poisoned.into_inner();
+            error!(partition = %self.name, "offline after a bug");
+            state.take_offline();
+            state
+        });
+        StateGuard { state, _no_wait: NoWaitScope::enter() }
+    }
+
+    /// A bug met outside of the lock: the replica is offline until it's opened anew.
+    fn bug(&self, what: &str) {
+        error!(partition = %self.name, what, "offline after a bug");
+        self.state().take_offline();
+    }
+
+    /// A fault under this partition: what the client is told. The replica is offline from now on,
+    /// but for a full disk, which it survives.
+    pub(crate) fn fault(&self, state: &mut State, fault: &storage::Error) -> ErrorCode {
+        error!(partition = %self.name, error = %fault, "storage failed");
+        if self.log_dir.is_offline() {
+            state.take_offline();
+        }
+        error_code_for(fault)
+    }
+}

@@ -1,0 +1,148 @@
+//! Compacting a partition's log, step by step. Each step is a piece of upkeep, so that syncs, retention
+//! and a deletion have their turn in between; the partition's lock is held for moments only.
+
+use std::sync::Arc;
+
+use protocol::Timestamp;
+use storage::{CleanedSegment, Cleaner, CleanerStep, Log, LogToClean};
+
+use super::{Partition, State};
+use crate::runtime::witness::Event;
+
+/// How a step ended.
+#[derive(Debug)]
+pub(crate) enum Cleaning {
+    /// So many bytes were read, and there is more to do.
+    GoesOn(Box<Cleaner>, usize),
+    /// The log is clean, or no longer to be cleaned.
+    Ended,
+    /// The disk is full. Later it may have space.
+    NoRoom,
+    /// Somebody has to look at the log, or the disk, first.
+    Failed,
+}
+
+impl Partition {
+    /// What there is to clean, if it's time to.
+    pub(crate) async fn to_clean(self: &Arc<Self>, now: Timestamp) -> Option<LogToClean> {
+        if !self.state().config.cleanup_policy.compact {
+            return None;
+        }
+        self.run_to_completion(async move |partition: Arc<Self>| {
+            let _upkeep = partition.upkeep.lock().await;
+            // A crash may take the high watermark back, and a log truncated below it restarts empty (see
+            // `State::without_holes`).
+            let (log_dir, name) = (Arc::clone(&partition.log_dir), partition.name.clone());
+            let durable = partition.on_pool(move || log_dir.durable_high_watermark(&name)).await?;
+            let find = |state: &mut State| {
+                let end = state.replica.last_stable_offset().min(durable);
+                Ok((state.log.to_clean(now, end)?, state.has_all_replicas()))
+            };
+            let (log, has_all_replicas) =
+                partition.with_segment_ages(Log::age_lookup_for_cleaning, find).await?;
+            let mut log = log?;
+            if !has_all_replicas {
+                log.keep_tombstones();
+            }
+            let (is_due, log) = partition.on_pool(move || (log.is_due(), log)).await?;
+            partition.or_fault(is_due)?.then_some(log)
+        })
+        .await
+    }
+
+    /// Begins to clean.
+    pub(crate) async fn begin_cleaning(
+        self: &Arc<Self>,
+        log: LogToClean,
+        memory_bytes: usize,
+        hash_key: [u8; 16],
+    ) -> Cleaning {
+        let begun = self.run_to_completion(async move |partition: Arc<Self>| {
+            let _upkeep = partition.upkeep.lock().await;
+            let producers: Option<Vec<_>> = {
+                let state = partition.state();
+                state.is_in_use().then(|| state.replica.producers().entries().collect())
+            };
+            let start = move || {
+                let Some(producers) = producers else { return Ok(Cleaning::Ended) };
+                let cleaner = Cleaner::start(log, &producers, memory_bytes, hash_key)?;
+                Ok(Cleaning::GoesOn(Box::new(cleaner), 0))
+            };
+            partition.on_pool(start).await
+        });
+        self.or_failed(begun.await)
+    }
+
+    /// Does the next step, if the disk has space for it. The cleaner is dropped on the blocking pool: it may
+    /// hold the last handle of a deleted segment.
+    pub(crate) async fn clean(
+        self: &Arc<Self>,
+        mut cleaner: Box<Cleaner>,
+        now: Timestamp,
+    ) -> Cleaning {
+        let step = self.run_to_completion(async move |partition: Arc<Self>| {
+            let _upkeep = partition.upkeep.lock().await;
+            let is_in_use = partition.state().is_in_use();
+            let log_dir = Arc::clone(&partition.log_dir);
+            let step = move || {
+                if !is_in_use {
+                    return Ok((Cleaning::Ended, None));
+                }
+                if !log_dir.has_room_to_compact() {
+                    cleaner.give_up();
+                    return Ok((Cleaning::NoRoom, None));
+                }
+                Ok(match cleaner.step(now)? {
+                    CleanerStep::Worked(bytes) => (Cleaning::GoesOn(cleaner, bytes), None),
+                    CleanerStep::Done => (Cleaning::Ended, None),
+                    CleanerStep::Cleaned(segment) => (Cleaning::GoesOn(cleaner, 0), Some(segment)),
+                })
+            };
+            match partition.on_pool(step).await? {
+                Ok((Cleaning::GoesOn(cleaner, _), Some(segment))) => {
+                    partition.swap(cleaner, segment).await
+                }
+                step => Some(step.map(|(cleaning, _)| cleaning)),
+            }
+        });
+        self.or_failed(step.await)
+    }
+
+    /// Replaces segments with the cleaned one. The caller holds `upkeep`.
+    async fn swap(
+        &self,
+        cleaner: Box<Cleaner>,
+        cleaned: CleanedSegment,
+    ) -> Option<Result<Cleaning, storage::Error>> {
+        let job = self.state().log.begin_swap(&cleaned);
+        let Some(mut job) = job else {
+            let give_up = move || {
+                cleaner.give_up();
+                drop(cleaned);
+                Ok(Cleaning::Ended)
+            };
+            return self.on_pool(give_up).await;
+        };
+        let (result, job) = self.on_pool(move || (job.run(), job)).await?;
+        {
+            let mut state = self.state();
+            state.log.finish_swap(&job);
+            if result.is_ok() {
+                state.sight.saw(&Event::Compacted { end_offset: cleaned.end_offset() });
+            }
+        }
+        let close = move || {
+            drop(cleaned);
+            job.into_deleted_files()
+        };
+        self.delete_later(close).await;
+        Some(result.map(|()| Cleaning::GoesOn(cleaner, 0)))
+    }
+
+    /// How a step ended, of which there is no result after a bug.
+    fn or_failed(&self, step: Option<Result<Cleaning, storage::Error>>) -> Cleaning {
+        let is_full = matches!(&step, Some(Err(fault)) if fault.is_shortage());
+        let failed = if is_full { Cleaning::NoRoom } else { Cleaning::Failed };
+        step.and_then(|step| self.or_fault(step)).unwrap_or(failed)
+    }
+}

@@ -1,0 +1,460 @@
+//! What a partition's lock guards.
+
+use std::{sync::Arc, time::Duration};
+
+use metadata::config::TopicConfig;
+use protocol::{
+    ErrorCode, LeaderEpoch, Offset, Timestamp, api::fetch::PartitionData, records::BatchHeader,
+};
+use replica::{
+    Advance, Assignment, FetchPosition, LogOffsets, ProducerStates, Replica, ReplicaConfig, Role,
+    Transition, Truncation,
+};
+use storage::{DeletionJob, Log, LogConfig, RollJob, SyncJob};
+use tokio::{sync::Notify, time::Instant};
+
+use super::{
+    Sight, ack_queue::AckQueue, fetch_waiter::FetchWaiters, queued_appends::QueuedAppends,
+    unseen_batches::UnseenBatches,
+};
+use crate::runtime::witness::Event;
+
+#[derive(Debug)]
+pub(crate) struct State {
+    pub(crate) replica: Replica,
+    pub(crate) log: Log,
+    pub(crate) config: Arc<TopicConfig>,
+    /// What the controller decided last.
+    pub(super) assignment: Option<Assignment>,
+    /// The latest assignment that arrived during a truncation.
+    pub(super) deferred_assignment: Option<Assignment>,
+    pub(super) queued: QueuedAppends,
+    pub(super) sight: Sight,
+    pub(super) acks: AckQueue,
+    /// Consumers' fetches, which wait for the high watermark.
+    pub(super) consumers: FetchWaiters,
+    /// Followers' fetches, which wait for the log's end, and to hear of a newer high watermark.
+    pub(super) followers: FetchWaiters,
+    unseen: UnseenBatches,
+    opened_at: Instant,
+    shown_high_watermark: Offset,
+    /// As a follower: what the leader has said last of its own.
+    pub(super) leader_high_watermark: Option<Offset>,
+    /// Told when a sync has ended, or none will any more.
+    sync_ended: Arc<Notify>,
+    /// The last sync found the disk full.
+    is_sync_refused: bool,
+    /// Since when there are records that no sync has begun for: `flush.ms` counts from then.
+    unsynced_since: Option<Instant>,
+    jitter_draw: u64,
+    /// Where the log ended when producers were last looked at.
+    pub(super) producers_expired_at: Offset,
+    /// The log was closed or deleted: its files are somebody else's now.
+    is_retired: bool,
+}
+
+impl State {
+    /// The draw is that of [`log_config`], with which the log was opened.
+    pub(crate) fn new(
+        replica: Replica,
+        log: Log,
+        config: Arc<TopicConfig>,
+        jitter_draw: u64,
+        sight: Sight,
+    ) -> Self {
+        let LogOffsets { log_start_offset, log_end_offset, synced_end } = replica.log();
+        let high_watermark = replica.high_watermark();
+        sight.saw(&Event::Opened { log_start_offset, log_end_offset, high_watermark });
+        sight.saw(&Event::Synced { synced_end });
+        Self {
+            shown_high_watermark: high_watermark,
+            leader_high_watermark: None,
+            replica,
+            log,
+            config,
+            assignment: None,
+            deferred_assignment: None,
+            queued: QueuedAppends::default(),
+            sight,
+            acks: AckQueue::default(),
+            consumers: FetchWaiters::default(),
+            followers: FetchWaiters::default(),
+            unseen: UnseenBatches::default(),
+            opened_at: Instant::now(),
+            sync_ended: Arc::default(),
+            is_sync_refused: false,
+            unsynced_since: None,
+            jitter_draw,
+            producers_expired_at: Offset(0),
+            is_retired: false,
+        }
+    }
+
+    /// How long ago the replica was opened: the time that its rules go by.
+    pub(super) fn age(&self) -> Duration {
+        self.opened_at.elapsed()
+    }
+
+    /// See [`Log::begin_roll_for`].
+    pub(super) fn begin_roll_for(
+        &mut self,
+        headers: &[BatchHeader],
+        now: Timestamp,
+    ) -> Option<RollJob> {
+        let producers = self.replica.producers();
+        self.log.begin_roll_for(headers, now, || producers.entries().collect())
+    }
+
+    /// See [`Log::begin_roll`].
+    pub(super) fn begin_roll(&mut self, now: Timestamp) -> Option<RollJob> {
+        self.log.begin_roll(now, self.replica.producers().entries().collect())
+    }
+
+    /// Writes a producer's batch at the end of a log that [`Log::can_append`] it, and updates the replica.
+    pub(super) fn write(
+        &mut self,
+        batch: &[u8],
+        header: &BatchHeader,
+        now: Timestamp,
+    ) -> Result<(), storage::Error> {
+        let producers = self.replica.producers();
+        self.log.append(batch, header, now, || producers.entries().collect())?;
+        let appended = self.replica.appended(header, None);
+        self.saw_appended(header, true);
+        self.unsynced_since.get_or_insert_with(Instant::now);
+        self.followers.progress(batch.len());
+        self.advanced(appended.advance);
+        Ok(())
+    }
+
+    /// Whether the response to a fetch from this position still applies.
+    pub(super) fn may_take(&self, position: &FetchPosition) -> bool {
+        self.is_in_use() && !self.log.is_truncating() && self.replica.may_take(position)
+    }
+
+    /// Writes fetched batches at the end of a log that [`Log::can_append`] them, and updates the replica.
+    pub(super) fn write_fetched(
+        &mut self,
+        bytes: &[u8],
+        headers: &[BatchHeader],
+        now: Timestamp,
+    ) -> Result<(), storage::Error> {
+        let producers = self.replica.producers();
+        self.log.append_fetched(bytes, headers, now, || producers.entries().collect())?;
+        for header in headers {
+            let appended = self.replica.appended(header, None);
+            self.saw_appended(header, false);
+            self.advanced(appended.advance);
+        }
+        self.unsynced_since.get_or_insert_with(Instant::now);
+        Ok(())
+    }
+
+    /// Applies the high watermark and log start offset of a fetch response, after its batches.
+    pub(super) fn take_leader_offsets(
+        &mut self,
+        data: &PartitionData,
+    ) -> Result<(), storage::Error> {
+        self.leader_high_watermark = Some(data.high_watermark);
+        let advance = self.replica.leader_high_watermark(data.high_watermark);
+        self.advanced(advance);
+        // Records that the leader has deleted go here too, once they are known to be committed.
+        let start = data.log_start_offset.min(self.replica.high_watermark());
+        if start > self.log.log_start_offset() {
+            self.log.advance_log_start_offset(start)?;
+            self.log_start_moved();
+        }
+        Ok(())
+    }
+
+    fn saw_appended(&mut self, header: &BatchHeader, as_leader: bool) {
+        self.unseen.appended(header);
+        let leader_epoch = self.replica.leader_epoch();
+        self.sight.saw(&Event::Appended { header, as_leader, leader_epoch });
+    }
+
+    /// Returns the working copy of the log to truncate.
+    pub(super) fn begin_truncation(&mut self, truncation: Truncation) -> Log {
+        let from = match truncation {
+            Truncation::To(offset) => offset,
+            Truncation::FullyAndStartAt(_) => self.log.log_start_offset(),
+        };
+        self.sight.saw(&Event::Truncating { from });
+        self.log.begin_truncation()
+    }
+
+    /// Updates the replica after a truncation, with the producer state of the remaining log.
+    pub(super) fn truncated(&mut self, states: ProducerStates) {
+        let start = self.replica.log().log_start_offset;
+        self.replica.truncated(log_offsets(&self.log), states);
+        self.sight.saw(&Event::Truncated { log_end_offset: self.log.log_end_offset() });
+        let log_start_offset = self.log.log_start_offset();
+        if log_start_offset != start {
+            self.sight.saw(&Event::LogStartMoved { log_start_offset });
+        }
+        self.show_high_watermark();
+    }
+
+    /// Deletes what is before an offset that is committed. Followers hear of it with their next answer.
+    pub(super) fn begin_at(&mut self, offset: Offset) -> Result<(), storage::Error> {
+        self.log.advance_log_start_offset(offset)?;
+        self.log_start_moved();
+        Ok(())
+    }
+
+    fn log_start_moved(&mut self) {
+        let log_start_offset = self.log.log_start_offset();
+        if log_start_offset == self.replica.log().log_start_offset {
+            return;
+        }
+        self.sight.saw(&Event::LogStartMoved { log_start_offset });
+        let advance = self.replica.log_start_moved(log_start_offset);
+        self.advanced(advance);
+    }
+
+    /// Whether something that was appended may be acknowledged only after a sync.
+    pub(super) fn is_acknowledgement_pending(&self) -> bool {
+        let pending = self.replica.acknowledged_end() < self.replica.log().log_end_offset;
+        pending && self.is_in_use() && !self.is_offline()
+    }
+
+    /// Whether the next fetch would acknowledge what isn't synced. A leader fetches nothing, and its producers may
+    /// always have something new.
+    pub(super) fn holds_up_fetcher(&self) -> bool {
+        self.replica.leader().is_err() && self.is_acknowledgement_pending()
+    }
+
+    pub(super) fn sync_ended(&self) -> &Arc<Notify> {
+        &self.sync_ended
+    }
+
+    /// Whether what is unsynced has become too much (`flush.messages`), too old (`flush.ms`), or a
+    /// closed segment.
+    pub(super) fn wants_sync(&self, now: Instant) -> bool {
+        let unsynced = self.log.log_end_offset().0 - self.log.synced_end().0;
+        let too_many = self
+            .config
+            .flush_messages
+            .is_some_and(|max| u64::try_from(unsynced).is_ok_and(|unsynced| unsynced >= max));
+        // What is closed is synced soon, so that recovery never scans more than one segment.
+        too_many || self.log.has_closed_unsynced() || self.is_overdue(now)
+    }
+
+    /// Whether the oldest unsynced record is older than `flush.ms` allows.
+    pub(super) fn is_overdue(&self, now: Instant) -> bool {
+        let (Some(since), Some(max)) = (self.unsynced_since, self.config.flush_interval) else {
+            return false;
+        };
+        now.saturating_duration_since(since) >= max
+    }
+
+    /// Whether there are records that a power failure would take.
+    pub(super) fn has_unsynced(&self) -> bool {
+        self.log.synced_end() < self.log.log_end_offset()
+    }
+
+    /// Collects what a sync has to do.
+    pub(super) fn begin_sync(&mut self) -> Option<SyncJob> {
+        self.unsynced_since = None;
+        self.is_sync_refused = false;
+        self.log.begin_sync()
+    }
+
+    /// The disk is full, or has failed. Nobody waits for the next try, which may take long to come.
+    pub(super) fn sync_refused(&mut self) {
+        if !self.is_offline() {
+            self.unsynced_since.get_or_insert_with(Instant::now);
+        }
+        self.is_sync_refused = true;
+        self.sync_ended.notify_waiters();
+    }
+
+    pub(super) fn is_sync_refused(&self) -> bool {
+        self.is_sync_refused
+    }
+
+    /// Takes note of a sync.
+    pub(super) fn synced(&mut self) {
+        let synced_end = self.log.synced_end();
+        let advance = self.replica.synced(synced_end);
+        self.sight.saw(&Event::Synced { synced_end });
+        self.sync_ended.notify_waiters();
+        self.advanced(advance);
+    }
+
+    /// Whether every replica is in sync, as far as is known.
+    pub(super) fn has_all_replicas(&self) -> bool {
+        let assignment = self.assignment.as_ref();
+        assignment.is_some_and(|assigned| assigned.isr.len() == assigned.replicas.len())
+    }
+
+    /// Takes a decision of the controller: the role first, then the log's epochs, before anything
+    /// can be appended in the new one. Returns whether it's newer than what was known.
+    pub(super) fn assign(&mut self, assignment: &Assignment) -> bool {
+        let (known, leader_epoch) = (self.replica.partition_epoch(), self.replica.leader_epoch());
+        let assigned = self.replica.assign(assignment, self.age());
+        if self.replica.partition_epoch() == known {
+            return false;
+        }
+        self.assignment = Some(assignment.clone());
+        self.sight.saw(&Event::Assigned(assignment));
+        if let Transition::LeaderEpochStarted { leader_epoch, start_offset } = assigned.transition {
+            self.log.assign_epoch(leader_epoch, start_offset);
+        }
+        if self.replica.leader_epoch() != leader_epoch || self.replica.leader().is_err() {
+            self.queued.clear();
+        }
+        if assigned.transition != Transition::None {
+            // Whoever waits at a leader that is none any more has to look elsewhere.
+            self.consumers.wake_all();
+            self.followers.wake_all();
+            self.leader_high_watermark = None;
+        }
+        self.advanced(assigned.advance);
+        true
+    }
+
+    pub(super) fn configure(&mut self, config: Arc<TopicConfig>) {
+        self.log.set_config(log_config(&config, self.jitter_draw));
+        let advance = self.replica.configured(replica_config(&config));
+        self.config = config;
+        self.advanced(advance);
+    }
+
+    /// Where a leader epoch ends here; epoch and offset are -1 where the log can't tell. The
+    /// current epoch ends with the log, whether or not anything was appended in it.
+    pub(super) fn epoch_end_offset(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
+        if epoch == self.replica.leader_epoch() {
+            return (epoch, self.log.log_end_offset());
+        }
+        self.log.epoch_end_offset(epoch).unwrap_or((LeaderEpoch(-1), Offset(-1)))
+    }
+
+    /// See [`Log::begin_deletion`].
+    pub(super) fn begin_deletion(
+        &mut self,
+        now: Timestamp,
+        high_watermark: Offset,
+    ) -> Result<Option<DeletionJob>, storage::Error> {
+        let job = self.log.begin_deletion(now, high_watermark)?;
+        self.log_start_moved();
+        Ok(job)
+    }
+
+    /// Whether the log's files may be changed. After a failure, only recovery understands them.
+    pub(super) fn is_writable(&self) -> bool {
+        self.is_in_use() && !self.is_offline()
+    }
+
+    /// Whether the log's files are still this partition's.
+    pub(super) fn is_in_use(&self) -> bool {
+        !self.is_retired
+    }
+
+    /// Whether the replica failed.
+    pub(super) fn is_offline(&self) -> bool {
+        *self.replica.role() == Role::Offline
+    }
+
+    /// The disk or a bug has ended this replica, until it's opened anew.
+    pub(super) fn take_offline(&mut self) {
+        self.end(ErrorCode::KafkaStorageError);
+    }
+
+    /// The log is out of use: whoever waits for it is told.
+    pub(super) fn retire(&mut self, error: ErrorCode) {
+        self.is_retired = true;
+        self.end(error);
+    }
+
+    fn end(&mut self, error: ErrorCode) {
+        if !self.is_offline() {
+            self.sight.saw(&Event::Closed);
+        }
+        self.replica.failed();
+        self.queued.clear();
+        self.acks.fail(error);
+        self.consumers.wake_all();
+        self.followers.wake_all();
+        self.sync_ended.notify_waiters();
+    }
+
+    /// Something that isn't an append here moved the high watermark, or may have.
+    pub(super) fn advanced_by_others(&mut self, advance: Option<Advance>) {
+        self.advanced(advance);
+    }
+
+    /// Consumers may see more, and followers are to know: those who wait are looked at.
+    fn advanced(&mut self, advance: Option<Advance>) {
+        let before = self.shown_high_watermark;
+        if advance.is_some() {
+            self.show_high_watermark();
+        }
+        let (replica, sight) = (&self.replica, &self.sight);
+        self.acks.progress(|wait| {
+            let completion = replica.completion(wait);
+            if completion == Some(Ok(())) {
+                sight.saw_acknowledged(replica, wait);
+            }
+            completion
+        });
+        if advance.is_none() {
+            return;
+        }
+        match self.unseen.seen(before, self.replica.high_watermark()) {
+            Some(bytes) => self.consumers.progress(bytes),
+            // Who waits looks for itself.
+            None => self.consumers.wake_all(),
+        }
+        self.followers.outdate_all();
+    }
+
+    fn show_high_watermark(&mut self) {
+        let high_watermark = self.replica.high_watermark();
+        if std::mem::replace(&mut self.shown_high_watermark, high_watermark) != high_watermark {
+            let as_leader = self.replica.leader().is_ok();
+            let leader_epoch = self.replica.leader_epoch();
+            self.sight.saw(&Event::HighWatermark { high_watermark, as_leader, leader_epoch });
+        }
+    }
+}
+
+/// The ends of a log, for its replica.
+pub(crate) fn log_offsets(log: &Log) -> LogOffsets {
+    LogOffsets {
+        log_start_offset: log.log_start_offset(),
+        log_end_offset: log.log_end_offset(),
+        synced_end: log.synced_end(),
+    }
+}
+
+/// What of a topic's configuration the log goes by. The draw, any number, decides how much earlier
+/// than `segment.ms` this log closes its segments, up to `segment.jitter.ms`.
+pub(crate) fn log_config(config: &TopicConfig, jitter_draw: u64) -> LogConfig {
+    let jitter_max = config.segment_jitter_ms.min(config.segment_ms);
+    let jitter_max = u64::try_from(jitter_max).unwrap_or(0).saturating_add(1);
+    let segment_jitter_ms = i64::try_from(jitter_draw % jitter_max).expect("at most an i64");
+    LogConfig {
+        segment_bytes: config.segment_bytes,
+        segment_ms: config.segment_ms,
+        segment_jitter_ms,
+        segment_index_bytes: config.segment_index_bytes,
+        index_interval_bytes: config.index_interval_bytes,
+        retention_ms: config.retention_ms,
+        retention_bytes: config.retention_bytes,
+        compact: config.cleanup_policy.compact,
+        delete: config.cleanup_policy.delete,
+        min_cleanable_dirty_ratio: config.min_cleanable_dirty_ratio,
+        min_compaction_lag_ms: config.min_compaction_lag_ms,
+        max_compaction_lag_ms: config.max_compaction_lag_ms,
+        delete_retention_ms: config.delete_retention_ms,
+    }
+}
+
+/// What of a topic's configuration the replica goes by.
+pub(crate) fn replica_config(config: &TopicConfig) -> ReplicaConfig {
+    ReplicaConfig {
+        min_insync_replicas: config.min_insync_replicas,
+        acknowledge_synced: config.flush_messages == Some(1),
+    }
+}

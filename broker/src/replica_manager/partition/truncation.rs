@@ -1,0 +1,135 @@
+//! Truncating a follower's log, off the partition lock.
+//!
+//! The truncation runs on a working copy of the log. Until it is finished the replica fetches nothing,
+//! and a new assignment is deferred: a leader's epoch must start at the truncated log's end.
+
+use std::sync::Arc;
+
+use protocol::{LeaderEpoch, Timestamp, bug};
+use replica::{FetchPosition, ProducerStates, Truncation};
+use storage::Log;
+use tracing::{info, warn};
+
+use super::{Partition, State, Taken};
+use crate::replica_manager::log_dirs::Rebuilt;
+
+/// A truncation that failed.
+#[derive(Debug)]
+struct Failure {
+    fault: storage::Error,
+    /// Whether the disk was full and the log is unchanged, so that it can be retried.
+    is_retriable: bool,
+}
+
+/// Truncates the log and rebuilds the producer state from the rest. Blocks.
+fn truncate_log(
+    truncation: Truncation,
+    log: &mut Log,
+    leader_epoch: LeaderEpoch,
+    now: Timestamp,
+) -> Result<ProducerStates, Failure> {
+    let truncated = match truncation {
+        Truncation::To(offset) => log.truncate_to(offset, now).map(drop),
+        Truncation::FullyAndStartAt(offset) => log.truncate_fully_and_start_at(offset, now),
+    };
+    truncated
+        .and_then(|()| log.follow_on(leader_epoch))
+        .map_err(|fault| Failure { is_retriable: log.can_be_cut_later(&fault), fault })?;
+    let mut producers = Rebuilt::default();
+    log.replay_producers(&mut producers).map_err(|fault| Failure { fault, is_retriable: false })?;
+    Ok(if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers.states })
+}
+
+impl Partition {
+    /// Truncates the log as `decide` says, if the replica is still at the position that it fetched from.
+    pub(super) async fn truncate(
+        self: &Arc<Self>,
+        position: FetchPosition,
+        now: Timestamp,
+        decide: impl FnOnce(&State) -> Option<Truncation> + Send + 'static,
+    ) -> Taken {
+        let taken = self.run_to_completion(async move |partition: Arc<Self>| {
+            let _exclusive = partition.exclusive().await;
+            let (requested, truncation, mut log) = {
+                let mut state = partition.state();
+                if !state.may_take(&position) {
+                    return Some(Taken::Done);
+                }
+                let Some(requested) = decide(&state) else {
+                    warn!(partition = %partition.name, ?position, "log diverges from the leader at an unknown offset");
+                    return Some(Taken::Nothing);
+                };
+                let truncation = match state.config.cleanup_policy.compact {
+ true => requested.of_compacted_log(state.log.log_start_offset(), state.replica.high_watermark()),
+ false => requested };
+                (requested, truncation, state.begin_truncation(truncation))
+            };
+            let job = move || (truncate_log(truncation, &mut log, position.leader_epoch, now), log);
+            let (result, log) = partition.on_pool(job).await?;
+            let (taken, old_log) = {
+                let mut state = partition.state();
+                let old_log = state.log.finish_truncation(log);
+                let taken = partition.truncated(&mut state, requested, result);
+                if let Some(assignment) = state.deferred_assignment.take() {
+                    partition.take_assignment(&mut state, &assignment);
+                }
+                (taken, old_log)
+            };
+            partition.on_pool(move || drop(old_log)).await?;
+            Some(taken)
+        });
+        taken.await.unwrap_or(Taken::Nothing)
+    }
+
+    /// Applies the result of a truncation to the replica, and logs it.
+    fn truncated(
+        &self,
+        state: &mut State,
+        requested: Truncation,
+        result: Result<ProducerStates, Failure>,
+    ) -> Taken {
+        let (before, high_watermark) = (state.replica.log(), state.replica.high_watermark());
+        match result {
+            Ok(_) if state.is_offline() => return Taken::Nothing,
+            Ok(producers) => state.truncated(producers),
+            Err(Failure { fault, is_retriable }) => {
+                if !is_retriable {
+                    // Only recovery can tell how much of the log is left.
+                    state.take_offline();
+                }
+                self.fault(state, &fault);
+                return Taken::Nothing;
+            }
+        }
+        let (after, leader_epoch) = (state.replica.log(), state.replica.leader_epoch());
+        info!(
+            partition = %self.name,
+            %leader_epoch,
+            from = %before.log_end_offset,
+            to = %after.log_end_offset,
+            log_start_offset = %after.log_start_offset,
+            "truncated"
+        );
+        let is_recovering = state.assignment.as_ref().is_some_and(|current| current.is_recovering);
+        if let Some(offset) = requested.first_lost_offset(before, high_watermark, is_recovering) {
+            warn!(
+                name: crate::runtime::log_bursts::DATA_LOSS,
+                partition = %self.name,
+                %leader_epoch,
+                from = %offset,
+                to = %before.log_end_offset,
+                high_watermark = %high_watermark,
+                "records are lost that may have been acknowledged: the leader doesn't have them"
+            );
+        }
+        Taken::Done
+    }
+
+    /// The rule that KIP-101 replaced: a new follower truncates to its high watermark, which may lag.
+    pub(super) fn truncate_to_high_watermark(self: &Arc<Self>, state: &State) {
+        let Some(position) = state.replica.fetch_position() else { return };
+        let partition = Arc::clone(self);
+        let decide = move |_: &State| Some(Truncation::To(position.high_watermark));
+        tokio::spawn(async move { partition.truncate(position, Timestamp(0), decide).await });
+    }
+}

@@ -1,0 +1,222 @@
+//! Syncing, closing and deleting a partition's log, and how all work that waits for the device is run.
+//!
+//! One piece of upkeep runs at a time: a sync knows files by their names, and a topic that is deleted
+//! and created again has the same ones. Closing and deletion wait for it, and afterwards nothing here
+//! touches the files.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use protocol::{ErrorCode, Timestamp, Uuid};
+use storage::{AgeLookup, DeletedFiles, Log, Removal, SyncJob};
+use tokio::{
+    sync::{MutexGuard, OwnedMutexGuard},
+    time::Instant,
+};
+use tracing::{error, info};
+
+use super::{Partition, State};
+use crate::runtime::blocking;
+
+/// A sync that has begun. No other upkeep of the partition begins before it is finished.
+pub(crate) struct Sync {
+    partition: Arc<Partition>,
+    job: SyncJob,
+    _turn: OwnedMutexGuard<()>,
+}
+
+impl Sync {
+    /// Syncs. Blocks for as long as the device takes.
+    pub(crate) fn run(&self) -> Result<(), storage::Error> {
+        self.job.run()
+    }
+
+    /// Tells the partition what came of it.
+    pub(crate) fn finish(self, done: Result<(), storage::Error>) {
+        let Self { partition, job, _turn } = self;
+        let mut state = partition.state();
+        match done {
+            Ok(()) => {
+                state.log.finish_sync(job);
+                state.synced();
+            }
+            Err(fault) => {
+                partition.fault(&mut state, &fault);
+                state.sync_refused();
+            }
+        }
+    }
+}
+
+impl Partition {
+    /// Begins to sync the appended records. `None` if there are none to sync, or if other upkeep is in
+    /// progress: the partition then syncs by itself afterwards, and holds up no other partition's sync.
+    pub(crate) fn try_begin_sync(self: &Arc<Self>) -> Option<Sync> {
+        if let Ok(upkeep) = Arc::clone(&self.upkeep).try_lock_owned() {
+            return self.begin_sync(upkeep);
+        }
+        if !self.is_sync_waiting.swap(true, Ordering::AcqRel) {
+            tokio::spawn(Arc::clone(self).sync_after_upkeep());
+        }
+        None
+    }
+
+    async fn sync_after_upkeep(self: Arc<Self>) {
+        let upkeep = Arc::clone(&self.upkeep).lock_owned().await;
+        self.is_sync_waiting.store(false, Ordering::Release);
+        if let Some(sync) = self.begin_sync(upkeep)
+            && let Some((result, sync)) = self.on_pool(move || (sync.run(), sync)).await
+        {
+            sync.finish(result);
+            self.log_dir.checkpoint_soon();
+        }
+    }
+
+    fn begin_sync(self: &Arc<Self>, upkeep: OwnedMutexGuard<()>) -> Option<Sync> {
+        let mut state = self.state();
+        if !state.is_writable() {
+            return None;
+        }
+        let job = state.begin_sync()?;
+        Some(Sync { partition: Arc::clone(self), job, _turn: upkeep })
+    }
+
+    /// Takes the log out of use and closes it: everything is synced. Returns whether opening it
+    /// needs no recovery.
+    pub(crate) async fn close(self: &Arc<Self>) -> bool {
+        let closed = self.run_to_completion(async |partition: Arc<Self>| {
+            let _exclusive = partition.exclusive().await;
+            let (mut log, producers) = {
+                let mut state = partition.state();
+                if !state.is_writable() {
+                    return None;
+                }
+                let producers: Vec<_> = state.replica.producers().entries().collect();
+                state.retire(ErrorCode::NotLeaderOrFollower);
+                (state.log.working_copy(), producers)
+            };
+            let closed = partition.on_pool(move || log.close(&producers)).await?;
+            let log_error = |fault: &storage::Error| {
+                error!(partition = %partition.name, error = %fault, "log not closed");
+            };
+            closed.inspect_err(log_error).ok()
+        });
+        closed.await.is_some()
+    }
+
+    /// Takes the log out of use and deletes it; its waiters fail. Returns the job that removes its files.
+    pub(crate) async fn delete(self: &Arc<Self>, unique: Uuid) -> Option<Removal> {
+        let deleted = self.run_to_completion(async move |partition: Arc<Self>| {
+            let _exclusive = partition.exclusive().await;
+            {
+                let mut state = partition.state();
+                state.retire(ErrorCode::UnknownTopicOrPartition);
+                state.log.close_files();
+            }
+            let (log_dir, name) = (Arc::clone(&partition.log_dir), partition.name.clone());
+            match partition.on_pool(move || log_dir.delete(&name, unique)).await? {
+                Ok(removal) => {
+                    info!(partition = %partition.name, "deleted");
+                    Some(removal)
+                }
+                Err(fault) => {
+                    error!(partition = %partition.name, error = %fault, "log not deleted");
+                    None
+                }
+            }
+        });
+        deleted.await
+    }
+
+    /// Notes the high watermark for the next checkpoint. Not for a deleted log, whose name may be another
+    /// topic's by then; nor during a truncation, which lowers the checkpoint.
+    pub(crate) fn note_high_watermark(&self) {
+        let state = self.state();
+        if state.is_in_use() && !state.log.is_truncating() {
+            self.log_dir.note_high_watermark(&self.name, state.replica.high_watermark());
+        }
+    }
+
+    /// Forgets producers that were idle for too long.
+    pub(crate) fn expire_producers(&self, now: Timestamp, expiration_ms: i64) {
+        let mut state = self.state();
+        let end = state.replica.log().log_end_offset;
+        let busy_from = std::mem::replace(&mut state.producers_expired_at, end);
+        state.replica.expire_producers(now, expiration_ms, busy_from);
+    }
+
+    /// Whether records wait longer for a sync than `flush.ms` allows, or somebody may still wait for one
+    /// that found the disk full.
+    pub(crate) fn is_sync_overdue(&self, now: Instant) -> bool {
+        let state = self.state();
+        state.is_overdue(now) || state.is_acknowledgement_pending()
+    }
+
+    /// Waits until no other job works on the log, and keeps it so.
+    pub(super) async fn exclusive(&self) -> [MutexGuard<'_, ()>; 2] {
+        [self.upkeep.lock().await, self.rolling.lock().await]
+    }
+
+    /// Runs the steps of a job on their own task, so that a caller that is cancelled leaves nothing half done.
+    pub(super) async fn run_to_completion<T, Steps>(
+        self: &Arc<Self>,
+        steps: impl FnOnce(Arc<Self>) -> Steps,
+    ) -> Option<T>
+    where
+        T: Send + 'static,
+        Steps: Future<Output = Option<T>> + Send + 'static,
+    {
+        self.or_offline(tokio::spawn(steps(Arc::clone(self))).await)?
+    }
+
+    /// Runs device work on the blocking pool. The work must not take the state lock.
+    pub(super) async fn on_pool<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        self.or_offline(blocking::begin(work).await)
+    }
+
+    /// A panic takes this replica offline and nothing else: then there is no result.
+    fn or_offline<T, Panic>(&self, joined: Result<T, Panic>) -> Option<T> {
+        joined.inspect_err(|_| self.bug("a job on its log panicked")).ok()
+    }
+
+    /// Reports a storage error, and returns `None` for it.
+    pub(super) fn or_fault<T>(&self, result: Result<T, storage::Error>) -> Option<T> {
+        result.map_err(|fault| self.fault(&mut self.state(), &fault)).ok()
+    }
+
+    /// Calls `decide` under the state lock, once the segment ages that `lookup` selects are in memory.
+    /// `None` after a failure, or if the log is out of use. The caller holds `upkeep`.
+    pub(super) async fn with_segment_ages<T>(
+        &self,
+        lookup: fn(&Log) -> Option<AgeLookup>,
+        decide: impl FnOnce(&mut State) -> Result<T, storage::Error>,
+    ) -> Option<T> {
+        loop {
+            let lookup = {
+                let mut state = self.state();
+                if !state.is_writable() {
+                    return None;
+                }
+                let Some(lookup) = lookup(&state.log) else {
+                    let decided = decide(&mut state);
+                    drop(state);
+                    return self.or_fault(decided);
+                };
+                lookup
+            };
+            let (result, lookup) = self.on_pool(move || (lookup.run(), lookup)).await?;
+            self.or_fault(result)?;
+            self.state().log.finish_age_lookup(&lookup);
+        }
+    }
+
+    /// Closes deleted segments on the blocking pool, and removes their files after `file.delete.delay.ms`.
+    pub(super) async fn delete_later(&self, close: impl FnOnce() -> DeletedFiles + Send + 'static) {
+        let delay = self.state().config.file_delete_delay;
+        if let Some(files) = self.on_pool(close).await {
+            self.log_dir.delete_later(files, delay).await;
+        }
+    }
+}

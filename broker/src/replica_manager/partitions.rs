@@ -1,0 +1,84 @@
+//! The partitions that this broker hosts, and their lookup for a request.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use arc_swap::ArcSwap;
+use metadata::ClusterImage;
+use protocol::{ErrorCode, PartitionIndex, TopicId, TopicName};
+
+use super::{
+    Key,
+    log_dirs::{Opening, Retry},
+    partition::Partition,
+};
+
+/// The hosted partitions. Finding one takes no lock.
+#[derive(Debug, Default)]
+pub(crate) struct Partitions {
+    pub(super) held: ArcSwap<BTreeMap<Key, Arc<Partition>>>,
+    /// Partitions that are assigned to this broker, but whose logs could not be opened.
+    missing: Mutex<BTreeMap<Key, (Opening, Retry)>>,
+}
+
+impl Partitions {
+    /// A partition by its topic's id.
+    ///
+    /// Errors: UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION; NOT_LEADER_OR_FOLLOWER where others
+    /// have it, KAFKA_STORAGE_ERROR where this broker should.
+    pub(crate) fn by_id(
+        &self,
+        image: &ClusterImage,
+        id: TopicId,
+        index: PartitionIndex,
+    ) -> Result<Arc<Partition>, ErrorCode> {
+        if let Some(partition) = self.held.load().get(&(id, index)) {
+            return Ok(Arc::clone(partition));
+        }
+        let topic = image.topics().by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
+        topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        Err(if self.missing().contains_key(&(id, index)) {
+            ErrorCode::KafkaStorageError
+        } else {
+            ErrorCode::NotLeaderOrFollower
+        })
+    }
+
+    /// A partition by its topic's name.
+    ///
+    /// Errors: as [`Partitions::by_id`], with UNKNOWN_TOPIC_OR_PARTITION for an unknown name.
+    pub(crate) fn by_name(
+        &self,
+        image: &ClusterImage,
+        name: &TopicName,
+        index: PartitionIndex,
+    ) -> Result<Arc<Partition>, ErrorCode> {
+        let topic = image.topics().get(name.as_str());
+        let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        self.by_id(image, topic.id, index)
+    }
+
+    /// All that are held, in the order of their topics' ids.
+    pub(crate) fn all(&self) -> Vec<Arc<Partition>> {
+        self.held.load().values().cloned().collect()
+    }
+
+    /// How many should be held and couldn't be opened.
+    pub(crate) fn missing_count(&self) -> usize {
+        self.missing().len()
+    }
+
+    pub(super) fn is_tried_later(&self, key: &Key) -> bool {
+        self.missing().get(key).is_some_and(|(_, retry)| *retry == Retry::Later)
+    }
+
+    pub(super) fn cannot_be_opened(&self, key: &Key) -> bool {
+        self.missing().get(key).is_some_and(|(_, retry)| *retry == Retry::Never)
+    }
+
+    pub(super) fn missing(&self) -> MutexGuard<'_, BTreeMap<Key, (Opening, Retry)>> {
+        self.missing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

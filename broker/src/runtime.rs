@@ -1,0 +1,16 @@
+//! The lowest layer: injected I/O, the blocking pool, cooperative yielding, shutdown signals and
+//! observer hooks. It knows nothing of Kafka's requests.
+
+pub(crate) mod blocking;
+pub mod descriptors;
+mod env;
+pub mod log_bursts;
+mod shutdown;
+mod supervisor;
+pub mod witness;
+mod yield_budget;
+
+pub use env::Doors;
+pub(crate) use shutdown::{Shutdown, ShutdownPhases};
+pub(crate) use supervisor::Supervisor;
+pub(crate) use yield_budget::Turn;

@@ -1,0 +1,17 @@
+//! The identity on whose behalf a request is made.
+
+protocol::stored! {
+    /// An authenticated name, such as `User:alice`. Travels with a forwarded request.
+    type 1, versions 0..=0;
+    Principal {
+        kind: String { 0.. },
+        name: String { 0.. },
+    }
+}
+
+impl Principal {
+    /// Whoever connects to a listener without authentication.
+    pub(crate) fn anonymous() -> Self {
+        Self { kind: "User".to_owned(), name: "ANONYMOUS".to_owned() }
+    }
+}
