@@ -1,9 +1,8 @@
-//! Creates, changes and describes topics, configurations, groups and the cluster.
+//! The admin client: creates, alters and describes topics, configurations, groups and the cluster.
 //!
-//! Any broker takes these requests and passes on to the controller what is the controller's. What
-//! fails in passing is tried again, for as long as the cluster's `retry_for` says; so a topic may
-//! turn out to exist because the first attempt created it. A function that takes several things
-//! tells of each what became of it.
+//! Most requests go to any broker, which forwards them to the controller if necessary. Retriable
+//! errors are retried for the cluster's `retry_for`, so a retry may find that the first attempt has
+//! already created a topic. Methods that take several resources return a result for each.
 
 mod configs;
 mod elections;
@@ -34,17 +33,17 @@ pub use self::{
 };
 use crate::{cluster::Cluster, error::Error};
 
-/// How long the controller may take to do what it's asked.
+/// How long the broker may wait for an operation to complete.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Administers one cluster.
+/// The admin client for one cluster.
 ///
 /// ```no_run
-/// use client::{Admin, Cluster, ClusterOptions, Doors, Endpoint, NewTopic};
+/// use client::{Admin, Cluster, ClusterOptions, Env, Endpoint, NewTopic};
 ///
 /// # async fn example() -> Result<(), client::Error> {
 /// let bootstrap = Endpoint::parse_list("localhost:9092").expect("an endpoint");
-/// let cluster = Cluster::connect(Doors::system(), bootstrap, ClusterOptions::default()).await?;
+/// let cluster = Cluster::connect(Env::system(), bootstrap, ClusterOptions::default()).await?;
 /// let admin = Admin::new(cluster);
 ///
 /// let positions = NewTopic::new("positions").partitions(10);
@@ -62,7 +61,7 @@ pub struct Admin {
 }
 
 impl Admin {
-    /// Shares the cluster's connection for questions.
+    /// Creates an admin client that shares the cluster's metadata connection.
     #[must_use]
     pub fn new(cluster: Cluster) -> Self {
         Self { cluster }
@@ -79,7 +78,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// No broker that answers.
+    /// If no broker responds.
     pub async fn describe_cluster(&self) -> Result<DescribeClusterResponse, Error> {
         let request = DescribeClusterRequest::default();
         self.cluster
@@ -92,8 +91,8 @@ impl Admin {
             .await
     }
 
-    /// Forgets a broker that is gone for good: nobody asks any more what it supports. Its id stays among the
-    /// replicas of its partitions.
+    /// Unregisters a decommissioned broker, so that its supported features no longer restrict
+    /// upgrades. Its id stays in the replica lists of its partitions.
     ///
     /// ```no_run
     /// # async fn example(admin: client::Admin) -> Result<(), client::Error> {
@@ -103,7 +102,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// A broker that isn't registered, no broker that answers.
+    /// If the broker is not registered, or no broker responds.
     pub async fn unregister_broker(&self, broker_id: BrokerId) -> Result<(), Error> {
         let request = UnregisterBrokerRequest { broker_id };
         let mut attempts = self.cluster.attempts(self.cluster.options().retry_for);
@@ -132,7 +131,7 @@ impl Admin {
         self.cluster.any().await?.call(request).await
     }
 
-    /// Asks for each of some things, and again for those that fail in passing.
+    /// Sends a request for `keys`, then retries the keys that failed with a retriable error.
     async fn each<K, T, F>(
         &self,
         things: impl IntoIterator<Item = K>,
@@ -174,7 +173,7 @@ impl Admin {
     }
 }
 
-/// What a broker says of one of several things.
+/// A response's result for one resource.
 struct Answer<K, T> {
     thing: K,
     code: ErrorCode,
@@ -182,7 +181,8 @@ struct Answer<K, T> {
     value: T,
 }
 
-/// A topic that isn't there won't come to be deleted or changed by waiting.
+/// Whether an admin operation should be retried. Unknown-topic errors are final here, although the
+/// protocol marks them as retriable.
 fn is_worth_another_try(error: &Error) -> bool {
     use ErrorCode::{UnknownTopicId, UnknownTopicOrPartition};
     let is_missing = matches!(error.code(), Some(UnknownTopicId | UnknownTopicOrPartition));
@@ -190,12 +190,12 @@ fn is_worth_another_try(error: &Error) -> bool {
 }
 
 fn left_out(subject: impl std::fmt::Display) -> Error {
-    let message = "the broker's answer leaves it out";
+    let message = "missing from the broker's response";
     Error::answer(ErrorCode::UnknownServerError, subject, Some(message))
 }
 
 fn operation_timeout_ms() -> i32 {
-    i32::try_from(OPERATION_TIMEOUT.as_millis()).expect("half a minute")
+    i32::try_from(OPERATION_TIMEOUT.as_millis()).expect("the timeout fits in an i32")
 }
 
 #[cfg(test)]

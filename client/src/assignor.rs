@@ -1,16 +1,15 @@
-//! Who of a consumer group reads what.
+//! Partition assignors for classic consumer groups.
 //!
-//! One member of a classic group, its leader, shares out the partitions among all, by an assignor
-//! that each of them has (`partition.assignment.strategy`). These are Kafka's own, with Kafka's
-//! results, so that a group may have members in several languages; anything else implements
-//! [`Assignor`].
+//! The group leader assigns the partitions with an assignor that all members support
+//! (`partition.assignment.strategy`). The built-in assignors give the same results as Kafka's, so a
+//! group can mix clients in several languages. Implement [`Assignor`] for any other strategy.
 //!
 //! | Kafka's name | assignor | members during a rebalance |
 //! |---|---|---|
-//! | `range` | [`Range`] | stop |
-//! | `roundrobin` | [`RoundRobin`] | stop |
-//! | `sticky` | [`Sticky`] | stop |
-//! | `cooperative-sticky` | [`CooperativeSticky`] | read on, but for what they give up |
+//! | `range` | [`Range`] | stop consuming |
+//! | `roundrobin` | [`RoundRobin`] | stop consuming |
+//! | `sticky` | [`Sticky`] | stop consuming |
+//! | `cooperative-sticky` | [`CooperativeSticky`] | keep consuming, except revoked partitions |
 
 mod cooperative_sticky;
 mod range;
@@ -31,9 +30,9 @@ pub use self::{
     cooperative_sticky::CooperativeSticky, range::Range, round_robin::RoundRobin, sticky::Sticky,
 };
 
-/// Shares out partitions among the members of a group.
+/// Assigns partitions to the members of a group.
 ///
-/// The result may depend on nothing but the arguments: the next leader is to come to the same.
+/// The result must depend only on the arguments, so that any leader computes the same assignment.
 ///
 /// ```
 /// use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +42,7 @@ pub use self::{
 ///     protocol::TopicPartition,
 /// };
 ///
-/// /// Everything to the first member: the others stand by.
+/// /// Assigns everything to the first member; the others are standbys.
 /// #[derive(Debug)]
 /// struct Standby;
 ///
@@ -63,57 +62,56 @@ pub use self::{
 /// }
 /// ```
 pub trait Assignor: Send + Sync + fmt::Debug + 'static {
-    /// What the members of a group know it by.
+    /// The protocol name that members advertise in JoinGroup.
     fn name(&self) -> &str;
 
-    /// Whether members keep reading what stays theirs while the group is shared out anew (KIP-429).
-    /// An assignment then must not give to one member what another one still has: that member gives
-    /// it up, and the group is shared out once more.
+    /// Whether members keep their partitions during a rebalance (KIP-429). If so, an assignment
+    /// must not give a member a partition that another still owns: the owner revokes it first, and
+    /// a second rebalance assigns it.
     fn is_cooperative(&self) -> bool {
         false
     }
 
-    /// What a member tells the leader besides its [`Member`]: for an assignor that needs more, such
-    /// as what an eager member had before it gave up everything.
+    /// Extra data that a member sends to the leader, such as an eager member's previous assignment.
     fn user_data(&self, last: &LastAssignment) -> Option<Bytes> {
         let _ = last;
         None
     }
 
-    /// Shares out the partitions of these topics, each to one of the members that subscribe to it.
+    /// Assigns each partition of `topics` to one member that subscribes to its topic.
     fn assign(&self, topics: &Topics, members: &Members) -> Assignment;
 }
 
-/// How many partitions each topic has: those that somebody subscribes to, and that exist.
+/// The partition count of each existing topic that has a subscriber.
 pub type Topics = BTreeMap<TopicName, i32>;
 
 /// The members of a group, by member id.
 pub type Members = BTreeMap<MemberId, Member>;
 
-/// What each member is to read, by member id. Those that get nothing are there too.
+/// The partitions of each member, including members that get none.
 pub type Assignment = BTreeMap<MemberId, BTreeSet<TopicPartition>>;
 
-/// What the leader of a group knows of a member.
+/// A member's subscription, as seen by the group leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
-    /// What it subscribes to.
+    /// The subscribed topics.
     pub topics: BTreeSet<TopicName>,
     /// The `group.instance.id` of a static member (KIP-345).
     pub instance_id: Option<GroupInstanceId>,
-    /// What it has and won't give up unasked: nothing, of a member that isn't cooperative.
+    /// The partitions that the member still owns. Empty in the eager protocol.
     pub owned: BTreeSet<TopicPartition>,
-    /// The generation of the group that `owned` is from; -1 where the member doesn't say.
+    /// The generation in which `owned` was assigned, or -1 if unknown.
     pub generation: GenerationId,
-    /// What its own assignor told of it, with [`Assignor::user_data`].
+    /// The result of the member's [`Assignor::user_data`].
     pub user_data: Option<Bytes>,
 }
 
-/// What a member got the last time, even if it has given it up since.
+/// A member's most recent assignment, even if it has been revoked since.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LastAssignment {
     /// The partitions.
     pub partitions: BTreeSet<TopicPartition>,
-    /// In which generation of the group; -1 before the first one.
+    /// The generation of the assignment, or -1 before the first one.
     pub generation: GenerationId,
 }
 
@@ -126,12 +124,12 @@ pub fn partitions_of(
         .map(move |index| TopicPartition { topic: topic.clone(), partition: PartitionIndex(index) })
 }
 
-/// Nothing yet for each of them.
+/// An empty assignment for every member.
 fn nothing_for(members: &Members) -> Assignment {
     members.keys().map(|id| (id.clone(), BTreeSet::new())).collect()
 }
 
-/// Static members by the ids that outlive a restart (KIP-345), before all others.
+/// Sorts static members first, by instance id, which survives restarts (KIP-345).
 fn in_order(members: &Members) -> Vec<(&MemberId, &Member)> {
     let mut in_order: Vec<_> = members.iter().collect();
     in_order.sort_by_key(|(id, member)| (member.instance_id.is_none(), &member.instance_id, *id));

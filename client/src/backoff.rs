@@ -1,4 +1,4 @@
-//! How long to wait before the next attempt.
+//! Retry backoff, and throttling of repeated background operations.
 
 use std::time::Duration;
 
@@ -6,12 +6,12 @@ use tokio::time::Instant;
 
 use crate::door::Entropy;
 
-/// Waits that double up to a limit, with jitter: clients that failed together don't return together.
+/// Exponential backoff with jitter, so that clients that failed together do not retry together.
 ///
 /// ```
 /// use std::time::Duration;
 ///
-/// use client::{backoff::Backoff, door::SystemEntropy};
+/// use client::{backoff::Backoff, env::SystemEntropy};
 ///
 /// let backoff = Backoff { first: Duration::from_millis(100), max: Duration::from_secs(1) };
 /// let third = backoff.after(3, &SystemEntropy);
@@ -19,9 +19,9 @@ use crate::door::Entropy;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backoff {
-    /// The first wait, before jitter.
+    /// The first delay, before jitter.
     pub first: Duration,
-    /// The longest wait, before jitter.
+    /// The maximum delay, before jitter.
     pub max: Duration,
 }
 
@@ -33,7 +33,7 @@ impl Default for Backoff {
 }
 
 impl Backoff {
-    /// The wait after so many failures in a row: 1 is the first. Jitter adds or takes a fifth.
+    /// The delay after `failures` consecutive failures, counted from 1, with ±20 % jitter.
     #[must_use]
     pub fn after(&self, failures: u32, entropy: &dyn Entropy) -> Duration {
         let doubled = self.first.saturating_mul(1 << failures.saturating_sub(1).min(20));
@@ -42,26 +42,26 @@ impl Backoff {
     }
 }
 
-/// Something that is done once at a time, and not again at once.
+/// Throttles an operation: one run at a time, with a delay between runs.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Pace {
     is_under_way: bool,
     not_before: Option<Instant>,
-    /// How often it has begun in a row, each time about as soon as it might.
+    /// The number of consecutive runs that each started soon after they were allowed to.
     rounds: u32,
 }
 
-/// So often something may be done in a row as if each were the first: an election is over soon.
+/// The number of runs before the backoff starts to grow. Leader elections end quickly.
 const EAGER_ROUNDS: u32 = 10;
 
-/// How long it waits at most for something new.
+/// The maximum remaining delay after [`Throttle::expedite`].
 const EAGER_WAIT: Duration = Duration::from_millis(100);
 
-/// Whoever waits for longer than that, although it might begin, begins a new row.
+/// A run that starts this long after it was allowed to begins a new series.
 const ROW_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 impl Pace {
-    /// Whether to begin now; if so, it is under way from now on.
+    /// Starts a run if one is allowed now. Returns whether it did.
     pub(crate) fn may_begin(&mut self, now: Instant) -> bool {
         let may_begin = !self.is_under_way && self.not_before.is_none_or(|at| at <= now);
         if may_begin {
@@ -73,28 +73,28 @@ impl Pace {
         may_begin
     }
 
-    /// How many failures the last round counts for, in a row that has come to nothing.
+    /// The failure count to pass to [`Backoff::after`] for the current series.
     pub(crate) fn failures(&self) -> u32 {
         self.rounds.saturating_sub(EAGER_ROUNDS).max(1)
     }
 
-    /// What it was done for has come: the next one is the first of another row.
+    /// Resets the backoff, because the operation achieved its goal.
     pub(crate) fn succeeded(&mut self) {
         self.rounds = 0;
     }
 
-    /// There is something new to do it for, which is as urgent as the first.
+    /// Resets the backoff and shortens the current delay, because there is new work.
     pub(crate) fn begin_anew(&mut self, now: Instant) {
         self.rounds = 0;
         self.not_before = self.not_before.map(|at| at.min(now + EAGER_WAIT));
     }
 
-    /// It's done, and may begin again at that time.
+    /// Ends the run. The next one may start at `not_before`.
     pub(crate) fn end(&mut self, not_before: Instant) {
         (self.is_under_way, self.not_before) = (false, Some(not_before));
     }
 
-    /// When it may begin again, if that is to come.
+    /// When the next run is allowed, if that is in the future.
     pub(crate) fn wake_at(&self, now: Instant) -> Option<Instant> {
         self.not_before.filter(|at| *at > now)
     }
@@ -106,7 +106,7 @@ mod tests {
     use crate::door::SystemEntropy;
 
     #[tokio::test]
-    async fn what_comes_to_nothing_for_long_is_done_more_rarely() {
+    async fn throttle_backs_off_after_the_eager_rounds() {
         let (mut pace, mut now) = (Pace::default(), Instant::now());
         let mut failures = Vec::new();
         for _ in 0..13 {
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_double_up_to_the_limit_within_a_fifth() {
+    fn backoff_doubles_up_to_the_limit_with_jitter() {
         let backoff = Backoff::default();
         for (failures, expected) in [(0, 100), (1, 100), (2, 200), (3, 400), (5, 1000), (99, 1000)]
         {

@@ -1,4 +1,4 @@
-//! One cluster as a client sees it: where its brokers are, what they lead, and a way to reach them.
+//! The client's handle to a cluster: bootstrap, metadata refresh, leader lookup and retries.
 
 mod apart;
 mod pool;
@@ -34,43 +34,44 @@ use crate::{
 use apart::apart;
 pub use pool::Pool;
 
-/// How long a client stays at least with the broker that it asks: longer, the more of them in a row
-/// had nothing new to say.
+/// Minimum time between two switches of the metadata broker. It grows with each consecutive switch
+/// that brings no new metadata.
 const DOUBT_INTERVALS: Backoff =
     Backoff { first: Duration::from_secs(1), max: Duration::from_secs(5) };
 
-/// The doors through which a client meets the world.
+/// The injected I/O of a client: network, wall clock and randomness.
 #[derive(Clone, Debug)]
 pub struct Doors {
     /// The network.
     pub net: Arc<dyn Net>,
     /// The wall clock, for record timestamps.
     pub clock: Arc<dyn Clock>,
-    /// Chance, for jitter and for spreading load.
+    /// Randomness, for jitter and for spreading load.
     pub entropy: Arc<dyn Entropy>,
 }
 
 impl Doors {
-    /// The real ones.
+    /// The production environment: TCP, the system clock and the system's random source.
     #[must_use]
     pub fn system() -> Self {
         Self { net: Arc::new(Tcp), clock: Arc::new(SystemClock), entropy: Arc::new(SystemEntropy) }
     }
 }
 
-/// How a client finds and keeps its cluster. The default is Kafka's.
+/// Options for bootstrap, metadata refresh and retries. The defaults are Kafka's.
 #[derive(Clone, Debug)]
 pub struct ClusterOptions {
-    /// Every connection's.
+    /// The options of every connection.
     pub connection: ConnectionOptions,
-    /// Older metadata is asked for again before it's used. Who uses it all the time never waits for that: it's
-    /// asked for when it's half as old.
+    /// The age at which cached metadata must be refreshed before use (`metadata.max.age.ms`).
+    /// Topics in continuous use are refreshed in the background at half this age, so callers do not
+    /// wait.
     pub metadata_age_max: Duration,
-    /// Between attempts.
+    /// The backoff between retries.
     pub backoff: Backoff,
-    /// How long a call may try again what fails in passing.
+    /// How long a call retries after retriable errors.
     pub retry_for: Duration,
-    /// Whether asking for a topic may create it, where the brokers are configured to.
+    /// Whether a Metadata request may create a missing topic, if the brokers allow it.
     pub allow_auto_topic_creation: bool,
 }
 
@@ -86,16 +87,17 @@ impl Default for ClusterOptions {
     }
 }
 
-/// What questions go through.
+/// The shared connection for Metadata and other requests that any broker can serve.
 #[derive(Default)]
 struct Questions {
     connection: Option<Connection>,
-    /// When brokers were last waited for in vain, and what came of it.
+    /// The time and error of the last attempt, if it failed after `connect_timeout` or longer.
     silence: Option<(Instant, Error)>,
 }
 
 impl Questions {
-    /// Whoever has waited while somebody else did so in vain isn't to do the same: the queue would only grow.
+    /// Fails a request that was queued while another one timed out. If each queued request waited
+    /// for its own timeout, the queue would grow without bound.
     fn check_silence(&self, asked_at: Instant) -> Result<(), Error> {
         match &self.silence {
             Some((at, error)) if *at > asked_at => Err(error.clone()),
@@ -104,8 +106,8 @@ impl Questions {
     }
 }
 
-/// A cluster. Clones share what is known of it, and one connection for questions; producers and
-/// consumers bring a [`Pool`] of their own for data.
+/// A handle to a cluster. Clones share the metadata cache and one metadata connection; producers
+/// and consumers use their own [`Pool`] for data.
 #[derive(Clone)]
 pub struct Cluster {
     shared: Arc<Shared>,
@@ -116,30 +118,29 @@ struct Shared {
     options: ClusterOptions,
     bootstrap: Vec<Endpoint>,
     cache: Mutex<MetadataCache>,
-    /// The connection for questions. Its lock is held while a connection is opened and while
-    /// metadata are asked for, so that many who need the same ask once. Only tasks of its own wait for it: an
-    /// application may leave its futures alone for as long as it likes.
+    /// Locked while connecting and during a Metadata request, so that concurrent lookups of one
+    /// topic send one request. Only spawned tasks take the lock, because an application may stop
+    /// polling its futures at any time.
     questions: tokio::sync::Mutex<Questions>,
-    /// What the broker at its other end says was of no use, and another one is looked for. Not before then
-    /// again.
+    /// Limits how often the metadata connection moves to another broker.
     looks_elsewhere: Mutex<Pace>,
-    /// How many answers in a row were of no use.
+    /// The number of broker switches since a refresh last changed the cached topics.
     doubts: AtomicU32,
-    /// Old metadata is asked for again.
+    /// Limits background refreshes of ageing metadata.
     renews: Mutex<Pace>,
-    /// Of brokers that can't be reached.
+    /// Limits the warnings about each unreachable broker.
     warnings: Mutex<BTreeMap<BrokerId, Warnings>>,
 }
 
 impl Cluster {
-    /// Finds the cluster: asks the first broker that answers for all the others.
+    /// Bootstraps: fetches the broker list from the first endpoint that responds.
     ///
     /// ```no_run
-    /// use client::{Cluster, ClusterOptions, Doors, Endpoint};
+    /// use client::{Cluster, ClusterOptions, Env, Endpoint};
     ///
     /// # async fn example() -> Result<(), client::Error> {
     /// let bootstrap = Endpoint::parse_list("kafka-1:9092,kafka-2:9092").expect("endpoints");
-    /// let cluster = Cluster::connect(Doors::system(), bootstrap, ClusterOptions::default()).await?;
+    /// let cluster = Cluster::connect(Env::system(), bootstrap, ClusterOptions::default()).await?;
     /// for broker in cluster.brokers() {
     ///     println!("broker {} at {}", broker.id, broker.endpoint);
     /// }
@@ -148,16 +149,16 @@ impl Cluster {
     /// ```
     ///
     /// # Panics
-    /// Without any endpoint.
+    /// If `bootstrap` is empty.
     ///
     /// # Errors
-    /// The last broker's error, when none of them answers within `retry_for`.
+    /// The last endpoint's error, if none responds within `retry_for`.
     pub async fn connect(
         doors: Doors,
         bootstrap: Vec<Endpoint>,
         options: ClusterOptions,
     ) -> Result<Self, Error> {
-        assert!(!bootstrap.is_empty(), "a cluster is found through at least one broker");
+        assert!(!bootstrap.is_empty(), "at least one bootstrap endpoint is required");
         let cluster = Self {
             shared: Arc::new(Shared {
                 doors,
@@ -175,44 +176,44 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The doors that it was opened with.
+    /// The environment passed to [`Cluster::connect`].
     #[must_use]
     pub fn doors(&self) -> &Doors {
         &self.shared.doors
     }
 
-    /// The options that it was opened with.
+    /// The options passed to [`Cluster::connect`].
     #[must_use]
     pub fn options(&self) -> &ClusterOptions {
         &self.shared.options
     }
 
-    /// The brokers, as last heard of.
+    /// The brokers in the latest Metadata response.
     #[must_use]
     pub fn brokers(&self) -> Vec<Broker> {
         self.cache().brokers().values().cloned().collect()
     }
 
-    /// The cluster's id, as last heard of.
+    /// The cluster id in the latest Metadata response.
     #[must_use]
     pub fn cluster_id(&self) -> Option<String> {
         self.cache().cluster_id().map(str::to_owned)
     }
 
-    /// A topic, if it's known and nothing speaks against what is known.
+    /// A topic's cached metadata, unless it has expired or was invalidated.
     #[must_use]
     pub fn known_topic(&self, name: &TopicName) -> Option<Arc<Topic>> {
         let age_max = self.shared.options.metadata_age_max;
         self.cache().topic(name, Instant::now(), age_max).cloned()
     }
 
-    /// A topic as it was last heard of.
+    /// A topic's cached metadata, even if it has expired or was invalidated.
     pub(crate) fn latest_topic(&self, name: &TopicName) -> Option<Arc<Topic>> {
         self.cache().latest(name).cloned()
     }
 
-    /// [`Cluster::known_topic`] for whoever goes on using it: it's asked for again before it's too old, and nobody
-    /// waits for that.
+    /// Like [`Cluster::cached_topic`], but starts a background refresh once the metadata is halfway
+    /// to expiry.
     pub(crate) fn topic_in_use(&self, name: &TopicName) -> Option<Arc<Topic>> {
         let (now, age_max) = (Instant::now(), self.shared.options.metadata_age_max);
         let (topic, age) = {
@@ -226,15 +227,15 @@ impl Cluster {
         (age <= age_max).then_some(topic)
     }
 
-    /// Asks for all that is getting old.
+    /// Refreshes all topics that are more than halfway to expiry.
     fn renew(&self, now: Instant) {
         if self.renews().may_begin(now) {
             let old = self.cache().old(now, self.shared.options.metadata_age_max / 2);
             let cluster = self.clone();
             tokio::spawn(async move {
-                // Nobody may want them any more: they aren't created again.
+                // Auto-creation is off: an unused topic that was deleted must stay deleted.
                 if let Err(error) = cluster.ask(&old, false, Some(now)).await {
-                    tracing::debug!(%error, "old metadata stays in use");
+                    tracing::debug!(%error, "background metadata refresh failed");
                 }
                 let wait = cluster.options().backoff.after(1, &*cluster.doors().entropy);
                 cluster.renews().end(Instant::now() + wait);
@@ -242,21 +243,21 @@ impl Cluster {
         }
     }
 
-    /// A topic's name, by an id that a response named.
+    /// Looks up a topic's name by id in the cache.
     #[must_use]
     pub fn topic_name(&self, id: TopicId) -> Option<TopicName> {
         self.cache().name_of(id).cloned()
     }
 
-    /// A topic: as known, or else as the brokers say when they're asked once.
+    /// A topic's metadata, from the cache or else from one Metadata request.
     ///
     /// # Errors
-    /// No broker that answers, or the broker's error about the topic.
+    /// If no broker responds, or the response has an error for the topic.
     pub async fn topic(&self, name: &TopicName) -> Result<Arc<Topic>, Error> {
         self.ask_topic(name, self.shared.options.allow_auto_topic_creation).await
     }
 
-    /// [`Cluster::topic`], saying whether asking may create it.
+    /// [`Cluster::topic`] with explicit control of auto-creation.
     pub(crate) async fn ask_topic(
         &self,
         name: &TopicName,
@@ -269,11 +270,11 @@ impl Cluster {
         if let Some(code) = errors.get(name) {
             Error::check(*code, format_args!("topic {name}"), None)?;
         }
-        // Without error and without topic: an answer that doesn't answer.
+        // The response had neither the topic nor an error for it.
         self.known_topic(name).ok_or_else(|| unavailable(format!("topic {name}")))
     }
 
-    /// [`Cluster::topic`], again and again while it fails in passing.
+    /// [`Cluster::topic`], retrying after retriable errors.
     ///
     /// # Errors
     /// As [`Cluster::topic`], after `retry_for`.
@@ -281,7 +282,7 @@ impl Cluster {
         self.retry(|| self.topic(name)).await
     }
 
-    /// Who leads a partition.
+    /// The leader of a partition.
     ///
     /// ```no_run
     /// use client::protocol::{PartitionIndex, TopicPartition};
@@ -295,17 +296,17 @@ impl Cluster {
     /// ```
     ///
     /// # Errors
-    /// As [`Cluster::topic`]; a partition that doesn't exist or has no leader at the moment.
+    /// As [`Cluster::topic`], or if the partition does not exist or currently has no leader.
     pub async fn leader(&self, of: &TopicPartition) -> Result<Leader, Error> {
         if let Some(leader) = self.topic(&of.topic).await?.leader(of.partition) {
             return Ok(leader);
         }
-        // It may have one by now, or have been added.
+        // The partition may have been created, or a leader elected, since the last refresh.
         self.ask_again(std::slice::from_ref(&of.topic)).await?;
         leader_in(&*self.topic(&of.topic).await?, of)
     }
 
-    /// [`Cluster::leader`] of a partition that isn't to be created by asking for it.
+    /// Like [`Cluster::leader`], but never auto-creates the topic.
     pub(crate) async fn leader_if_any(&self, of: &TopicPartition) -> Result<Leader, Error> {
         let refused = self.ask_topics(std::slice::from_ref(&of.topic), false).await?;
         let topic = self.known_topic(&of.topic).ok_or_else(|| {
@@ -314,16 +315,16 @@ impl Cluster {
         })?;
         let leader = leader_in(&topic, of);
         if leader.is_err() {
-            // It's asked for anew next time.
+            // Force a refresh on the next call.
             self.invalidate(&of.topic);
         }
         leader
     }
 
-    /// All topics, asked for anew.
+    /// Fetches the metadata of all topics.
     ///
     /// # Errors
-    /// No broker that answers.
+    /// If no broker responds.
     pub async fn all_topics(&self) -> Result<Vec<Arc<Topic>>, Error> {
         let (cluster, asked_at) = (self.clone(), Instant::now());
         apart(async move {
@@ -336,23 +337,22 @@ impl Cluster {
         .await
     }
 
-    /// Notes that what is known of a topic has been found wrong: it's asked for again before it's
-    /// used again.
+    /// Marks a topic's cached metadata as stale, so that it is refreshed before its next use.
     pub fn invalidate(&self, topic: &TopicName) {
         self.cache().invalidate(topic);
     }
 
-    /// Notes that a broker doesn't lead a partition.
+    /// Clears a partition's cached leader if it is broker `id`.
     pub(crate) fn forget_leader(&self, of: &TopicPartition, id: BrokerId) {
         self.cache().forget_leader(of, id);
     }
 
-    /// Notes that a broker couldn't be reached.
+    /// Clears the cached leader of every partition that an unreachable broker leads.
     pub fn invalidate_broker(&self, id: BrokerId) {
         self.cache().invalidate_broker(id);
     }
 
-    /// Notes a leader that a response named. Returns whether it is news.
+    /// Applies a leader hint from a response (KIP-951). Returns whether the cache changed.
     pub(crate) fn learn_leader(
         &self,
         of: &TopicPartition,
@@ -362,11 +362,11 @@ impl Cluster {
         id.0 >= 0 && self.cache().learn_leader(of, Leader { id, epoch })
     }
 
-    /// Asks for these topics, but for those that somebody else has asked for meanwhile; for none,
-    /// the brokers alone. Returns the topics that the broker answered with an error.
+    /// Fetches metadata for those of `topics` that have no valid cache entry. An empty list
+    /// refreshes only the brokers. Returns the error code of each topic that failed.
     ///
     /// # Errors
-    /// No broker that answers.
+    /// If no broker responds.
     pub async fn refresh(
         &self,
         topics: &[TopicName],
@@ -374,7 +374,7 @@ impl Cluster {
         self.ask_topics(topics, self.shared.options.allow_auto_topic_creation).await
     }
 
-    /// [`Cluster::refresh`], saying whether asking may create them.
+    /// [`Cluster::refresh`] with explicit control of auto-creation.
     pub(crate) async fn ask_topics(
         &self,
         topics: &[TopicName],
@@ -383,8 +383,8 @@ impl Cluster {
         self.ask(topics, may_create, None).await
     }
 
-    /// [`Cluster::refresh`] for topics of which something is missing, such as a partition's leader. What is known
-    /// of them stays in use meanwhile.
+    /// Refreshes topics even if they are cached, for example because a partition has no leader. The
+    /// cached metadata stays in use meanwhile.
     pub(crate) async fn ask_again(
         &self,
         topics: &[TopicName],
@@ -393,7 +393,7 @@ impl Cluster {
         self.ask(topics, may_create, Some(Instant::now())).await
     }
 
-    /// Asks for the topics that aren't known, or weren't learnt after a moment.
+    /// Fetches the topics that are not cached, or were last updated no later than `updated_after`.
     async fn ask(
         &self,
         topics: &[TopicName],
@@ -422,8 +422,8 @@ impl Cluster {
             if before != known() {
                 cluster.shared.doubts.store(0, Ordering::Relaxed);
             } else if !missing.is_empty() {
-                // Mostly somebody asks because what is known was found wrong, or nothing is. The broker may be
-                // cut off from the others, and not know it.
+                // A refresh usually follows an error, so an unchanged response suggests that this
+                // broker is partitioned from the cluster and serves stale metadata.
                 cluster.doubt();
             }
             let errors = response.topics.iter().filter(|topic| !topic.error_code.is_none());
@@ -432,8 +432,8 @@ impl Cluster {
         .await
     }
 
-    /// Notes that the broker that is asked may know less than others. As soon as another one is reached, that one
-    /// is asked instead; nobody waits for it.
+    /// Moves the metadata connection to another broker in the background, because the current one
+    /// may have stale metadata. Rate-limited.
     pub(crate) fn doubt(&self) {
         if self.looks_elsewhere().may_begin(Instant::now()) {
             let cluster = self.clone();
@@ -458,7 +458,9 @@ impl Cluster {
                     self.shared.questions.lock().await.connection = Some(connection);
                     return;
                 }
-                Err(error) => tracing::debug!(endpoint = %another, %error, "no connection"),
+                Err(error) => {
+                    tracing::debug!(endpoint = %another, %error, "connection attempt failed")
+                }
             }
         }
     }
@@ -482,7 +484,8 @@ impl Cluster {
         self.note(questions, began_at, answered)
     }
 
-    /// Notes whether brokers were waited for in vain. Another attempt may succeed at once where one has failed soon.
+    /// Records a failure that took at least `connect_timeout`. A fast failure is not recorded,
+    /// because the next attempt may succeed at once.
     fn note<T>(
         &self,
         questions: &mut Questions,
@@ -511,8 +514,8 @@ impl Cluster {
         let request =
             MetadataRequest { topics, allow_auto_topic_creation: may_create, ..Default::default() };
         let connection = self.any_connection(open).await?;
-        // All who need metadata wait for this. A machine that is off says nothing, and others are there to ask.
-        // What else waits for an answer over this connection may take its time.
+        // Every metadata lookup waits for this request, so give up on an unresponsive broker early
+        // and try another. Other requests on the connection keep their own timeouts.
         let patience = self.options().connection.connect_timeout;
         let Ok(response) = timeout(patience, connection.call(&request)).await else {
             *open = None;
@@ -524,10 +527,10 @@ impl Cluster {
         Ok(response)
     }
 
-    /// A connection to whichever broker answers: for questions that all of them can answer.
+    /// A connection to any reachable broker, for requests that every broker can serve.
     ///
     /// # Errors
-    /// The last broker's error, when none of them answers.
+    /// The last endpoint's error, if none responds.
     pub async fn any(&self) -> Result<Connection, Error> {
         let (cluster, asked_at) = (self.clone(), Instant::now());
         apart(async move {
@@ -549,22 +552,23 @@ impl Cluster {
             match self.open(&endpoint).await {
                 Ok(connection) => return Ok(open.insert(connection).clone()),
                 Err(error) => {
-                    tracing::debug!(%endpoint, %error, "no connection");
+                    tracing::debug!(%endpoint, %error, "connection attempt failed");
                     failure = Some(error);
                 }
             }
         }
-        Err(failure.expect("there is at least one endpoint to bootstrap from"))
+        Err(failure.expect("there is at least one bootstrap endpoint"))
     }
 
-    /// Where a broker may be found: the known ones from a random one on, so that clients spread;
-    /// then, should they all have moved, where it all began.
+    /// The endpoints to try, in order: the known brokers, from a random one to spread clients out,
+    /// then the bootstrap endpoints in case all brokers have moved.
     fn candidates(&self) -> Vec<Endpoint> {
         let brokers = self.brokers().into_iter().map(|broker| broker.endpoint);
         let mut candidates: Vec<_> = brokers.collect();
         if let Ok(count @ 1..) = u64::try_from(candidates.len()) {
             let first = self.shared.doors.entropy.number() % count;
-            candidates.rotate_left(usize::try_from(first).expect("below a length"));
+            candidates
+                .rotate_left(usize::try_from(first).expect("the index is less than the length"));
         }
         for endpoint in &self.shared.bootstrap {
             if !candidates.contains(endpoint) {
@@ -580,10 +584,10 @@ impl Cluster {
         Connection::open(net, &endpoint.host, endpoint.port, &options.connection).await
     }
 
-    /// Tries again what fails in passing, for as long as the options say.
+    /// Runs `attempt`, retrying after retriable errors for up to `retry_for`.
     ///
     /// # Errors
-    /// The last attempt's.
+    /// The last attempt's error.
     pub(crate) async fn retry<T, F>(&self, mut attempt: impl FnMut() -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
@@ -597,7 +601,7 @@ impl Cluster {
         }
     }
 
-    /// Attempts for so long.
+    /// Starts a retry loop that lasts at most `at_most`.
     pub(crate) fn attempts(&self, at_most: Duration) -> Attempts<'_> {
         Attempts { cluster: self, deadline: after(Instant::now(), at_most), failures: 0 }
     }
@@ -607,7 +611,7 @@ impl Cluster {
     }
 }
 
-/// Attempts at one thing, each after a longer wait than the one before.
+/// The state of a retry loop with exponential backoff and a deadline.
 #[derive(Debug)]
 pub(crate) struct Attempts<'a> {
     cluster: &'a Cluster,
@@ -616,18 +620,18 @@ pub(crate) struct Attempts<'a> {
 }
 
 impl Attempts<'_> {
-    /// Waits until it's time to try again.
+    /// Sleeps until the next attempt is due.
     ///
     /// # Errors
-    /// The error that the last attempt failed with, when it won't pass or there is no time left.
+    /// Returns `error` if it is not retriable or the backoff would pass the deadline.
     pub(crate) async fn after(&mut self, error: Error) -> Result<(), Error> {
         if error.is_retriable() { self.again(error).await } else { Err(error) }
     }
 
-    /// [`Attempts::after`] an error that passes where it was met, though not everywhere.
+    /// Sleeps until the next attempt is due, even if `error` is not generally retriable.
     ///
     /// # Errors
-    /// The error, when there is no time left.
+    /// Returns `error` if the backoff would pass the deadline.
     pub(crate) async fn again(&mut self, error: Error) -> Result<(), Error> {
         let Shared { doors, options, .. } = &*self.cluster.shared;
         self.failures += 1;
@@ -635,7 +639,7 @@ impl Attempts<'_> {
         if Instant::now() + wait > self.deadline {
             return Err(error);
         }
-        tracing::debug!(%error, failures = self.failures, "trying again");
+        tracing::debug!(%error, failures = self.failures, "retrying after an error");
         sleep(wait).await;
         Ok(())
     }
@@ -651,7 +655,7 @@ fn leader_in(topic: &Topic, of: &TopicPartition) -> Result<Leader, Error> {
     })
 }
 
-/// Nobody to ask at the moment.
+/// A retriable LEADER_NOT_AVAILABLE error about `subject`.
 fn unavailable(subject: String) -> Error {
     Error::answer(ErrorCode::LeaderNotAvailable, subject, None)
 }

@@ -1,9 +1,8 @@
-//! One connection to one broker: many requests in flight, answered in the order they were sent.
+//! A pipelined connection to one broker. Responses arrive in request order.
 //!
-//! Callers encode requests and queue them; one task owns the stream, writes what is queued, pairs
-//! answers with requests and keeps the deadlines. What breaks the protocol, or is late, ends the
-//! connection, and everything that waits on it learns why. There is no reconnecting here: see
-//! [`crate::Cluster`].
+//! Callers encode and queue requests. A driver task owns the stream, writes the requests, matches
+//! responses to them and enforces timeouts. A protocol violation or a timeout closes the connection
+//! and fails all pending requests with the reason. Reconnecting is left to [`crate::Cluster`].
 
 mod driver;
 
@@ -36,18 +35,18 @@ use crate::{
     net::{Net, Stream},
 };
 
-/// How a connection behaves. The default is Kafka's for its clients.
+/// Connection options. The defaults are those of Kafka's clients.
 #[derive(Clone, Debug)]
 pub struct ConnectionOptions {
-    /// What the client calls itself in requests, logs and quotas.
+    /// The `client.id` sent in each request, which brokers use in logs and quotas.
     pub client_id: Option<String>,
-    /// How long opening may take: name, connection, and agreeing on versions.
+    /// The time limit for name resolution, connecting and version negotiation together.
     pub connect_timeout: Duration,
-    /// How long an answer may take, from the moment that the request is queued.
+    /// The time limit for a response, counted from when the request is queued.
     pub request_timeout: Duration,
-    /// How many requests may wait for their answer; more wait for their turn.
+    /// The maximum number of requests in flight. Further requests wait.
     pub in_flight_max: usize,
-    /// Responses above this many bytes end the connection.
+    /// The maximum response size in bytes. A larger response closes the connection.
     pub response_bytes_max: usize,
 }
 
@@ -63,8 +62,8 @@ impl Default for ConnectionOptions {
     }
 }
 
-/// A connection. Clones share it; it closes when the last of them and of its unread [`Answer`]s is
-/// dropped, after what was queued is written.
+/// A connection to a broker. Clones share it. Once the last clone and the last [`ResponseFuture`]
+/// are dropped, queued requests are written and the connection closes.
 #[derive(Clone)]
 pub struct Connection {
     shared: Arc<Shared>,
@@ -72,7 +71,7 @@ pub struct Connection {
     features: Arc<[SupportedFeatureKey]>,
 }
 
-/// What the handles of one connection share, and the driver does not hold.
+/// State shared by the handles of a connection, but not by its driver.
 struct Shared {
     options: ConnectionOptions,
     correlation_id: AtomicI32,
@@ -80,44 +79,44 @@ struct Shared {
     fate: Arc<Fate>,
 }
 
-/// What handles and driver share.
+/// State shared by the handles and the driver.
 #[derive(Debug)]
 struct Fate {
     address: Arc<str>,
-    /// One for each request in flight: this is what bounds the queue.
+    /// One permit per request in flight. This bounds the queue.
     permits: Arc<Semaphore>,
-    /// Set once, when the connection has ended.
+    /// The reason for closing, set once.
     ended: OnceLock<Error>,
 }
 
-/// A request on its way to the stream.
+/// An encoded request that waits to be written.
 struct Outgoing {
     chunks: Vec<Bytes>,
     waiting: Waiting,
 }
 
-/// A request until its answer is there.
+/// A request that waits for its response.
 struct Waiting {
     api: ApiKey,
     correlation_id: CorrelationId,
     deadline: Instant,
     timeout: Duration,
-    /// Whether the broker answers. Otherwise it's done when it's written.
+    /// If false, the request completes as soon as it is written.
     is_answered: bool,
     answer: oneshot::Sender<Result<Bytes, Error>>,
-    /// Held until the answer is there, also when nobody waits for it any more.
+    /// Held until the response arrives, even if the caller has dropped its future.
     _permit: OwnedSemaphorePermit,
 }
 
 impl Waiting {
-    /// Hands the answer over. Whoever gave up waiting doesn't want it.
+    /// Passes the result to the caller, if it is still waiting.
     fn answer(self, answer: Result<Bytes, Error>) {
         let _ = self.answer.send(answer);
     }
 }
 
 impl Connection {
-    /// Connects, and agrees on versions.
+    /// Connects and negotiates API versions.
     ///
     /// ```no_run
     /// use client::{
@@ -135,7 +134,8 @@ impl Connection {
     /// ```
     ///
     /// # Errors
-    /// No connection, no answer within `connect_timeout`, or a peer that isn't a Kafka broker.
+    /// If connecting fails, the broker does not respond within `connect_timeout`, or the peer is
+    /// not a Kafka broker.
     pub async fn open(
         net: &dyn Net,
         host: &str,
@@ -157,10 +157,10 @@ impl Connection {
         }
     }
 
-    /// Agrees on versions over a stream that is already there. The address serves messages only.
+    /// Negotiates API versions over an open stream. `address` is only used in errors and logs.
     ///
     /// # Errors
-    /// No answer, or a peer that isn't a Kafka broker.
+    /// If the peer does not respond or is not a Kafka broker.
     pub async fn handshake(
         stream: Stream,
         address: impl Into<Arc<str>>,
@@ -186,7 +186,8 @@ impl Connection {
         Self { shared: Arc::new(shared), versions: Arc::default(), features: Arc::default() }
     }
 
-    /// Asks what the broker serves, at our latest version or at what it then says it has.
+    /// Sends ApiVersions at our highest version, and falls back to the broker's if that is
+    /// rejected.
     async fn ask_versions(&self) -> Result<ApiVersionsResponse, Error> {
         let request = ApiVersionsRequest {
             client_software_name: "ottla".into(),
@@ -195,7 +196,7 @@ impl Connection {
         let version = *ApiVersionsRequest::VERSIONS.end();
         let mut response = self.versions_at(&request, version).await?;
         if response.error_code == ErrorCode::UnsupportedVersion {
-            // KIP-511: the refusal lists what the broker has of this one API.
+            // KIP-511: the error response lists the broker's range for ApiVersions.
             let key = ApiKey::ApiVersions as i16;
             let range = response.api_keys.iter().find(|range| range.api_key == key);
             let fallback = range.map_or(0, |range| range.max_version.min(version));
@@ -215,7 +216,7 @@ impl Connection {
         let mut from = Reader::new(bytes);
         let decoded =
             ResponseHeader::read::<ApiVersionsResponse>(&mut from, version).and_then(|_| {
-                // KIP-511: a broker that doesn't know the version answers in version 0.
+                // KIP-511: a broker that does not support the version responds in version 0.
                 let code = ErrorCode::decode(&mut from.clone(), CLASSIC)?;
                 let refused = code == ErrorCode::UnsupportedVersion;
                 ApiVersionsResponse::read(&mut from, if refused { 0 } else { version })
@@ -223,43 +224,43 @@ impl Connection {
         decoded.map_err(|source| self.shared.fate.malformed::<ApiVersionsResponse>(version, source))
     }
 
-    /// `host:port`, as it was given.
+    /// The broker's `host:port`, as passed by the caller.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.shared.fate.address
     }
 
-    /// Why the connection ended, once it has.
+    /// The reason why the connection closed, or `None` while it is open.
     #[must_use]
     pub fn ended(&self) -> Option<&Error> {
         self.shared.fate.ended.get()
     }
 
-    /// How long an answer may take, unless a request says otherwise.
+    /// The default timeout of a request.
     #[must_use]
     pub fn request_timeout(&self) -> Duration {
         self.shared.options.request_timeout
     }
 
-    /// Whether the other end supports a level of a feature, as it says.
+    /// Whether the broker's ApiVersions response lists this level of a feature as supported.
     #[must_use]
     pub fn has_feature(&self, name: &str, level: i16) -> bool {
         let mut features = self.features.iter().filter(|feature| feature.name == name);
         features.any(|feature| (feature.min_version..=feature.max_version).contains(&level))
     }
 
-    /// The highest version of an API that both ends speak.
+    /// The highest version of an API that both sides support.
     ///
     /// # Errors
-    /// [`Error::UnsupportedVersion`] when there is none.
+    /// [`Error::UnsupportedVersion`] if there is none.
     pub fn version_of<R: Request>(&self) -> Result<i16, Error> {
         self.version_within::<R>(R::VERSIONS)
     }
 
-    /// The highest version of an API within a range that the broker speaks too.
+    /// The highest version of an API within `ours` that the broker supports.
     ///
     /// # Errors
-    /// [`Error::UnsupportedVersion`] when there is none.
+    /// [`Error::UnsupportedVersion`] if there is none.
     pub fn version_within<R: Request>(&self, ours: RangeInclusive<i16>) -> Result<i16, Error> {
         let theirs = self.versions.get(&(R::KEY as i16));
         theirs
@@ -273,19 +274,19 @@ impl Connection {
             })
     }
 
-    /// Asks, and waits for the answer, at the highest version that both ends speak.
+    /// Sends a request at the highest common version and waits for the response.
     ///
     /// # Errors
-    /// Whatever ends the connection, no common version, or an answer that is no message. What the
-    /// answer says is the caller's to read: its error codes are no error here.
+    /// If the connection closes, there is no common version, or the response is malformed. Error
+    /// codes inside the response are left to the caller.
     pub async fn call<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
         self.send(request).await?.response().await
     }
 
-    /// [`Connection::call`] at a version.
+    /// [`Connection::call`] at a given version.
     ///
     /// # Errors
-    /// As [`Connection::call`]; nothing checks that the broker has the version.
+    /// As [`Connection::call`]. The version is not checked against the broker's range.
     pub async fn call_at<R: Request>(
         &self,
         request: &R,
@@ -295,16 +296,17 @@ impl Connection {
         self.send_at(request, version, timeout).await?.response().await
     }
 
-    /// Queues a request and returns its answer to come. Requests reach the broker in the order in
-    /// which these calls return.
+    /// Queues a request and returns a handle to its response. Requests reach the broker in the
+    /// order in which these calls return.
     ///
-    /// Waits while too many are in flight. A dropped call has queued nothing.
+    /// Waits while `in_flight_max` requests are in flight. Cancel-safe: a dropped call queues
+    /// nothing.
     ///
     /// ```no_run
     /// use client::protocol::api::metadata::MetadataRequest;
     ///
     /// # async fn example(connection: client::Connection) -> Result<(), client::Error> {
-    /// // Two questions on the way at once.
+    /// // Two requests in flight at once.
     /// let first = connection.send(&MetadataRequest::default()).await?;
     /// let second = connection.send(&MetadataRequest::default()).await?;
     /// assert_eq!(first.response().await?.topics, second.response().await?.topics);
@@ -313,17 +315,17 @@ impl Connection {
     /// ```
     ///
     /// # Errors
-    /// A connection that has ended, or no common version.
+    /// If the connection is closed or there is no common version.
     pub async fn send<R: Request>(&self, request: &R) -> Result<Answer<R>, Error> {
         let version = self.version_of::<R>()?;
         self.send_at(request, version, self.shared.options.request_timeout).await
     }
 
-    /// [`Connection::send`] at a version, with a timeout of its own: for requests that the broker
-    /// is asked to hold.
+    /// [`Connection::send`] with a given version and timeout, for requests that the broker may
+    /// delay.
     ///
     /// # Errors
-    /// A connection that has ended.
+    /// If the connection is closed.
     pub async fn send_at<R: Request>(
         &self,
         request: &R,
@@ -333,11 +335,11 @@ impl Connection {
         self.queue(request, version, timeout, true).await
     }
 
-    /// Sends a request that the broker won't answer, such as Produce with acks=0. Returns when it's written to
-    /// the socket.
+    /// Sends a request that has no response, such as Produce with acks=0. Returns once it is
+    /// written to the socket.
     ///
     /// # Errors
-    /// A connection that has ended before. Success says nothing about the request having arrived.
+    /// If the connection closes first. Success does not mean that the broker received the request.
     pub async fn send_oneway<R: Request>(&self, request: &R, version: i16) -> Result<(), Error> {
         let timeout = self.shared.options.request_timeout;
         self.queue(request, version, timeout, false).await?.bytes().await.map(drop)
@@ -354,7 +356,7 @@ impl Connection {
         let Ok(permit) = fate.permits.clone().acquire_owned().await else {
             return Err(fate.error());
         };
-        // Ids need only differ among those in flight, so the order of drawing doesn't matter.
+        // Correlation ids only have to be unique among the requests in flight, not ordered.
         let id = self.shared.correlation_id.fetch_add(1, Ordering::Relaxed);
         let header = RequestHeader {
             api_key: R::KEY as i16,
@@ -383,14 +385,14 @@ impl Connection {
 
 impl fmt::Debug for Connection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Connection").field("fate", &self.shared.fate).finish_non_exhaustive()
+        f.debug_struct("Connection").field("state", &self.shared.fate).finish_non_exhaustive()
     }
 }
 
 impl Fate {
-    /// Why the connection ended, for those who find out after it has.
+    /// The error for a request that finds the connection closed.
     fn error(&self) -> Error {
-        // A runtime that shuts down drops the driver in the middle of its work, before it can say why.
+        // A runtime shutdown drops the driver before it can record a reason.
         self.ended.get().cloned().unwrap_or(Error::Closed)
     }
 
@@ -403,11 +405,11 @@ impl Fate {
     }
 }
 
-/// How the fields before the first flexible one are written.
+/// The encoding context for fields that are the same in every version.
 const CLASSIC: Context = Context { version: 0, flexible: false };
 
-/// An answer on its way. Dropping it gives it up; the request stays sent.
-#[must_use = "a request whose answer isn't read may have failed"]
+/// A pending response. Dropping it discards the response but does not cancel the request.
+#[must_use = "the request may have failed; read its response"]
 pub struct Answer<R> {
     receiver: oneshot::Receiver<Result<Bytes, Error>>,
     version: i16,
@@ -416,7 +418,7 @@ pub struct Answer<R> {
 }
 
 impl<R: Request> Answer<R> {
-    /// The version that the request was sent at.
+    /// The API version of the request.
     #[must_use]
     pub fn version(&self) -> i16 {
         self.version
@@ -425,7 +427,7 @@ impl<R: Request> Answer<R> {
     /// Waits for the response.
     ///
     /// # Errors
-    /// Whatever ends the connection before it, or an answer that is no message.
+    /// If the connection closes first or the response is malformed.
     pub async fn response(self) -> Result<R::Response, Error> {
         let (version, shared) = (self.version, self.shared.clone());
         let mut from = Reader::new(self.bytes().await?);
@@ -446,7 +448,7 @@ impl<R: Request> Answer<R> {
 
 impl<R> fmt::Debug for Answer<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Answer").field("version", &self.version).finish_non_exhaustive()
+        f.debug_struct("ResponseFuture").field("version", &self.version).finish_non_exhaustive()
     }
 }
 

@@ -1,8 +1,8 @@
-//! Reads partitions from any place on.
+//! The consumer for manually assigned partitions.
 //!
-//! The consumer is told which partitions to read; sharing them out within a group is
-//! [`crate::group`]'s business. One long-polling Fetch is under way to each broker that leads some of
-//! them, also while the application works on what the last one brought.
+//! The application chooses the partitions; for group membership, see [`crate::group`]. One
+//! long-polling Fetch is in flight to each leader, including while the application processes the
+//! previous response.
 
 mod aborted;
 mod answers;
@@ -41,15 +41,15 @@ use crate::{
 pub use options::{ConsumerOptions, OffsetReset};
 pub use record::ConsumerRecord;
 
-/// Reads partitions.
+/// A Kafka consumer with manual partition assignment.
 ///
-/// A consumer works while it is called: [`Consumer::poll`] hands out what has come and asks for
-/// more, so that the brokers' next answers are on their way while the application works on the
-/// last ones. What is fetched ahead has a bound, [`ConsumerOptions::read_ahead_bytes`].
+/// It has no background task. [`Consumer::poll`] returns fetched records and starts the next
+/// fetches, which proceed while the application processes those records.
+/// [`ConsumerOptions::read_ahead_bytes`] bounds the prefetched data.
 ///
-/// Brokers that lose records, by an unclean election, don't deceive it: it remembers the leader's
-/// epoch of what it has read, and finds out when the log has something else in that place
-/// (KIP-320). It then reads on from where the logs part, or with [`OffsetReset::None`] says so.
+/// It detects log truncation, as after an unclean election, by validating the leader epoch of its
+/// position (KIP-320). It then resumes at the divergence point or, with [`OffsetReset::None`],
+/// returns an error.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -76,28 +76,28 @@ pub use record::ConsumerRecord;
 pub struct Consumer {
     cluster: Cluster,
     options: ConsumerOptions,
-    /// Connections on which fetches wait, and others for short questions.
+    /// Fetches have their own connections, so that long polls do not delay other requests.
     fetches: Arc<Pool>,
     questions: Arc<Pool>,
     assigned: BTreeMap<TopicPartition, Assigned>,
-    /// Partitions with something to hand out, in turn.
+    /// Partitions with buffered records, served round-robin.
     line: VecDeque<TopicPartition>,
     peers: BTreeMap<BrokerId, Peer>,
     events: FuturesUnordered<BoxFuture<'static, Event>>,
     metadata_pace: Pace,
-    /// The topics that metadata were last asked of.
+    /// The topics of the last metadata refresh.
     asked: BTreeSet<TopicName>,
-    /// Whether something has happened since requests were started.
+    /// Whether any state has changed since requests were last started.
     has_changed: bool,
-    /// How many answers have brought records of a partition.
+    /// Counts the partition responses with records, to order partitions fairly in fetches.
     turns: u64,
-    /// When to start requests even if nothing happens.
+    /// When to start requests even if no event occurs.
     wake_at: Option<Instant>,
     errors: Errors,
 }
 
 impl Consumer {
-    /// A consumer of a cluster, with connections of its own. It reads nothing yet.
+    /// Creates a consumer with its own connections and an empty assignment.
     #[must_use]
     pub fn new(cluster: Cluster, options: ConsumerOptions) -> Self {
         Self {
@@ -118,9 +118,8 @@ impl Consumer {
         }
     }
 
-    /// Says which partitions to read from now on. Those that were read already go on where they
-    /// are, paused or not; the others begin where the reset policy says, unless they're sent
-    /// elsewhere.
+    /// Replaces the assignment. Partitions that stay assigned keep their position and pause state.
+    /// New ones start according to the reset policy, unless the application seeks.
     pub fn assign(&mut self, partitions: impl IntoIterator<Item = TopicPartition>) {
         let mut before = std::mem::take(&mut self.assigned);
         let keep = |partition: TopicPartition| {
@@ -129,30 +128,30 @@ impl Consumer {
         };
         let partitions: BTreeSet<_> = partitions.into_iter().collect();
         self.assigned = partitions.into_iter().map(keep).collect();
-        // In a running session the brokers may have no news of a partition that was assigned just
-        // before, but it begins with none.
+        // Start new sessions: an incremental response would omit a partition that was removed and
+        // added again, whose watermarks this consumer no longer has.
         self.peers.values_mut().for_each(|peer| peer.asks_anew = true);
         self.line.retain(|partition| self.assigned.contains_key(partition));
         before.keys().for_each(|partition| self.errors.forget(partition));
         self.has_changed = true;
     }
 
-    /// The partitions that are read, paused or not.
+    /// The assigned partitions, including paused ones.
     pub fn assignment(&self) -> impl Iterator<Item = &TopicPartition> {
         self.assigned.keys()
     }
 
-    /// Reads a partition from another place on: an offset, the beginning, the end, a time. It takes
-    /// effect with the next [`Consumer::poll`], also where the place must be asked for.
+    /// Moves a partition's position to an offset, an end of the log or a timestamp. It takes effect
+    /// in the next [`Consumer::poll`], which looks up the offset if necessary.
     ///
     /// ```no_run
-    /// use client::{Consumer, Place, protocol::{Timestamp, TopicPartition}};
+    /// use client::{Consumer, OffsetSpec, protocol::{Timestamp, TopicPartition}};
     ///
     /// fn from_new_year(
     ///     consumer: &mut Consumer,
     ///     partition: &TopicPartition,
     /// ) -> Result<(), client::Error> {
-    ///     consumer.seek(partition, Place::Time(Timestamp(1_767_225_600_000)))
+    ///     consumer.seek(partition, OffsetSpec::Time(Timestamp(1_767_225_600_000)))
     /// }
     /// ```
     ///
@@ -165,8 +164,8 @@ impl Consumer {
         Ok(())
     }
 
-    /// Reads a partition on from where somebody left off: at an offset, behind a record of this
-    /// leader's epoch. If the log has lost that record meanwhile, it is noticed (KIP-320).
+    /// Seeks to `offset`, where `epoch` is the leader epoch of the preceding record, as in a
+    /// committed offset. Truncation of that record is detected (KIP-320).
     ///
     /// # Errors
     /// [`Error::NotAssigned`].
@@ -183,11 +182,12 @@ impl Consumer {
         Ok(())
     }
 
-    /// Hands out nothing of these partitions until they are resumed. They stay assigned and keep
-    /// their positions, and what was fetched of them as long as the memory isn't needed for others.
+    /// Stops returning records of these partitions until they are resumed. They stay assigned and
+    /// keep their positions. Their buffered records are kept unless other partitions need the
+    /// memory.
     ///
     /// # Errors
-    /// [`Error::NotAssigned`]; then none of them is paused.
+    /// [`Error::NotAssigned`], in which case no partition is paused.
     pub fn pause<'a>(
         &mut self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
@@ -195,10 +195,10 @@ impl Consumer {
         self.set_paused(partitions, true)
     }
 
-    /// Goes on with partitions that were paused, and with others as before.
+    /// Resumes paused partitions. Has no effect on those that are not paused.
     ///
     /// # Errors
-    /// [`Error::NotAssigned`]; then none of them is resumed.
+    /// [`Error::NotAssigned`], in which case no partition is resumed.
     pub fn resume<'a>(
         &mut self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
@@ -228,11 +228,11 @@ impl Consumer {
         Ok(())
     }
 
-    /// The offset of the next record that [`Consumer::poll`] returns of a partition, or one before
-    /// it that has no record; asks the broker where it isn't known yet.
+    /// The offset from which [`Consumer::poll`] continues in a partition. The next record may have
+    /// a higher offset if there is a gap. Queries the leader if the position is not yet known.
     ///
     /// # Errors
-    /// [`Error::NotAssigned`]; why it could not be found out within the cluster's `retry_for`.
+    /// [`Error::NotAssigned`], or if the lookup does not succeed within the cluster's `retry_for`.
     pub async fn position(&mut self, partition: &TopicPartition) -> Result<Offset, Error> {
         let deadline = after(Instant::now(), self.cluster.options().retry_for);
         loop {
@@ -249,8 +249,7 @@ impl Consumer {
         }
     }
 
-    /// The offsets of the next records, and the epochs of the leaders that appended those before
-    /// them, where they are known.
+    /// Each known position, with the leader epoch of the preceding record.
     pub(crate) fn positions(&self) -> impl Iterator<Item = (&TopicPartition, Offset, LeaderEpoch)> {
         self.assigned.iter().filter_map(|(at, assigned)| {
             let Point { offset, epoch } = assigned.next()?;
@@ -258,15 +257,14 @@ impl Consumer {
         })
     }
 
-    /// The end of what is replicated of a partition, by the last answer that brought news of it;
-    /// none before the first one.
+    /// A partition's high watermark in the latest Fetch response, or `None` before the first.
     #[must_use]
     pub fn high_watermark(&self, partition: &TopicPartition) -> Option<Offset> {
         Some(self.assigned.get(partition)?.watermarks?.high_watermark)
     }
 
-    /// How many offsets the position of a partition is behind the end that this consumer may read
-    /// to, by the last answer that brought news of it; none before the first one.
+    /// The distance from a partition's position to its high watermark, or to its last stable offset
+    /// with `read_committed`. `None` before the first Fetch response.
     #[must_use]
     pub fn lag(&self, partition: &TopicPartition) -> Option<i64> {
         let assigned = self.assigned.get(partition)?;
@@ -280,11 +278,12 @@ impl Consumer {
         Some((end.0 - next.offset.0).max(0))
     }
 
-    /// The first record of each partition at or after a time (milliseconds since 1970), where there
-    /// is one. The partitions needn't be assigned.
+    /// Looks up the first record at or after a timestamp in each partition. The partitions need not
+    /// be assigned.
     ///
     /// # Errors
-    /// A partition that doesn't exist; no leader that answers within the cluster's `retry_for`.
+    /// If a partition does not exist, or its leader does not respond within the cluster's
+    /// `retry_for`.
     pub async fn offsets_for_times(
         &self,
         times: impl IntoIterator<Item = (TopicPartition, Timestamp)>,
@@ -292,7 +291,7 @@ impl Consumer {
         self.find(times.into_iter().map(|(at, time)| (at, Place::Time(time)))).await
     }
 
-    /// Where each partition begins. The partitions needn't be assigned.
+    /// The log start offset of each partition. The partitions need not be assigned.
     ///
     /// # Errors
     /// As [`Consumer::offsets_for_times`].
@@ -303,8 +302,8 @@ impl Consumer {
         self.find_ends(partitions, Place::Beginning).await
     }
 
-    /// Where each partition ends: behind the last record that this consumer may read, be it there
-    /// yet or compacted away. The partitions needn't be assigned.
+    /// The end offset of each partition: the high watermark, or the last stable offset with
+    /// `read_committed`. The partitions need not be assigned.
     ///
     /// ```no_run
     /// use client::{Consumer, protocol::TopicPartition};
@@ -345,18 +344,18 @@ impl Consumer {
         admin.list_offsets(&places.collect(), self.options.isolation).await
     }
 
-    /// The next records: of each partition in the order of their offsets. Waits for some for a
-    /// while; then there are none. What has been fetched already is returned without waiting.
-    /// A call that is dropped loses nothing.
+    /// Returns the next records, in offset order within each partition. Buffered records are
+    /// returned at once; otherwise the call waits up to `at_most` and may return none. Cancel-safe.
     ///
     /// # Errors
-    /// What won't pass by itself, after all records of its partition that came before it have been
-    /// returned. Reading goes on with the next call, where it can.
+    /// A non-retriable error, once all earlier records of its partition have been returned. The
+    /// next call continues where possible.
     pub async fn poll(&mut self, at_most: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         let deadline = after(Instant::now(), at_most);
         loop {
             self.take_in_what_is_there();
-            // Others may always have records: they don't hold an error back.
+            // An error waits only for its own partition's records; busy partitions must not delay
+            // it.
             let assigned = &self.assigned;
             let waits = |at: &_| assigned.get(at).is_some_and(|at| at.is_ready() && !at.is_paused);
             if let Some(error) = self.errors.take(|at| !waits(at)) {
@@ -375,13 +374,12 @@ impl Consumer {
         }
     }
 
-    /// Ends the fetch sessions with the brokers. Those of a consumer that is dropped instead, or
-    /// that can't be ended within a request's timeout, take up a place at their broker until it
-    /// needs it for others.
+    /// Closes the fetch sessions, waiting at most one request timeout. Sessions that are not
+    /// closed, as when a consumer is dropped, stay in the broker's cache until they are evicted.
     pub async fn close(self) {
         let at_most = self.cluster.options().connection.request_timeout;
         if timeout(at_most, self.end_sessions()).await.is_err() {
-            tracing::debug!("fetch sessions are left to the brokers");
+            tracing::debug!("timed out closing fetch sessions");
         }
     }
 
@@ -390,7 +388,7 @@ impl Consumer {
         assigned.ok_or_else(|| Error::NotAssigned { partition: partition.clone() })
     }
 
-    /// Lets a partition have its turn, if it has something to hand out.
+    /// Adds a partition to the ready queue if it has records to return.
     fn stand_in_line(&mut self, partition: &TopicPartition) {
         if let Some(assigned) = self.assigned.get_mut(partition)
             && assigned.is_ready()
@@ -401,7 +399,7 @@ impl Consumer {
         }
     }
 
-    /// Hands out records, of one partition after the other.
+    /// Takes buffered records from the ready partitions in turn.
     fn take(&mut self) -> Vec<ConsumerRecord> {
         let ConsumerOptions { poll_records_max, batch_bytes_max, .. } = self.options;
         let mut records = Vec::new();

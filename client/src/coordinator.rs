@@ -1,4 +1,4 @@
-//! The broker that keeps a group: who it is (FindCoordinator), and a way to it.
+//! Discovery of a group's coordinator (FindCoordinator), and requests to it.
 
 use std::{
     pin::pin,
@@ -22,26 +22,26 @@ use crate::{
     warnings::Warnings,
 };
 
-/// A group's coordinator: the leader of one partition of `__consumer_offsets`, and so another broker
-/// every now and then. It's asked for when it isn't known.
+/// A group's coordinator: the leader of one partition of `__consumer_offsets`. Its broker id is
+/// looked up on demand and cached until an error suggests that it has moved.
 #[derive(Debug)]
 pub(crate) struct Coordinator {
     cluster: Cluster,
     group_id: GroupId,
     known: Mutex<Option<BrokerId>>,
     questions: Arc<Pool>,
-    /// Of there being none.
+    /// Limits the warnings about a missing coordinator.
     warnings: Mutex<Warnings>,
 }
 
 impl Coordinator {
-    /// Asks over these connections.
+    /// Creates a handle that sends its requests through `pool`.
     pub(crate) fn new(cluster: Cluster, questions: Arc<Pool>, group_id: GroupId) -> Self {
         Self { questions, known: Mutex::default(), warnings: Mutex::default(), cluster, group_id }
     }
 
-    /// Asks the coordinator something, with a function that returns the broker's error as an error.
-    /// One that says that it's another broker makes the next call look for it.
+    /// Runs `send` on a connection to the coordinator. `send` must turn error codes into errors, so
+    /// that the next call can rediscover a coordinator that has moved.
     pub(crate) async fn ask<T, F>(&self, question: impl FnOnce(Connection) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
@@ -57,8 +57,9 @@ impl Coordinator {
         result
     }
 
-    /// Asks for something that the broker may hold back for so long. While it does, others are asked now and then
-    /// whether it's still the coordinator: a machine that is off says nothing.
+    /// Sends a request that the coordinator may delay for up to `at_most`. Meanwhile, repeats
+    /// FindCoordinator periodically, because a coordinator that lost power never closes the
+    /// connection.
     pub(crate) async fn wait_for<R: Request>(
         &self,
         request: &R,
@@ -66,8 +67,9 @@ impl Coordinator {
     ) -> Result<R::Response, Error> {
         let asking = async {
             let id = self.find().await?;
-            // Answers come in order, so that what is held for minutes has a connection of its own. One that was idle
-            // since the last rebalance may be dead, which nobody would notice for as long.
+            // Responses arrive in order, so a request that may take minutes needs its own
+            // connection. Open a new one: a connection idle since the last rebalance may be dead
+            // without notice.
             let connection = Pool::new(self.cluster.clone()).connection(id).await?;
             let (version, patience) = (connection.version_of::<R>()?, connection.request_timeout());
             let timeout = at_most.saturating_add(patience);
@@ -94,7 +96,7 @@ impl Coordinator {
         result
     }
 
-    /// Takes in an error that may say that the coordinator is elsewhere, or out of reach.
+    /// Clears the cached coordinator if `error` suggests that it has moved or is unreachable.
     pub(crate) fn learn_from(&self, error: &Error) {
         use ErrorCode::{
             CoordinatorNotAvailable, LeaderNotAvailable, NotCoordinator, RequestTimedOut,
@@ -103,7 +105,7 @@ impl Coordinator {
             Error::Connect { .. } | Error::Disconnected { .. } => true,
             _ => matches!(
                 error.code(),
-                // What the pool says of a broker that has left the cluster is in the middle.
+                // The pool reports LEADER_NOT_AVAILABLE for a broker that left the cluster.
                 Some(
                     CoordinatorNotAvailable | LeaderNotAvailable | NotCoordinator | RequestTimedOut
                 )
@@ -111,7 +113,7 @@ impl Coordinator {
         };
         if is_elsewhere {
             *self.known() = None;
-            // Whoever has named it may not know better for long.
+            // The broker that named this coordinator may have stale metadata.
             self.cluster.doubt();
         }
     }
@@ -123,7 +125,7 @@ impl Coordinator {
         let asked = self.ask_who().await;
         self.tell_whether_found(asked.as_ref().err());
         let (id, endpoint) = asked?;
-        // It may have come back at another address.
+        // The broker may have restarted with another address.
         let is_there = |broker: &Broker| {
             broker.id == id && endpoint.as_ref().is_none_or(|at| *at == broker.endpoint)
         };
@@ -134,19 +136,19 @@ impl Coordinator {
         Ok(id)
     }
 
-    /// A group may wait for its coordinator for ever: somebody should know why.
+    /// Logs a rate-limited warning, because a group retries the lookup indefinitely.
     fn tell_whether_found(&self, failure: Option<&Error>) {
         let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
         match failure {
             None => warnings.end(),
             Some(error) if warnings.are_due() => {
-                tracing::warn!(group = %self.group_id, %error, "no coordinator found, still looking");
+                tracing::warn!(group = %self.group_id, %error, "cannot find the group coordinator; retrying");
             }
             Some(_) => {}
         }
     }
 
-    /// Asks any broker who it is, and where.
+    /// Sends FindCoordinator to any broker. Returns the coordinator's id and endpoint.
     async fn ask_who(&self) -> Result<(BrokerId, Option<Endpoint>), Error> {
         let key = self.group_id.as_str().to_owned();
         let request = FindCoordinatorRequest {

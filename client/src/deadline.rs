@@ -1,13 +1,13 @@
-//! Moments that may be as far away as an application likes.
+//! Deadline arithmetic that cannot overflow, whatever timeout an application passes.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// As good as never, and no clock ends before it.
+/// Longer than any real wait, yet small enough to add to any `Instant`.
 const FAR: Duration = Duration::from_hours(24 * 365 * 30);
 
-/// The moment so long after another one.
+/// `start + time`, with `time` capped at 30 years.
 pub(crate) fn after(start: Instant, time: Duration) -> Instant {
     start + time.min(FAR)
 }
@@ -17,7 +17,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_longest_time_has_an_end_too() {
+    async fn maximum_duration_does_not_overflow() {
         let now = Instant::now();
         assert!(after(now, Duration::MAX) > after(now, Duration::from_hours(24 * 365)));
         assert_eq!(after(now, Duration::from_secs(1)) - now, Duration::from_secs(1));

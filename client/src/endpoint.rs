@@ -1,26 +1,26 @@
-//! Where a broker listens, as people write it.
+//! Broker addresses in `host:port` form.
 
 use std::{fmt, str::FromStr};
 
-/// The port that brokers listen on unless they're told otherwise.
+/// Kafka's default port.
 pub const DEFAULT_PORT: u16 = 9092;
 
-/// A host and a port. Written `host:port`, `host` for Kafka's own port, or `[::1]:port`.
+/// A host and a port, written as `host:port`, `[::1]:port`, or `host` for [`DEFAULT_PORT`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Endpoint {
-    /// A name or an address, without brackets.
+    /// A host name or an IP address, without brackets.
     pub host: String,
     /// The TCP port.
     pub port: u16,
 }
 
-/// Text that is no endpoint.
+/// The error for text that is not a valid endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no address: write host:port, or [address]:port for IPv6")]
+#[error("invalid address {0:?}: expected host:port, or [address]:port for IPv6")]
 pub struct EndpointError(String);
 
 impl Endpoint {
-    /// A list as in `bootstrap.servers`: endpoints separated by commas.
+    /// Parses a comma-separated list, as in `bootstrap.servers`.
     ///
     /// ```
     /// use client::Endpoint;
@@ -32,7 +32,7 @@ impl Endpoint {
     /// ```
     ///
     /// # Errors
-    /// An element that is no endpoint, or none at all.
+    /// If the list is empty or an element is invalid.
     pub fn parse_list(text: &str) -> Result<Vec<Self>, EndpointError> {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
         let endpoints = parts.map(str::parse).collect::<Result<Vec<_>, _>>()?;
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_are_read_as_people_write_them() {
+    fn parses_names_default_ports_and_ipv6() {
         let list = Endpoint::parse_list("a:1, b ,[::1]:2,[fe80::1],").unwrap();
         let expected =
             [endpoint("a", 1), endpoint("b", 9092), endpoint("::1", 2), endpoint("fe80::1", 9092)];
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_endpoint_is_refused() {
+    fn rejects_invalid_endpoints() {
         for text in ["", ",", ":9092", "a:", "a:b", "a:70000", "[::1", "[::1]x", "::1", "[]:1"] {
             assert!(Endpoint::parse_list(text).is_err(), "{text}");
         }

@@ -1,4 +1,4 @@
-//! What can go wrong, and whether trying again may help.
+//! The client's error type, and which errors are retriable.
 
 use std::{fmt, io, ops::RangeInclusive, sync::Arc, time::Duration};
 
@@ -9,23 +9,22 @@ use protocol::{
 
 use crate::{frame::FrameError, serialization::Part};
 
-/// Why something was not done.
+/// An error from a client operation.
 ///
-/// [`Error::is_retriable`] says whether the same may succeed later, and [`Error::leaves_in_doubt`]
-/// whether it may have succeeded already. This library tries again by
-/// itself for as long as the options of the cluster, the producer or the consumer say; so an error
-/// that may pass has lasted that long when it's told. Cheap to clone: one broken connection fails
-/// everything that waits on it.
+/// [`Error::is_retriable`] reports whether a retry may succeed, and [`Error::leaves_in_doubt`]
+/// whether the operation may have taken effect. The library retries on its own within the limits of
+/// the cluster, producer or consumer options, so a retriable error has already persisted that long.
+/// Errors are cheap to clone, because one broken connection fails all of its pending requests.
 ///
 /// ```
 /// use client::{Error, protocol::ErrorCode};
 ///
-/// /// What to do about a record that wasn't sent.
+/// /// How to handle a failed send.
 /// fn advice(error: &Error) -> &'static str {
 ///     match error {
 ///         Error::RecordTooLarge { .. } => "make it smaller",
-///         _ if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => "ask for the right",
-///         _ if error.leaves_in_doubt() => "it may be there or not: look before you send it again",
+///         _ if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => "request access",
+///         _ if error.leaves_in_doubt() => "it may have been written: check before resending",
 ///         _ if error.is_retriable() => "send it again later",
 ///         _ => "don't send it again",
 ///     }
@@ -37,68 +36,66 @@ use crate::{frame::FrameError, serialization::Part};
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// No connection came about, so nothing was asked. The broker may be down or elsewhere; trying
-    /// again may help.
+    /// Connecting failed, so no request was sent. The broker may be down or have moved. Retriable.
     #[error("cannot connect to {address}: {source}")]
     Connect {
         /// `host:port`.
         address: Arc<str>,
-        /// What the network says.
+        /// The underlying I/O error.
         source: Arc<io::Error>,
     },
 
-    /// The connection ended before the answer came. What was asked may have been done or not.
-    /// Trying again may help, unless the broker broke the protocol.
+    /// The connection closed before the response arrived, so the request may have taken effect.
+    /// Retriable, unless the broker violated the protocol.
     #[error("connection to {address} is closed: {reason}")]
     Disconnected {
         /// `host:port`.
         address: Arc<str>,
-        /// Why it ended.
+        /// Why the connection closed.
         reason: Disconnect,
     },
 
-    /// The broker has no version of this API that this client speaks. Only another release of
-    /// either helps.
+    /// The broker and the client have no version of this API in common. One of them must be
+    /// upgraded.
     #[error("{address} serves no version of {api:?} within {}..={}", .ours.start(), .ours.end())]
     UnsupportedVersion {
         /// `host:port`.
         address: Arc<str>,
         /// The API.
         api: ApiKey,
-        /// The versions that were wanted.
+        /// The versions that the client can use.
         ours: RangeInclusive<i16>,
     },
 
-    /// The answer is no message. What was asked may have been done; asked again, the broker would
-    /// answer the same.
-    #[error("{address} answered {message} version {version} in bytes that are none: {source}")]
+    /// The response could not be decoded. The request may have taken effect. Not retriable.
+    #[error("malformed {message} v{version} from {address}: {source}")]
     Malformed {
         /// `host:port`.
         address: Arc<str>,
-        /// What was expected.
+        /// The name of the expected message.
         message: &'static str,
-        /// At which version.
+        /// The API version.
         version: i16,
-        /// What is wrong with it.
+        /// The decoding error.
         source: DecodeError,
     },
 
-    /// The broker answered with an error. Whether it may pass is the code's to say.
+    /// The broker responded with an error code, which determines whether the error is retriable.
     #[error("{subject}: {code}{}", Colon(.message.as_deref()))]
     Answer {
-        /// What it was about: an API, a topic, a partition.
+        /// The API, topic, partition or other resource that the error concerns.
         subject: Arc<str>,
-        /// Kafka's error.
+        /// Kafka's error code.
         code: ErrorCode,
-        /// What the broker says besides.
+        /// The broker's error message, if any.
         message: Option<Arc<str>>,
     },
 
-    /// A record wasn't acknowledged in time. It may have been appended or not, so whoever sends it
-    /// again may have it twice.
+    /// A record was not acknowledged within the delivery timeout. It may have been appended, so
+    /// resending it may create a duplicate.
     #[error("{partition}: not acknowledged within {after:?}{}", Colon(.last.as_deref()))]
     DeliveryTimedOut {
-        /// Where it was to go.
+        /// The record's partition.
         partition: TopicPartition,
         /// The delivery timeout.
         after: Duration,
@@ -106,39 +103,39 @@ pub enum Error {
         last: Option<Box<Self>>,
     },
 
-    /// A record is larger than the producer's options let a request be. It wasn't sent, and won't
-    /// be.
-    #[error("record of up to {size} bytes, at most {max} are sent at once")]
+    /// A record exceeds the producer's request or buffer size. It was not sent.
+    #[error("record of up to {size} bytes exceeds the limit of {max} bytes")]
     RecordTooLarge {
-        /// The most that it can take, in bytes.
+        /// An upper bound of the record's encoded size, in bytes.
         size: usize,
-        /// What there is room for.
+        /// The limit, in bytes.
         max: usize,
     },
 
-    /// A record found no room: what was sent before is not acknowledged fast enough. It wasn't sent;
-    /// later there may be room.
-    #[error("no room for another record within {after:?}")]
+    /// The producer's buffer stayed full because earlier records were not acknowledged fast enough.
+    /// The record was not sent. Retriable.
+    #[error("producer buffer still full after {after:?}")]
     BufferFull {
-        /// How long it waited.
+        /// How long the call waited.
         after: Duration,
     },
 
-    /// The broker sent records that are none: damaged ones, or of a format that this client doesn't
-    /// know. They stay so; a consumer can only seek to what is behind them.
-    #[error("{partition}: bad batch at or after offset {offset}: {source}")]
+    /// A fetched batch is corrupt or has an unknown format. Fetching it again does not help; the
+    /// consumer must seek past it.
+    #[error("{partition}: corrupt batch at or after offset {offset}: {source}")]
     Corrupt {
-        /// Where they are.
+        /// The partition.
         partition: TopicPartition,
-        /// From where on they were asked for.
+        /// The fetch offset.
         offset: Offset,
-        /// What is wrong with them.
+        /// The defect in the batch.
         source: Arc<BatchError>,
     },
 
-    /// The partition has no record at the position, and the reset policy is to say so. The consumer
-    /// stays there until it's told to seek.
-    #[error("{partition}: no offset {offset}")]
+    /// The position is outside the log and the reset policy is
+    /// [`OffsetReset::None`](crate::OffsetReset::None). The consumer keeps the position until the
+    /// application seeks.
+    #[error("{partition}: offset {offset} is out of range")]
     OffsetOutOfRange {
         /// The partition.
         partition: TopicPartition,
@@ -146,75 +143,74 @@ pub enum Error {
         offset: Offset,
     },
 
-    /// The partition has lost records that this consumer has read, by an unclean election for one,
-    /// and the reset policy is to say so (KIP-320).
-    #[error("{partition}: what was read before offset {offset} in epoch {leader_epoch} is lost")]
+    /// Records that this consumer has read were truncated, for example by an unclean election, and
+    /// there is no reset policy (KIP-320).
+    #[error("{partition}: log truncated below offset {offset} of leader epoch {leader_epoch}")]
     LogTruncated {
         /// The partition.
         partition: TopicPartition,
         /// The position.
         offset: Offset,
-        /// The epoch of the leader that appended the last record before it.
+        /// The leader epoch of the last record before the position.
         leader_epoch: LeaderEpoch,
-        /// Where the log parts from what was read: the epoch there, and the first offset that isn't
-        /// the same. None where the broker doesn't know.
+        /// The divergence point: the last common epoch and the first offset that differs. `None` if
+        /// the broker cannot determine it.
         diverging: Option<(LeaderEpoch, Offset)>,
     },
 
-    /// The partition isn't assigned to this consumer: a mistake of the caller's.
+    /// The caller passed a partition that is not assigned to this consumer.
     #[error("{partition} is not assigned")]
     NotAssigned {
         /// The partition.
         partition: TopicPartition,
     },
 
-    /// A codec couldn't make bytes of a key or a value, or couldn't read them. It won't another
-    /// time: the data or the codec is not the topic's.
-    #[error("topic {topic}: not a {part} of this codec: {source}")]
+    /// A codec failed to serialize or deserialize a key or value. Not retriable.
+    #[error("topic {topic}: cannot serialize or deserialize the {part}: {source}")]
     Serialization {
         /// The record's topic.
         topic: TopicName,
-        /// The key or the value.
+        /// Whether the key or the value failed.
         part: Part,
-        /// What the codec says.
+        /// The codec's error.
         source: Arc<dyn std::error::Error + Send + Sync>,
     },
 
-    /// The client was dropped first. What it was to do may have been done or not.
+    /// The client was dropped before the operation completed. It may have taken effect.
     #[error("the client was closed")]
     Closed,
 }
 
-/// Why a connection ended.
+/// Why a connection closed.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Disconnect {
-    /// The broker closed it.
+    /// The broker closed the connection.
     #[error("closed by the broker")]
     ByPeer,
-    /// A request wasn't answered in time. Answers come in order, so nothing behind it would be.
-    #[error("{api:?} was not answered within {after:?}")]
+    /// A request timed out. Responses arrive in order, so all later requests are blocked too.
+    #[error("{api:?} request timed out after {after:?}")]
     TimedOut {
-        /// What was asked.
+        /// The request's API.
         api: ApiKey,
         /// The request's timeout.
         after: Duration,
     },
-    /// The network failed.
+    /// A network error.
     #[error("{0}")]
     Io(Arc<io::Error>),
-    /// The broker sent no frame.
+    /// The broker sent an invalid frame.
     #[error("{0}")]
     Frame(Arc<FrameError>),
-    /// The broker sent a response without header.
-    #[error("response without header: {0}")]
+    /// The response header could not be decoded.
+    #[error("malformed response header: {0}")]
     Header(DecodeError),
-    /// The broker answered what wasn't asked, or out of order.
-    #[error("answer {received} where {expected:?} was next")]
+    /// A response had an unexpected correlation id.
+    #[error("response has correlation id {received}, expected {expected:?}")]
     OutOfOrder {
-        /// The request whose answer was due; none when there was no request.
+        /// The correlation id of the oldest request in flight, if any.
         expected: Option<CorrelationId>,
-        /// What came.
+        /// The correlation id of the response.
         received: CorrelationId,
     },
 }
@@ -223,7 +219,7 @@ impl From<FrameError> for Disconnect {
     fn from(error: FrameError) -> Self {
         match error {
             FrameError::Io(error) => Self::from(error),
-            // It ended in the middle of an answer, as brokers do that are killed.
+            // The stream ended inside a response, as happens when a broker is killed.
             FrameError::Truncated { .. } => Self::ByPeer,
             other => Self::Frame(Arc::new(other)),
         }
@@ -237,13 +233,13 @@ impl From<io::Error> for Disconnect {
 }
 
 impl Error {
-    /// Whether the same may succeed later, perhaps at another broker. It doesn't say that the first
-    /// attempt has had no effect.
+    /// Whether a retry may succeed, possibly on another broker. The failed attempt may still have
+    /// taken effect: see [`Error::leaves_in_doubt`].
     #[must_use]
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Connect { .. } => true,
-            // A peer that breaks the protocol will break it again.
+            // A protocol violation would happen again.
             Self::Disconnected { reason, .. } => matches!(
                 reason,
                 Disconnect::ByPeer | Disconnect::TimedOut { .. } | Disconnect::Io(_)
@@ -263,8 +259,8 @@ impl Error {
         }
     }
 
-    /// Whether what was asked may have been done, or may yet be done, in spite of the error. Where it
-    /// doesn't, it's certain that nothing was done.
+    /// Whether the operation may have taken effect, or still may, despite the error. If false, it
+    /// certainly had no effect.
     ///
     /// ```
     /// use client::Error;
@@ -284,7 +280,7 @@ impl Error {
             | Self::Malformed { .. }
             | Self::DeliveryTimedOut { .. }
             | Self::Closed => true,
-            // A leader or a controller may be deposed, or a topic deleted, between doing and answering.
+            // Leadership may move, or a topic be deleted, between the write and the response.
             Self::Answer { code, .. } => matches!(
                 code,
                 KafkaStorageError
@@ -297,12 +293,12 @@ impl Error {
                     | UnknownTopicOrPartition
                     | Other(_)
             ),
-            // Nothing was asked, or it was a question.
+            // No request was sent, or the request was read-only.
             _ => false,
         }
     }
 
-    /// Kafka's error, where the broker gave one.
+    /// Kafka's error code, if the broker returned one.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
@@ -311,7 +307,7 @@ impl Error {
         }
     }
 
-    /// Whether what is known of a topic may have caused it.
+    /// Whether stale topic metadata may have caused the error.
     pub(crate) fn is_of_stale_metadata(&self) -> bool {
         use ErrorCode::{
             FencedLeaderEpoch, InconsistentTopicId, KafkaStorageError, LeaderNotAvailable,
@@ -334,7 +330,7 @@ impl Error {
         )
     }
 
-    /// Turns a code into a result: the error says what it was about.
+    /// Converts an error code into a result whose error names `subject`.
     pub(crate) fn check(
         code: ErrorCode,
         subject: impl fmt::Display,
@@ -343,7 +339,7 @@ impl Error {
         if code.is_none() { Ok(()) } else { Err(Self::answer(code, subject, message)) }
     }
 
-    /// A broker's error, and what it was about.
+    /// Creates the error for a broker's error code about `subject`.
     pub(crate) fn answer(
         code: ErrorCode,
         subject: impl fmt::Display,
@@ -353,7 +349,7 @@ impl Error {
     }
 }
 
-/// Prints what follows a colon, or nothing.
+/// Displays `: text`, or nothing for `None`.
 struct Colon<'a, T: ?Sized>(Option<&'a T>);
 
 impl<T: fmt::Display + ?Sized> fmt::Display for Colon<'_, T> {

@@ -1,7 +1,7 @@
-//! A broker for tests: in memory, of one node, with faults on demand.
+//! An in-memory, single-node fake broker with fault injection, for tests.
 //!
-//! It keeps what is produced and gives it back, knows batches of idempotent producers again, and has
-//! the brokers' own coordinator of groups. It is no model of a broker in anything else.
+//! It stores and serves produced batches, deduplicates those of idempotent producers, and runs the
+//! real group coordinator. It models nothing else of a broker.
 
 mod administration;
 mod fetch;
@@ -37,20 +37,20 @@ use crate::{
     endpoint::Endpoint,
 };
 
-/// What happens to the next batch that is produced.
+/// A fault to inject for the next produced batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Fault {
-    /// Nothing: so that a fault hits a later one.
+    /// No fault. Delays the following faults by one batch.
     None,
-    /// It's answered with an error.
+    /// Rejects the batch with this error code.
     Refuse(ErrorCode),
-    /// It's lost, and the connection with it.
+    /// Drops the batch and closes the connection.
     LoseRequest,
-    /// It's appended, but the connection is lost before the answer.
+    /// Appends the batch, then closes the connection without responding.
     LoseAnswer,
 }
 
-/// The broker. Clones are the same one.
+/// The fake broker. Clones share its state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FakeBroker(Arc<Mutex<State>>);
 
@@ -118,12 +118,12 @@ impl FakeBroker {
         self.state().produce_faults.extend(faults);
     }
 
-    /// Takes no larger batches.
+    /// Rejects batches larger than `bytes_max`.
     pub(crate) fn limit_batches(&self, bytes_max: usize) {
         self.state().batch_bytes_max = Some(bytes_max);
     }
 
-    /// Reads such requests, and does nothing with them.
+    /// Drops requests of this API without responding.
     pub(crate) fn ignore(&self, api: Option<ApiKey>) {
         self.state().ignored = api;
     }
@@ -132,7 +132,7 @@ impl FakeBroker {
         self.state().fetch_errors.extend(errors);
     }
 
-    /// Opens fetch sessions from now on.
+    /// Enables fetch sessions.
     pub(crate) fn open_fetch_sessions(&self) {
         self.state().has_fetch_sessions = true;
     }
@@ -145,22 +145,22 @@ impl FakeBroker {
         self.state().fetch_sessions.sessions().len()
     }
 
-    /// The fetches that came since the last call.
+    /// The Fetch requests received since the last call.
     pub(crate) fn take_fetch_requests(&self) -> Vec<FetchRequest> {
         std::mem::take(&mut self.state().fetch_requests)
     }
 
-    /// How often somebody asked where an epoch ended.
+    /// The number of OffsetForLeaderEpoch requests received.
     pub(crate) fn epoch_requests(&self) -> u32 {
         self.state().epoch_requests
     }
 
-    /// Is an older broker.
+    /// Caps the advertised version of an API, like an older broker.
     pub(crate) fn limit_version(&self, api: ApiKey, max: i16) {
         self.state().versions_max.insert(api as i16, max);
     }
 
-    /// Elects a new leader, whose log ends no later than here.
+    /// Bumps the leader epoch and truncates the log to `end`.
     pub(crate) fn elect(&self, at: &TopicPartition, end: i64) {
         let mut state = self.state();
         let log = state.logs.get_mut(at).unwrap();
@@ -169,22 +169,22 @@ impl FakeBroker {
         log.end = log.end.min(end);
     }
 
-    /// Takes a partition's leader away, or gives it one again.
+    /// Sets whether Metadata reports the partition as leaderless.
     pub(crate) fn set_leaderless(&self, at: &TopicPartition, is_leaderless: bool) {
         self.state().logs.get_mut(at).unwrap().is_leaderless = is_leaderless;
     }
 
-    /// Gives topics ids that they don't have, as a broker that hasn't heard of a deletion.
+    /// Makes Metadata report wrong topic ids, like a broker that missed a topic's re-creation.
     pub(crate) fn tell_of_old_topics(&self, tells: bool) {
         self.state().tells_of_old_topics = tells;
     }
 
-    /// Refuses connections, and ends those that are used.
+    /// While down, the broker refuses new connections and closes open ones on their next request.
     pub(crate) fn set_down(&self, is_down: bool) {
         self.state().is_down = is_down;
     }
 
-    /// Forgets what is before an offset.
+    /// Advances the log start offset.
     pub(crate) fn delete_before(&self, at: &TopicPartition, offset: i64) {
         let mut state = self.state();
         let log = state.logs.get_mut(at).unwrap();

@@ -1,48 +1,48 @@
-//! Frames: four bytes of size, then that many bytes. Requests and responses travel in them.
+//! Kafka's framing of requests and responses: a four-byte size followed by that many bytes.
 
 use std::io::{self, IoSlice};
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// How much is allocated ahead of the bytes that arrive, at first: a length that lies costs its
-/// reader this much, not what it claims. Beyond it the buffer doubles with what has arrived. A peer
-/// that has sent a larger frame is believed as much the next time.
+/// The most that is allocated before a frame's bytes arrive, so a false size costs no more than
+/// this. Beyond it, the buffer doubles as data arrives. Once a connection has delivered a larger
+/// frame, that frame's size becomes its limit.
 pub const RESERVED_BYTES_MAX: usize = 1 << 20;
 
-/// How many slices one write is given: what Linux takes at most (`IOV_MAX`).
+/// The maximum number of slices in one vectored write: Linux's `IOV_MAX`.
 const SLICES_PER_WRITE_MAX: usize = 1024;
 
 const SIZE_BYTES: usize = 4;
 
-/// Why there is no next frame.
+/// An error while reading a frame.
 #[derive(Debug, thiserror::Error)]
 pub enum FrameError {
-    /// The size is below zero.
+    /// The size is negative.
     #[error("negative frame size {0}")]
     Negative(i32),
     /// The size is above the limit.
-    #[error("frame of {size} bytes, at most {max} are taken")]
+    #[error("frame of {size} bytes exceeds the limit of {max} bytes")]
     Oversized {
-        /// Bytes that the frame claims.
+        /// The declared size, in bytes.
         size: usize,
-        /// Bytes that are taken.
+        /// The limit, in bytes.
         max: usize,
     },
     /// The stream ended within a frame.
     #[error("the stream ended within a frame, after {have} of {size} bytes")]
     Truncated {
-        /// Bytes of the body that arrived.
+        /// The number of body bytes received.
         have: usize,
-        /// Bytes that the frame claims; 0 where its size hadn't arrived either.
+        /// The declared size, or 0 if the size itself was incomplete.
         size: usize,
     },
-    /// The stream failed.
+    /// An I/O error.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-/// Reads frames from one stream, one after the other, each into one buffer of its own.
+/// Reads consecutive frames from one stream, each into its own buffer.
 ///
 /// ```
 /// use bytes::Bytes;
@@ -61,20 +61,20 @@ pub enum FrameError {
 /// # }
 /// ```
 ///
-/// It owns what has arrived of the next frame, so that dropping a read loses no byte; and it owns
-/// no buffer while nothing has, so that an idle connection costs none.
+/// The reader keeps a partly received frame, so a cancelled read loses no bytes. Between frames it
+/// holds no buffer, so idle connections cost no memory.
 #[derive(Debug)]
 pub struct FrameReader {
     size_max: usize,
     size_bytes: [u8; SIZE_BYTES],
     size_have: usize,
     body: BytesMut,
-    /// What may be allocated ahead of the bytes: as much as the largest frame took.
+    /// The allocation limit ahead of received bytes. Grows to the largest frame received.
     reserved_max: usize,
 }
 
 impl FrameReader {
-    /// A reader that refuses frames whose body is larger than `size_max` bytes.
+    /// Creates a reader that rejects frames whose body exceeds `size_max` bytes.
     #[must_use]
     pub fn new(size_max: usize) -> Self {
         Self {
@@ -86,19 +86,19 @@ impl FrameReader {
         }
     }
 
-    /// Whether nothing of the next frame has arrived. A peer may take its time between frames; one
-    /// that pauses within a frame is slow or broken.
+    /// Whether no byte of the next frame has arrived. A pause between frames is normal; a pause
+    /// inside a frame indicates a slow or broken peer.
     #[must_use]
     pub fn is_between_frames(&self) -> bool {
         self.size_have == 0
     }
 
-    /// The next frame's body, or `None` when the stream ended before it began.
+    /// The next frame's body, or `None` if the stream ended between frames.
     ///
     /// Cancel-safe: a dropped call is continued by the next one.
     ///
     /// # Errors
-    /// Any [`FrameError`]. The stream has no further frame then.
+    /// Any [`FrameError`]. The stream is unusable afterwards.
     pub async fn next<S>(&mut self, stream: &mut S) -> Result<Option<Bytes>, FrameError>
     where
         S: AsyncRead + Unpin + ?Sized,
@@ -153,14 +153,14 @@ where
     FrameReader::new(size_max).next(stream).await
 }
 
-/// Writes one frame whose body is these chunks, and flushes it. Not cancel-safe: a stream that was
-/// left within a frame is of no more use.
+/// Writes `chunks` as one frame and flushes the stream. Not cancel-safe: a partly written frame
+/// makes the stream unusable.
 ///
 /// # Errors
-/// What the stream says.
+/// Any I/O error from the stream.
 ///
 /// # Panics
-/// When the chunks are 2 GiB or more.
+/// If the chunks total 2 GiB or more.
 pub async fn write_frame<S>(stream: &mut S, chunks: &[Bytes]) -> io::Result<()>
 where
     S: AsyncWrite + Unpin + ?Sized,

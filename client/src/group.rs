@@ -1,8 +1,8 @@
-//! Reads topics together with others: a member of a consumer group.
+//! The consumer as a member of a consumer group.
 //!
-//! The group's coordinator, one of the brokers, keeps who is a member and how far the group has read.
-//! The members share out the partitions among themselves, by an [`assignor`](crate::assignor), or the
-//! coordinator does: see [`GroupProtocol`].
+//! The group coordinator, one of the brokers, tracks the members and the committed offsets.
+//! Partitions are assigned either by the group leader, using an [`assignor`](crate::assignor), or
+//! by the coordinator: see [`GroupProtocol`].
 
 mod commits;
 pub(crate) mod consumer_protocol;
@@ -53,16 +53,16 @@ pub use self::{
     rebalance::{Rebalance, RebalanceListener, Told},
 };
 
-/// Reads its part of some topics, and goes on where the group left off.
+/// A consumer that shares its subscribed topics with a group and resumes from committed offsets.
 ///
-/// A task keeps the member in its group while the application works; what comes and goes takes effect
-/// within [`GroupConsumer::poll`]. An application that doesn't poll for `max_poll_interval` is taken
-/// for stuck, and its partitions go to others.
+/// A background task sends heartbeats. Assignment changes take effect only inside
+/// [`GroupConsumer::poll`]. If the application does not poll within `max_poll_interval`, the member
+/// leaves the group and its partitions are reassigned.
 ///
 /// # At least once
 ///
-/// With automatic commits, which is the default, each poll takes the records of the one before for
-/// done. Whoever commits by hand says so itself. After a crash, what wasn't committed is read again.
+/// With auto-commit, the default, each poll treats the previous poll's records as processed.
+/// Otherwise, commit after processing. After a crash, uncommitted records are consumed again.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -85,7 +85,7 @@ pub use self::{
 ///
 /// # At most once
 ///
-/// What is committed before it's worked on is never read again, done or not.
+/// Commit before processing. Records are then never consumed again, even if processing fails.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -110,42 +110,45 @@ pub struct GroupConsumer {
     shared: Arc<Shared>,
     consumer: Consumer,
     task: Task,
-    /// Whether the group may want something of the application.
+    /// Whether an assignment change may be pending.
     has_news: bool,
-    /// When to commit without being told.
+    /// The time of the next auto-commit.
     commits_at: Instant,
-    /// The commit before partitions are given up, while it's under way.
+    /// The commit in flight before a revocation.
     last_commit: Option<BoxFuture<'static, Result<(), Error>>>,
 }
 
-/// What the consumer shares with the member's task.
+/// State shared by the consumer and its membership task.
 struct Shared {
     cluster: Cluster,
     options: Arc<GroupOptions>,
     coordinator: Coordinator,
     membership: Mutex<Membership>,
-    /// Told when the task has something new to do.
+    /// Wakes the membership task.
     work: Notify,
-    /// Told when the application's side may have.
+    /// Wakes `poll` when the membership state has changed.
     news: Notify,
 }
 
-/// Ends with its consumer.
+/// The membership task, aborted on drop.
 struct Task {
     handle: JoinHandle<()>,
-    /// Why it has ended: a handle says so only once.
+    /// The task's result, kept because a `JoinHandle` yields it only once.
     end: Option<Result<(), JoinError>>,
 }
 
 impl Task {
-    /// Never, but for a panic within an application's own function, such as its assignor: that is for the application.
+    /// Never returns. If the task panics in application code, such as an assignor, panics in the
+    /// caller too.
     async fn failed(&mut self) -> Infallible {
         if self.end.is_none() {
             self.end = Some((&mut self.handle).await);
         }
         match &self.end {
-            Some(Err(error)) if error.is_panic() => panic!("a group's member has ended: {error}"),
-            // The runtime ends.
+            Some(Err(error)) if error.is_panic() => {
+                panic!("group membership task panicked: {error}")
+            }
+            // The runtime is shutting down.
             _ => pending().await,
         }
     }
@@ -158,11 +161,11 @@ impl Drop for Task {
 }
 
 impl GroupConsumer {
-    /// A member to be, with connections of its own. It joins its group with the first
-    /// [`GroupConsumer::poll`] after it has subscribed to something.
+    /// Creates a consumer with its own connections. It joins the group in the first
+    /// [`GroupConsumer::poll`] after subscribing.
     ///
     /// # Panics
-    /// Outside a tokio runtime.
+    /// If called outside a tokio runtime.
     #[must_use]
     pub fn new(cluster: Cluster, options: GroupOptions) -> Self {
         let consumer = Consumer::new(cluster.clone(), options.consumer.clone());
@@ -194,14 +197,13 @@ impl GroupConsumer {
         }
     }
 
-    /// Says which topics to read from now on, in place of those before. Those that don't exist yet
-    /// are read once they do.
+    /// Replaces the subscription. Topics that do not exist yet are consumed once they are created.
     pub fn subscribe<T: Into<TopicName>>(&mut self, topics: impl IntoIterator<Item = T>) {
         self.set_subscription(Subscription::Names(topics.into_iter().map(Into::into).collect()));
     }
 
-    /// Reads all topics whose names match from now on, also those that are created later. The
-    /// brokers' own topics don't count.
+    /// Subscribes to all topics that `matches` accepts, including future ones. Internal topics are
+    /// excluded.
     ///
     /// ```no_run
     /// # fn example(mut consumer: client::GroupConsumer) {
@@ -215,15 +217,15 @@ impl GroupConsumer {
         self.set_subscription(Subscription::Matching(Arc::new(matches)));
     }
 
-    /// The same with a pattern in RE2's notation, which the coordinator matches with whole names.
+    /// Subscribes to an RE2 pattern, which the coordinator matches against whole topic names.
     ///
     /// # Panics
-    /// In the classic protocol, whose coordinator knows nothing of topics.
+    /// With the classic protocol, in which the coordinator does not resolve subscriptions.
     pub fn subscribe_pattern(&mut self, pattern: impl Into<String>) {
         self.set_subscription(Subscription::Pattern(pattern.into()));
     }
 
-    /// Reads nothing from now on, and leaves the group with the next poll.
+    /// Clears the subscription. The member leaves the group in the next poll.
     pub fn unsubscribe(&mut self) {
         self.set_subscription(Subscription::Names(BTreeSet::new()));
     }
@@ -234,23 +236,22 @@ impl GroupConsumer {
         self.shared.work.notify_one();
     }
 
-    /// Who this member is to its group, for whoever commits offsets in its name.
+    /// The member's identity and generation, for committing offsets on its behalf.
     #[must_use]
     pub fn group_metadata(&self) -> GroupMetadata {
         self.shared.membership().metadata().clone()
     }
 
-    /// The next records of its partitions, as [`Consumer::poll`]; the records of the poll before
-    /// count as done, where commits are automatic. Here the application's listener is called, and
-    /// partitions come and go. A call that is dropped loses nothing.
+    /// Returns the next records, like [`Consumer::poll`]. With auto-commit, treats the previous
+    /// poll's records as processed. Assignment changes are applied, and the listener is called,
+    /// inside this call. Cancel-safe.
     ///
     /// # Errors
-    /// As [`Consumer::poll`]; what keeps the member from joining and won't pass by itself, such as
-    /// [`FencedInstanceId`] where another one uses its instance id, or
-    /// [`GroupAuthorizationFailed`]: another poll joins again.
+    /// As [`Consumer::poll`], or a non-retriable group error, such as [`FencedInstanceId`] if
+    /// another member uses the instance id, or [`GroupAuthorizationFailed`]. The next poll rejoins.
     ///
     /// # Panics
-    /// After a panic in what the application has said of topics or assignors: its member is no more.
+    /// If the application's topic matcher or assignor has panicked in the membership task.
     ///
     /// [`FencedInstanceId`]: protocol::ErrorCode::FencedInstanceId
     /// [`GroupAuthorizationFailed`]: protocol::ErrorCode::GroupAuthorizationFailed
@@ -266,7 +267,7 @@ impl GroupConsumer {
                 self.has_news = false;
             }
             let left = deadline.saturating_duration_since(Instant::now());
-            // A long poll isn't stuck: it says so often enough.
+            // Wake up in time to reset the poll timer during a long poll.
             let wait = left.min(self.shared.options.max_poll_interval / 2);
             select! {
                 biased;
@@ -284,19 +285,20 @@ impl GroupConsumer {
 
     fn say_it_polls(&mut self) -> Result<(), Error> {
         if self.shared.membership().polled(Instant::now())? {
-            // Its partitions aren't its own any more, whether or not a step told so.
+            // The member was inactive and may have lost its partitions without a notification.
             self.has_news = true;
             self.shared.work.notify_one();
         }
         Ok(())
     }
 
-    /// Commits, where that is automatic, gives up its partitions, and leaves the group, so that the
-    /// others needn't wait for its session to end. A static member keeps its place for as long
-    /// (KIP-345). A consumer that is dropped does none of this. Each thing may take a request's timeout.
+    /// Commits if auto-commit is on, revokes the partitions and leaves the group, so that the other
+    /// members need not wait for the session timeout. A static member keeps its assignment until
+    /// that timeout (KIP-345). Dropping the consumer does none of this. Each step may take one
+    /// request timeout.
     ///
     /// # Errors
-    /// The listener's, or why the last offsets could not be committed.
+    /// If the final commit or the listener fails.
     pub async fn close(mut self) -> Result<(), Error> {
         let at_most = self.shared.cluster.options().connection.request_timeout;
         self.forget_what_was_only_begun();
@@ -307,14 +309,14 @@ impl GroupConsumer {
                 Ok(result) => result,
                 Err(_) => Err(self.timed_out()),
             });
-        // What the application commits now may have to wait for the group's next generation.
+        // Keep the task running: a commit in the listener may have to wait for the next generation.
         let told = self.give_up_all().await;
         self.task.handle.abort();
-        let left = self.shared.membership().leave("it closes");
+        let left = self.shared.membership().leave("the consumer is being closed");
         if let Step::Leave(farewell) = left {
             let leaving = self.shared.coordinator.ask(async |to| farewell.say(&to).await);
             if !matches!(timeout(at_most, leaving).await, Ok(Ok(_))) {
-                tracing::debug!(group = %self.shared.options.group_id, "left without a word");
+                tracing::debug!(group = %self.shared.options.group_id, "failed to leave the group");
             }
         }
         self.consumer.close().await;

@@ -1,7 +1,7 @@
-//! What this client knows of the cluster: brokers, topics, and who leads each partition.
+//! The client's cache of brokers, topics and partition leaders.
 //!
-//! Pure. What is known never goes back: a broker that is behind may answer with a leader that was
-//! deposed since, and its lower epoch gives it away.
+//! The cache does no I/O. It never regresses: a lagging broker may report a former leader, which is
+//! ignored because its leader epoch is lower.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -16,52 +16,52 @@ use crate::endpoint::Endpoint;
 /// A broker of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broker {
-    /// Its `node.id`.
+    /// The broker's `node.id`.
     pub id: BrokerId,
-    /// Where clients reach it.
+    /// The broker's advertised address.
     pub endpoint: Endpoint,
-    /// Its `broker.rack`.
+    /// The broker's `broker.rack`.
     pub rack: Option<String>,
 }
 
 /// A topic of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
-    /// Its name.
+    /// The topic name.
     pub name: TopicName,
-    /// Its id; none from brokers that don't tell.
+    /// The topic id, or `None` if the broker does not support topic ids.
     pub id: Option<TopicId>,
-    /// Whether it's the brokers' own.
+    /// Whether the topic is internal, like `__consumer_offsets`.
     pub is_internal: bool,
-    /// Its partitions, 0 and up.
+    /// The partitions, by index.
     pub partitions: BTreeMap<PartitionIndex, Partition>,
 }
 
 /// A partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// Who leads it, if anyone does.
+    /// The leader, if there is one.
     pub leader: Option<BrokerId>,
-    /// How often that changed; -1 from brokers that don't tell.
+    /// The leader epoch, or -1 if the broker does not report it.
     pub leader_epoch: LeaderEpoch,
-    /// Who has a copy, the preferred leader first.
+    /// The replicas, with the preferred leader first.
     pub replicas: Vec<BrokerId>,
-    /// Who has all of it.
+    /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
-    /// Whose copy can't be reached.
+    /// The replicas that are offline.
     pub offline_replicas: Vec<BrokerId>,
 }
 
-/// Who leads a partition.
+/// A partition's leader and leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leader {
-    /// The broker.
+    /// The leader's broker id.
     pub id: BrokerId,
-    /// In which epoch.
+    /// The leader epoch.
     pub epoch: LeaderEpoch,
 }
 
-/// The cluster as it was last heard of.
+/// The latest known cluster metadata.
 #[derive(Debug, Default)]
 pub struct MetadataCache {
     cluster_id: Option<String>,
@@ -74,7 +74,7 @@ pub struct MetadataCache {
 struct Entry {
     topic: Arc<Topic>,
     learnt_at: Instant,
-    /// Somebody met an error that says so.
+    /// Set when an error showed that the entry is out of date.
     is_stale: bool,
 }
 
@@ -97,20 +97,20 @@ impl MetadataCache {
         &self.brokers
     }
 
-    /// A topic, if what is known of it is not stale and no older than `age_max`.
+    /// A topic, unless it is stale or older than `age_max`.
     #[must_use]
     pub fn topic(&self, name: &TopicName, now: Instant, age_max: Duration) -> Option<&Arc<Topic>> {
         self.topic_and_age(name, now).filter(|(_, age)| *age <= age_max).map(|(topic, _)| topic)
     }
 
-    /// A topic, if what is known of it is not stale, and how long ago it was heard of.
+    /// A topic and the time since its last update, unless it is stale.
     #[must_use]
     pub fn topic_and_age(&self, name: &TopicName, now: Instant) -> Option<(&Arc<Topic>, Duration)> {
         let entry = self.topics.get(name).filter(|entry| !entry.is_stale)?;
         Some((&entry.topic, now.saturating_duration_since(entry.learnt_at)))
     }
 
-    /// The topics that weren't heard of for longer than `age_max`.
+    /// The topics that were last updated more than `age_max` ago.
     #[must_use]
     pub fn old(&self, now: Instant, age_max: Duration) -> Vec<TopicName> {
         let is_old = |entry: &Entry| now.saturating_duration_since(entry.learnt_at) > age_max;
@@ -121,43 +121,47 @@ impl MetadataCache {
             .collect()
     }
 
-    /// A topic as it was last heard of, however old or stale.
+    /// A topic, even if it is old or stale.
     #[must_use]
     pub fn latest(&self, name: &TopicName) -> Option<&Arc<Topic>> {
         self.topics.get(name).map(|entry| &entry.topic)
     }
 
-    /// When a topic was last heard of.
+    /// When a topic was last updated.
     #[must_use]
     pub fn learnt_at(&self, name: &TopicName) -> Option<Instant> {
         self.topics.get(name).map(|entry| entry.learnt_at)
     }
 
-    /// A topic's name by its id, however old.
+    /// Looks up a topic's name by id, even if its entry is old or stale.
     #[must_use]
     pub fn name_of(&self, id: TopicId) -> Option<&TopicName> {
         self.topics.values().find(|entry| entry.topic.id == Some(id)).map(|entry| &entry.topic.name)
     }
 
-    /// Notes that what is known of a topic has been found wrong.
+    /// Marks a topic as stale.
     pub fn invalidate(&mut self, name: &TopicName) {
         if let Some(entry) = self.topics.get_mut(name) {
             entry.is_stale = true;
         }
     }
 
-    /// Notes that a broker doesn't lead a partition. Another one may be known to do so by now; and what else is
-    /// known of the topic stays in use.
+    /// Clears a partition's leader if it is still broker `id`. The rest of the topic stays valid.
     pub fn forget_leader(&mut self, of: &TopicPartition, id: BrokerId) {
         if let Some(entry) = self.topics.get_mut(&of.topic)
             && entry.topic.leader(of.partition).is_some_and(|leader| leader.id == id)
         {
             let topic = Arc::make_mut(&mut entry.topic);
-            topic.partitions.get_mut(&of.partition).expect("it has a leader").leader = None;
+            topic
+                .partitions
+                .get_mut(&of.partition)
+                .expect("the partition exists because it has a leader")
+                .leader = None;
         }
     }
 
-    /// Notes that a broker couldn't be reached: its partitions may be led elsewhere by now.
+    /// Clears the leader of every partition led by an unreachable broker, as leadership may have
+    /// moved.
     pub fn invalidate_broker(&mut self, id: BrokerId) {
         for entry in self.topics.values_mut() {
             if entry.topic.partitions.values().any(|partition| partition.leader == Some(id)) {
@@ -167,8 +171,8 @@ impl MetadataCache {
         }
     }
 
-    /// Takes in a response. Returns the topics that it answers with an error; what is gone is
-    /// forgotten.
+    /// Applies a Metadata response and removes the topics that it reports as unknown. Returns the
+    /// error code of each topic that failed.
     pub fn update(
         &mut self,
         response: &MetadataResponse,
@@ -176,7 +180,7 @@ impl MetadataCache {
     ) -> BTreeMap<TopicName, ErrorCode> {
         self.cluster_id.clone_from(&response.cluster_id);
         self.controller_id = Some(response.controller_id).filter(|id| id.0 >= 0);
-        // A broker that has only just started may know no other yet, but it knows itself.
+        // Keep the old list if the response has no brokers, as from a broker that just started.
         if !response.brokers.is_empty() {
             let brokers = response.brokers.iter().filter_map(|broker| {
                 let port = u16::try_from(broker.port).ok()?;
@@ -206,8 +210,8 @@ impl MetadataCache {
         let known = self.topics.get(name).filter(|entry| entry.topic.id == id);
         let partitions = response.partitions.iter().map(|partition| {
             let known = known.and_then(|e| e.topic.partitions.get(&partition.partition_index));
-            // Epochs count within one topic: one that was created anew starts again. Without ids that can't be
-            // told, but a leader that doesn't lead any more is nothing to hold on to.
+            // A re-created topic restarts its epochs. Without topic ids, re-creation is
+            // undetectable, so accept a lower epoch once the cached leader has been cleared.
             let is_kept = |known: &Partition| id.is_some() || known.leader.is_some();
             match known.filter(|known| is_kept(known)) {
                 Some(known) if partition.leader_epoch < known.leader_epoch => known.clone(),
@@ -215,7 +219,7 @@ impl MetadataCache {
             }
         });
         let indices = response.partitions.iter().map(|partition| partition.partition_index);
-        // A topic never has fewer partitions than before: who says so is behind.
+        // Partitions are never removed from a topic, so a response with fewer is stale.
         let before = known.filter(|_| id.is_some()).map(|entry| entry.topic.partitions.clone());
         let mut all = before.unwrap_or_default();
         all.extend(indices.zip(partitions));
@@ -225,7 +229,7 @@ impl MetadataCache {
         self.topics.insert(name.clone(), entry);
     }
 
-    /// Takes in a new leader that another response named (KIP-951). Returns whether it is news.
+    /// Applies a leader hint from a response (KIP-951). Returns whether the cache changed.
     pub fn learn_leader(&mut self, of: &TopicPartition, leader: Leader) -> bool {
         if !self.brokers.contains_key(&leader.id) {
             return false;
@@ -245,14 +249,14 @@ impl MetadataCache {
 }
 
 impl Topic {
-    /// Who leads a partition, if anyone does.
+    /// The leader of a partition, if there is one.
     #[must_use]
     pub fn leader(&self, partition: PartitionIndex) -> Option<Leader> {
         let partition = self.partitions.get(&partition)?;
         Some(Leader { id: partition.leader?, epoch: partition.leader_epoch })
     }
 
-    /// Its partitions' leader epochs, in order: another leader has another one.
+    /// The leader epochs in partition order, for detecting leader changes.
     pub(crate) fn leader_epochs(&self) -> Vec<LeaderEpoch> {
         self.partitions.values().map(|partition| partition.leader_epoch).collect()
     }

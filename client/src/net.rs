@@ -1,7 +1,7 @@
-//! The door to the network: listen, connect, and a stream of bytes both ways.
+//! The injected network interface: listeners, connections and byte streams.
 //!
-//! Nothing but `tcp` names a socket. The simulator brings streams of its own, which reset, stall
-//! and arrive late as real ones do.
+//! Only the `tcp` module uses sockets. The simulator supplies its own streams, with resets, stalls
+//! and delays.
 
 mod tcp;
 
@@ -12,31 +12,31 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use tcp::Tcp;
 
-/// Where connections come from.
+/// A network on which to listen and connect.
 pub trait Net: Send + Sync + fmt::Debug + 'static {
-    /// Starts to accept connections. Port 0 lets the system choose one; an empty host means all
-    /// addresses of the machine.
+    /// Starts listening. Port 0 lets the system choose a port; an empty host means all local
+    /// addresses.
     fn listen(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Listener>>>;
 
-    /// Opens a connection. It waits as long as the network lets it; the caller brings a timeout.
+    /// Opens a connection. There is no timeout: the caller must add one.
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>>;
 }
 
-/// Accepts connections until it's dropped.
+/// Accepts connections until it is dropped.
 pub trait Listener: Send + fmt::Debug {
-    /// The next connection and its other end's address. Dropping the future loses no connection.
+    /// The next connection and its peer address. Cancel-safe.
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>>;
 
-    /// The address it listens on, with the port that the system chose.
+    /// The bound address, including a port that the system chose.
     fn local_addr(&self) -> SocketAddr;
 }
 
-/// A connection: bytes in order both ways, until either end closes it.
+/// An ordered, bidirectional byte stream.
 ///
-/// What is written may stay where it is until it's flushed.
+/// Writes may be buffered until they are flushed.
 pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
-/// A connection of whatever kind.
+/// A boxed connection of any transport.
 pub type Stream = Box<dyn Duplex>;

@@ -1,4 +1,4 @@
-//! Places in a partition, and asking a leader where they are (ListOffsets).
+//! Offset specifications, and their resolution with ListOffsets.
 
 use std::collections::BTreeMap;
 
@@ -12,40 +12,40 @@ use protocol::{
 
 use crate::{connection::Connection, error::Error};
 
-/// The first version that knows [`MAX_TIMESTAMP`].
+/// The first ListOffsets version that supports [`MAX_TIMESTAMP`].
 const MAX_TIMESTAMP_FROM: i16 = 7;
 
-/// A place in a partition.
+/// A position in a partition, given as an offset, an end of the log or a timestamp.
 ///
 /// ```
-/// use client::{Place, protocol::Timestamp};
+/// use client::{OffsetSpec, protocol::Timestamp};
 ///
-/// // What was written from the first of January 2026 on, in UTC.
-/// let this_year = Place::Time(Timestamp(1_767_225_600_000));
+/// // The first record written on or after 1 January 2026, UTC.
+/// let this_year = OffsetSpec::Time(Timestamp(1_767_225_600_000));
 /// # let _ = this_year;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// This offset.
+    /// An explicit offset.
     At(Offset),
-    /// The first record that is still there.
+    /// The log start offset.
     Beginning,
-    /// After the last record that a reader sees.
+    /// The offset after the last record that is visible to the consumer.
     End,
-    /// The first record of this time or later, in milliseconds since 1970; the end where there is
-    /// none.
+    /// The first record with this timestamp or a later one, in milliseconds since the Unix epoch. A
+    /// consumer seeks to the end if there is none.
     Time(Timestamp),
-    /// The record with the latest timestamp; the end where there is none.
+    /// The record with the largest timestamp. A consumer seeks to the end if there is none.
     LatestTime,
 }
 
-/// What consumers see of transactions.
+/// Which transactional records a consumer sees (`isolation.level`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Isolation {
-    /// All that is replicated, whether its transaction is committed or not.
+    /// All records below the high watermark, including those of open and aborted transactions.
     #[default]
     ReadUncommitted,
-    /// Records of committed transactions and of none, up to the first open transaction.
+    /// Non-transactional and committed records below the last stable offset.
     ReadCommitted,
 }
 
@@ -58,20 +58,18 @@ impl Isolation {
     }
 }
 
-/// A record that was looked for.
+/// The result of an offset lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// Its place, or the log's end that was asked for; none where there is no such record.
+    /// The offset, or `None` if no record matches.
     pub offset: Option<Offset>,
-    /// Its time; none for the log's ends.
+    /// The record's timestamp, or `None` for the start or end of the log.
     pub timestamp: Option<Timestamp>,
-    /// The epoch of the leader that appended it, or of the log's end; none where the broker doesn't
-    /// say.
+    /// The leader epoch at the offset, or `None` if the broker does not report it.
     pub leader_epoch: Option<LeaderEpoch>,
 }
 
-/// What to ask about one partition: what Kafka has for a place, and the epoch of the leader that is
-/// meant.
+/// One partition's ListOffsets query: a timestamp or sentinel, and the current leader epoch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Question {
     timestamp: Timestamp,
@@ -79,7 +77,7 @@ pub(crate) struct Question {
 }
 
 impl Question {
-    /// None for an offset, which needs no asking.
+    /// Returns `None` for an explicit offset, which needs no lookup.
     pub(crate) fn new(place: Place, leader_epoch: LeaderEpoch) -> Option<Self> {
         let timestamp = match place {
             Place::At(_) => return None,
@@ -91,18 +89,18 @@ impl Question {
         Some(Self { timestamp, leader_epoch })
     }
 
-    /// Whether there may be no such record.
+    /// Whether this is a lookup by timestamp, which may match no record.
     pub(crate) fn is_by_time(&self) -> bool {
         self.timestamp >= Timestamp(0) || self.timestamp == MAX_TIMESTAMP
     }
 
-    /// Where the same partition ends.
+    /// The query for the end of the same partition.
     pub(crate) fn of_the_end(&self) -> Self {
         Self { timestamp: LATEST, ..*self }
     }
 }
 
-/// Asks the broker that leads these partitions.
+/// Sends ListOffsets to the leader of these partitions.
 pub(crate) async fn list(
     connection: &Connection,
     isolation: Isolation,

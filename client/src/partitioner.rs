@@ -1,8 +1,8 @@
-//! Which partition a record goes to, where its sender doesn't say.
+//! Partitioners, which choose the partition of a record that does not specify one.
 //!
-//! The default is Kafka's ([`ByKey`]): keys go where Kafka's own clients send them, so that
-//! producers in different languages agree, and records without key fill one batch after the other.
-//! [`RoundRobin`] is the alternative that Kafka ships; anything else implements [`Partitioner`].
+//! The default, [`ByKey`], hashes keys as Kafka's Java client does, so that producers in different
+//! languages agree, and fills one batch at a time with keyless records. [`RoundRobin`] corresponds
+//! to Kafka's `RoundRobinPartitioner`. Implement [`Partitioner`] for any other strategy.
 
 mod by_key;
 mod murmur2;
@@ -19,28 +19,28 @@ pub use self::{
 };
 use crate::{door::Entropy, metadata_cache::Topic, producer::ProducerRecord};
 
-/// Chooses partitions for the records that name none.
+/// Chooses the partition of a record that does not specify one.
 ///
-/// It is asked once for each such record, in the order in which they are queued, and its answer is
-/// final: a record is never moved to another partition.
+/// It is called once per record, in queueing order. The choice is final: a record never moves to
+/// another partition.
 ///
 /// ```
 /// use std::sync::Arc;
 ///
 /// use client::{
 ///     ProducerOptions,
-///     partitioner::{Choice, Partitioner},
+///     partitioner::{PartitionContext, Partitioner},
 ///     protocol::PartitionIndex,
 /// };
 ///
-/// /// What is urgent goes to partition 0, and everything else where Kafka sends it.
+/// /// Sends urgent records to partition 0 and partitions the rest by key.
 /// #[derive(Debug, Default)]
 /// struct UrgentFirst(client::partitioner::ByKey);
 ///
 /// impl Partitioner for UrgentFirst {
-///     fn partition(&self, choice: &Choice<'_>) -> Option<PartitionIndex> {
-///         let is_urgent = choice.record.headers.iter().any(|(name, _)| name == "urgent");
-///         if is_urgent { Some(PartitionIndex(0)) } else { self.0.partition(choice) }
+///     fn partition(&self, context: &PartitionContext<'_>) -> Option<PartitionIndex> {
+///         let is_urgent = context.record.headers.iter().any(|(name, _)| name == "urgent");
+///         if is_urgent { Some(PartitionIndex(0)) } else { self.0.partition(context) }
 ///     }
 /// }
 ///
@@ -51,21 +51,21 @@ use crate::{door::Entropy, metadata_cache::Topic, producer::ProducerRecord};
 /// # let _ = options;
 /// ```
 pub trait Partitioner: Send + Sync + fmt::Debug + 'static {
-    /// The record's partition; none where the topic has no partition to choose from. A partition
-    /// that the topic doesn't have fails the record.
+    /// The record's partition, or `None` if the topic has no partitions. Returning a partition that
+    /// does not exist fails the record.
     fn partition(&self, choice: &Choice<'_>) -> Option<PartitionIndex>;
 }
 
-/// What a partitioner may go by.
+/// The inputs of a partitioner.
 #[derive(Clone, Copy, Debug)]
 pub struct Choice<'a> {
     /// The record.
     pub record: &'a ProducerRecord,
-    /// Its topic, as it is known at the moment.
+    /// The current metadata of the record's topic.
     pub topic: &'a Topic,
-    /// The size at which the producer's batches are full.
+    /// The producer's batch size, in bytes.
     pub batch_bytes: usize,
-    /// Chance: a partitioner that draws numbers elsewhere can't be simulated.
+    /// The random source. Using any other makes a simulation non-deterministic.
     pub entropy: &'a dyn Entropy,
 }
 

@@ -1,9 +1,8 @@
-//! Sends records: in batches, each partition's in order, each record once.
+//! The producer: batching, retries, per-partition ordering and idempotence.
 //!
-//! [`Producer::send`] puts a record into the batch that its partition fills; one task sends batches
-//! to the brokers that lead their partitions, sends again what failed in passing, and tells each
-//! record's sender where it went. The rules are in the accumulator, which is pure; the task holds
-//! none.
+//! [`Producer::send`] appends a record to its partition's open batch. A sender task sends batches
+//! to the partition leaders, retries after retriable errors and reports each record's result. All
+//! rules are in the accumulator, a sans-IO state machine; the sender only performs I/O.
 
 mod accumulator;
 mod batch;
@@ -42,21 +41,21 @@ pub use self::{
     sent::Sent,
 };
 
-/// Sends records. To be shared by reference or in an `Arc`.
+/// A Kafka producer. Share it by reference or in an `Arc`.
 ///
-/// Dropping it gives up what isn't acknowledged: [`Producer::flush`] first.
+/// Dropping it abandons unacknowledged records, so call [`Producer::flush`] first.
 ///
 /// ```no_run
 /// use client::{Producer, ProducerOptions, ProducerRecord, Text};
 ///
 /// # async fn example(cluster: client::Cluster) -> Result<(), client::Error> {
 /// let producer = Producer::new(cluster, ProducerOptions::default());
-/// // One record, and where it went:
+/// // Send one record and wait for its offset:
 /// let record = ProducerRecord::to("positions").key_as(&Text, "truck-7")?.value_as(&Text, "48.2,16.4")?;
 /// let delivery = producer.send(record).await?;
 /// println!("partition {}, offset {:?}", delivery.partition, delivery.offset);
 ///
-/// // Many, in batches, on the way together:
+/// // Queue many records, so that they are batched:
 /// let mut under_way = Vec::new();
 /// for number in 0..1000 {
 ///     let record = ProducerRecord::new("positions", format!("{number}"));
@@ -73,23 +72,23 @@ pub struct Producer {
     task: JoinHandle<()>,
 }
 
-/// What the producer shares with its task.
+/// State shared by the producer and its sender task.
 struct Shared {
     cluster: Cluster,
     options: ProducerOptions,
     accumulator: Mutex<Accumulator<Teller>>,
     room: Arc<Semaphore>,
-    /// Told when there is more to do than the task knows.
+    /// Wakes the sender when a batch becomes ready earlier than it expects.
     work: Notify,
-    /// Told when batches have come to an end.
+    /// Notified when batches complete.
     settled: Notify,
 }
 
 impl Producer {
-    /// A producer for a cluster, with connections of its own. Its task runs on the current runtime.
+    /// Creates a producer with its own connections, and spawns its sender on the current runtime.
     ///
     /// # Panics
-    /// Outside a tokio runtime.
+    /// If called outside a tokio runtime.
     #[must_use]
     pub fn new(cluster: Cluster, options: ProducerOptions) -> Self {
         let settings = options.settings(cluster.options().backoff);
@@ -108,23 +107,22 @@ impl Producer {
 
     /// Sends a record and waits for its acknowledgement.
     ///
-    /// One after the other this way, records travel one to a batch: for throughput send several at
-    /// a time, or use [`Producer::queue`].
+    /// Awaiting each call before the next sends one record per batch. For throughput, send
+    /// concurrently or use [`Producer::queue`].
     ///
     /// # Errors
-    /// As [`Producer::queue`]; [`Error::DeliveryTimedOut`]; the broker's refusal, and then the record
-    /// is not there; or, once there is no use in trying again, the error that leaves open whether it
-    /// is.
+    /// As [`Producer::queue`]; [`Error::DeliveryTimedOut`]; or the error that ended the retries.
+    /// [`Error::leaves_in_doubt`] reports whether the record may have been appended.
     pub async fn send(&self, record: ProducerRecord) -> Result<Delivery, Error> {
         self.queue(record).await?.delivery().await
     }
 
-    /// Queues a record, waiting only for room and for its topic to be known. Records of one
-    /// partition are appended in the order in which these calls return.
+    /// Queues a record, waiting only for buffer space and topic metadata. Records of one partition
+    /// are appended in the order in which these calls return.
     ///
     /// # Errors
-    /// A topic or partition that doesn't exist, a record that is too large, no room within
-    /// `block_max`.
+    /// If the topic or partition does not exist, the record is too large, or the buffer stays full
+    /// for `block_max`.
     pub async fn queue(&self, record: ProducerRecord) -> Result<Sent, Error> {
         let size = record.size_in_bytes_max();
         let options = &self.shared.options;
@@ -138,12 +136,12 @@ impl Producer {
         self.shared.append(&topic, &record, room)
     }
 
-    /// Room for so many bytes in the buffer.
+    /// Reserves `bytes` of buffer space.
     async fn room(&self, bytes: u32) -> Result<OwnedSemaphorePermit, Error> {
         let acquire = || self.shared.room.clone().acquire_many_owned(bytes);
         let room = match acquire().now_or_never() {
             Some(room) => room,
-            // There is none, or tokio wants other tasks to have their turn.
+            // The buffer is full, or tokio's cooperative budget is used up.
             None => {
                 let after = self.shared.options.block_max;
                 timeout(after, acquire()).await.map_err(|_| Error::BufferFull { after })?
@@ -152,7 +150,8 @@ impl Producer {
         Ok(room.expect("this semaphore is never closed"))
     }
 
-    /// The record's topic. A partition that isn't there may have been added since it was asked.
+    /// The metadata of the record's topic. A missing partition triggers a refresh, because it may
+    /// have been added recently.
     async fn topic(&self, record: &ProducerRecord) -> Result<Arc<Topic>, Error> {
         let Shared { cluster, options, .. } = &*self.shared;
         let has_partition = |topic: &Topic| {
@@ -164,7 +163,7 @@ impl Producer {
             return Ok(topic);
         }
         let deadline = after(Instant::now(), options.block_max);
-        // One attempt alone may take longer, where brokers are silent.
+        // A single attempt can outlast the deadline if brokers are unresponsive.
         let left = || deadline.saturating_duration_since(Instant::now());
         let mut attempts = cluster.attempts(options.block_max);
         let subject = format!("topic {}", record.topic);
@@ -176,7 +175,8 @@ impl Producer {
                 Ok(Ok(_)) => {
                     failure = no_such_partition(record, record.partition);
                     attempts.after(failure.clone()).await?;
-                    // Others go on with the partitions that are known. If nobody answers, that is how it stays.
+                    // Other records keep using the cached metadata, which a failed refresh leaves
+                    // as is.
                     let asking = cluster.ask_again(from_ref(&record.topic));
                     let _known = timeout(left(), asking).await;
                 }
@@ -188,8 +188,8 @@ impl Producer {
         }
     }
 
-    /// Sends what waits to be sent, and waits until everything that was queued before is
-    /// acknowledged or has failed: no longer than the delivery timeout.
+    /// Sends all queued records without lingering, and waits until each is acknowledged or has
+    /// failed. Takes at most the delivery timeout.
     ///
     /// ```no_run
     /// # async fn example(producer: client::Producer) -> Result<(), client::Error> {
@@ -197,7 +197,7 @@ impl Producer {
     ///
     /// let sent = producer.queue(ProducerRecord::new("positions", "48.2,16.4")).await?;
     /// producer.flush().await;
-    /// sent.delivery().await?; // Waits no more.
+    /// sent.delivery().await?; // Returns immediately.
     /// # Ok(())
     /// # }
     /// ```

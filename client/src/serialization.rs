@@ -1,8 +1,8 @@
-//! Turns keys and values into bytes and back.
+//! Serializers and deserializers for keys and values.
 //!
-//! Records are bytes at heart, and a codec is a choice of each call: it is no part of a producer's
-//! or a consumer's type, so that one of them can handle topics of different formats. A codec of
-//! one's own implements [`Serialize`], [`Deserialize`] or both.
+//! Records hold bytes, and the codec is chosen per call. It is not part of the producer's or
+//! consumer's type, so one client can handle topics with different formats. A custom codec
+//! implements [`Serialize`], [`Deserialize`] or both.
 //!
 //! ```
 //! use client::{Json, ProducerRecord, Text};
@@ -33,20 +33,20 @@ use serde::de::DeserializeOwned;
 
 use crate::error::Error;
 
-/// What a codec says when it fails: any error, or a text by `into()`.
+/// A codec's error. Any error type or string converts to it with `into()`.
 pub type Reason = Box<dyn std::error::Error + Send + Sync>;
 
-/// Makes bytes of values.
+/// Serializes values of type `T`.
 ///
 /// ```
 /// use bytes::Bytes;
-/// use client::{ProducerRecord, protocol::TopicName, serialization::{Reason, Serialize}};
+/// use client::{ProducerRecord, protocol::TopicName, serialization::{CodecError, Serialize}};
 ///
-/// /// A number as Kafka's LongSerializer writes it.
+/// /// The format of Kafka's LongSerializer.
 /// struct Long;
 ///
 /// impl Serialize<i64> for Long {
-///     fn serialize(&self, _: &TopicName, value: &i64) -> Result<Option<Bytes>, Reason> {
+///     fn serialize(&self, _: &TopicName, value: &i64) -> Result<Option<Bytes>, CodecError> {
 ///         Ok(Some(Bytes::copy_from_slice(&value.to_be_bytes())))
 ///     }
 /// }
@@ -56,24 +56,24 @@ pub type Reason = Box<dyn std::error::Error + Send + Sync>;
 /// # Ok::<(), client::Error>(())
 /// ```
 pub trait Serialize<T: ?Sized> {
-    /// The bytes of a value that goes to a topic; none for null.
+    /// Serializes a value for `topic`. `None` means null.
     ///
     /// # Errors
-    /// Why there are no bytes for this value.
+    /// If the value cannot be serialized.
     fn serialize(&self, topic: &TopicName, value: &T) -> Result<Option<Bytes>, Reason>;
 }
 
-/// Makes values of bytes.
+/// Deserializes values of type `T`.
 ///
 /// ```
 /// use bytes::Bytes;
-/// use client::{protocol::TopicName, serialization::{Deserialize, Reason, not_null}};
+/// use client::{protocol::TopicName, serialization::{Deserialize, CodecError, not_null}};
 ///
-/// /// A number as Kafka's LongDeserializer reads it.
+/// /// The format of Kafka's LongDeserializer.
 /// struct Long;
 ///
 /// impl Deserialize<i64> for Long {
-///     fn deserialize(&self, _: &TopicName, bytes: Option<&Bytes>) -> Result<i64, Reason> {
+///     fn deserialize(&self, _: &TopicName, bytes: Option<&Bytes>) -> Result<i64, CodecError> {
 ///         Ok(i64::from_be_bytes(not_null(bytes)?.as_ref().try_into()?))
 ///     }
 /// }
@@ -84,22 +84,22 @@ pub trait Serialize<T: ?Sized> {
 /// assert!(Long.deserialize(&topic, None).is_err());
 /// ```
 pub trait Deserialize<T> {
-    /// The value of bytes that come from a topic; none for null.
+    /// Deserializes bytes from `topic`. `None` means null.
     ///
     /// # Errors
-    /// Why these bytes are no such value.
+    /// If the bytes are not a valid `T`.
     fn deserialize(&self, topic: &TopicName, bytes: Option<&Bytes>) -> Result<T, Reason>;
 }
 
-/// For codecs that know no null.
+/// Rejects null, for codecs that cannot represent it.
 ///
 /// # Errors
-/// That it is null. [`Nullable`] makes `None` of it.
+/// If `bytes` is `None`. Wrap the codec in [`Nullable`] to accept null.
 pub fn not_null(bytes: Option<&Bytes>) -> Result<&Bytes, Reason> {
-    bytes.ok_or_else(|| "it is null".into())
+    bytes.ok_or_else(|| "unexpected null".into())
 }
 
-/// Bytes as they are.
+/// Passes bytes through unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Raw;
 
@@ -115,7 +115,7 @@ impl<T: From<Bytes>> Deserialize<T> for Raw {
     }
 }
 
-/// Text in UTF-8. Bytes that are none are an error, never replaced.
+/// UTF-8 text. Invalid UTF-8 is an error and is never replaced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Text;
 
@@ -131,10 +131,9 @@ impl<T: From<String>> Deserialize<T> for Text {
     }
 }
 
-/// JSON of anything that serde knows, written without spaces.
+/// Compact JSON, for any serde type.
 ///
-/// JSON's `null` is a value like others, of four bytes; a record without value, which deletes a key
-/// in a compacted topic, is [`Nullable`]'s.
+/// JSON's `null` is an ordinary four-byte value. For a tombstone, use [`Nullable`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Json;
 
@@ -150,7 +149,7 @@ impl<T: DeserializeOwned> Deserialize<T> for Json {
     }
 }
 
-/// Another codec's values, or none: `None` is null, and null is `None`.
+/// Wraps a codec so that `None` maps to null and back.
 ///
 /// ```
 /// use client::{Nullable, ProducerRecord, Text};
@@ -177,7 +176,7 @@ impl<T, C: Deserialize<T>> Deserialize<Option<T>> for Nullable<C> {
     }
 }
 
-/// The half of a record that a codec was asked for.
+/// The part of a record that a codec was applied to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
     /// The key.
@@ -196,7 +195,7 @@ impl fmt::Display for Part {
 }
 
 impl Part {
-    /// What a codec says, and about what.
+    /// Wraps a codec's error with the topic and the part.
     pub(crate) fn error(self, topic: &TopicName, reason: Reason) -> Error {
         Error::Serialization { topic: topic.clone(), part: self, source: reason.into() }
     }

@@ -1,19 +1,19 @@
-//! When to warn of what fails and is tried again: not of what passes soon, and not each time.
+//! Rate limiting for warnings about operations that fail and are retried.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// What passes within this time isn't told to anybody: elections do.
+/// Failures that end within this time, such as during a leader election, are not logged.
 const WARNING_DELAY: Duration = Duration::from_secs(1);
 
-/// How often the operator is told of what goes on failing.
+/// The interval between warnings about a persistent failure.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What fails again after that long is something new.
+/// A failure after a pause this long starts a new series.
 const ROW_PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// Tells when a warning is due of what fails again and again.
+/// Decides when a repeated failure should be logged.
 #[derive(Debug, Default)]
 pub struct Warnings {
     next: Option<Instant>,
@@ -21,7 +21,7 @@ pub struct Warnings {
 }
 
 impl Warnings {
-    /// It failed: whether to tell of it now.
+    /// Records a failure. Returns whether to log it now.
     pub fn are_due(&mut self) -> bool {
         let now = Instant::now();
         if self.last.replace(now).is_none_or(|last| now - last > ROW_PAUSE_MAX) {
@@ -34,7 +34,7 @@ impl Warnings {
         due
     }
 
-    /// It succeeded.
+    /// Records a success, which ends the series.
     pub fn end(&mut self) {
         self.next = None;
     }
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn what_fails_again_and_again_is_told_now_and_then() {
+    async fn repeated_failures_are_logged_at_intervals() {
         let mut warnings = Warnings::default();
         assert!(!warnings.are_due());
         sleep(WARNING_DELAY).await;
@@ -58,6 +58,6 @@ mod tests {
         warnings.end();
         assert!(!warnings.are_due());
         sleep(2 * ROW_PAUSE_MAX).await;
-        assert!(!warnings.are_due(), "that is something new");
+        assert!(!warnings.are_due(), "a new series starts with the delay");
     }
 }

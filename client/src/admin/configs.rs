@@ -1,4 +1,4 @@
-//! Configurations of topics and brokers: describes and changes them.
+//! Describes and alters topic and broker configurations.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -19,19 +19,19 @@ use protocol::{
 use super::{Admin, Answer};
 use crate::{Connection, cluster::Pool, error::Error};
 
-/// What has a configuration.
+/// A resource that has a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigResource {
     /// A topic.
     Topic(TopicName),
-    /// A broker. What was set for all of them applies to it too.
+    /// One broker. The cluster-wide defaults apply to it too.
     Broker(BrokerId),
-    /// All brokers: what applies to those that have nothing else set.
+    /// The cluster-wide defaults for all brokers.
     EveryBroker,
 }
 
 impl ConfigResource {
-    /// Kafka's number for its kind, and its name.
+    /// The resource type and name on the wire.
     fn key(&self) -> (i8, String) {
         match self {
             Self::Topic(name) => (RESOURCE_TOPIC, name.to_string()),
@@ -40,10 +40,10 @@ impl ConfigResource {
         }
     }
 
-    /// The broker to ask; none where all of them know.
+    /// The broker that must receive the request, or `None` if any broker can serve it.
     fn broker(&self) -> Option<BrokerId> {
         match self {
-            // A broker knows its own configuration and no other's.
+            // A broker can describe only its own configuration.
             Self::Broker(id) => Some(*id),
             Self::Topic(_) | Self::EveryBroker => None,
         }
@@ -60,7 +60,7 @@ impl fmt::Display for ConfigResource {
     }
 }
 
-/// A change of one key.
+/// A change to one configuration key.
 ///
 /// ```
 /// use client::admin::ConfigChange;
@@ -74,22 +74,22 @@ impl fmt::Display for ConfigResource {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigChange {
-    /// Kafka's name of the key.
+    /// The configuration key.
     pub key: String,
-    /// What happens to its value.
+    /// The operation on its value.
     pub operation: Operation,
 }
 
-/// What happens to a value.
+/// An IncrementalAlterConfigs operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// It's replaced by this one.
+    /// Sets the value.
     Set(String),
-    /// It's dropped: what applies without it is in force again.
+    /// Removes the override, so that the default applies again.
     Delete,
-    /// These elements, with commas between them, join the list that it is.
+    /// Adds these comma-separated elements to a list value.
     Append(String),
-    /// These elements leave the list that it is.
+    /// Removes these comma-separated elements from a list value.
     Subtract(String),
 }
 
@@ -99,7 +99,7 @@ impl ConfigChange {
         Self { key: key.into(), operation: Operation::Set(value.into()) }
     }
 
-    /// Drops what was set.
+    /// Removes an override.
     pub fn delete(key: impl Into<String>) -> Self {
         Self { key: key.into(), operation: Operation::Delete }
     }
@@ -109,7 +109,7 @@ impl ConfigChange {
         Self { key: key.into(), operation: Operation::Append(elements.into()) }
     }
 
-    /// Takes elements from a list.
+    /// Removes elements from a list.
     pub fn subtract(key: impl Into<String>, elements: impl Into<String>) -> Self {
         Self { key: key.into(), operation: Operation::Subtract(elements.into()) }
     }
@@ -125,12 +125,11 @@ impl ConfigChange {
     }
 }
 
-/// A configuration: its keys, with their values and where these come from.
+/// A resource's configuration entries, with their values and sources.
 type Configs = Vec<DescribeConfigsResourceResult>;
 
 impl Admin {
-    /// The configuration of something, all keys of it, documentation included where the broker has
-    /// it.
+    /// Describes all configuration keys of a resource, with documentation if the broker has it.
     ///
     /// ```no_run
     /// use client::{admin::ConfigResource, protocol::api::describe_configs::SOURCE_TOPIC};
@@ -147,16 +146,16 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// Something that doesn't exist, no broker that answers.
+    /// If the resource does not exist, or no broker responds.
     pub async fn describe_configs(&self, resource: &ConfigResource) -> Result<Configs, Error> {
         let mut configs = self.describe_resources(std::slice::from_ref(resource)).await?;
-        configs.remove(resource).expect("each of the resources is answered")
+        configs.remove(resource).expect("every resource has a result")
     }
 
-    /// [`Admin::describe_configs`] of several things at once.
+    /// [`Admin::describe_configs`] for several resources.
     ///
     /// # Errors
-    /// No broker that answers. Of each resource, the result says whether it exists.
+    /// If no broker responds. Errors of single resources are in the result.
     pub async fn describe_resources(
         &self,
         resources: &[ConfigResource],
@@ -196,8 +195,8 @@ impl Admin {
         Ok(results.filter_map(answer).collect())
     }
 
-    /// Changes some keys of configurations and leaves the others as they are, or only checks whether
-    /// it could. Of each resource, all changes are made or none.
+    /// Alters the given keys and leaves all others unchanged. The changes to one resource are
+    /// atomic. With `validate_only`, only checks them.
     ///
     /// ```no_run
     /// use std::collections::BTreeMap;
@@ -214,8 +213,8 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// No broker that answers. What became of each resource is in the result. An append or a
-    /// subtraction whose answer is lost is made again, which does no harm to a list.
+    /// If no broker responds. Errors of single resources are in the result. A request whose
+    /// response is lost is retried, which is safe because list operations are idempotent.
     pub async fn incremental_alter_configs(
         &self,
         changes: &BTreeMap<ConfigResource, Vec<ConfigChange>>,
@@ -224,7 +223,7 @@ impl Admin {
         let pool = Pool::new(self.cluster.clone());
         let (mut results, mut failure) = (BTreeMap::new(), None);
         for (broker, resources) in by_broker(changes.keys()) {
-            // Whoever isn't there can't be asked, and others may know what to do with its configuration.
+            // If the target broker is not in the metadata, send the request to any broker.
             let broker = broker.filter(|id| self.cluster.brokers().iter().any(|it| it.id == *id));
             let ask = |remaining: Vec<ConfigResource>| {
                 let resource = |resource: &ConfigResource| {
@@ -268,7 +267,7 @@ impl Admin {
         Ok(results.filter_map(answer).collect())
     }
 
-    /// To that broker, or to any.
+    /// A connection to `broker`, or to any broker for `None`.
     async fn connection_to(
         &self,
         pool: &Pool,
@@ -281,8 +280,8 @@ impl Admin {
     }
 }
 
-/// Resources by the broker that has to be asked: a broker tells of its own configuration alone, and Kafka's refuse to
-/// change another one's.
+/// Groups resources by target broker. A broker describes only its own configuration, and Apache
+/// Kafka's brokers also refuse to alter another broker's.
 fn by_broker<'a>(
     resources: impl IntoIterator<Item = &'a ConfigResource>,
 ) -> BTreeMap<Option<BrokerId>, Vec<ConfigResource>> {

@@ -1,4 +1,4 @@
-//! Elections that somebody asks for.
+//! Leader elections on request (ElectLeaders).
 
 use std::collections::BTreeMap;
 
@@ -12,31 +12,31 @@ use protocol::{
 use super::{Admin, left_out, operation_timeout_ms};
 use crate::error::Error;
 
-/// The first version of ElectLeaders that says what kind of election is meant. A broker that doesn't
-/// have it holds the other kind.
+/// The first ElectLeaders version with an election type. Version 0 always holds a preferred
+/// election.
 const TYPED_FROM: i16 = 1;
 
-/// Which replica shall lead.
+/// The type of a leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Election {
-    /// The first one of each partition, if it's in sync. Nothing is lost by it.
+    /// Elects the first replica if it is in the ISR. No data is lost.
     Preferred,
-    /// Any that is up, where nobody may lead otherwise. Records that it lacks are lost, though they
-    /// were acknowledged.
+    /// Elects any live replica if the partition has no eligible leader. Acknowledged records may be
+    /// lost.
     Unclean,
 }
 
-/// What became of each of the elections.
+/// The result of each partition's election.
 pub type ElectionResults = BTreeMap<TopicPartition, Result<(), Error>>;
 
 impl Admin {
-    /// Holds elections for some partitions; or, for none named, for all of them that need one.
+    /// Elects leaders for `partitions` or, for `None`, for all partitions that need an election.
     ///
     /// ```no_run
     /// use client::admin::Election;
     ///
     /// # async fn example(admin: client::Admin) -> Result<(), client::Error> {
-    /// // Leadership back to where it's preferred, after a broker came back.
+    /// // Restore the preferred leaders after a broker restart.
     /// for (partition, result) in admin.elect_leaders(Election::Preferred, None).await? {
     ///     match result {
     ///         Ok(()) => println!("{partition} is led by its preferred replica"),
@@ -48,9 +48,9 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// No broker that answers, or none that can do it. The result says what became of each partition:
-    /// ELECTION_NOT_NEEDED has a leader as it was wanted, and PREFERRED_LEADER_NOT_AVAILABLE or
-    /// ELIGIBLE_LEADERS_NOT_AVAILABLE has no replica that could be.
+    /// If no broker responds or supports the election type. Each partition has its own result:
+    /// ELECTION_NOT_NEEDED if it already has the desired leader, and PREFERRED_LEADER_NOT_AVAILABLE
+    /// or ELIGIBLE_LEADERS_NOT_AVAILABLE if no replica qualifies.
     pub async fn elect_leaders(
         &self,
         election: Election,
@@ -74,7 +74,7 @@ impl Admin {
         Ok(all)
     }
 
-    /// Asks once: whether a leader can be elected is an answer, and no reason to ask again.
+    /// Sends one request. Partition errors are returned as results and are not retried.
     async fn ask_election(
         &self,
         request: &ElectLeadersRequest,

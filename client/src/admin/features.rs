@@ -1,4 +1,4 @@
-//! Features: the levels that the cluster has agreed to use (KIP-584).
+//! Updates finalized feature levels (KIP-584).
 
 use std::collections::BTreeMap;
 
@@ -12,18 +12,17 @@ use protocol::{
 use super::{Admin, operation_timeout_ms};
 use crate::error::Error;
 
-/// The first version of UpdateFeatures that can check without changing anything, and knows more than
-/// one kind of downgrade.
+/// The first UpdateFeatures version with `validate_only` and upgrade types.
 const DRY_RUNS_FROM: i16 = 1;
 
-/// Which level a feature shall have.
+/// The target level of a feature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NewLevel {
-    /// This one, unless it's lower than the present one.
+    /// Upgrades to this level. Fails if it is lower than the current one.
     Upgrade(i16),
-    /// This lower one, if nothing is lost by it. 0 = the feature isn't used any more.
+    /// Downgrades to this level if no metadata is lost. Level 0 disables the feature.
     SafeDowngrade(i16),
-    /// This lower one, though what it can't express is lost.
+    /// Downgrades to this level even if metadata is lost.
     UnsafeDowngrade(i16),
 }
 
@@ -44,7 +43,7 @@ impl NewLevel {
 }
 
 impl Admin {
-    /// Raises or lowers the levels of features, all of them or none; or only checks whether it could.
+    /// Updates feature levels atomically. With `validate_only`, only checks the update.
     ///
     /// ```no_run
     /// use std::collections::BTreeMap;
@@ -52,7 +51,7 @@ impl Admin {
     /// use client::admin::NewLevel;
     ///
     /// # async fn example(admin: client::Admin) -> Result<(), client::Error> {
-    /// // Every node runs the new version, so that its metadata may be written.
+    /// // Every node runs the new release, so enable its metadata format.
     /// let levels = BTreeMap::from([("metadata.version".to_owned(), NewLevel::Upgrade(2))]);
     /// admin.update_features(&levels, false).await?;
     /// # Ok(())
@@ -60,8 +59,8 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// A level that some node doesn't have, or that the feature can't go to so; no broker that
-    /// answers.
+    /// If a node does not support the level, the upgrade type does not allow the change, or no
+    /// broker responds.
     pub async fn update_features(
         &self,
         levels: &BTreeMap<String, NewLevel>,

@@ -1,4 +1,4 @@
-//! Consumer groups and how far they have read.
+//! Administers consumer groups and their committed offsets.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,38 +31,38 @@ use crate::{
     },
 };
 
-/// What became of each of several groups.
+/// A result per group.
 pub type GroupResults<T> = BTreeMap<GroupId, Result<T, Error>>;
 
-/// A group, as its coordinator sees it.
+/// A group, as described by its coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupDescription {
-    /// `Stable` or `Empty`; on the way there `PreparingRebalance` or `CompletingRebalance`, or in the
-    /// consumer protocol `Assigning` or `Reconciling`.
+    /// `Stable` or `Empty`. During a rebalance, `PreparingRebalance` or `CompletingRebalance` in
+    /// the classic protocol, and `Assigning` or `Reconciling` in the consumer protocol.
     pub state: String,
-    /// What it's for: `consumer`, `connect`, ..
+    /// The protocol type, such as `consumer` or `connect`.
     pub protocol_type: String,
-    /// What it shares out its partitions by; empty unless it's stable.
+    /// The partition assignor. Empty for a classic group that is not stable.
     pub assignor: String,
-    /// Its members, by member id.
+    /// The members, by member id.
     pub members: BTreeMap<MemberId, MemberDescription>,
 }
 
 /// A member of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberDescription {
-    /// Of a static member.
+    /// The `group.instance.id` of a static member.
     pub instance_id: Option<GroupInstanceId>,
-    /// What its client calls itself.
+    /// The member's `client.id`.
     pub client_id: String,
-    /// Where it connects from.
+    /// The host that the member connects from.
     pub client_host: String,
-    /// What it reads; in the classic protocol nothing unless the group is stable.
+    /// The assigned partitions. Empty in a classic group that is not stable.
     pub assignment: BTreeSet<TopicPartition>,
 }
 
 impl Admin {
-    /// All groups, by their ids: asks every broker for those that it coordinates.
+    /// Lists all groups, sorted by id, by querying every broker.
     ///
     /// ```no_run
     /// # async fn example(admin: client::Admin) -> Result<(), client::Error> {
@@ -74,7 +74,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// A broker that doesn't answer: its groups would be missing.
+    /// If any broker does not respond, because the list would be incomplete.
     pub async fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
         self.cluster.retry(|| self.cluster.refresh(&[])).await?;
         let pool = Pool::new(self.cluster.clone());
@@ -94,11 +94,10 @@ impl Admin {
         Ok(groups.into_values().collect())
     }
 
-    /// Groups and who is in them, whichever protocol they speak.
+    /// Describes groups of either protocol and their members.
     ///
     /// # Errors
-    /// None: the result says of each group what went wrong, GROUP_ID_NOT_FOUND for one that doesn't
-    /// exist.
+    /// Errors are reported per group: GROUP_ID_NOT_FOUND if it does not exist.
     pub async fn describe_consumer_groups(
         &self,
         groups: &[GroupId],
@@ -113,7 +112,7 @@ impl Admin {
     async fn describe(&self, pool: &Arc<Pool>, group: &GroupId) -> Result<GroupDescription, Error> {
         let describe = |to: Connection| async move {
             match describe_assigned(&to, group).await {
-                // It may be a classic one, or the broker has no others.
+                // It may be a classic group, or the broker may not support KIP-848.
                 Err(error)
                     if matches!(error, Error::UnsupportedVersion { .. })
                         || matches!(
@@ -129,10 +128,10 @@ impl Admin {
         self.ask_coordinator(pool, group, describe).await
     }
 
-    /// Deletes groups and how far they have read.
+    /// Deletes groups and their committed offsets.
     ///
     /// # Errors
-    /// None: the result says of each group what went wrong, NON_EMPTY_GROUP for one with members.
+    /// Errors are reported per group: NON_EMPTY_GROUP if it has members.
     pub async fn delete_consumer_groups(&self, groups: &[GroupId]) -> GroupResults<()> {
         let (pool, mut results) = (self.pool(), BTreeMap::new());
         for group in groups {
@@ -151,10 +150,10 @@ impl Admin {
         self.ask_coordinator(pool, group, delete).await
     }
 
-    /// How far a group has read, of all partitions that it has committed offsets of.
+    /// All committed offsets of a group.
     ///
     /// # Errors
-    /// No coordinator that answers. A group that doesn't exist has read nothing.
+    /// If the coordinator does not respond. An unknown group has no offsets and is not an error.
     pub async fn list_consumer_group_offsets(&self, group: &GroupId) -> Result<Offsets, Error> {
         let offsets = self
             .ask_coordinator(&self.pool(), group, |to| async move { fetch(&to, group, None).await })
@@ -162,7 +161,7 @@ impl Admin {
         Ok(offsets.into_iter().filter_map(|(at, committed)| Some((at, committed?))).collect())
     }
 
-    /// Says how far a group has read, in place of its members.
+    /// Commits offsets for a group that has no members.
     ///
     /// ```no_run
     /// use client::{Offsets, protocol::{Offset, PartitionIndex, TopicPartition}};
@@ -176,8 +175,8 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID where the group has members, which would take it back; a partition that
-    /// doesn't exist: those that do are changed.
+    /// UNKNOWN_MEMBER_ID if the group has members, which would overwrite the offsets. Also if a
+    /// partition does not exist; the other partitions are then still committed.
     pub async fn alter_consumer_group_offsets(
         &self,
         group: &GroupId,
@@ -189,12 +188,12 @@ impl Admin {
             .await
     }
 
-    /// Forgets how far a group has read in some partitions. Its next members begin there where their
-    /// reset policy says.
+    /// Deletes a group's committed offsets for some partitions. Its next members start there
+    /// according to their reset policy.
     ///
     /// # Errors
-    /// No coordinator that answers, or its error about the group. The result says what became of each
-    /// partition: GROUP_SUBSCRIBED_TO_TOPIC where a member still reads it.
+    /// If the coordinator does not respond or returns a group-level error. Each partition has its
+    /// own result: GROUP_SUBSCRIBED_TO_TOPIC if a member still subscribes to its topic.
     pub async fn delete_consumer_group_offsets(
         &self,
         group: &GroupId,
@@ -229,7 +228,7 @@ impl Admin {
         Ok(results)
     }
 
-    /// Asks a group's coordinator, and again while that fails in passing.
+    /// Sends a request to a group's coordinator, retrying after retriable errors.
     async fn ask_coordinator<T, F>(
         &self,
         pool: &Arc<Pool>,
@@ -255,7 +254,7 @@ impl Admin {
     }
 }
 
-/// A group of the consumer protocol.
+/// Describes a group of the consumer protocol (KIP-848).
 async fn describe_assigned(to: &Connection, group: &GroupId) -> Result<GroupDescription, Error> {
     let request =
         ConsumerGroupDescribeRequest { group_ids: vec![group.clone()], ..Default::default() };
@@ -272,7 +271,7 @@ async fn describe_classic(to: &Connection, group: &GroupId) -> Result<GroupDescr
     let described = described.ok_or_else(|| left_out(subject(group)))?;
     let message = described.error_message.as_deref();
     Error::check(described.error_code, subject(group), message)?;
-    // Older brokers describe what doesn't exist as dead.
+    // Older brokers report an unknown group as `Dead`.
     if described.group_state == "Dead" {
         return Err(Error::answer(ErrorCode::GroupIdNotFound, subject(group), None));
     }
@@ -309,7 +308,7 @@ impl From<DescribedGroup> for GroupDescription {
     fn from(group: DescribedGroup) -> Self {
         let is_of_consumers = group.protocol_type == PROTOCOL_TYPE;
         let member = |member: DescribedGroupMember| {
-            // Only consumers speak their protocol.
+            // Only consumer groups use the consumer assignment format.
             let assignment = Some(member.member_assignment).filter(|_| is_of_consumers);
             let description = MemberDescription {
                 instance_id: member.group_instance_id,

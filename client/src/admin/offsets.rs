@@ -1,4 +1,4 @@
-//! Places in partitions, as their leaders know them.
+//! Looks up offsets on the partition leaders (ListOffsets).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,24 +14,25 @@ use crate::{
 type Questions = BTreeMap<TopicPartition, Question>;
 
 impl Admin {
-    /// Where places are, asked of the partitions' leaders: one request to each of them.
+    /// Resolves offset specifications, with one request per leader.
     ///
     /// ```no_run
     /// use std::collections::BTreeMap;
     ///
-    /// use client::{Isolation, Place, protocol::{PartitionIndex, TopicPartition}};
+    /// use client::{Isolation, OffsetSpec, protocol::{PartitionIndex, TopicPartition}};
     ///
     /// # async fn example(admin: client::Admin) -> Result<(), client::Error> {
     /// let first = TopicPartition { topic: "positions".into(), partition: PartitionIndex(0) };
-    /// let places = BTreeMap::from([(first.clone(), Place::End)]);
-    /// let found = admin.list_offsets(&places, Isolation::ReadUncommitted).await?;
+    /// let specs = BTreeMap::from([(first.clone(), OffsetSpec::End)]);
+    /// let found = admin.list_offsets(&specs, Isolation::ReadUncommitted).await?;
     /// println!("the next record's offset is {:?}", found[&first].offset);
     /// # Ok(())
     /// # }
     /// ```
     ///
     /// # Errors
-    /// A partition that doesn't exist, no leader that answers. Then none of the others is told.
+    /// If any partition does not exist or its leader does not respond. There are no partial
+    /// results.
     pub async fn list_offsets(
         &self,
         places: &BTreeMap<TopicPartition, Place>,
@@ -50,7 +51,7 @@ impl Admin {
         Ok(found)
     }
 
-    /// Finds what can be found at once.
+    /// Makes one attempt, adding the resolved offsets to `found`.
     async fn find(
         &self,
         pool: &Pool,
@@ -62,7 +63,7 @@ impl Admin {
         self.cluster.ask_topics(&Vec::from_iter(topics), false).await?;
         let mut by_leader: BTreeMap<BrokerId, Questions> = BTreeMap::new();
         for (partition, place) in places {
-            // Whoever asks how far a topic is doesn't want it created, and least of all again.
+            // An offset lookup must not auto-create a topic, especially not a deleted one.
             let leader = self.cluster.leader_if_any(&partition).await?;
             if let Place::At(offset) = place {
                 let at = Found { offset: Some(offset), timestamp: None, leader_epoch: None };

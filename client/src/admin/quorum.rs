@@ -1,4 +1,4 @@
-//! The controllers' quorum.
+//! Describes the controller quorum (DescribeQuorum).
 
 use std::collections::BTreeMap;
 
@@ -13,26 +13,26 @@ use protocol::{
 use super::{Admin, left_out};
 use crate::error::Error;
 
-/// The quorum, as its leader sees it.
+/// The controller quorum, as described by its leader.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Quorum {
     /// The active controller.
     pub leader: BrokerId,
-    /// How often there was an election.
+    /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-    /// What is below it is committed: a majority of the voters has it.
+    /// The high watermark: a majority of the voters has every entry below it.
     pub high_watermark: Offset,
-    /// Who elects and is elected, and how far each one is.
+    /// The voters and their log end offsets.
     pub voters: Vec<QuorumReplica>,
-    /// Who only listens.
+    /// The replicas that fetch the log but do not vote.
     pub observers: Vec<QuorumReplica>,
-    /// Where the voters listen. Nothing, from a broker before Kafka 3.9.
+    /// The voters' listeners. Empty from brokers older than Kafka 3.9.
     pub nodes: BTreeMap<BrokerId, Vec<DescribeQuorumListener>>,
 }
 
 impl Quorum {
-    /// How many entries a voter lacks that the leader has; none where that isn't known.
+    /// The number of entries by which a replica trails the leader, if known.
     #[must_use]
     pub fn lag(&self, replica: &QuorumReplica) -> Option<i64> {
         let mut voters = self.voters.iter();
@@ -42,7 +42,7 @@ impl Quorum {
 }
 
 impl Admin {
-    /// The controllers' quorum: who leads it, who votes, and who lags.
+    /// Describes the controller quorum: its leader, its voters and their lag.
     ///
     /// ```no_run
     /// # async fn example(admin: client::Admin) -> Result<(), client::Error> {
@@ -56,7 +56,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// No quorum that has a leader, no broker that answers.
+    /// If the quorum has no leader, or no broker responds.
     pub async fn describe_quorum(&self) -> Result<Quorum, Error> {
         let partition = DescribeQuorumPartition { partition_index: PartitionIndex(0) };
         let topic =
@@ -67,7 +67,7 @@ impl Admin {
 }
 
 fn quorum(response: DescribeQuorumResponse) -> Result<Quorum, Error> {
-    const SUBJECT: &str = "the controllers' quorum";
+    const SUBJECT: &str = "controller quorum";
     Error::check(response.error_code, SUBJECT, response.error_message.as_deref())?;
     let partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
     let described = partitions.into_iter().next().ok_or_else(|| left_out(SUBJECT))?;

@@ -1,4 +1,4 @@
-//! Records that nobody needs any more.
+//! Deletes records from the start of partitions (DeleteRecords).
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,9 @@ use super::{Admin, Answer, operation_timeout_ms};
 use crate::{cluster::Pool, error::Error};
 
 impl Admin {
-    /// Deletes the records before an offset of each partition: before all that is committed, where that's
-    /// [`HIGH_WATERMARK`](protocol::api::delete_records::HIGH_WATERMARK). Tells of each where it begins now.
+    /// Deletes the records before the given offset in each partition, or all committed records for
+    /// [`HIGH_WATERMARK`](protocol::api::delete_records::HIGH_WATERMARK). Returns each partition's
+    /// new log start offset.
     ///
     /// ```no_run
     /// use std::collections::BTreeMap;
@@ -29,8 +30,8 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// A partition that doesn't exist, no leader that answers. What became of each of the others is in the result: an
-    /// offset that isn't committed yet, a topic that is only compacted.
+    /// If a partition does not exist or its leader does not respond. Other errors are reported per
+    /// partition, such as an offset above the high watermark or a compact-only topic.
     pub async fn delete_records(
         &self,
         before: &BTreeMap<TopicPartition, Offset>,

@@ -1,3 +1,5 @@
+//! Tests of the admin client against the fake broker.
+
 use protocol::{BrokerId, GroupId, Offset, PartitionIndex, TopicName, TopicPartition, Uuid};
 
 use super::*;
@@ -31,7 +33,7 @@ async fn topics_are_created_listed_described_and_deleted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_topic_is_placed_where_its_assignments_say() {
+async fn topic_is_created_with_manual_assignments() {
     let broker = FakeBroker::default();
     let admin = Admin::new(broker.cluster().await);
     let assignments = [vec![BrokerId(2), BrokerId(1)], vec![BrokerId(1), BrokerId(3)]];
@@ -44,7 +46,7 @@ async fn a_topic_is_placed_where_its_assignments_say() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_topic_is_described_or_said_to_be_missing() {
+async fn describe_topics_reports_missing_topics() {
     let broker = FakeBroker::with_topic("orders", 2);
     let admin = Admin::new(broker.cluster().await);
     let both = ["orders".into(), "nowhere".into()];
@@ -56,7 +58,7 @@ async fn each_topic_is_described_or_said_to_be_missing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_topic_is_deleted_by_the_id_that_it_has() {
+async fn topic_is_deleted_by_id() {
     let broker = FakeBroker::with_topic("orders", 1);
     let admin = Admin::new(broker.cluster().await);
     let id = admin.describe_topic(&"orders".into()).await.unwrap().id.unwrap();
@@ -74,7 +76,7 @@ async fn a_topic_is_deleted_by_the_id_that_it_has() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn topics_grow_where_it_is_said_and_only_when_it_is_meant() {
+async fn create_partitions_honours_assignments_and_validate_only() {
     let broker = FakeBroker::with_topic("orders", 1);
     let admin = Admin::new(broker.cluster().await);
     let name = TopicName::from("orders");
@@ -95,7 +97,7 @@ async fn topics_grow_where_it_is_said_and_only_when_it_is_meant() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn configurations_are_changed_and_described_each_on_its_own() {
+async fn configs_are_altered_and_described_per_resource() {
     let broker = FakeBroker::with_topic("orders", 1);
     let admin = Admin::new(broker.cluster().await);
     let [orders, nowhere] = ["orders", "nowhere"].map(|name| ConfigResource::Topic(name.into()));
@@ -128,14 +130,14 @@ async fn configurations_are_changed_and_described_each_on_its_own() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_cluster_tells_its_id_and_brokers() {
+async fn describe_cluster_returns_id_and_brokers() {
     let broker = FakeBroker::with_topic("orders", 1);
     let cluster = Admin::new(broker.cluster().await).describe_cluster().await.unwrap();
     assert_eq!((cluster.cluster_id.as_str(), cluster.brokers.len()), ("fake", 1));
 }
 
 #[tokio::test(start_paused = true)]
-async fn offsets_are_asked_of_the_leader() {
+async fn list_offsets_resolves_specs() {
     let broker = FakeBroker::with_topic("orders", 3);
     let admin = Admin::new(broker.cluster().await);
     let at = |partition| TopicPartition { topic: "orders".into(), partition };
@@ -147,7 +149,7 @@ async fn offsets_are_asked_of_the_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_is_away_is_waited_for() {
+async fn requests_are_retried_during_a_broker_outage() {
     let broker = FakeBroker::with_topic("orders", 1);
     let admin = Admin::new(broker.cluster().await);
     broker.set_down(true);
@@ -160,7 +162,7 @@ async fn a_broker_that_is_away_is_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_admin_works_from_other_tasks() {
+async fn admin_is_usable_from_another_task() {
     let broker = FakeBroker::with_topic("orders", 1);
     let admin = Admin::new(broker.cluster().await);
     let task = tokio::spawn(async move {
@@ -182,7 +184,7 @@ async fn an_admin_works_from_other_tasks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn elections_are_answered_one_by_one() {
+async fn elections_have_a_result_per_partition() {
     let broker = FakeBroker::with_topic("orders", 2);
     let admin = Admin::new(broker.cluster().await);
     let at = |partition| TopicPartition { topic: "orders".into(), partition };
@@ -197,7 +199,7 @@ async fn elections_are_answered_one_by_one() {
     assert_eq!(codes(Election::Unclean).await, [not_available; 2]);
     assert!(admin.elect_leaders(Election::Preferred, None).await.unwrap().is_empty());
 
-    // The first version knows preferred leaders only.
+    // Version 0 supports only preferred elections.
     broker.limit_version(protocol::ApiKey::ElectLeaders, 0);
     let admin = Admin::new(broker.cluster().await);
     assert!(admin.elect_leaders(Election::Preferred, Some(&both)).await.is_ok());
@@ -206,7 +208,7 @@ async fn elections_are_answered_one_by_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn features_are_checked_before_they_are_changed() {
+async fn update_features_validates_levels_and_versions() {
     let broker = FakeBroker::default();
     let admin = Admin::new(broker.cluster().await);
     let levels = |level| BTreeMap::from([("metadata.version".to_owned(), level)]);
@@ -215,7 +217,7 @@ async fn features_are_checked_before_they_are_changed() {
         admin.update_features(&levels(NewLevel::SafeDowngrade(1)), false).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::InvalidUpdateVersion));
 
-    // The first version would change what it's asked to check.
+    // Version 0 has no `validate_only`, so it would apply the update.
     broker.limit_version(protocol::ApiKey::UpdateFeatures, 0);
     let admin = Admin::new(broker.cluster().await);
     admin.update_features(&levels(NewLevel::Upgrade(2)), false).await.unwrap();
@@ -224,7 +226,7 @@ async fn features_are_checked_before_they_are_changed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_quorum_says_who_leads_and_who_lags() {
+async fn describe_quorum_reports_leader_and_lag() {
     let broker = FakeBroker::default();
     let quorum = Admin::new(broker.cluster().await).describe_quorum().await.unwrap();
     assert_eq!(
@@ -258,7 +260,7 @@ async fn groups_are_listed_described_and_deleted_with_their_offsets() {
     while consumer.assignment().count() < 2 {
         consumer.poll(Duration::from_millis(10)).await.unwrap();
     }
-    // From another task, which must be possible.
+    // Use another task, to check that the futures are `Send`.
     let both = [billing.clone(), nowhere.clone()];
     let task = tokio::spawn(async move {
         let described = admin.describe_consumer_groups(&both).await;

@@ -1,4 +1,4 @@
-//! Topics: creates, deletes, grows, lists and describes them.
+//! Creates, deletes, lists and describes topics, and adds partitions.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -18,16 +18,16 @@ use protocol::{
 use super::{Admin, Answer, operation_timeout_ms};
 use crate::{error::Error, metadata_cache::Topic};
 
-/// The first version of DeleteTopics that takes structs in place of names, and ids with them.
+/// The first DeleteTopics version that supports topic ids.
 const DELETE_BY_STATE_FROM: i16 = 6;
 
-/// A topic to create: whatever isn't said of it is as the cluster has it.
+/// A topic to create. Unset fields take the cluster's defaults.
 ///
 /// ```
 /// use client::{NewTopic, protocol::BrokerId};
 ///
 /// let positions = NewTopic::new("positions").partitions(10).config("retention.ms", "60000");
-/// // Two partitions, saying where their replicas go.
+/// // Two partitions with a manual replica assignment.
 /// let placed = NewTopic::new("trucks")
 ///     .assignments([vec![BrokerId(1), BrokerId(2)], vec![BrokerId(2), BrokerId(3)]]);
 /// # let _ = (positions, placed);
@@ -35,21 +35,21 @@ const DELETE_BY_STATE_FROM: i16 = 6;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NewTopic {
-    /// Its name.
+    /// The topic name.
     pub name: TopicName,
-    /// How many partitions; none = the cluster's `num.partitions`, or as many as `assignments` has.
+    /// The number of partitions. `None` uses `assignments` or the cluster's `num.partitions`.
     pub partitions: Option<i32>,
-    /// How many copies of each; none = the cluster's `default.replication.factor`, or as many as
-    /// `assignments` has.
+    /// The replication factor. `None` uses `assignments` or the cluster's
+    /// `default.replication.factor`.
     pub replication_factor: Option<i16>,
-    /// The replicas of each partition, its preferred leader first; none = the controller chooses.
+    /// The replicas of each partition, preferred leader first. `None` lets the controller choose.
     pub assignments: Option<Vec<Vec<BrokerId>>>,
-    /// Its configuration, where it differs from the cluster's.
+    /// Configuration overrides.
     pub configs: BTreeMap<String, String>,
 }
 
 impl NewTopic {
-    /// A topic of that name, in everything else as the cluster has it.
+    /// A topic with the cluster's defaults.
     #[must_use]
     pub fn new(name: impl Into<TopicName>) -> Self {
         Self {
@@ -61,26 +61,26 @@ impl NewTopic {
         }
     }
 
-    /// With so many partitions.
+    /// Sets the number of partitions.
     #[must_use]
     pub fn partitions(self, partitions: impl Into<Option<i32>>) -> Self {
         Self { partitions: partitions.into(), ..self }
     }
 
-    /// With so many copies of each partition.
+    /// Sets the replication factor.
     #[must_use]
     pub fn replication_factor(self, replication_factor: impl Into<Option<i16>>) -> Self {
         Self { replication_factor: replication_factor.into(), ..self }
     }
 
-    /// With the replicas of each partition, its preferred leader first. Brokers refuse a topic of
-    /// which the numbers are said besides.
+    /// Sets the replicas of each partition, preferred leader first. Brokers reject a topic that
+    /// also has a partition count or replication factor.
     #[must_use]
     pub fn assignments(self, assignments: impl IntoIterator<Item = Vec<BrokerId>>) -> Self {
         Self { assignments: Some(assignments.into_iter().collect()), ..self }
     }
 
-    /// With one more key of its configuration.
+    /// Adds a configuration override.
     #[must_use]
     pub fn config(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.configs.insert(key.into(), value.into());
@@ -104,14 +104,14 @@ impl NewTopic {
     }
 }
 
-/// How many partitions a topic shall have.
+/// The new partition count of a topic.
 ///
 /// ```
 /// use client::{admin::NewPartitions, protocol::BrokerId};
 ///
-/// // Ten in all, placed by the controller.
+/// // Ten in total, placed by the controller.
 /// let ten = NewPartitions::from(10);
-/// // The same for a topic that has eight, saying where the two new ones go.
+/// // The same for a topic that has eight, with replicas for the two new partitions.
 /// let placed = NewPartitions {
 ///     assignments: Some(vec![vec![BrokerId(1), BrokerId(2)], vec![BrokerId(2), BrokerId(3)]]),
 ///     ..ten
@@ -120,10 +120,10 @@ impl NewTopic {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewPartitions {
-    /// All of them, the present ones included.
+    /// The total number of partitions, including the existing ones.
     pub count: i32,
-    /// The replicas of each new partition, its preferred leader first; none = the controller
-    /// chooses.
+    /// The replicas of each new partition, preferred leader first. `None` lets the controller
+    /// choose.
     pub assignments: Option<Vec<Vec<BrokerId>>>,
 }
 
@@ -133,14 +133,14 @@ impl From<i32> for NewPartitions {
     }
 }
 
-/// What became of each of the topics that a request named.
+/// A result per topic.
 pub type TopicResults = BTreeMap<TopicName, Result<(), Error>>;
 
 impl Admin {
-    /// Creates topics, or only checks whether they could be. For an example, see [`Admin`].
+    /// Creates topics. With `validate_only`, only checks the request. See [`Admin`] for an example.
     ///
     /// # Errors
-    /// No broker that answers. What became of each topic is in the result.
+    /// If no broker responds. Errors of single topics are in the result.
     pub async fn create_topics(
         &self,
         topics: &[NewTopic],
@@ -160,7 +160,7 @@ impl Admin {
         self.each(topics.iter().map(|topic| topic.name.clone()), subject, ask).await
     }
 
-    /// Deletes topics and everything in them.
+    /// Deletes topics and their data.
     ///
     /// ```no_run
     /// # async fn example(admin: client::Admin) -> Result<(), client::Error> {
@@ -171,7 +171,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// No broker that answers. What became of each topic is in the result.
+    /// If no broker responds. Errors of single topics are in the result.
     pub async fn delete_topics(&self, topics: &[TopicName]) -> Result<TopicResults, Error> {
         let ask = |remaining: Vec<TopicName>| async move {
             let connection = self.cluster.any().await?;
@@ -193,7 +193,7 @@ impl Admin {
         Ok(results)
     }
 
-    /// Deletes topics by their ids: those, and not others that were created under their names since.
+    /// Deletes topics by id, so that a topic re-created under the same name is not affected.
     ///
     /// ```no_run
     /// # async fn example(admin: client::Admin) -> Result<(), client::Error> {
@@ -205,8 +205,8 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// No broker that answers, or one that knows no ids ([`Error::UnsupportedVersion`]). What became
-    /// of each topic is in the result.
+    /// If no broker responds, or it does not support topic ids ([`Error::UnsupportedVersion`]).
+    /// Errors of single topics are in the result.
     pub async fn delete_topics_by_id(
         &self,
         topics: &[TopicId],
@@ -232,8 +232,8 @@ impl Admin {
         self.each(topics.iter().copied(), |id| format!("topic id {id}"), ask).await
     }
 
-    /// Gives each of some topics that many partitions, or only checks whether it could: never fewer
-    /// than it has. Keys may go to other partitions from then on.
+    /// Increases the partition counts of topics, which changes the partition of most keys. With
+    /// `validate_only`, only checks the request.
     ///
     /// ```no_run
     /// use std::collections::BTreeMap;
@@ -247,7 +247,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// No broker that answers. What became of each topic is in the result.
+    /// If no broker responds. Errors of single topics are in the result.
     pub async fn create_partitions<N>(
         &self,
         topics: &BTreeMap<TopicName, N>,
@@ -276,7 +276,7 @@ impl Admin {
         Ok(results)
     }
 
-    /// All topics, by name.
+    /// Lists all topics.
     ///
     /// ```no_run
     /// # async fn example(admin: client::Admin) -> Result<(), client::Error> {
@@ -288,15 +288,15 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// No broker that answers.
+    /// If no broker responds.
     pub async fn list_topics(&self) -> Result<Vec<Arc<Topic>>, Error> {
         self.cluster.retry(|| self.cluster.all_topics()).await
     }
 
-    /// Some topics as the cluster has them now. None of them is created by being asked for.
+    /// Fetches the current metadata of topics, without auto-creating them.
     ///
     /// # Errors
-    /// No broker that answers. Of each topic, the result says whether it exists.
+    /// If no broker responds. Errors of single topics are in the result.
     pub async fn describe_topics(
         &self,
         names: &[TopicName],
@@ -316,17 +316,17 @@ impl Admin {
             Ok(remaining.into_iter().map(described).collect())
         };
         let results = self.each(names.iter().cloned(), subject, ask).await?.into_iter();
-        let known = |topic: Option<Arc<Topic>>| topic.expect("without error, the topic is known");
+        let known = |topic: Option<Arc<Topic>>| topic.expect("a topic without an error is cached");
         Ok(results.map(|(name, result)| (name, result.map(known))).collect())
     }
 
-    /// One topic as the cluster has it now.
+    /// Fetches the current metadata of one topic.
     ///
     /// # Errors
-    /// A topic that doesn't exist, no broker that answers.
+    /// If the topic does not exist, or no broker responds.
     pub async fn describe_topic(&self, name: &TopicName) -> Result<Arc<Topic>, Error> {
         let mut topics = self.describe_topics(std::slice::from_ref(name)).await?;
-        topics.remove(name).expect("each of the topics is answered")
+        topics.remove(name).expect("every topic has a result")
     }
 }
 

@@ -1,4 +1,4 @@
-//! `cooperative-sticky`: as `sticky`, in two steps, so that members needn't stop reading.
+//! The `cooperative-sticky` assignor: sticky assignment with incremental rebalances.
 
 use bytes::{Bytes, BytesMut};
 use protocol::{Context, GenerationId, Reader, Wire};
@@ -8,10 +8,10 @@ use super::{
     sticky::{Claims, share_out},
 };
 
-/// Shares out as [`Sticky`](super::Sticky) does, while members read on (KIP-429).
+/// Assigns like [`Sticky`](super::Sticky), but members keep consuming during a rebalance (KIP-429).
 ///
-/// What is to move from one member to another is given to neither at first: its owner sees that it
-/// has lost it, gives it up, and joins again; then the other one gets it.
+/// A partition that must move is first assigned to neither member. Its owner revokes it and
+/// rejoins, and the next rebalance assigns it to the new owner.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CooperativeSticky;
 
@@ -24,7 +24,7 @@ impl Assignor for CooperativeSticky {
         true
     }
 
-    /// The generation, for leaders that don't read it from the subscription itself.
+    /// The generation, for older leaders that do not read it from the subscription.
     fn user_data(&self, last: &LastAssignment) -> Option<Bytes> {
         let mut out = BytesMut::new();
         last.generation.encode(&mut out, CLASSIC);

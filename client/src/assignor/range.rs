@@ -1,13 +1,13 @@
-//! `range`: each topic by itself, in one piece for each member.
+//! The `range` assignor: one contiguous range of each topic per member.
 
 use super::{Assignment, Assignor, Members, Topics, in_order, nothing_for, partitions_of};
 
-/// Cuts each topic into as many ranges as it has subscribers; the first ones are larger by one where
-/// it doesn't come out even.
+/// Divides each topic into one range per subscriber. If the division is uneven, the first members
+/// get one extra partition.
 ///
-/// Topics with as many partitions and the same subscribers are cut alike: whoever reads partition 3
-/// of one reads partition 3 of the other, so that they can be joined. On the other hand the first
-/// members get more of every topic.
+/// Topics with the same partition count and subscribers are divided alike, so they are
+/// co-partitioned for joins. The drawback is that the first members get the extra partitions of
+/// every topic.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Range;
 
@@ -23,7 +23,7 @@ impl Assignor for Range {
             let subscribers = members.iter().filter(|(_, member)| member.topics.contains(topic));
             let subscribers: Vec<_> = subscribers.map(|(id, _)| *id).collect();
             let mut partitions: Vec<_> = partitions_of((topic, count)).collect();
-            // From the last one on: a range of what is left, rounded down, is its share.
+            // Going backwards, each member gets its share of the remainder, rounded down.
             for (before, id) in subscribers.iter().enumerate().rev() {
                 let range =
                     partitions.split_off(partitions.len() - partitions.len() / (before + 1));

@@ -1,9 +1,9 @@
-//! `roundrobin`: all partitions of all topics in turn.
+//! The `roundrobin` assignor.
 
 use super::{Assignment, Assignor, Members, Topics, in_order, nothing_for, partitions_of};
 
-/// Deals out the partitions one by one. Where all members subscribe to the same topics, none gets
-/// more than one partition more than another.
+/// Assigns the partitions of all topics to the members in rotation. With equal subscriptions, the
+/// members' partition counts differ by at most one.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RoundRobin;
 
@@ -22,7 +22,7 @@ impl Assignor for RoundRobin {
             }
             for partition in partitions_of((topic, count)) {
                 let next = turns.find(|(_, member)| member.topics.contains(topic));
-                let (id, _) = next.expect("somebody subscribes, and turns don't end");
+                let (id, _) = next.expect("the topic has a subscriber, and the cycle is endless");
                 assignment.entry((*id).clone()).or_default().insert(partition);
             }
         }

@@ -1,4 +1,4 @@
-//! `sticky`: balanced, and of all balanced assignments one in which members keep what they had.
+//! The `sticky` assignor: a balanced assignment that moves as few partitions as possible.
 
 mod claims;
 mod equal;
@@ -12,11 +12,11 @@ use protocol::{Context, GenerationId, PartitionIndex, Reader, TopicName, TopicPa
 pub(super) use self::claims::Claims;
 use super::{Assignment, Assignor, LastAssignment, Members, Topics};
 
-/// Balances as far as the subscriptions allow, and moves no partition that needn't move for it.
+/// Balances as far as the subscriptions allow, and moves a partition only to improve the balance.
 ///
-/// Members give up everything before each rebalance all the same, as [`Range`](super::Range) has
-/// them do: what they had last, they tell the leader. [`CooperativeSticky`](super::CooperativeSticky)
-/// lets them read on.
+/// It uses the eager protocol, like [`Range`](super::Range): members revoke everything before each
+/// rebalance, and send their previous assignment as user data. With
+/// [`CooperativeSticky`](super::CooperativeSticky), they keep consuming.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sticky;
 
@@ -59,7 +59,7 @@ impl Assignor for Sticky {
     }
 }
 
-/// Balanced, and as close to what the members had as that allows.
+/// Computes a balanced assignment that preserves as many claims as possible.
 pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>) -> Assignment {
     let mut subscriptions = members.values().map(|member| &member.topics);
     let first = subscriptions.next();
@@ -71,7 +71,7 @@ pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>)
 }
 
 protocol::wire_struct! {
-    /// What Kafka's sticky assignor tells the leader of the group.
+    /// The user data of Kafka's `StickyAssignor`.
     Previous {
         previous_assignment: Vec<PreviousTopic> { 0.. },
         generation: GenerationId { 1.. },
@@ -89,8 +89,8 @@ protocol::wire_struct! {
 const LATEST: Context = Context { version: 1, flexible: false };
 const FIRST: Context = Context { version: 0, flexible: false };
 
-/// Nothing says which version it is: what is too short for the latest one is of the first. What is
-/// neither is no reason to share out nothing.
+/// Decodes user data, which has no version field: tries version 1, then version 0. Invalid data is
+/// ignored, so that one member cannot fail the assignment.
 fn read(bytes: Bytes) -> Option<Previous> {
     let from = Reader::new(bytes);
     let latest = Previous::decode(&mut from.clone(), LATEST);

@@ -1,3 +1,5 @@
+//! Tests of the partition assignors.
+
 use proptest::prelude::*;
 
 use super::*;
@@ -16,7 +18,7 @@ fn members(subscriptions: &[(&str, &[&str])]) -> Members {
     subscriptions.iter().map(member).collect()
 }
 
-/// What each member gets, as `topic-partition`, in order.
+/// Formats each member's partitions as `topic-partition`, in member order.
 fn show(assignment: &Assignment) -> Vec<String> {
     let show = |partitions: &BTreeSet<TopicPartition>| {
         partitions.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
@@ -24,7 +26,7 @@ fn show(assignment: &Assignment) -> Vec<String> {
     assignment.values().map(show).collect()
 }
 
-/// The group after a rebalance: members have what they got, and tell the next leader.
+/// Applies an assignment to the members, as input for the next rebalance.
 fn next(assignor: &dyn Assignor, members: &mut Members, assignment: &Assignment, generation: i32) {
     for (id, member) in members {
         let Some(partitions) = assignment.get(id) else { continue };
@@ -37,17 +39,17 @@ fn next(assignor: &dyn Assignor, members: &mut Members, assignment: &Assignment,
     }
 }
 
-// The examples are those that Kafka documents its assignors with.
+// The examples come from the documentation of Kafka's assignors.
 
 #[test]
-fn range_cuts_each_topic_by_itself() {
+fn range_divides_each_topic_separately() {
     let members = members(&[("C0", &["t0", "t1"]), ("C1", &["t0", "t1"])]);
     let assignment = Range.assign(&topics(&[("t0", 3), ("t1", 3)]), &members);
     assert_eq!(show(&assignment), ["t0-0 t0-1 t1-0 t1-1", "t0-2 t1-2"]);
 }
 
 #[test]
-fn round_robin_deals_out_one_by_one() {
+fn round_robin_alternates_between_members() {
     let both = members(&[("C0", &["t0", "t1"]), ("C1", &["t0", "t1"])]);
     let assignment = RoundRobin.assign(&topics(&[("t0", 3), ("t1", 3)]), &both);
     assert_eq!(show(&assignment), ["t0-0 t0-2 t1-1", "t0-1 t1-0 t1-2"]);
@@ -58,7 +60,7 @@ fn round_robin_deals_out_one_by_one() {
 }
 
 #[test]
-fn sticky_keeps_what_members_had_when_one_leaves() {
+fn sticky_keeps_partitions_when_a_member_leaves() {
     let names = ["t0", "t1", "t2", "t3"];
     let topics = topics(&names.map(|name| (name, 2)));
     let mut members = members(&[("C0", &names), ("C1", &names), ("C2", &names)]);
@@ -84,7 +86,7 @@ fn sticky_balances_unequal_subscriptions() {
 }
 
 #[test]
-fn static_members_keep_their_place_when_they_get_another_id() {
+fn static_members_are_ordered_by_instance_id() {
     let topics = topics(&[("t0", 2)]);
     let mut members = members(&[("a", &["t0"]), ("b", &["t0"])]);
     members.get_mut("a").unwrap().instance_id = Some("2".into());
@@ -95,7 +97,7 @@ fn static_members_keep_their_place_when_they_get_another_id() {
 }
 
 #[test]
-fn a_member_that_was_away_has_lost_what_others_got() {
+fn claims_from_an_older_generation_are_ignored() {
     let topics = topics(&[("t0", 4)]);
     let mut members = members(&[("away", &["t0"]), ("here", &["t0"])]);
     let all: BTreeSet<_> = topics.iter().flat_map(partitions_of).collect();
@@ -103,15 +105,15 @@ fn a_member_that_was_away_has_lost_what_others_got() {
         let member = members.get_mut(id).unwrap();
         (member.owned, member.generation) = (all.clone(), GenerationId(generation));
     }
-    // Two of them are to move, which `here` has to hear of first.
+    // Two partitions must move, but `here` has to revoke them first.
     assert_eq!(show(&CooperativeSticky.assign(&topics, &members)), ["", "t0-0 t0-1"]);
-    // Of the same generation, nobody can tell whose they are: both give them up.
+    // With equal generations the owner is ambiguous, so both members revoke.
     members.get_mut("away").unwrap().generation = GenerationId(4);
     assert_eq!(show(&CooperativeSticky.assign(&topics, &members)), ["", ""]);
 }
 
 #[test]
-fn what_an_old_sticky_member_tells_is_understood() {
+fn sticky_reads_version_0_user_data() {
     let topics = topics(&[("t0", 2)]);
     let mut members = members(&[("a", &["t0"]), ("b", &["t0"])]);
     // Version 0 has no generation: one topic, "t0", one partition, 1.
@@ -121,7 +123,7 @@ fn what_an_old_sticky_member_tells_is_understood() {
     assert_eq!(show(&Sticky.assign(&topics, &members)), ["t0-1", "t0-0"]);
 }
 
-/// A group and what happens to it: who subscribes to which of five topics.
+/// Arbitrary members, each subscribed to some of five topics.
 fn any_members(are_equal: bool) -> impl Strategy<Value = Members> {
     let subscription = proptest::collection::btree_set(0..5, 1..5);
     proptest::collection::btree_map("[a-f]", subscription, 1..6).prop_map(move |members| {
@@ -139,13 +141,13 @@ fn any_counts() -> impl Strategy<Value = Vec<i32>> {
     proptest::collection::vec(0..9, 5)
 }
 
-/// The topics that somebody subscribes to.
+/// The topics that have at least one subscriber.
 fn subscribed(counts: &[i32], members: &Members) -> Topics {
     let topics = (0..).zip(counts).map(|(n, count)| (format!("t{n}").into(), *count));
     topics.filter(|(topic, _)| members.values().any(|m| m.topics.contains(topic))).collect()
 }
 
-/// Each partition has one owner, who subscribes to it.
+/// Checks that each partition has exactly one owner, which subscribes to its topic.
 fn check_complete(topics: &Topics, members: &Members, assignment: &Assignment) {
     assert!(assignment.keys().eq(members.keys()));
     for (id, partitions) in assignment {
@@ -156,7 +158,7 @@ fn check_complete(topics: &Topics, members: &Members, assignment: &Assignment) {
     assert_eq!(assigned, topics.iter().flat_map(partitions_of).collect::<Vec<_>>());
 }
 
-/// No partition can move so that the numbers become more equal.
+/// Checks that no single move would improve the balance.
 fn check_balanced(members: &Members, assignment: &Assignment) {
     for partitions in assignment.values() {
         for partition in partitions {
@@ -177,7 +179,7 @@ proptest! {
     }
 
     #[test]
-    fn equal_members_get_equally_much(counts in any_counts(), members in any_members(true)) {
+    fn equal_subscriptions_are_balanced(counts in any_counts(), members in any_members(true)) {
         let topics = subscribed(&counts, &members);
         for assignor in [&RoundRobin as &dyn Assignor, &Sticky, &CooperativeSticky] {
             check_balanced(&members, &assignor.assign(&topics, &members));
@@ -185,7 +187,7 @@ proptest! {
     }
 
     #[test]
-    fn sticky_stays_balanced_and_moves_no_more_than_it_must(
+    fn sticky_is_balanced_with_minimal_movement(
         counts in any_counts(),
         before in any_members(true),
         joining in proptest::collection::btree_set("[g-k]", 0..3),
@@ -197,7 +199,7 @@ proptest! {
         next(&Sticky, &mut members, &first, 1);
         let newcomer = Member { topics: topics.keys().cloned().collect(), ..Default::default() };
         members.extend(joining.into_iter().map(|id| (id.into(), newcomer.clone())));
-        // Somebody stays.
+        // Keep at least one member.
         let stays = members.keys().next().cloned();
         members.retain(|id, _| !leaving.contains(id.as_str()) || Some(id) == stays.as_ref());
 
@@ -207,7 +209,7 @@ proptest! {
         let most = second.values().map(BTreeSet::len).max().unwrap_or(0);
         for (id, now) in &second {
             let Some(had) = first.get(id) else { continue };
-            // Who loses something keeps its full share, and gets nothing in its place.
+            // A member that loses partitions keeps a full quota and gains none.
             let kept = had.intersection(now).count();
             prop_assert!(kept == had.len() || kept == now.len() && kept + 1 >= most, "{id}: {had:?} {now:?}");
         }
@@ -228,14 +230,15 @@ proptest! {
             check_complete(&topics, &members, &assignment);
             check_balanced(&members, &assignment);
             next(&Sticky, &mut members, &assignment, generation);
-            // Those who are away for a while still remember what they had.
+            // Absent members keep their user data for when they rejoin.
             last.extend(members);
         }
     }
 
-    /// Rounds of one rebalance: nobody gets what another one has, and after two rounds all is given.
+    /// No member is assigned a partition that another still owns, and the rebalance converges after
+    /// two rounds of revocation.
     #[test]
-    fn cooperative_members_give_up_before_others_get(
+    fn cooperative_revokes_before_reassigning(
         counts in any_counts(),
         groups in proptest::collection::vec(any_members(false), 1..4),
     ) {
@@ -263,7 +266,7 @@ proptest! {
                     check_balanced(&members, &assignment);
                     break;
                 }
-                prop_assert!(round < 2, "not settled: {assignment:?}");
+                prop_assert!(round < 2, "the rebalance did not converge: {assignment:?}");
             }
             last = members;
         }

@@ -1,9 +1,9 @@
-//! Work that goes on whether or not somebody waits for it.
+//! Runs work in its own task, independently of the caller's polling.
 
 use std::future::pending;
 
-/// Does something in a task of its own, from now on. What it holds is let go in time, also if whoever waits is
-/// polled rarely, or never again.
+/// Spawns `work` at once and returns a future for its result. Locks that `work` takes are released
+/// even if that future is polled rarely or never again.
 pub(super) fn apart<T: Send + 'static>(
     work: impl Future<Output = T> + Send + 'static,
 ) -> impl Future<Output = T> + Send {
@@ -12,8 +12,8 @@ pub(super) fn apart<T: Send + 'static>(
         match task.await {
             Ok(done) => done,
             Err(error) => {
-                assert!(!error.is_panic(), "a bug in what a client does by itself: {error}");
-                // The runtime ends, and whoever waits ends with it.
+                assert!(!error.is_panic(), "client background task panicked: {error}");
+                // The runtime is shutting down and will drop the caller too.
                 pending().await
             }
         }

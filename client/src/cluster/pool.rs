@@ -1,4 +1,4 @@
-//! One connection to each broker, opened when it's needed.
+//! A pool with one lazily opened connection per broker.
 
 use std::{
     collections::BTreeMap,
@@ -15,8 +15,8 @@ use protocol::BrokerId;
 use super::{Cluster, apart, unavailable};
 use crate::{connection::Connection, endpoint::Endpoint, error::Error};
 
-/// Connections to brokers by id. A connection that ended is opened anew on the next call; so is one
-/// to a broker that has moved.
+/// Connections by broker id. The pool reconnects on the next call after a connection has closed or
+/// a broker's address has changed.
 ///
 /// ```no_run
 /// use client::{cluster::Pool, protocol::{BrokerId, api::metadata::MetadataRequest}};
@@ -25,7 +25,7 @@ use crate::{connection::Connection, endpoint::Endpoint, error::Error};
 /// let pool = Pool::new(cluster);
 /// let connection = pool.connection(BrokerId(1)).await?;
 /// let metadata = connection.call(&MetadataRequest::default()).await?;
-/// println!("it knows {} topics", metadata.topics.len());
+/// println!("the cluster has {} topics", metadata.topics.len());
 /// # Ok(())
 /// # }
 /// ```
@@ -34,14 +34,14 @@ pub struct Pool {
     attempts: Mutex<BTreeMap<BrokerId, Attempt>>,
 }
 
-/// The last attempt to connect to a broker, under way or over. All who come meanwhile share it.
+/// The latest connection attempt to a broker, pending or finished. Concurrent callers share it.
 struct Attempt {
     endpoint: Endpoint,
     result: Shared<BoxFuture<'static, Result<Connection, Error>>>,
 }
 
 impl Attempt {
-    /// Whether it may still come to something, or has.
+    /// Whether the attempt is pending or its connection is still open.
     fn is_of_use(&self) -> bool {
         match self.result.peek() {
             None => true,
@@ -56,16 +56,16 @@ impl Attempt {
 }
 
 impl Pool {
-    /// No connection yet.
+    /// Creates an empty pool.
     #[must_use]
     pub fn new(cluster: Cluster) -> Self {
         Self { cluster, attempts: Mutex::default() }
     }
 
-    /// A connection to a broker.
+    /// Returns the connection to a broker, connecting if necessary.
     ///
     /// # Errors
-    /// A broker that isn't known or can't be reached; what is known of it is then asked for again.
+    /// If the broker is unknown or unreachable. Its partitions' cached leaders are then cleared.
     pub async fn connection(&self, id: BrokerId) -> Result<Connection, Error> {
         let known = self.cluster.cache().brokers().get(&id).map(|broker| broker.endpoint.clone());
         let endpoint = known.ok_or_else(|| {
@@ -79,7 +79,8 @@ impl Pool {
                 Some(last) => last.result.clone(),
                 None => {
                     if last.is_some_and(|last| last.endpoint == endpoint && last.has_worked()) {
-                        // Whoever ends a connection may have lost what it led; to acks=0 there is no other answer.
+                        // The broker may have closed the connection because it lost leadership:
+                        // with acks=0, that is its only way to report an error.
                         self.cluster.invalidate_broker(id);
                     }
                     let result = self.open(id, endpoint.clone());
@@ -107,8 +108,8 @@ impl Pool {
                     cluster.invalidate_broker(id);
                     let is_due = warnings().entry(id).or_default().are_due();
                     if is_due {
-                        // Its address is what it has told of itself, which may mean nothing here.
-                        tracing::warn!(broker = %id, %endpoint, %error, "broker not reached, still trying");
+                        // Log the endpoint: an advertised listener may be unreachable from here.
+                        tracing::warn!(broker = %id, %endpoint, %error, "cannot connect to broker; retrying");
                     }
                 }
             }

@@ -17,7 +17,7 @@ use tokio::{
 use super::{CLASSIC, Disconnect, Fate, Outgoing, Stream, Waiting};
 use crate::frame::{FrameReader, write_frame};
 
-/// Drives the connection to its end, and tells everyone who waits on it.
+/// Drives the connection until it closes, then fails all pending requests.
 pub(super) async fn run(
     stream: Stream,
     mut outgoing: mpsc::UnboundedReceiver<Outgoing>,
@@ -33,9 +33,9 @@ pub(super) async fn run(
         reason = watch(&in_flight) => Some(reason),
     };
     let Some(reason) = reason else { return };
-    tracing::debug!(address = %fate.address, %reason, "connection ended");
+    tracing::debug!(address = %fate.address, %reason, "connection closed");
 
-    // In this order: whoever finds semaphore or queue closed must find the reason.
+    // Record the reason first: a caller that finds the semaphore or the queue closed reads it.
     let error = fate.disconnected(reason);
     let error = fate.ended.get_or_init(|| error);
     fate.permits.close();
@@ -46,7 +46,7 @@ pub(super) async fn run(
     }
 }
 
-/// Pairs answers with requests until that goes wrong.
+/// Matches responses to requests until an error occurs.
 async fn read<S>(stream: &mut S, in_flight: &InFlight, response_bytes_max: usize) -> Disconnect
 where
     S: AsyncRead + Unpin,
@@ -69,8 +69,8 @@ where
     }
 }
 
-/// Writes what is queued until that goes wrong, or until nobody is left who could queue: then
-/// there is no reason, and nobody to tell it.
+/// Writes queued requests. Returns the reason if a write fails, or `None` once all handles are
+/// dropped.
 async fn write<S>(
     stream: &mut S,
     outgoing: &mut mpsc::UnboundedReceiver<Outgoing>,
@@ -81,7 +81,7 @@ where
 {
     while let Some(Outgoing { chunks, waiting }) = outgoing.recv().await {
         let (api, after, deadline) = (waiting.api, waiting.timeout, waiting.deadline);
-        // Before the first byte leaves: the answer may come before the last one has.
+        // Register the request first: the response may arrive before the write completes.
         if waiting.is_answered {
             in_flight.push(waiting);
         } else {
@@ -112,7 +112,7 @@ async fn watch(in_flight: &InFlight) -> Disconnect {
             biased;
             () = in_flight.earlier.notified() => {}
             () = sleep_until(deadline) => {
-                // It may have been answered meanwhile.
+                // The response may have arrived meanwhile.
                 if in_flight.earliest().is_some_and(|(earliest, _)| earliest <= deadline) {
                     return expired;
                 }
@@ -121,13 +121,13 @@ async fn watch(in_flight: &InFlight) -> Disconnect {
     }
 }
 
-/// The requests that wait for their answer, in the order they were sent.
+/// The requests that wait for a response, in send order.
 #[derive(Default)]
 struct InFlight {
     waiting: Mutex<VecDeque<Waiting>>,
-    /// The one that is being written, if no answer will come.
+    /// The request being written, if it expects no response.
     oneway: Mutex<Option<Waiting>>,
-    /// Told when a deadline comes before all others.
+    /// Notified when a new request has the earliest deadline.
     earlier: Notify,
 }
 
@@ -141,10 +141,10 @@ impl InFlight {
         }
     }
 
-    /// Takes the request whose answer has come.
+    /// Removes the oldest request if `received` is its correlation id.
     ///
     /// # Errors
-    /// The request whose answer should have come, if there is one.
+    /// The expected correlation id, or `None` if no request is in flight.
     fn answered(&self, received: CorrelationId) -> Result<Waiting, Option<CorrelationId>> {
         let mut waiting = self.waiting();
         let expected = waiting.front().map(|request| request.correlation_id);
@@ -154,7 +154,7 @@ impl InFlight {
         waiting.pop_front().ok_or(None)
     }
 
-    /// The earliest deadline, and what to say once it has passed.
+    /// The earliest deadline, and the disconnect reason to report when it passes.
     fn earliest(&self) -> Option<(Instant, Disconnect)> {
         let waiting = self.waiting();
         let request = waiting.iter().min_by_key(|request| request.deadline)?;

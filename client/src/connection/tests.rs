@@ -1,3 +1,5 @@
+//! Tests of a connection against a scripted broker.
+
 use std::io;
 
 use protocol::api::{
@@ -12,7 +14,7 @@ use tokio::{
 use super::*;
 use crate::frame::{FrameError, FrameReader, write_frame};
 
-/// The broker's end of a connection, played by hand.
+/// The broker's side of a connection, scripted by the test.
 struct Broker {
     stream: DuplexStream,
     frames: FrameReader,
@@ -25,7 +27,7 @@ impl Broker {
         (RequestHeader::read(&mut from).unwrap(), from)
     }
 
-    /// Receives one request of a type, at any version.
+    /// Receives one request of type `R`, at any version.
     async fn request<R: Request>(&mut self) -> (RequestHeader, R) {
         let (header, mut from) = self.receive().await;
         assert_eq!(header.api_key, R::KEY as i16);
@@ -58,7 +60,7 @@ impl Broker {
         self.respond(header.correlation_id, header.api_version, &response).await;
     }
 
-    /// Receives a metadata request whose only topic is a number.
+    /// Receives a Metadata request whose only topic name is a number.
     async fn metadata(&mut self) -> (CorrelationId, i32) {
         let (header, request) = self.request::<MetadataRequest>().await;
         let topics = request.topics.unwrap();
@@ -66,7 +68,7 @@ impl Broker {
         (header.correlation_id, number)
     }
 
-    /// Answers with the number in a place where the caller finds it.
+    /// Responds with the number in `throttle_time_ms`.
     async fn answer(&mut self, (id, number): (CorrelationId, i32)) {
         let response = MetadataResponse { throttle_time_ms: number, ..Default::default() };
         self.respond(id, 8, &response).await;
@@ -107,7 +109,7 @@ fn reason(error: Error) -> Disconnect {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_highest_common_version_is_spoken() {
+async fn uses_the_highest_common_version() {
     let (connection, mut broker) = connected(options()).await;
     assert_eq!(connection.version_of::<MetadataRequest>().unwrap(), 8);
     let request = numbered(7);
@@ -119,7 +121,7 @@ async fn the_highest_common_version_is_spoken() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_api_without_common_version_is_refused_before_anything_is_sent() {
+async fn api_without_common_version_fails_before_sending() {
     use protocol::api::{fetch::FetchRequest, produce::ProduceRequest};
     let (connection, _broker) = connected(options()).await;
     let error = connection.call(&ProduceRequest::default()).await.unwrap_err();
@@ -131,7 +133,7 @@ async fn an_api_without_common_version_is_refused_before_anything_is_sent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_old_broker_is_asked_again_at_its_own_version() {
+async fn api_versions_falls_back_to_an_old_brokers_version() {
     let (stream, mut broker) = pair();
     let options = options();
     let playing = async {
@@ -154,7 +156,7 @@ async fn an_old_broker_is_asked_again_at_its_own_version() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_are_pipelined_and_answers_find_their_callers() {
+async fn pipelined_responses_reach_their_callers() {
     let (connection, mut broker) = connected(options()).await;
     let mut answers = Vec::new();
     for number in 0..5 {
@@ -168,14 +170,14 @@ async fn requests_are_pipelined_and_answers_find_their_callers() {
     for request in requests {
         broker.answer(request).await;
     }
-    // In whatever order they are read.
+    // Responses can be awaited in any order.
     for (number, answer) in (0..5).zip(answers).rev() {
         assert_eq!(answer.response().await.unwrap().throttle_time_ms, number);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_more_than_the_limit_is_in_flight() {
+async fn in_flight_requests_are_limited() {
     let options = ConnectionOptions { in_flight_max: 2, ..options() };
     let (connection, mut broker) = connected(options).await;
     let first = connection.send(&numbered(0)).await.unwrap();
@@ -193,7 +195,7 @@ async fn no_more_than_the_limit_is_in_flight() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_given_up_still_holds_its_place() {
+async fn dropped_response_future_keeps_later_responses_matched() {
     let (connection, mut broker) = connected(options()).await;
     drop(connection.send(&numbered(0)).await.unwrap());
     let second = connection.send(&numbered(1)).await.unwrap();
@@ -205,7 +207,7 @@ async fn an_answer_given_up_still_holds_its_place() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_out_of_order_ends_the_connection_for_all() {
+async fn out_of_order_response_fails_all_requests() {
     let (connection, mut broker) = connected(options()).await;
     let first = connection.send(&numbered(0)).await.unwrap();
     let second = connection.send(&numbered(1)).await.unwrap();
@@ -222,7 +224,7 @@ async fn an_answer_out_of_order_ends_the_connection_for_all() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_to_nothing_ends_the_connection() {
+async fn unsolicited_response_closes_the_connection() {
     let (connection, mut broker) = connected(options()).await;
     broker.answer((CorrelationId(1), 0)).await;
     while connection.ended().is_none() {
@@ -233,7 +235,7 @@ async fn an_answer_to_nothing_ends_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_answer_ends_the_connection_for_all() {
+async fn one_timeout_fails_all_requests() {
     let options =
         ConnectionOptions { request_timeout: Duration::from_millis(30), ..Default::default() };
     let (connection, _broker) = connected(options).await;
@@ -250,7 +252,7 @@ async fn a_late_answer_ends_the_connection_for_all() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answered_request_never_times_out() {
+async fn completed_request_never_times_out() {
     let options =
         ConnectionOptions { request_timeout: Duration::from_millis(40), ..Default::default() };
     let (connection, mut broker) = connected(options).await;
@@ -268,7 +270,7 @@ async fn an_answered_request_never_times_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_stops_reading_is_late_too() {
+async fn blocked_write_times_out() {
     let options =
         ConnectionOptions { request_timeout: Duration::from_millis(30), ..Default::default() };
     let (connection, _broker) = connected(options).await;
@@ -281,12 +283,12 @@ async fn a_broker_that_stops_reading_is_late_too() {
             Err(error) => break error,
         }
     };
-    assert!(written < 4, "the pipe takes less, and what isn't written isn't sent");
+    assert!(written < 4, "a write must not succeed once the pipe is full");
     assert!(matches!(reason(error), Disconnect::TimedOut { .. }));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_oneway_request_takes_no_answers_place() {
+async fn oneway_request_consumes_no_response() {
     let (connection, mut broker) = connected(options()).await;
     for number in 0..20 {
         connection.send_oneway(&numbered(number), 8).await.unwrap();
@@ -301,7 +303,7 @@ async fn a_oneway_request_takes_no_answers_place() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_oversized_answer_ends_the_connection() {
+async fn oversized_response_closes_the_connection() {
     let options = ConnectionOptions { response_bytes_max: 1000, ..options() };
     let (connection, mut broker) = connected(options).await;
     let answer = connection.send(&numbered(0)).await.unwrap();
@@ -312,7 +314,7 @@ async fn an_oversized_answer_ends_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_closed_connection_fails_what_waits_and_what_comes_later() {
+async fn closed_connection_fails_pending_and_later_requests() {
     let (connection, broker) = connected(options()).await;
     let answer = connection.send(&numbered(0)).await.unwrap();
     drop(broker);
@@ -323,7 +325,7 @@ async fn a_closed_connection_fails_what_waits_and_what_comes_later() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_that_is_no_message_fails_its_caller_only() {
+async fn malformed_response_fails_only_its_request() {
     let (connection, mut broker) = connected(options()).await;
     let garbled = connection.send(&numbered(0)).await.unwrap();
     let intact = connection.send(&numbered(1)).await.unwrap();
@@ -339,7 +341,7 @@ async fn an_answer_that_is_no_message_fails_its_caller_only() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn dropping_the_last_handle_closes_the_stream_after_what_was_queued() {
+async fn dropping_the_last_handle_flushes_and_closes() {
     let (connection, mut broker) = connected(options()).await;
     connection.send_oneway(&numbered(3), 8).await.unwrap();
     drop(connection);
@@ -348,7 +350,7 @@ async fn dropping_the_last_handle_closes_the_stream_after_what_was_queued() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_speaks_something_else_is_an_error() {
+async fn non_kafka_peer_fails_the_handshake() {
     let (stream, mut broker) = pair();
     broker.stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
     let error = Connection::handshake(stream, "fake:80", &options()).await.unwrap_err();
@@ -364,7 +366,7 @@ impl Net for Silent {
         _: &str,
         _: u16,
     ) -> futures_util::future::BoxFuture<'static, io::Result<Box<dyn crate::net::Listener>>> {
-        unreachable!("nobody listens here")
+        unreachable!("the test never listens")
     }
 
     fn connect(
@@ -377,7 +379,7 @@ impl Net for Silent {
 }
 
 #[tokio::test(start_paused = true)]
-async fn opening_takes_no_longer_than_its_timeout() {
+async fn open_respects_connect_timeout() {
     let options = ConnectionOptions { connect_timeout: Duration::from_millis(20), ..options() };
     let error = Connection::open(&Silent, "nowhere", 9, &options).await.unwrap_err();
     let Error::Connect { address, source } = error else { panic!("{error:?}") };
@@ -385,7 +387,7 @@ async fn opening_takes_no_longer_than_its_timeout() {
 }
 
 #[test]
-fn a_connection_that_outlives_its_runtime_is_closed() {
+fn connection_is_closed_after_runtime_shutdown() {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let first = runtime();
     let (connection, _broker) = first.block_on(connected(options()));

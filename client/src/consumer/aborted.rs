@@ -1,4 +1,4 @@
-//! Whose records a reader of committed ones skips.
+//! Filtering of aborted transactions for `read_committed` consumers.
 
 use std::{collections::BTreeSet, iter::Peekable};
 
@@ -6,7 +6,8 @@ use protocol::{ProducerId, api::fetch::AbortedTransaction, records::BatchHeader}
 
 use crate::offsets::Isolation;
 
-/// The aborted transactions that an answer names, by first offset; each lasts until its marker.
+/// The aborted transactions of a Fetch response, sorted by first offset. Each lasts until its
+/// producer's next marker.
 #[derive(Debug)]
 pub(super) struct Aborted {
     isolation: Isolation,
@@ -20,7 +21,7 @@ impl Aborted {
         Self { isolation, coming: transactions.into_iter().peekable(), open: BTreeSet::new() }
     }
 
-    /// Whether a batch belongs to an aborted transaction. To be asked of each batch, in order.
+    /// Whether a batch belongs to an aborted transaction. Must be called for every batch, in order.
     pub(super) fn covers(&mut self, batch: &BatchHeader) -> bool {
         if self.isolation == Isolation::ReadUncommitted {
             return false;
@@ -33,7 +34,7 @@ impl Aborted {
             return false;
         }
         if batch.attributes.is_control() {
-            // A producer has one transaction at a time, so its next marker ends this one.
+            // A producer has one open transaction at a time, so its next marker ends this one.
             return self.open.remove(&batch.producer_id);
         }
         self.open.contains(&batch.producer_id)

@@ -1,5 +1,4 @@
-//! What the answers mean that a consumer waits for. Where a partition is read on from is
-//! [`super::reset`]'s business.
+//! The consumer's response handlers. Offset reset and truncation are in [`super::reset`].
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -26,10 +25,10 @@ use crate::{
     offsets::{Found, Place},
 };
 
-/// How often a leader is asked that may be deposed. Then it's believed.
+/// How many failures are attributed to a stale leader before an unknown epoch counts as truncation.
 const DEPOSED_ASKED_MAX: u32 = 6;
 
-/// Something that was asked for has come.
+/// A completed request.
 pub(super) enum Event {
     Fetched {
         broker: BrokerId,
@@ -88,7 +87,7 @@ impl Consumer {
                             self.on_checked(&at, check, answer);
                         }
                     }
-                    // An old broker doesn't tell: there is nothing to go by.
+                    // The broker is too old to validate positions, so accept them as they are.
                     Err(Error::UnsupportedVersion { .. }) => {
                         for (at, check) in checks {
                             let end = Some((check.point.epoch, check.point.offset));
@@ -127,7 +126,7 @@ impl Consumer {
         let Some(assigned) = self.assigned.get_mut(at) else { return };
         let from = Point { offset: wanted.offset, epoch: wanted.last_epoch };
         if data.error_code.is_none() {
-            // That's true wherever the partition is read.
+            // The watermarks are valid even if the position has moved since the request.
             assigned.watermarks = Some(Watermarks {
                 high_watermark: data.high_watermark,
                 last_stable_offset: data.last_stable_offset,
@@ -145,12 +144,12 @@ impl Consumer {
         }
         if let Err(error) = Error::check(data.error_code, at, None) {
             if data.error_code == ErrorCode::CorruptMessage {
-                // Producers send again after it. But what is damaged on the leader's disk stays so until somebody hears
-                // of it.
+                // CORRUPT_MESSAGE is retriable for producers, but corruption on the leader's disk
+                // persists, so report it to the application.
                 self.errors.put(Subject::Partition(at.clone()), error.clone());
             }
             let leader = &data.current_leader;
-            // A leader of a later epoch can be asked at once (KIP-951).
+            // If the response names a newer leader, fetch from it without backoff (KIP-951).
             if !self.cluster.learn_leader(at, leader.leader_id, leader.leader_epoch) {
                 self.on_failed(at, error);
             }
@@ -188,7 +187,7 @@ impl Consumer {
                     }
                 }
             }
-            Err(error) => tracing::debug!(%error, "no metadata"),
+            Err(error) => tracing::debug!(%error, "metadata refresh failed"),
         }
     }
 
@@ -207,8 +206,9 @@ impl Consumer {
         }
     }
 
-    /// A leader that knows nothing of a later epoch than its own may have been deposed, and not have heard of it.
-    /// Or the topic was created again: then whoever leads says the same for long.
+    /// Turns "unknown epoch" into a retriable error if the position's epoch is newer than the
+    /// leader's, which may have been deposed without noticing. If this persists, the topic was
+    /// probably re-created, and the result is accepted.
     fn believed(
         &self,
         at: &TopicPartition,
@@ -222,16 +222,16 @@ impl Consumer {
         Ok(end)
     }
 
-    /// Takes in what a broker's error says about who leads a partition.
+    /// Clears the cached leader if the broker's error indicates stale metadata.
     fn hear_whether_it_leads(&self, broker: BrokerId, at: &TopicPartition, error: Option<&Error>) {
         if error.is_some_and(Error::is_of_stale_metadata) {
             self.cluster.forget_leader(at, broker);
         }
     }
 
-    /// Lets a partition rest after an error. The caller hears of it unless it may pass.
+    /// Backs off a partition after an error, and reports the error unless it is retriable.
     pub(super) fn on_failed(&mut self, at: &TopicPartition, error: Error) {
-        tracing::debug!(partition = %at, %error, "not read");
+        tracing::debug!(partition = %at, %error, "partition read failed");
         if !error.is_retriable() {
             self.errors.put(Subject::Partition(at.clone()), error);
         }
@@ -254,6 +254,6 @@ impl Consumer {
 }
 
 fn left_out<T>(at: &TopicPartition) -> Result<T, Error> {
-    let message = "the broker's answer leaves it out";
+    let message = "the partition is missing from the response";
     Err(Error::answer(ErrorCode::UnknownServerError, at, Some(message)))
 }

@@ -1,5 +1,4 @@
-//! One assigned partition: how far it was read, what is ready to be handed out, and what it needs
-//! next. Pure.
+//! The state of one assigned partition: its position, buffered records and next action. No I/O.
 
 use std::collections::VecDeque;
 
@@ -12,74 +11,74 @@ use super::{
 };
 use crate::offsets::Place;
 
-/// How far a partition can be read, by the last answer that brought news of it.
+/// A partition's watermarks in the latest Fetch response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Watermarks {
     pub(super) high_watermark: Offset,
-    /// -1 where the broker doesn't say.
+    /// -1 if the broker does not report it.
     pub(super) last_stable_offset: Offset,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Assigned {
     position: Position,
-    /// Whose offsets the position is of, once its leader has answered for it.
+    /// The id of the topic that the position belongs to. Set by the first successful fetch.
     topic_id: Option<TopicId>,
-    /// Fetched, and not handed out yet.
+    /// Fetched batches that have not been returned yet.
     fetched: VecDeque<Fetched>,
-    /// To be fetched on only when all that was fetched is handed out.
+    /// Set to suspend fetching until the buffered records have been returned.
     is_fetched_last: bool,
     pub(super) watermarks: Option<Watermarks>,
-    /// By the application.
+    /// Whether the application has paused the partition.
     pub(super) is_paused: bool,
-    /// Whether it stands in the line of those with something to hand out.
+    /// Whether the partition is in the consumer's ready queue.
     pub(super) is_in_line: bool,
-    /// After an error.
+    /// The end of the backoff after an error.
     pub(super) rests_until: Option<Instant>,
     pub(super) failures: u32,
-    /// The number of the answer that last brought records of it.
+    /// The consumer's `fetch_counter` when this partition last received records.
     pub(super) turn: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 enum Position {
-    /// Up to the reset policy.
+    /// No position: the reset policy applies.
     #[default]
     Unset,
-    /// To be asked for.
+    /// Waiting for a ListOffsets lookup.
     Sought(Place),
     At(Reading),
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Reading {
-    /// The next record to hand out.
+    /// The position of the next record to return.
     next: Point,
-    /// The next one to fetch.
+    /// The position of the next fetch.
     fetch: Point,
-    /// The leader's epoch at which `fetch` was found to be in the leader's log.
+    /// The leader epoch in which `fetch` was last validated.
     checked_at: LeaderEpoch,
 }
 
-/// What a partition needs.
+/// The next action for a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Need {
-    /// To be reset.
+    /// Apply the reset policy.
     Reset,
-    /// To know where a place is.
+    /// Look up an offset.
     Place(Place),
-    /// To know whether the leader's log still has what was read before this place (KIP-320).
+    /// Validate this position against the leader's log (KIP-320).
     Check(Point),
-    /// Records.
+    /// Fetch from this position.
     Records(Point),
-    /// Nothing before some records are handed out.
+    /// Wait until buffered records have been returned.
     Room,
-    /// Nothing before the application says so.
+    /// Wait until the application resumes the partition.
     Nothing,
 }
 
 impl Assigned {
-    /// What it needs from a leader of this epoch, given that only so many bytes are to wait here.
+    /// The next action, given the current leader epoch and a limit on buffered bytes.
     pub(super) fn need(&self, leader_epoch: LeaderEpoch, bytes_max: usize) -> Need {
         let unknown = LeaderEpoch::default();
         match self.position {
@@ -98,19 +97,19 @@ impl Assigned {
         }
     }
 
-    /// Whether another topic was read until now, which had the same name.
+    /// Whether the position belongs to a different topic with the same name.
     pub(super) fn is_of_another(&self, topic_id: Option<TopicId>) -> bool {
         self.topic_id.is_some() && topic_id.is_some() && self.topic_id != topic_id
     }
 
-    /// Forgets its place: the offsets of a topic say nothing of the one that was created in its stead.
+    /// Discards the position, which is meaningless in a re-created topic.
     pub(super) fn begin_anew(&mut self) {
         self.fetched.clear();
         self.topic_id = None;
         self.position = Position::Unset;
     }
 
-    /// Goes to a place. What was fetched from elsewhere is dropped.
+    /// Seeks, dropping the buffered records.
     pub(super) fn seek(&mut self, place: Place) {
         match place {
             Place::At(offset) => self.go_to(Point::at(offset), LeaderEpoch::default()),
@@ -122,14 +121,15 @@ impl Assigned {
         }
     }
 
-    /// Goes to a place that is known to be in the log of the leader of an epoch; -1 = not known.
+    /// Sets the position. `validated_epoch` is the leader epoch in which it is known to be valid,
+    /// or -1.
     pub(super) fn go_to(&mut self, next: Point, checked_at: LeaderEpoch) {
         self.fetched.clear();
         self.topic_id = None;
         self.position = Position::At(Reading { next, fetch: next, checked_at });
     }
 
-    /// The place that a leader must be asked for.
+    /// The pending offset lookup, if any.
     pub(super) fn sought(&self) -> Option<Place> {
         match self.position {
             Position::Sought(place) => Some(place),
@@ -137,7 +137,7 @@ impl Assigned {
         }
     }
 
-    /// The place of the next record to hand out.
+    /// The position of the next record to return.
     pub(super) fn next(&self) -> Option<Point> {
         match self.position {
             Position::At(reading) => Some(reading.next),
@@ -145,14 +145,13 @@ impl Assigned {
         }
     }
 
-    /// Whether an answer about this place of the next fetch still matters: nobody went elsewhere
-    /// meanwhile.
+    /// Whether `from` is still the fetch position. If not, a response for it is obsolete.
     pub(super) fn is_fetching(&self, from: Point) -> bool {
         matches!(self.position, Position::At(reading) if reading.fetch == from)
     }
 
-    /// The leader of an epoch has what was read before the next fetch, as far as it knows under
-    /// this epoch or an earlier one.
+    /// Records that the fetch position is valid in `leader_epoch`. `last_epoch` is the epoch of the
+    /// preceding record according to that leader, and may be lower than the one requested.
     pub(super) fn checked(&mut self, leader_epoch: LeaderEpoch, last_epoch: LeaderEpoch) {
         if let Position::At(reading) = &mut self.position {
             reading.checked_at = leader_epoch;
@@ -163,14 +162,14 @@ impl Assigned {
         }
     }
 
-    /// What was read is to be checked again.
+    /// Forces the position to be validated again.
     pub(super) fn doubt(&mut self) {
         if let Position::At(reading) = &mut self.position {
             reading.checked_at = LeaderEpoch::default();
         }
     }
 
-    /// Takes in what the leader of an epoch sent of a topic; nothing where it has nothing new.
+    /// Handles a successful fetch. `fetched` is `None` if it had no records.
     pub(super) fn fetched(
         &mut self,
         (topic_id, leader_epoch): (Option<TopicId>, LeaderEpoch),
@@ -186,12 +185,12 @@ impl Assigned {
         }
     }
 
-    /// Whether there is something that may be handed out.
+    /// Whether there are records to return.
     pub(super) fn is_ready(&self) -> bool {
         !self.is_paused && !self.fetched.is_empty()
     }
 
-    /// The bytes that wait here, as they came.
+    /// The buffered bytes, before decompression.
     pub(super) fn bytes(&self) -> usize {
         self.fetched.iter().map(Fetched::bytes).sum()
     }
@@ -200,11 +199,11 @@ impl Assigned {
         self.fetched.is_empty() || !self.is_fetched_last && self.bytes() < bytes_max
     }
 
-    /// Hands out records until there are `count_max` of them or no more. Returns whether the memory
-    /// of an answer was let go.
+    /// Appends records to `records` until it has `count_max` or the buffer is empty. Returns
+    /// whether a response's memory was released.
     ///
     /// # Errors
-    /// A bad batch, and the offset that it was to go on at; what was fetched is dropped.
+    /// A corrupt batch, with the position before it. The buffered records are dropped.
     pub(super) fn take(
         &mut self,
         of: &TopicPartition,
@@ -235,14 +234,14 @@ impl Assigned {
         Ok(let_go)
     }
 
-    /// Lets what was fetched be handed out before anything else happens. Returns whether there is
-    /// something.
+    /// Suspends fetching until the buffered records have been returned. Returns whether there are
+    /// any.
     pub(super) fn hand_out_first(&mut self) -> bool {
         self.is_fetched_last = !self.fetched.is_empty();
         self.is_fetched_last
     }
 
-    /// Drops what was fetched and not handed out. Returns whether there was something.
+    /// Drops the buffered records and rewinds the fetch position. Returns whether it moved.
     pub(super) fn drop_read_ahead(&mut self) -> bool {
         let Position::At(reading) = &mut self.position else { return false };
         let is_ahead = reading.fetch != reading.next;

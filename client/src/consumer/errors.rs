@@ -1,5 +1,5 @@
-//! What the application is still to hear of: the last error of each partition, topic and broker. What
-//! happens again and again is told once at a time.
+//! Errors that wait to be returned to the application: the latest one per partition, topic and
+//! broker, so that repeated errors do not pile up.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use protocol::{BrokerId, TopicName, TopicPartition};
 
 use crate::error::Error;
 
-/// What an error is about.
+/// The resource that an error concerns.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
     Partition(TopicPartition),
@@ -19,17 +19,17 @@ pub(super) enum Subject {
 pub(super) struct Errors(BTreeMap<Subject, Error>);
 
 impl Errors {
-    /// Takes the place of an earlier error of the same subject.
+    /// Stores an error, replacing an earlier one for the same subject.
     pub(super) fn put(&mut self, subject: Subject, error: Error) {
         self.0.insert(subject, error);
     }
 
-    /// The partition is read from elsewhere, or not at all.
+    /// Drops a partition's error after a seek or an unassignment.
     pub(super) fn forget(&mut self, partition: &TopicPartition) {
         self.0.remove(&Subject::Partition(partition.clone()));
     }
 
-    /// The next one to tell; that of a partition only when it's due.
+    /// Takes the next error, skipping partitions for which `is_due` is false.
     pub(super) fn take(&mut self, is_due: impl Fn(&TopicPartition) -> bool) -> Option<Error> {
         let is_next = |subject: &&Subject| match subject {
             Subject::Partition(partition) => is_due(partition),

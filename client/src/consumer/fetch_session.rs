@@ -1,8 +1,8 @@
-//! The fetch session with one broker, as its client keeps it (KIP-227): the broker remembers what
-//! is fetched, so that a request names only what changed, and an answer only what has news.
+//! The client side of a fetch session (KIP-227). The broker caches the fetched partitions, so
+//! requests and responses list only those that changed.
 //!
-//! A pure machine, which goes the way of Kafka's `FetchSessionHandler`. It counts on one request at
-//! a time: each is answered, or lost, before the next.
+//! A sans-IO state machine modelled on Kafka's `FetchSessionHandler`. Only one request may be in
+//! flight: it must complete or fail before the next is built.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,54 +13,54 @@ use protocol::{
     },
 };
 
-/// Epochs of a request that don't count: it ends the session, or asks for one.
+/// Special session epochs: the final one closes a session, the initial one requests a new session.
 const EPOCH_FINAL: i32 = -1;
 const EPOCH_INITIAL: i32 = 0;
 
-/// What is wanted of one partition.
+/// The fetch parameters of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Wanted {
     pub(super) offset: Offset,
-    /// Of the leader that is meant; -1 = not known.
+    /// The current leader epoch, or -1 if unknown.
     pub(super) leader_epoch: LeaderEpoch,
-    /// Of the record before the offset; -1 = not known.
+    /// The leader epoch of the record before `offset`, or -1 if unknown.
     pub(super) last_epoch: LeaderEpoch,
     pub(super) topic_id: Option<TopicId>,
     pub(super) bytes_max: i32,
 }
 
-/// What an answer says, partition by partition, and what it answers.
+/// A Fetch response by partition, with the parameters that each was requested with.
 pub(super) type Answers = BTreeMap<TopicPartition, (Wanted, PartitionData)>;
 
-/// An answer that can't be used.
+/// The reason why a Fetch response is unusable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refusal {
-    /// The session is gone, or not what this side takes it for: everything is to be asked anew.
+    /// The session was evicted or is out of sync. A full fetch is needed.
     Session(ErrorCode),
-    /// The broker's error.
+    /// Another top-level error code.
     Answer(ErrorCode),
-    /// It's about other partitions than those that were asked for.
+    /// The response's partitions or session id do not match the request.
     Mismatch,
 }
 
-/// What both sides know of a session.
+/// The client's copy of a fetch session's state.
 #[derive(Debug, Default)]
 pub(super) struct FetchSession {
-    /// 0 = none.
+    /// 0 if there is no session.
     id: i32,
-    /// Of the next request.
+    /// The epoch of the next request.
     epoch: i32,
-    /// Whether requests give topics' ids: a session keeps to one way (KIP-516).
+    /// Whether requests use topic ids. A session cannot switch between ids and names (KIP-516).
     by_id: bool,
-    /// What the broker remembers, as soon as the last request has reached it.
+    /// The partitions in the broker's session once it has received the last request.
     partitions: BTreeMap<TopicPartition, Wanted>,
     names: BTreeMap<TopicId, TopicName>,
 }
 
 impl FetchSession {
-    /// Puts into a request what the broker needs to be told, if these partitions are wanted and no
-    /// others. In a request that opens a session their order says who comes first when space is
-    /// short; later the broker sees to it.
+    /// Fills in `request` so that the session contains exactly the given partitions. In a full
+    /// fetch their order is their priority under the byte limit; afterwards the broker rotates
+    /// them.
     pub(super) fn ask(
         &mut self,
         wanted: &[(TopicPartition, Wanted)],
@@ -79,7 +79,7 @@ impl FetchSession {
         let changed = wanted.iter().filter(|(at, wanted)| self.partitions.get(at) != Some(wanted));
         request.topics = topics(changed);
         request.forgotten_topics_data = forgotten(self.partitions.iter().filter(|(at, before)| {
-            // A topic that was created anew is another one to a broker that goes by ids.
+            // With topic ids, a re-created topic is a different one, so remove the old partition.
             next.get(at).is_none_or(|now| by_id && now.topic_id != before.topic_id)
         }));
         request.session_id = self.id;
@@ -94,10 +94,10 @@ impl FetchSession {
         self.partitions = next;
     }
 
-    /// Takes in the answer. What one of a running session leaves out has no news.
+    /// Handles a response. An incremental response omits unchanged partitions.
     ///
     /// # Errors
-    /// An answer that can't be used; everything is then asked anew.
+    /// If the response is unusable. The next request is then a full fetch.
     pub(super) fn answered(&mut self, response: FetchResponse) -> Result<Answers, Refusal> {
         let answers = self.read(response);
         if answers.is_err() {
@@ -119,7 +119,7 @@ impl FetchSession {
             code => return Err(Refusal::Answer(code)),
         }
         if self.is_new() && response.responses.is_empty() && response.throttle_time_ms > 0 {
-            // KIP-219: a broker that makes its client wait says so at once, and has read nothing.
+            // KIP-219: a throttled fetch returns at once with an empty response.
             return Ok(Answers::new());
         }
         let session_id = response.session_id;
@@ -131,14 +131,14 @@ impl FetchSession {
         }
         self.id = session_id;
         self.epoch = match session_id {
-            // The broker has no session to give, or none any more.
+            // The broker did not create a session, or has closed it.
             0 => EPOCH_INITIAL,
             _ => self.epoch.checked_add(1).unwrap_or(1),
         };
         Ok(answers)
     }
 
-    /// The answers by partition; none if there is one that isn't wanted.
+    /// Indexes the response by partition. Returns `None` if it has one that was not requested.
     fn by_partition(&self, response: FetchResponse) -> Option<Answers> {
         let mut answers = Answers::new();
         for topic in response.responses {
@@ -157,18 +157,18 @@ impl FetchSession {
         Some(answers)
     }
 
-    /// The last request, or its answer, got lost: who knows what the broker remembers. The next
-    /// request ends the session, as it names it, and asks for another.
+    /// Call after a request or response was lost, which leaves the broker's state unknown. The next
+    /// request closes the session and opens a new one.
     pub(super) fn lost(&mut self) {
         self.epoch = EPOCH_INITIAL;
     }
 
-    /// Whether the next request names everything.
+    /// Whether the next request is a full fetch.
     pub(super) fn is_new(&self) -> bool {
         self.epoch == EPOCH_INITIAL
     }
 
-    /// The request that ends the session, if there is one.
+    /// The request that closes the session, if there is one.
     pub(super) fn end(&self) -> Option<FetchRequest> {
         (self.id != 0).then(|| FetchRequest {
             session_id: self.id,
@@ -178,7 +178,7 @@ impl FetchSession {
     }
 }
 
-/// Groups neighbours of one topic, and keeps the order.
+/// Groups consecutive partitions of one topic, preserving the order.
 fn topics<'a>(partitions: impl Iterator<Item = &'a (TopicPartition, Wanted)>) -> Vec<FetchTopic> {
     let mut topics: Vec<FetchTopic> = Vec::new();
     for (TopicPartition { topic, partition }, wanted) in partitions {

@@ -1,5 +1,4 @@
-//! What one answer to Fetch brought of one partition: batches that are opened one by one, as their
-//! records are handed out.
+//! One partition's batches from a Fetch response, decoded lazily as records are returned.
 
 use std::sync::Arc;
 
@@ -11,41 +10,41 @@ use protocol::{
 
 use super::{aborted::Aborted, read_ahead::Held, record::ConsumerRecord};
 
-/// A place between two records.
+/// A position between two records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Point {
-    /// Of the record behind it.
+    /// The offset of the next record.
     pub(super) offset: Offset,
-    /// Of the record before it; -1 = not known.
+    /// The leader epoch of the preceding record, or -1 if unknown.
     pub(super) epoch: LeaderEpoch,
 }
 
 impl Point {
-    /// A place of which nothing is known but its offset.
+    /// A position with an unknown leader epoch.
     pub(super) fn at(offset: Offset) -> Self {
         Self { offset, epoch: LeaderEpoch::default() }
     }
 }
 
-/// Batches of which some are handed out and others wait.
+/// Fetched batches that have not been fully returned, like Kafka's `CompletedFetch`.
 #[derive(Debug)]
 pub(super) struct Fetched {
     open: Option<Open>,
-    /// Whole batches, none of them opened.
+    /// The complete batches that are not yet decoded.
     rest: Bytes,
     aborted: Aborted,
-    /// Behind the last batch: where the next fetch goes on.
+    /// The position after the last batch, where the next fetch starts.
     end: Point,
-    /// The memory of the answer.
+    /// Counts the response against the read-ahead limit until dropped.
     _held: Arc<Held>,
 }
 
 impl Fetched {
-    /// Takes in the batches from a place on; the first one may begin before it, the last one be cut
-    /// short. Only headers are looked at, and not their checksums.
+    /// Wraps the batches fetched at `from`. The first may start before it, and the last may be
+    /// partial. Parses only the headers and does not verify checksums.
     ///
     /// # Errors
-    /// Bytes in which there is nothing behind the place.
+    /// If no complete batch extends past `from`.
     pub(super) fn new(
         from: Point,
         mut bytes: Bytes,
@@ -62,12 +61,12 @@ impl Fetched {
                     }
                     whole = bytes.len() - batches.rest().len();
                 }
-                // Behind good batches it comes first the next time, and is an error then.
+                // After valid batches, ignore the error: the next fetch starts here and reports it.
                 Err(error) => failure = Some(error),
             }
         }
-        // A broker sends at least one whole batch, however large (KIP-74). Without it there would
-        // be no progress, ever.
+        // A broker returns at least one complete batch, however large (KIP-74). Otherwise the
+        // consumer could never make progress.
         if end == from {
             let missing = BatchError::Truncated { needed: HEADER_SIZE, left: bytes.len() - whole };
             return Err(failure.unwrap_or(missing));
@@ -80,7 +79,7 @@ impl Fetched {
         self.end
     }
 
-    /// The bytes that nobody opened yet.
+    /// The size of the batches that are not yet decoded.
     pub(super) fn bytes(&self) -> usize {
         self.rest.len()
     }
@@ -89,11 +88,11 @@ impl Fetched {
         self.open.is_none() && self.rest.is_empty()
     }
 
-    /// Hands out records from `next` on, which it moves, until there are `count_max` of them or no
-    /// more. A batch may take `batch_bytes_max` when it's decompressed.
+    /// Appends records from `next` to `records` until it has `count_max` or none are left, and
+    /// advances `next`. `batch_bytes_max` limits the decompressed size of a batch.
     ///
     /// # Errors
-    /// A bad batch; `next` is then before it.
+    /// If a batch is corrupt. `next` then points before the corrupt data.
     pub(super) fn take(
         &mut self,
         of: &TopicPartition,
@@ -118,9 +117,10 @@ impl Fetched {
         Ok(())
     }
 
-    /// Opens the next batch, unless it has nothing to hand out.
+    /// Decodes the next batch. Returns `None` for a control, aborted or already consumed batch.
     fn open_next(&mut self, next: &mut Point, limit: usize) -> Result<Option<Open>, BatchError> {
-        let (header, batch) = Batches::new(&self.rest).next().expect("whole batches are kept")?;
+        let (header, batch) =
+            Batches::new(&self.rest).next().expect("only complete batches are kept")?;
         let batch = self.rest.slice_ref(batch);
         self.rest.advance(batch.len());
         let is_aborted = self.aborted.covers(&header);
@@ -142,17 +142,17 @@ fn end_of(header: &BatchHeader) -> Point {
     Point { offset: header.next_offset(), epoch: header.partition_leader_epoch }
 }
 
-/// A batch of which some records are handed out.
+/// A decoded batch whose records are being returned.
 #[derive(Debug)]
 struct Open {
     header: BatchHeader,
-    /// Decompressed, from the next record on.
+    /// The decompressed records that remain.
     records: Bytes,
     left: i32,
 }
 
 impl Open {
-    /// Hands out records, as [`Fetched::take`]. Returns whether that was all.
+    /// Like [`CompletedFetch::take`]. Returns whether the batch is exhausted.
     fn take(
         &mut self,
         of: &TopicPartition,
@@ -185,7 +185,7 @@ impl Open {
     }
 }
 
-/// A record that shares the memory of its batch.
+/// Builds a record that shares its batch's memory.
 fn consumed(
     of: &TopicPartition,
     header: &BatchHeader,

@@ -1,5 +1,5 @@
-//! Which requests a consumer has under way: one fetch to each broker, and short questions beside
-//! it. What the answers mean is [`super::answers`]'s business.
+//! Plans and starts the consumer's requests: one Fetch per broker, plus offset lookups, position
+//! validation and metadata refreshes. The handlers are in [`super::responses`].
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,17 +30,17 @@ use crate::{
     offsets::{Place, Question},
 };
 
-/// A broker that leads something that is read.
+/// The consumer's state for one leader.
 #[derive(Debug)]
 pub(super) struct Peer {
-    /// None while a fetch is under way, which has it.
+    /// `None` while a fetch is in flight and owns the session.
     pub(super) session: Option<FetchSession>,
-    /// Whether to ask for another session the next time.
+    /// Whether the next fetch must start a new session.
     pub(super) asks_anew: bool,
-    /// What ends the session, as it was when the last answer came.
+    /// The request that closes the session, as of the last response.
     pub(super) session_end: Option<FetchRequest>,
     pub(super) memory: ReadAhead,
-    /// After a fetch that left partitions out, and brought nothing: when to try another.
+    /// Set after an empty partial fetch: the earliest time for another partial fetch.
     pub(super) partial_from: Option<Instant>,
     pub(super) is_locating: bool,
     pub(super) is_checking: bool,
@@ -60,10 +60,10 @@ impl Default for Peer {
     }
 }
 
-/// What all partitions together need.
+/// The requests that the assigned partitions need.
 #[derive(Default)]
 struct Plan {
-    /// One for each leader, whether or not there is something to fetch.
+    /// One entry per leader, even if it has nothing to fetch.
     fetches: BTreeMap<BrokerId, PlannedFetch>,
     sought: BTreeMap<BrokerId, BTreeMap<TopicPartition, (Place, LeaderEpoch)>>,
     checks: BTreeMap<BrokerId, BTreeMap<TopicPartition, Check>>,
@@ -73,16 +73,16 @@ struct Plan {
 
 #[derive(Default)]
 struct PlannedFetch {
-    /// With the bytes that wait of each partition, and when it last had its turn.
+    /// Each partition with its sort key: buffered bytes, then `last_fetch_number`.
     wanted: Vec<((usize, u64), (TopicPartition, Wanted))>,
-    /// Whether partitions are left out as enough of them waits.
+    /// Whether partitions are omitted because their buffers are full.
     is_partial: bool,
-    /// Whether something that waits may be handed out.
+    /// Whether an unpaused partition has buffered records.
     is_handing_out: bool,
 }
 
 impl Consumer {
-    /// Starts what can be started, and waits for something to happen, until the deadline at most.
+    /// Starts all possible requests, then waits for one event or the deadline.
     pub(super) async fn step(&mut self, deadline: Instant) {
         self.start(Instant::now());
         if !self.errors.is_empty() {
@@ -102,7 +102,8 @@ impl Consumer {
         }
     }
 
-    /// Starts requests if there is reason to: they are on their way while the application works.
+    /// Starts requests if any may be due, so that they proceed while the application processes
+    /// records.
     pub(super) fn start_what_is_due(&mut self) {
         if self.has_changed || self.wake_at.is_some_and(|at| at <= Instant::now()) {
             self.start(Instant::now());
@@ -110,7 +111,7 @@ impl Consumer {
         }
     }
 
-    /// Starts requests for all partitions that have none under way.
+    /// Starts requests for all partitions that have none in flight.
     fn start(&mut self, now: Instant) {
         self.has_changed = false;
         self.wake_at = None;
@@ -120,7 +121,7 @@ impl Consumer {
             for partition in unset {
                 self.reset_unset(&partition);
             }
-            // They have a place to ask for now.
+            // The reset partitions now need an offset lookup.
             plan = self.plan(now);
         }
         self.start_fetches(plan.fetches, now);
@@ -154,8 +155,8 @@ impl Consumer {
                 self.wake_at = Some(self.wake_at.map_or(until, |at| at.min(until)));
                 continue;
             }
-            // A broker that is behind may tell of a topic that is gone. So it's fetched from first, and who leads it
-            // answers or doesn't; where an epoch ended, a leader says by the topic's name alone.
+            // If the topic id has changed, the metadata may be stale. Skip validation and fetch
+            // first: Fetch checks the topic id, whereas OffsetForLeaderEpoch uses only the name.
             let is_another = assigned.is_of_another(topic_id);
             let epoch_to_check = if is_another { LeaderEpoch::default() } else { leader.epoch };
             match assigned.need(epoch_to_check, bytes_max) {
@@ -186,7 +187,7 @@ impl Consumer {
     }
 
     fn start_fetches(&mut self, fetches: BTreeMap<BrokerId, PlannedFetch>, now: Instant) {
-        // Half of a broker's part is for what is handed out, half for what is on its way.
+        // Half of each broker's share is for buffered records, half for the response in flight.
         let half = self.options.read_ahead_bytes / fetches.len().max(1) / 2;
         for (broker, PlannedFetch { mut wanted, is_partial, is_handing_out }) in fetches {
             if wanted.is_empty() {
@@ -194,7 +195,7 @@ impl Consumer {
             }
             let peer = self.peers.entry(broker).or_default();
             if peer.memory.bytes() > half && !is_handing_out {
-                // Nothing gets on unless those that are paused give way.
+                // Paused partitions hold the memory, so drop their records to make progress.
                 for paused in self.assigned.values_mut().filter(|assigned| assigned.is_paused) {
                     paused.drop_read_ahead();
                 }
@@ -210,12 +211,12 @@ impl Consumer {
             if std::mem::take(&mut peer.asks_anew) {
                 session.lost();
             }
-            // Those of which least waits come first, and then those that have waited longest: only the first may
-            // be answered with a batch that is larger than asked for (KIP-74).
+            // Order by fewest buffered bytes, then longest wait: only the first partition may
+            // return a batch that exceeds the size limit (KIP-74).
             wanted.sort_by_key(|(order, _)| *order);
             let wanted = wanted.into_iter().map(|(_, wanted)| wanted).collect();
             let bytes_max = i32::try_from(half).unwrap_or(i32::MAX).min(self.options.max_bytes);
-            // What is left out soon needs a fetch of its own, which mustn't wait behind this one.
+            // The omitted partitions will soon need a fetch, so this one must not long-poll.
             let max_wait = if is_partial { Duration::ZERO } else { self.options.max_wait };
             let terms = Terms { max_wait, bytes_max: bytes_max.max(1) };
             self.start_fetch(broker, session, wanted, terms, is_partial);
@@ -291,25 +292,25 @@ impl Consumer {
         self.assigned.get(at).is_some_and(|assigned| assigned.has_room(bytes_max))
     }
 
-    /// What may wait of one partition before more is fetched: one answer's worth.
+    /// The buffered bytes at which fetching of a partition stops: one response's worth.
     fn partition_bytes_max(&self) -> usize {
         usize::try_from(self.options.partition_max_bytes).unwrap_or(0).max(1)
     }
 
-    /// Ends all sessions, not waiting for fetches that are under way: hence on connections of
-    /// their own.
+    /// Closes all fetch sessions. Uses the request pool, so that it does not wait for fetches in
+    /// flight.
     pub(super) async fn end_sessions(self) {
         for (broker, peer) in self.peers {
             if let Some(request) = peer.session_end
                 && let Err(error) = requests::end_session(&self.questions, broker, request).await
             {
-                tracing::debug!(%broker, %error, "a fetch session is left to the broker");
+                tracing::debug!(%broker, %error, "failed to close fetch session");
             }
         }
     }
 }
 
-/// Looks up leaders of partitions that come topic by topic.
+/// Looks up partition leaders, caching the last topic because partitions come sorted by topic.
 struct Leaders<'a> {
     cluster: &'a Cluster,
     last: Option<(TopicName, Option<Arc<Topic>>)>,

@@ -1,4 +1,4 @@
-//! How a consumer reads.
+//! Consumer options.
 
 use std::time::Duration;
 
@@ -6,25 +6,25 @@ use protocol::Timestamp;
 
 use crate::offsets::{Isolation, Place};
 
-/// Where to read on when the position is unset or no longer there (`auto.offset.reset`).
+/// Where to resume if there is no position or it is out of range (`auto.offset.reset`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OffsetReset {
-    /// From the first record that is still there.
+    /// At the log start offset.
     Earliest,
-    /// From the end.
+    /// At the end of the log.
     #[default]
     Latest,
-    /// From the first record that is no older than this by the wall clock, or from the end where
-    /// there is none (KIP-1106).
+    /// At the first record no older than this by the wall clock, or at the end if there is none
+    /// (KIP-1106).
     ByDuration(Duration),
-    /// Nowhere: [`Consumer::poll`](super::Consumer::poll) returns
+    /// Do not reset: [`Consumer::poll`](super::Consumer::poll) returns
     /// [`Error::OffsetOutOfRange`](crate::Error::OffsetOutOfRange), or
-    /// [`Error::LogTruncated`](crate::Error::LogTruncated) where records that were read are lost.
+    /// [`Error::LogTruncated`](crate::Error::LogTruncated) if consumed records were truncated.
     None,
 }
 
 impl OffsetReset {
-    /// The place to read on from, at this time of the wall clock.
+    /// The position to reset to, given the wall-clock time.
     pub(super) fn place(self, now: Timestamp) -> Option<Place> {
         match self {
             Self::Earliest => Some(Place::Beginning),
@@ -38,8 +38,7 @@ impl OffsetReset {
     }
 }
 
-/// How a consumer reads. The default is Kafka's, but for `read_ahead_bytes`, which Kafka doesn't
-/// have.
+/// Consumer options. The defaults are Kafka's; `read_ahead_bytes` has no Kafka equivalent.
 ///
 /// ```
 /// use client::{ConsumerOptions, Isolation, OffsetReset};
@@ -53,27 +52,26 @@ impl OffsetReset {
 /// ```
 #[derive(Clone, Debug)]
 pub struct ConsumerOptions {
-    /// What it sees of transactions.
+    /// Which transactional records are returned. Kafka's `isolation.level`.
     pub isolation: Isolation,
-    /// Where to read on when the position is unset or no longer there.
+    /// Where to resume without a valid position. Kafka's `auto.offset.reset`.
     pub offset_reset: OffsetReset,
-    /// How long a broker may wait for `min_bytes`.
+    /// How long a broker may wait for `min_bytes`. Kafka's `fetch.max.wait.ms`.
     pub max_wait: Duration,
-    /// How many bytes a broker waits for.
+    /// The number of bytes that a broker waits for. Kafka's `fetch.min.bytes`.
     pub min_bytes: i32,
-    /// How many bytes a broker answers at most, but for a first batch that is larger.
+    /// The maximum bytes per response, unless its first batch is larger. Kafka's `fetch.max.bytes`.
     pub max_bytes: i32,
-    /// How many of them may be of one partition.
+    /// The maximum bytes per partition in a response. Kafka's `max.partition.fetch.bytes`.
     pub partition_max_bytes: i32,
-    /// How many bytes are fetched ahead of the application at most, as they come from the brokers.
-    /// Each broker has an equal part of it: one half for the answer that is being handed out, one
-    /// for the next. Beyond it go a batch that is larger, and of each partition the batch that is
-    /// being handed out, decompressed.
+    /// The maximum prefetched bytes, before decompression. Each broker gets an equal share: half
+    /// for the response being returned, half for the next. An oversized batch may exceed the limit,
+    /// and each partition's current decompressed batch is not counted.
     pub read_ahead_bytes: usize,
-    /// How large a batch may be when it's decompressed, in bytes. The default is the most that an
-    /// Ottla broker accepts, 2 GiB.
+    /// The maximum decompressed size of a batch, in bytes. The default, 2 GiB, is the most that an
+    /// Ottla broker accepts.
     pub batch_bytes_max: usize,
-    /// How many records one poll returns at most.
+    /// The maximum number of records per poll. Kafka's `max.poll.records`.
     pub poll_records_max: usize,
 }
 
@@ -98,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reset_by_duration_goes_back_from_now() {
+    fn reset_by_duration_subtracts_from_now() {
         let reset = |ago| OffsetReset::ByDuration(Duration::from_millis(ago));
         assert_eq!(reset(30).place(Timestamp(100)), Some(Place::Time(Timestamp(70))));
         assert_eq!(reset(300).place(Timestamp(100)), Some(Place::Time(Timestamp(0))));

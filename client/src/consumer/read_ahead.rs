@@ -1,29 +1,30 @@
-//! How much memory what was fetched ahead takes.
+//! Memory accounting for prefetched records.
 
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering},
 };
 
-/// Counts the bytes that one broker sent and that wait to be handed out.
+/// Counts the buffered response bytes from one broker.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ReadAhead(Arc<AtomicUsize>);
 
 impl ReadAhead {
-    /// Counts these bytes until what is returned is dropped.
+    /// Counts `bytes` until the returned guard is dropped.
     pub(super) fn hold(&self, bytes: usize) -> Held {
-        // One task counts; another one may only be the last to drop.
+        // Relaxed suffices: one task does the counting, and another can only drop the last guard.
         self.0.fetch_add(bytes, Ordering::Relaxed);
         Held { of: self.clone(), bytes }
     }
 
-    /// The bytes that are held, in whole answers: an answer's partitions share its memory.
+    /// The reserved bytes. A response counts in full until all its partitions are consumed, because
+    /// they share one buffer.
     pub(super) fn bytes(&self) -> usize {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// The bytes of one answer.
+/// The reservation for one response.
 #[derive(Debug)]
 pub(super) struct Held {
     of: ReadAhead,
@@ -41,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_held_counts_until_it_is_dropped() {
+    fn reservation_counts_until_dropped() {
         let memory = ReadAhead::default();
         let first = memory.hold(5);
         let second = Arc::new(memory.hold(7));

@@ -1,4 +1,4 @@
-//! A record as a consumer hands it out.
+//! The record type that a consumer returns.
 
 use bytes::Bytes;
 use protocol::{
@@ -11,10 +11,10 @@ use crate::{
     serialization::{Deserialize, Part},
 };
 
-/// A record and where it was.
+/// A consumed record and its position.
 ///
-/// Key, value and header values share the memory of the batch that they came in, or where it isn't
-/// compressed, of the broker's whole answer. Copy out of it what is to be kept for long.
+/// The key, value and header values share the memory of their batch or, if it is uncompressed, of
+/// the whole Fetch response. Copy any that you keep for long.
 ///
 /// ```
 /// use client::{ConsumerRecord, Json, Text};
@@ -35,37 +35,37 @@ use crate::{
 pub struct ConsumerRecord {
     /// The topic and the partition.
     pub partition: TopicPartition,
-    /// The record's place in it.
+    /// The record's offset.
     pub offset: Offset,
     /// The epoch of the leader that appended it.
     pub leader_epoch: LeaderEpoch,
-    /// When it was sent or appended, in milliseconds since 1970.
+    /// The timestamp, in milliseconds since the Unix epoch.
     pub timestamp: Timestamp,
-    /// Which of the two: as the topic's `message.timestamp.type` says.
+    /// CreateTime or LogAppendTime, according to the topic's `message.timestamp.type`.
     pub timestamp_type: TimestampType,
-    /// What partitioning and compaction go by.
+    /// The key, used for partitioning and compaction.
     pub key: Option<Bytes>,
-    /// The content. Null in a compacted topic: what had the same key is deleted.
+    /// The value. `None` is a tombstone, which deletes the key in a compacted topic.
     pub value: Option<Bytes>,
-    /// In the order in which they were written; a key may occur twice.
+    /// The headers, in the order written. Keys may repeat.
     pub headers: Vec<RecordHeader>,
 }
 
 impl ConsumerRecord {
-    /// The key as a codec reads it.
+    /// Deserializes the key with `codec`.
     ///
     /// # Errors
-    /// [`Error::Serialization`] when it can't.
+    /// [`Error::Serialization`] if the codec fails.
     pub fn key_as<T>(&self, codec: &impl Deserialize<T>) -> Result<T, Error> {
         let topic = &self.partition.topic;
         let key = codec.deserialize(topic, self.key.as_ref());
         key.map_err(|reason| Part::Key.error(topic, reason))
     }
 
-    /// The value as a codec reads it.
+    /// Deserializes the value with `codec`.
     ///
     /// # Errors
-    /// [`Error::Serialization`] when it can't.
+    /// [`Error::Serialization`] if the codec fails.
     pub fn value_as<T>(&self, codec: &impl Deserialize<T>) -> Result<T, Error> {
         let topic = &self.partition.topic;
         let value = codec.deserialize(topic, self.value.as_ref());

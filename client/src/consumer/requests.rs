@@ -1,4 +1,4 @@
-//! The requests of a consumer, each from the connection to the answer.
+//! The consumer's Fetch, ListOffsets and OffsetForLeaderEpoch requests.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -23,20 +23,21 @@ use crate::{
     offsets::{self, Found, Question},
 };
 
-/// The last version of Fetch that names topics; later ones give their ids.
+/// The last Fetch version with topic names. Later versions use topic ids.
 const BY_NAME_MAX: i16 = 12;
 
-/// The first version of OffsetForLeaderEpoch that consumers may ask.
+/// The first OffsetForLeaderEpoch version that consumers may use.
 const EPOCH_END_FROM: i16 = 3;
 
-/// How a broker is to answer one fetch.
+/// The wait and size limits of one fetch.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Terms {
     pub(super) max_wait: Duration,
     pub(super) bytes_max: i32,
 }
 
-/// Fetches from one broker, within the session with it.
+/// Fetches from one broker within its session. After a session error, retries once with a full
+/// fetch.
 pub(super) async fn fetch(
     pool: &Pool,
     broker: BrokerId,
@@ -80,12 +81,12 @@ async fn fetch_once_or_twice(
         let error = match session.answered(response) {
             Ok(answers) => return Ok(answers),
             Err(Refusal::Session(code)) if !was_new => {
-                tracing::debug!(%broker, %code, "another fetch session");
+                tracing::debug!(%broker, %code, "fetch session error; starting a new session");
                 continue;
             }
             Err(Refusal::Session(code) | Refusal::Answer(code)) => (code, None),
             Err(Refusal::Mismatch) => {
-                let message = "the answer is about other partitions than those asked for";
+                let message = "the response does not match the requested partitions";
                 (ErrorCode::UnknownServerError, Some(message))
             }
         };
@@ -94,7 +95,7 @@ async fn fetch_once_or_twice(
     }
 }
 
-/// Ends a fetch session, so that the broker needn't remember it.
+/// Closes a fetch session, which frees its slot on the broker.
 pub(super) async fn end_session(
     pool: &Pool,
     broker: BrokerId,
@@ -105,7 +106,7 @@ pub(super) async fn end_session(
     Error::check(response.error_code, format_args!("Fetch from broker {broker}"), None)
 }
 
-/// Asks one broker for places.
+/// Resolves offset queries on one broker.
 pub(super) async fn locate(
     pool: Arc<Pool>,
     broker: BrokerId,
@@ -114,8 +115,8 @@ pub(super) async fn locate(
 ) -> Result<BTreeMap<TopicPartition, Result<Found, Error>>, Error> {
     let connection = pool.connection(broker).await?;
     let ask = async |questions| offsets::list(&connection, options.isolation, questions).await;
-    // What comes after the question is wanted too. So if there is no record that late, reading goes on where
-    // the log ended before it.
+    // A timestamp with no matching record resolves to the log end. Look up the end first, so that
+    // records appended between the two requests are not skipped.
     let by_time = questions.iter().filter(|(_, question)| question.is_by_time());
     let ends: BTreeMap<_, _> =
         by_time.map(|(at, asked)| (at.clone(), asked.of_the_end())).collect();
@@ -129,21 +130,21 @@ pub(super) async fn locate(
     Ok(found)
 }
 
-/// A place, and the epoch of the leader that is asked about it.
+/// A position to validate, and the current leader epoch.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Check {
     pub(super) point: Point,
     pub(super) leader_epoch: LeaderEpoch,
 }
 
-/// Where an epoch ended: the largest one, up to the one asked about, that the log has, and the
-/// offset behind its last record. None where the log has no such epoch.
+/// The log's largest epoch up to the requested one, and its end offset. `None` if there is no such
+/// epoch.
 pub(super) type EpochEnd = Option<(LeaderEpoch, Offset)>;
 
-/// Asks one broker where the epochs of these places ended (KIP-320).
+/// Sends OffsetForLeaderEpoch to validate these positions (KIP-320).
 ///
 /// # Errors
-/// [`Error::UnsupportedVersion`] from a broker that doesn't tell consumers.
+/// [`Error::UnsupportedVersion`] if the broker is too old to serve this API to consumers.
 pub(super) async fn epoch_ends(
     pool: Arc<Pool>,
     broker: BrokerId,
@@ -180,7 +181,7 @@ pub(super) async fn epoch_ends(
     Ok(answers)
 }
 
-/// -1 stands for none, in either of the two.
+/// Converts a response's epoch and end offset. -1 in either means none.
 pub(super) fn epoch_end(epoch: LeaderEpoch, end_offset: Offset) -> EpochEnd {
     (epoch.0 >= 0 && end_offset.0 >= 0).then_some((epoch, end_offset))
 }

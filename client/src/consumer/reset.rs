@@ -1,5 +1,4 @@
-//! Where reading goes on when the position isn't known, isn't there any more, or isn't what it was
-//! (KIP-320).
+//! Offset reset, and recovery from log truncation (KIP-320).
 
 use std::cmp::min;
 
@@ -18,7 +17,7 @@ use crate::{
 };
 
 impl Consumer {
-    /// Sends a partition that was never read to where the reset policy says.
+    /// Applies the reset policy to a partition without a position.
     pub(super) fn reset_unset(&mut self, at: &TopicPartition) {
         match self.reset_place() {
             Some(place) => self.go_to(at, place),
@@ -39,7 +38,7 @@ impl Consumer {
         }
     }
 
-    /// Takes in where a place is, by the leader of an epoch.
+    /// Handles the result of an offset lookup made in `leader_epoch`.
     pub(super) fn on_located(
         &mut self,
         at: &TopicPartition,
@@ -64,7 +63,7 @@ impl Consumer {
         }
     }
 
-    /// Takes in where the epoch ended of what was read before a place.
+    /// Handles the result of a position validation.
     pub(super) fn on_checked(
         &mut self,
         at: &TopicPartition,
@@ -76,8 +75,8 @@ impl Consumer {
             return;
         }
         match answer {
-            // The epoch may be an earlier one: a leader without records leaves no epoch behind, but
-            // it may have been asked where its log ends.
+            // The returned epoch may be lower than the position's: ListOffsets can return the epoch
+            // of a leader that never appended a record.
             Ok(Some((epoch, end))) if end >= check.point.offset => {
                 assigned.checked(check.leader_epoch, epoch);
             }
@@ -86,14 +85,15 @@ impl Consumer {
         }
     }
 
-    /// The leader's log has something else, or nothing, where it had what was read before a place.
+    /// Handles a leader's log that diverges before the position `from`.
     ///
-    /// With a reset policy reading goes on where the logs part, as Kafka's consumer does; where
-    /// that isn't known, where the policy says. Without one, it's the application's business.
+    /// With a reset policy, resumes at the divergence point, as Kafka's consumer does, or applies
+    /// the policy if that point is unknown. Without one, reports the error to the application.
     pub(super) fn on_truncated(&mut self, at: &TopicPartition, from: Point, end: EpochEnd) {
         let Some(assigned) = self.assigned.get_mut(at) else { return };
         if assigned.drop_read_ahead() {
-            // It may be that only what nobody has seen is lost: the position itself comes next.
+            // The truncation may affect only prefetched records, so validate the consumed position
+            // next.
             return assigned.doubt();
         }
         let Some(place) = self.reset_place() else {
@@ -107,14 +107,14 @@ impl Consumer {
             offset = %from.offset,
             leader_epoch = %from.epoch,
             ?end,
-            "records that were read are lost: reading on where the logs part"
+            "log truncation detected; resetting the position"
         );
         let Some((epoch, end)) = end else { return self.go_to(at, place) };
         let assigned = self.assigned.get_mut(at).expect("found above");
         assigned.go_to(Point { offset: min(end, from.offset), epoch }, LeaderEpoch::default());
     }
 
-    /// The leader has no such offset.
+    /// Handles OFFSET_OUT_OF_RANGE, after the buffered records have been returned.
     pub(super) fn on_out_of_range(&mut self, at: &TopicPartition, offset: Offset) {
         if self.assigned.get_mut(at).is_none_or(Assigned::hand_out_first) {
             return;
@@ -123,7 +123,7 @@ impl Consumer {
             let error = Error::OffsetOutOfRange { partition: at.clone(), offset };
             return self.on_failed(at, error);
         };
-        tracing::info!(partition = %at, %offset, ?place, "offset out of range: reading on elsewhere");
+        tracing::info!(partition = %at, %offset, ?place, "fetch offset out of range; resetting the position");
         self.go_to(at, place);
     }
 }

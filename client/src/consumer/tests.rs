@@ -1,3 +1,5 @@
+//! Tests of the consumer against the fake broker.
+
 mod anything;
 mod idle;
 mod pausing;
@@ -43,7 +45,7 @@ async fn consumer(broker: &FakeBroker, offset_reset: OffsetReset) -> Consumer {
     consumer
 }
 
-/// Everything that comes until nothing does.
+/// Polls until a poll returns no records.
 async fn read(consumer: &mut Consumer) -> Vec<i64> {
     let mut values = Vec::new();
     loop {
@@ -61,7 +63,7 @@ async fn read(consumer: &mut Consumer) -> Vec<i64> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn records_come_in_order_from_the_beginning_or_the_end() {
+async fn reads_in_order_from_earliest_or_latest() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..10);
     fill(&broker, 0, 10..13);
@@ -77,7 +79,7 @@ async fn records_come_in_order_from_the_beginning_or_the_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_position_is_that_of_the_next_record_handed_out() {
+async fn position_is_the_next_record_to_return() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..10);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
@@ -88,7 +90,7 @@ async fn the_position_is_that_of_the_next_record_handed_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn seeking_goes_anywhere() {
+async fn seek_supports_offsets_ends_and_timestamps() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..10);
     let mut consumer = consumer(&broker, OffsetReset::None).await;
@@ -108,7 +110,7 @@ async fn seeking_goes_anywhere() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_seek_drops_what_was_fetched_before() {
+async fn seek_drops_buffered_records() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..20);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
@@ -118,7 +120,7 @@ async fn a_seek_drops_what_was_fetched_before() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_partition_without_leader_keeps_nobody_from_the_others() {
+async fn leaderless_partition_does_not_block_others() {
     let broker = FakeBroker::with_topic("orders", 2);
     broker.set_leaderless(&at(1), true);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
@@ -133,7 +135,7 @@ async fn a_partition_without_leader_keeps_nobody_from_the_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_error_of_one_partition_is_told_though_others_always_have_records() {
+async fn busy_partition_does_not_delay_anothers_error() {
     let broker = FakeBroker::with_topic("orders", 2);
     let options = ConsumerOptions { poll_records_max: 1, ..options(OffsetReset::None) };
     let mut consumer = Consumer::new(broker.cluster().await, options);
@@ -153,11 +155,11 @@ async fn an_error_of_one_partition_is_told_though_others_always_have_records() {
             Err(other) => panic!("{other}"),
         }
     }
-    assert_eq!(errors, 1, "and once it's read from elsewhere, it's forgotten");
+    assert_eq!(errors, 1, "a seek must clear the error");
 }
 
 #[tokio::test(start_paused = true)]
-async fn metadata_in_use_never_gets_too_old() {
+async fn metadata_in_use_is_refreshed_before_it_expires() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
     let age_max = consumer.cluster.options().metadata_age_max;
@@ -167,13 +169,13 @@ async fn metadata_in_use_never_gets_too_old() {
         assert_eq!(read(&mut consumer).await.len(), 5);
         assert!(started.elapsed() < SOON / 5, "{:?}", started.elapsed());
         sleep(age_max * 2 / 3).await;
-        // What was asked for in time is good for long.
+        // After the background refresh, the last round needs no Metadata response.
         broker.ignore((round == 1).then_some(ApiKey::Metadata));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_position_that_is_gone_is_reset_as_told() {
+async fn out_of_range_position_follows_the_reset_policy() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..5);
     fill(&broker, 0, 5..10);
@@ -193,7 +195,7 @@ async fn a_position_that_is_gone_is_reset_as_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_fails_in_passing_is_tried_again() {
+async fn retriable_errors_are_retried() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..5);
     broker.fail_fetch([
@@ -206,7 +208,7 @@ async fn what_fails_in_passing_is_tried_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_does_not_pass_is_told_and_reading_can_go_on() {
+async fn fatal_error_is_returned_and_polling_continues() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..5);
     for code in [ErrorCode::TopicAuthorizationFailed, ErrorCode::CorruptMessage] {
@@ -219,7 +221,7 @@ async fn what_does_not_pass_is_told_and_reading_can_go_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_was_away_is_read_on() {
+async fn fetching_resumes_after_a_broker_outage() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..5);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
@@ -232,7 +234,7 @@ async fn a_broker_that_was_away_is_read_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_partitions_have_their_turn() {
+async fn partitions_are_served_fairly() {
     let broker = FakeBroker::with_topic("orders", 3);
     for partition in 0..3 {
         fill(&broker, partition, 0..100);
@@ -247,7 +249,7 @@ async fn all_partitions_have_their_turn() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_assignment_keeps_the_positions_of_those_that_stay() {
+async fn assign_keeps_the_positions_of_retained_partitions() {
     let broker = FakeBroker::with_topic("orders", 2);
     fill(&broker, 0, 0..5);
     fill(&broker, 1, 0..5);
@@ -261,7 +263,7 @@ async fn an_assignment_keeps_the_positions_of_those_that_stay() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_poll_takes_no_longer_than_it_may() {
+async fn poll_respects_its_timeout() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = consumer(&broker, OffsetReset::Latest).await;
     let begun = Instant::now();
@@ -270,7 +272,7 @@ async fn a_poll_takes_no_longer_than_it_may() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_consumer_works_from_another_task() {
+async fn consumer_is_usable_from_another_task() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..3);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
@@ -282,7 +284,7 @@ async fn a_consumer_works_from_another_task() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reset_by_duration_begins_so_long_ago() {
+async fn reset_by_duration_starts_at_the_matching_timestamp() {
     let broker = FakeBroker::with_topic("orders", 1);
     let now = broker.cluster().await.doors().clock.now();
     let mut builder = BatchBuilder::new();
@@ -296,7 +298,7 @@ async fn a_reset_by_duration_begins_so_long_ago() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn offsets_are_found_without_assignment() {
+async fn offset_lookups_need_no_assignment() {
     let broker = FakeBroker::with_topic("orders", 2);
     fill(&broker, 0, 0..5);
     fill(&broker, 0, 5..10);
@@ -314,7 +316,7 @@ async fn offsets_are_found_without_assignment() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_lag_is_what_is_left_to_hand_out() {
+async fn lag_counts_unreturned_records() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..10);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
@@ -326,7 +328,7 @@ async fn the_lag_is_what_is_left_to_hand_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_waits_has_a_bound() {
+async fn read_ahead_is_bounded() {
     let broker = FakeBroker::with_topic("orders", 3);
     for partition in 0..3 {
         for batch in 0..50 {
@@ -347,7 +349,7 @@ async fn what_waits_has_a_bound() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_partition_is_not_held_up_by_an_empty_one() {
+async fn empty_partition_does_not_delay_a_busy_one() {
     let broker = FakeBroker::with_topic("orders", 2);
     for batch in 0..50 {
         fill(&broker, 0, batch * 10..batch * 10 + 10);
@@ -368,7 +370,7 @@ async fn a_full_partition_is_not_held_up_by_an_empty_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_fetched_is_handed_out_before_an_offset_is_out_of_range() {
+async fn buffered_records_are_returned_before_an_offset_reset() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..10);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;

@@ -1,4 +1,4 @@
-//! What an admin client asks of the broker.
+//! The fake broker's admin APIs.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +51,7 @@ impl FakeBroker {
             ApiKey::ElectLeaders => respond(header, from, |r| self.state().elect_leaders(r)),
             ApiKey::UpdateFeatures => respond(header, from, update_features),
             ApiKey::DescribeQuorum => respond(header, from, describe_quorum),
-            other => panic!("the fake has no {other:?}"),
+            other => panic!("the fake broker does not implement {other:?}"),
         }
     }
 
@@ -118,7 +118,7 @@ impl State {
         DeleteTopicsResponse { responses: responses.collect(), ..Default::default() }
     }
 
-    /// A topic's configuration, or a broker's, if it exists.
+    /// The configuration of a topic or broker. Fails for an unknown topic.
     fn configs(
         &mut self,
         (resource_type, name): (i8, &str),
@@ -167,7 +167,7 @@ impl State {
                         None => assert_eq!(change.config_operation, DELETE),
                         Some(_) => assert_ne!(change.config_operation, DELETE),
                     }
-                    // What it does to lists is told, not done.
+                    // Store the operation code with the value instead of applying list operations.
                     let value = change.value.map(|v| format!("{} {v}", change.config_operation));
                     match value {
                         None => _ = configs.remove(&change.name),

@@ -1,4 +1,4 @@
-//! The broker's side of fetching.
+//! The fake broker's Fetch API.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ impl FakeBroker {
         Ok((begun, request))
     }
 
-    /// Long poll, the simple way.
+    /// Long poll: checks for data every millisecond until `max_wait_ms` has passed.
     pub(super) async fn wait_for_data(&self, begun: &Begun, request: &FetchRequest) {
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap());
         let deadline = Instant::now() + wait;

@@ -1,4 +1,4 @@
-//! The broker's side of fetch sessions (KIP-227), as the rules have it and no further.
+//! A minimal broker-side implementation of fetch sessions (KIP-227).
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use protocol::{
     },
 };
 
-/// A request has either the name or the id.
+/// A partition in a session. A request sets either the topic name or the topic id.
 type Key = (TopicName, TopicId, PartitionIndex);
 
 #[derive(Debug, Default)]
@@ -20,20 +20,20 @@ pub(crate) struct FetchSessions {
 
 #[derive(Debug)]
 pub(crate) struct Session {
-    /// Of the next request.
+    /// The epoch expected in the next request.
     pub(crate) epoch: i32,
     by_id: bool,
     pub(crate) wanted: BTreeMap<Key, FetchPartition>,
     told: BTreeMap<Key, Offset>,
 }
 
-/// What to answer.
+/// A Fetch request resolved against its session.
 #[derive(Debug)]
 pub(crate) struct Begun {
-    /// 0 = outside of any session.
+    /// 0 for a sessionless fetch.
     pub(crate) session_id: i32,
     is_incremental: bool,
-    /// All that is wanted.
+    /// All partitions to read, including those that an incremental request omits.
     pub(crate) topics: Vec<FetchTopic>,
 }
 
@@ -70,7 +70,10 @@ impl FetchSessions {
         for topic in &request.forgotten_topics_data {
             for partition in &topic.partitions {
                 let key = (topic.topic.clone(), topic.topic_id, *partition);
-                assert!(session.wanted.remove(&key).is_some(), "{key:?} was never wanted");
+                assert!(
+                    session.wanted.remove(&key).is_some(),
+                    "forgotten partition {key:?} is not in the session"
+                );
                 session.told.remove(&key);
             }
         }
@@ -83,7 +86,7 @@ impl FetchSessions {
         Ok(Begun { session_id: request.session_id, is_incremental: true, topics })
     }
 
-    /// Leaves out of an answer what isn't news.
+    /// Removes unchanged partitions from an incremental response.
     pub(crate) fn finish(&mut self, begun: &Begun, mut response: FetchResponse) -> FetchResponse {
         response.session_id = begun.session_id;
         let Some(session) = self.sessions.get_mut(&begun.session_id) else { return response };

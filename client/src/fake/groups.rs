@@ -1,4 +1,4 @@
-//! Groups as the brokers' own coordinator keeps them, with a log that commits everything at once.
+//! The fake broker's group APIs: the real coordinator on a log that commits every write at once.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -32,7 +32,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{FakeBroker, topics::AllTopics, wire::request, wire::respond};
 
-/// The coordinator, and what it has written.
+/// The coordinator state machine and its committed offsets.
 #[derive(Debug)]
 pub(super) struct GroupCoordinator {
     groups: Groups,
@@ -75,7 +75,7 @@ impl Default for GroupCoordinator {
     }
 }
 
-/// Tests have no time to wait for members that may come.
+/// Short timeouts, to keep the tests fast.
 fn config() -> GroupConfig {
     GroupConfig {
         min_session_timeout: Duration::ZERO,
@@ -135,7 +135,7 @@ impl GroupCoordinator {
         self.groups.topics_changed(Arc::new(self.topics.clone()));
     }
 
-    /// Begins anew with the offsets alone.
+    /// Restarts the coordinator, keeping only the committed offsets.
     fn forget_members(&mut self) {
         let groups = std::mem::replace(&mut self.groups, Groups::new(config()));
         self.answers.extend(groups.resign([]).into_iter().map(|it| (it.ticket, it.response)));
@@ -181,12 +181,12 @@ impl GroupCoordinator {
 }
 
 impl FakeBroker {
-    /// Takes all members of all groups for dead.
+    /// Drops all members of all groups.
     pub(crate) fn forget_members(&self) {
         self.state().coordinator.forget_members();
     }
 
-    /// How many members a group has.
+    /// The number of members in a group.
     pub(crate) fn members(&self, group: &str) -> usize {
         let coordinator = &mut self.state().coordinator;
         coordinator.pass_time();
@@ -245,7 +245,7 @@ impl FakeBroker {
         }
     }
 
-    /// What may have to wait for others, or for the log.
+    /// Handles the APIs whose response may wait for other members or for a commit.
     async fn answer_in_time(
         &self,
         api: ApiKey,
@@ -288,7 +288,7 @@ impl FakeBroker {
                 let groups = request::<DeleteGroupsRequest>(header, asked).groups_names;
                 it.groups.delete_groups(ticket, groups, &it.offsets, now)
             }
-            other => unreachable!("{other:?} is no business of a coordinator"),
+            other => unreachable!("{other:?} is not a group coordinator API"),
         });
         match self.answer(ticket).await {
             Response::JoinGroup(it) => respond(header, from, |_: JoinGroupRequest| it),

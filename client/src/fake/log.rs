@@ -1,4 +1,4 @@
-//! One partition's log: batches as they were produced, and who led when.
+//! The fake broker's partition log, with leader epochs and producer deduplication.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,10 +11,10 @@ use protocol::{
 
 #[derive(Debug, Default)]
 pub(super) struct Log {
-    /// Where a request has placed it.
+    /// The replica assignment from CreateTopics.
     pub(super) replicas: Vec<BrokerId>,
     pub(super) is_leaderless: bool,
-    /// How many leaders there were after the first, whose epoch is 3.
+    /// The number of leader changes. The first leader epoch is 3.
     pub(super) elections: i32,
     pub(super) start: i64,
     pub(super) end: i64,
@@ -23,7 +23,7 @@ pub(super) struct Log {
     seen: BTreeMap<(ProducerId, ProducerEpoch), VecDeque<Seen>>,
 }
 
-/// A batch's first sequence, record count, and offset.
+/// A batch's base sequence, record count and base offset.
 type Seen = (Sequence, i32, i64);
 
 impl Log {
@@ -53,7 +53,7 @@ impl Log {
         Ok(base)
     }
 
-    /// Whole batches, as many as there is space left for, and at least the first of all.
+    /// Reads whole batches within the byte limits, but at least one.
     pub(super) fn read(&self, wanted: &FetchPartition, left: &mut usize) -> PartitionData {
         let offset = wanted.fetch_offset.0;
         let mut data = PartitionData {
@@ -106,7 +106,7 @@ impl Log {
         }
     }
 
-    /// The epoch of the record at an offset, or of the leader at the end.
+    /// The leader epoch of the record at `offset`, or the current epoch at the log end.
     pub(super) fn epoch_at(&self, offset: i64) -> LeaderEpoch {
         let covering = self.batches.iter().rev().find(|(base, _)| *base <= offset);
         match covering {
@@ -115,7 +115,7 @@ impl Log {
         }
     }
 
-    /// The largest epoch up to this one, and the offset behind its last record. Nothing is known of later ones.
+    /// The largest epoch up to `epoch` and its end offset, or -1 for both if there is none.
     pub(super) fn epoch_end(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
         if epoch > self.leader_epoch() {
             return (LeaderEpoch(-1), Offset(-1));

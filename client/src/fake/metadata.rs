@@ -1,4 +1,4 @@
-//! What the broker tells of itself: its versions, its topics.
+//! The fake broker's ApiVersions and Metadata APIs.
 
 use protocol::{
     BrokerId, ErrorCode, TopicName, TopicPartition, Uuid,

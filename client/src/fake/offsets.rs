@@ -1,4 +1,4 @@
-//! Where records are, by their time or by their leader's epoch.
+//! The fake broker's ListOffsets and OffsetForLeaderEpoch APIs.
 
 use protocol::{
     Offset, TopicPartition,

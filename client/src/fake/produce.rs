@@ -1,4 +1,4 @@
-//! The broker's side of producing.
+//! The fake broker's Produce and InitProducerId APIs.
 
 use bytes::Bytes;
 use protocol::{

@@ -1,4 +1,4 @@
-//! What is asked of the controllers' quorum: here it's one controller, which is easily pleased.
+//! Canned responses for ElectLeaders, UpdateFeatures and DescribeQuorum.
 
 use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex,
@@ -18,8 +18,8 @@ use protocol::{
 use super::State;
 
 impl State {
-    /// Partition 0 of each topic has its preferred leader, the others get it. Nobody is elected
-    /// uncleanly.
+    /// A preferred election is not needed for partition 0 and succeeds for the others. An unclean
+    /// election always fails.
     pub(super) fn elect_leaders(&mut self, request: ElectLeadersRequest) -> ElectLeadersResponse {
         let result = |partition_id: PartitionIndex| ElectLeadersPartitionResult {
             partition_id,
@@ -41,7 +41,7 @@ impl State {
     }
 }
 
-/// Only level 2 is there.
+/// Accepts only feature level 2.
 pub(super) fn update_features(request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     let mut levels = request.feature_updates.iter().map(|update| update.max_version_level);
     let error_code = match levels.all(|level| level == 2) {

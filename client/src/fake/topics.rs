@@ -1,14 +1,14 @@
-//! The topics as the coordinator of groups wants to know them.
+//! The topic metadata that the fake broker gives the group coordinator.
 
 use coordinator::{Topic, Topics};
 use protocol::{TopicId, TopicName};
 
-/// All topics there are.
+/// All topics of the fake broker.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AllTopics(pub(super) Vec<Topic>);
 
 impl Topics for AllTopics {
-    /// They only ever become more.
+    /// Topics and partitions are only ever added, so their count serves as a version.
     fn version(&self) -> i64 {
         self.0.iter().map(|topic| 1 + i64::from(topic.partitions)).sum()
     }

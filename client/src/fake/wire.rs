@@ -1,4 +1,4 @@
-//! How requests come in and answers go out.
+//! The fake broker's connections: request decoding, dispatch and response encoding.
 
 use std::io;
 

@@ -1,3 +1,5 @@
+//! Tests of frame reading and writing.
+
 use std::{
     pin::Pin,
     task::{Context, Poll},
@@ -8,7 +10,7 @@ use tokio::io::{ReadBuf, duplex};
 
 use super::*;
 
-/// Gives what it has in pieces of a chosen size, then ends.
+/// A stream that yields its bytes in pieces of a fixed size.
 struct Pieces {
     bytes: Bytes,
     piece: usize,
@@ -54,7 +56,7 @@ fn framed(bodies: &[Vec<u8>]) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn frames_survive_any_cut(
+    fn frames_survive_any_fragmentation(
         bodies in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..300), 0..8),
         piece in 1_usize..64,
     ) {
@@ -64,7 +66,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_end_in_frames_or_a_typed_error(
+    fn arbitrary_bytes_yield_frames_or_an_error(
         bytes in proptest::collection::vec(any::<u8>(), 0..200),
     ) {
         let (frames, _) = read_all(bytes.clone(), 7, 1000);
@@ -73,7 +75,7 @@ proptest! {
 }
 
 #[test]
-fn a_stream_that_ends_within_a_frame_is_told_from_one_that_ends_between() {
+fn eof_inside_a_frame_is_an_error() {
     let whole = framed(&[b"abc".to_vec()]);
     assert!(matches!(read_all(whole.clone(), 9, 9), (frames, None) if frames.len() == 1));
     let (_, error) = read_all(whole[..6].to_vec(), 9, 9);
@@ -83,7 +85,7 @@ fn a_stream_that_ends_within_a_frame_is_told_from_one_that_ends_between() {
 }
 
 #[test]
-fn negative_and_oversized_lengths_are_refused_before_the_body_is_read() {
+fn invalid_sizes_are_rejected_before_the_body() {
     let (_, error) = read_all((-1_i32).to_be_bytes().to_vec(), 4, 9);
     assert!(matches!(error, Some(FrameError::Negative(-1))));
     let (_, error) = read_all(10_i32.to_be_bytes().to_vec(), 4, 9);
@@ -91,7 +93,7 @@ fn negative_and_oversized_lengths_are_refused_before_the_body_is_read() {
 }
 
 #[test]
-fn a_length_that_lies_costs_no_more_than_one_step() {
+fn false_size_causes_bounded_allocation() {
     let mut bytes = i32::MAX.to_be_bytes().to_vec();
     bytes.extend([0; 10]);
     let mut reader = FrameReader::new(usize::MAX);
@@ -101,7 +103,7 @@ fn a_length_that_lies_costs_no_more_than_one_step() {
 }
 
 #[test]
-fn a_large_frame_arrives_whole_in_one_buffer() {
+fn large_frame_arrives_in_one_buffer() {
     let body: Vec<u8> = (0..5_000_000_u32).map(|n| n.to_le_bytes()[0]).collect();
     let (frames, error) = read_all(framed(std::slice::from_ref(&body)), 100_000, 8 << 20);
     assert!(error.is_none());
@@ -109,7 +111,7 @@ fn a_large_frame_arrives_whole_in_one_buffer() {
 }
 
 #[test]
-fn a_peer_is_believed_a_length_that_it_has_reached_before() {
+fn preallocation_grows_to_the_largest_frame_received() {
     let size = 3 * RESERVED_BYTES_MAX + 7;
     let mut bytes = framed(&[vec![1; size]]);
     bytes.extend(i32::try_from(2 * size).unwrap().to_be_bytes());
@@ -122,7 +124,7 @@ fn a_peer_is_believed_a_length_that_it_has_reached_before() {
 }
 
 #[test]
-fn a_dropped_read_loses_nothing() {
+fn cancelled_read_loses_no_bytes() {
     run(async {
         let (mut near, mut far) = duplex(1024);
         let mut reader = FrameReader::new(100);
@@ -138,7 +140,7 @@ fn a_dropped_read_loses_nothing() {
 }
 
 #[test]
-fn what_is_written_is_read() {
+fn frames_round_trip() {
     run(async {
         let (mut near, mut far) = duplex(7);
         let chunks: Vec<Bytes> = (0..3000_u32).map(|n| n.to_string().into()).collect();

@@ -1,4 +1,4 @@
-//! Says how far the group has read, and asks.
+//! The group consumer's commit methods, including auto-commit.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,24 +15,24 @@ use super::{
 };
 use crate::{consumer::Consumer, deadline::after, error::Error};
 
-/// How long after others a coordinator may hear that a topic was created.
+/// How long to retry unknown-topic errors, because the coordinator's metadata may lag.
 const NEWS_TIME_MAX: Duration = Duration::from_millis(500);
 
 impl GroupConsumer {
-    /// Commits how far the records were handed out: all of them count as done. Waits for the
-    /// coordinator to have it, and tries again what fails in passing.
+    /// Commits the current positions, which marks all returned records as processed. Waits for the
+    /// coordinator and retries after retriable errors.
     ///
     /// # Errors
-    /// [`ErrorCode::UnknownMemberId`] or [`ErrorCode::IllegalGeneration`] where the group has gone on
-    /// without this member, after a poll that came too late for one: whoever has its partitions now
-    /// reads from the last commit on. The next poll tells which ones are lost, and joins again.
-    /// Otherwise what lasts longer than the cluster's `retry_for`.
+    /// [`ErrorCode::UnknownMemberId`] or [`ErrorCode::IllegalGeneration`] if the group has removed
+    /// this member, for example after a late poll. The new owners resume from the last commit; the
+    /// next poll reports the lost partitions and rejoins. Also any error that outlasts the
+    /// cluster's `retry_for`.
     pub async fn commit(&mut self) -> Result<(), Error> {
         self.shared.commit(&self.positions()).await
     }
 
-    /// Commits these offsets, each that of the next record to read. The partitions must be this
-    /// member's.
+    /// Commits explicit offsets, each that of the next record to consume. The partitions must be
+    /// assigned to this member.
     ///
     /// ```no_run
     /// use client::{ConsumerRecord, GroupConsumer, Offsets};
@@ -52,11 +52,11 @@ impl GroupConsumer {
         self.shared.commit(offsets).await
     }
 
-    /// Commits as [`GroupConsumer::commit`], and waits for nothing: one attempt is made by and by, in
-    /// the order of the calls. What comes of it is in the log; the next commit makes up for it.
+    /// Queues a commit of the current positions and returns. Commits are sent in order and are not
+    /// retried: a failure is logged, and the next commit supersedes it.
     ///
     /// # Errors
-    /// As [`GroupConsumer::commit`], as far as it's known already.
+    /// As [`GroupConsumer::commit`], for errors that are known without a request.
     pub fn commit_async(&self) -> Result<(), Error> {
         let positions = self.positions();
         self.shared.membership().commit_later(positions)?;
@@ -64,11 +64,11 @@ impl GroupConsumer {
         Ok(())
     }
 
-    /// Where the group left off in these partitions, whoever reads them; none where it has committed
-    /// nothing.
+    /// The group's committed offsets for these partitions, which need not be assigned to this
+    /// member. `None` for a partition without one.
     ///
     /// # Errors
-    /// A coordinator that can't be reached or has no answer within the cluster's `retry_for`.
+    /// If the coordinator does not respond within the cluster's `retry_for`.
     pub async fn committed(
         &mut self,
         partitions: impl IntoIterator<Item = TopicPartition>,
@@ -80,24 +80,26 @@ impl GroupConsumer {
         cluster.retry(|| coordinator.ask(fetch)).await
     }
 
-    /// The records of the last poll are done with, now that there is another.
+    /// Auto-commits if the interval has passed. A new poll implies that earlier records are
+    /// processed.
     pub(super) fn commit_if_due(&mut self) {
         let now = Instant::now();
         if let Some(interval) = self.shared.options.auto_commit
             && self.commits_at <= now
         {
             self.commits_at = after(now, interval);
-            // Whoever has lost its place hears of it by the same poll.
+            // If the member was removed from the group, this poll reports it anyway.
             if let Err(error) = self.commit_async() {
-                tracing::debug!(%error, "nothing is committed");
+                tracing::debug!(%error, "auto-commit skipped");
             }
         }
     }
 
-    /// Commits before partitions are given up, where commits are automatic.
+    /// Auto-commits before partitions are revoked.
     ///
     /// # Errors
-    /// As [`GroupConsumer::commit`]; or the deadline has passed, and the next call goes on waiting.
+    /// As [`GroupConsumer::commit`], or a timeout at `deadline`. After a timeout, the next call
+    /// continues to wait for the same commit.
     pub(super) async fn commit_last(&mut self, deadline: Instant) -> Result<(), Error> {
         if self.shared.options.auto_commit.is_none() {
             return Ok(());
@@ -114,7 +116,8 @@ impl GroupConsumer {
         result
     }
 
-    /// How far the records were handed out, but for partitions that a poll has only begun with that was dropped.
+    /// The positions to commit, excluding partitions whose assignment a cancelled poll left
+    /// unfinished.
     fn positions(&self) -> Offsets {
         let mut positions = positions(&self.consumer);
         let membership = self.shared.membership();
@@ -122,14 +125,14 @@ impl GroupConsumer {
         positions
     }
 
-    /// Offsets are not known to be committed.
+    /// The error for a commit that timed out and may still succeed.
     pub(super) fn timed_out(&self) -> Error {
         let group = format_args!("group {}", self.shared.options.group_id);
         Error::answer(ErrorCode::RequestTimedOut, group, None)
     }
 }
 
-/// How far the records were handed out.
+/// The consumer's positions, as offsets to commit.
 pub(super) fn positions(consumer: &Consumer) -> Offsets {
     let position = |(at, offset, leader_epoch): (&TopicPartition, Offset, LeaderEpoch)| {
         (at.clone(), OffsetAndMetadata { offset, leader_epoch, ..Default::default() })
@@ -138,7 +141,7 @@ pub(super) fn positions(consumer: &Consumer) -> Offsets {
 }
 
 impl Shared {
-    /// Commits offsets of this member's.
+    /// Commits offsets as this member, with retries.
     pub(super) async fn commit(&self, offsets: &Offsets) -> Result<(), Error> {
         let mut attempts = self.cluster.attempts(self.cluster.options().retry_for);
         let began = Instant::now();
@@ -150,10 +153,10 @@ impl Shared {
             let is_passing = self.membership().commit_refused(generation_id, &error);
             self.news.notify_one();
             match error.code() {
-                // The rebalance ends without the application, and the partitions stay.
+                // The rebalance completes in the background, and the member keeps its partitions.
                 _ if is_passing => attempts.again(error).await?,
-                // A topic that is deleted won't come back by waiting; the others are committed. But the coordinator may
-                // hear of a new one last.
+                // The topic was probably deleted; the other topics are committed. Retry only
+                // briefly, in case it is new and the coordinator has not seen it yet.
                 Some(code) if is_gone(code) && began.elapsed() > NEWS_TIME_MAX => {
                     return Err(error);
                 }

@@ -1,4 +1,5 @@
-//! What consumers tell each other through the coordinator, which doesn't read it.
+//! Encodes and decodes the subscriptions and assignments that classic group members exchange
+//! through the coordinator.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +13,10 @@ use protocol::{
 
 use crate::assignor::Member;
 
-/// What classic groups of consumers are called among all groups.
+/// The protocol type of classic consumer groups.
 pub(crate) const PROTOCOL_TYPE: &str = "consumer";
 
-/// What a member tells the leader.
+/// Encodes a member's subscription for JoinGroup.
 pub(super) fn subscription(member: &Member) -> Bytes {
     let subscription = ConsumerProtocolSubscription {
         topics: member.topics.iter().cloned().collect(),
@@ -27,7 +28,7 @@ pub(super) fn subscription(member: &Member) -> Bytes {
     subscription.to_bytes(*ConsumerProtocolSubscription::VERSIONS.end())
 }
 
-/// What the leader is told of a member.
+/// Decodes a member's subscription.
 pub(super) fn member(bytes: Bytes) -> Result<Member, DecodeError> {
     let subscription = ConsumerProtocolSubscription::from_bytes(bytes)?;
     Ok(Member {
@@ -39,14 +40,14 @@ pub(super) fn member(bytes: Bytes) -> Result<Member, DecodeError> {
     })
 }
 
-/// What the leader tells a member.
+/// Encodes a member's assignment for SyncGroup.
 pub(super) fn assignment(partitions: &BTreeSet<TopicPartition>) -> Bytes {
     let assigned_partitions = by_topic(partitions);
     let assignment = ConsumerProtocolAssignment { assigned_partitions, user_data: None };
     assignment.to_bytes(*ConsumerProtocolAssignment::VERSIONS.end())
 }
 
-/// What a member is told by the leader. Nothing at all is nothing to read.
+/// Decodes an assignment. Empty bytes mean no partitions.
 pub(crate) fn partitions(bytes: Bytes) -> Result<BTreeSet<TopicPartition>, DecodeError> {
     if bytes.is_empty() {
         return Ok(BTreeSet::new());

@@ -1,4 +1,4 @@
-//! What the leader of a group does for all: it shares out the partitions. Pure.
+//! Partition assignment by the leader of a classic group. No I/O.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -13,16 +13,16 @@ use crate::{
     error::Error,
 };
 
-/// What the members subscribe to.
+/// The union of the members' subscriptions.
 pub(super) fn topics(members: &[JoinGroupResponseMember]) -> BTreeSet<TopicName> {
     read(members).into_values().flat_map(|member| member.topics).collect()
 }
 
-/// What each member gets, by the assignor that the group has taken.
+/// Runs the group's selected assignor and encodes each member's assignment.
 ///
 /// # Errors
-/// The group took an assignor that this member didn't offer, or a cooperative one gave to somebody
-/// what another member still reads.
+/// If this member does not have the assignor, or a cooperative assignor reassigned a partition that
+/// another member still owns.
 pub(super) fn assign(
     assignors: &[Arc<dyn Assignor>],
     name: &str,
@@ -34,13 +34,13 @@ pub(super) fn assign(
         Error::answer(ErrorCode::InconsistentGroupProtocol, subject, Some(message))
     };
     let assignor = assignors.iter().find(|assignor| assignor.name() == name);
-    let assignor = assignor.ok_or_else(|| refuse("this member has none of that name"))?;
+    let assignor = assignor.ok_or_else(|| refuse("not configured on this member"))?;
     let members = read(members);
     let assignment = assignor.assign(topics, &members);
     if assignor.is_cooperative()
         && let Some(partition) = taken_away(&members, &assignment)
     {
-        return Err(refuse(&format!("it gives away {partition}, which another member reads")));
+        return Err(refuse(&format!("reassigned {partition}, which another member still owns")));
     }
     let part = |(member_id, partitions)| SyncGroupRequestAssignment {
         member_id,
@@ -49,7 +49,7 @@ pub(super) fn assign(
     Ok(assignment.into_iter().map(part).collect())
 }
 
-/// A partition that goes from one member to another at once.
+/// Finds a partition that moves between members without being revoked first.
 fn taken_away<'a>(members: &Members, assignment: &'a Assignment) -> Option<&'a TopicPartition> {
     let lost: BTreeSet<_> = members
         .iter()
@@ -65,7 +65,8 @@ fn taken_away<'a>(members: &Members, assignment: &'a Assignment) -> Option<&'a T
     new.find(|partition| lost.contains(partition))
 }
 
-/// A member that can't be understood gets nothing; the others are not to suffer from it.
+/// Decodes the subscriptions. An invalid one counts as empty, so that it does not affect the other
+/// members.
 fn read(members: &[JoinGroupResponseMember]) -> Members {
     let member = |member: &JoinGroupResponseMember| {
         let read = consumer_protocol::member(member.metadata.clone()).unwrap_or_default();

@@ -1,13 +1,12 @@
-//! One member of a group: what it asks the coordinator next, given what it was answered, and what the
-//! application may read. Pure.
+//! The group membership state machine: the next request to the coordinator, and the partitions that
+//! the application may consume. No I/O.
 //!
-//! Two sides ask it. The member's task asks for the next [`Step`], takes it, and hands in the answer.
-//! The application's side asks for an [`Order`] and reports when it is carried out: what the
-//! application reads follows what the group has given to the member, one order after the other. The
-//! group doesn't hear that the member has given something up before the application has let go of it;
-//! that's what keeps two members from reading the same partition.
+//! It has two callers. The membership task gets the next [`Step`], performs it and passes in the
+//! response. The application's `poll` gets the next [`AssignmentUpdate`] and reports when it has
+//! been applied. The coordinator learns of a revocation only after the application has applied it,
+//! which keeps two members from consuming the same partition.
 //!
-//! What both protocols share is its [`Place`]; what each of them makes of it is in [`classic`] and
+//! [`MemberState`] is common to both group protocols; their rules are in [`classic`] and
 //! [`consumer`].
 
 mod classic;
@@ -41,57 +40,56 @@ use super::{
 };
 use crate::{deadline::after, error::Error, metadata_cache::Topic};
 
-/// Who somebody is to a group: what makes a commit, or a transaction's offsets, those of a member
-/// that is still one.
+/// A member's identity in its group. The coordinator uses it to fence offset commits, including
+/// transactional ones, from former members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupMetadata {
-    /// The group.
+    /// The group id.
     pub group_id: GroupId,
-    /// The rebalance that it was part of last, or in the consumer protocol the member's epoch; -1 = it's
-    /// no member.
+    /// The generation, or the member epoch in the consumer protocol. -1 if not a member.
     pub generation_id: GenerationId,
-    /// The id that the group knows it by; empty = none yet.
+    /// The member id. Empty until the member has one.
     pub member_id: MemberId,
-    /// Of a static member.
+    /// The `group.instance.id` of a static member.
     pub instance_id: Option<GroupInstanceId>,
 }
 
-/// What the member's task does next.
+/// The membership task's next action.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Step {
     Join(JoinGroupRequest),
-    /// Find out about these topics; about all, if none are named.
+    /// Fetch metadata for these topics, or for all topics if `None`.
     LookUp(Option<BTreeSet<TopicName>>),
     Sync(SyncGroupRequest),
     Heartbeat(HeartbeatRequest),
-    /// The same in the consumer protocol, where it says and tells everything.
+    /// Send a heartbeat in the consumer protocol.
     Report(ConsumerGroupHeartbeatRequest),
-    /// Commit what [`Membership::commit_waiting`] says.
+    /// Send the commit from [`Membership::pending_commit_request`].
     Commit,
-    /// Find out where the group left off.
+    /// Fetch the committed offsets of these partitions.
     FetchOffsets(BTreeSet<TopicPartition>),
     Leave(Farewell),
-    /// Until then, or until something else happens.
+    /// Wait until this time, or until woken.
     Wait(Option<Instant>),
 }
 
-/// How a member says that it goes.
+/// The request that leaves the group, in either protocol.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Farewell {
     Classic(LeaveGroupRequest),
     Consumer(ConsumerGroupHeartbeatRequest),
 }
 
-/// What the application's side does next.
+/// An assignment change for the application to apply.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Order {
-    /// Stop reading these.
+    /// Stop consuming these partitions.
     GiveUp {
         partitions: BTreeSet<TopicPartition>,
-        /// Somebody else may have them already: it's too late to commit.
+        /// Whether another member may already own them, so that it is too late to commit.
         are_lost: bool,
     },
-    /// Begin to read these where the group left off, or where the reset policy says.
+    /// Start consuming these partitions at the committed offset, or by the reset policy.
     Take(BTreeMap<TopicPartition, Option<OffsetAndMetadata>>),
 }
 
@@ -101,7 +99,7 @@ pub(super) struct Membership {
     protocol: Protocol,
 }
 
-/// How it comes to its partitions.
+/// The protocol-specific state.
 #[derive(Debug)]
 enum Protocol {
     Classic(Classic),
@@ -109,7 +107,7 @@ enum Protocol {
 }
 
 impl Membership {
-    /// A member to be. The id is for a protocol in which members make their own.
+    /// Creates a member that has not joined yet. `id` is its member id in the consumer protocol.
     pub(super) fn new(options: Arc<GroupOptions>, id: Uuid, now: Instant) -> Self {
         let protocol = match &options.protocol {
             GroupProtocol::Classic => Protocol::Classic(Classic::default()),
@@ -125,24 +123,20 @@ impl Membership {
     }
 
     /// # Panics
-    /// A pattern in the classic protocol, whose members would have to match it themselves.
+    /// If given a pattern in the classic protocol, where the coordinator does not match patterns.
     pub(super) fn subscribe(&mut self, subscription: Subscription) {
         self.place.subscribe(subscription);
         if let Protocol::Classic(classic) = &mut self.protocol {
             let is_pattern = matches!(self.place.subscription, Subscription::Pattern(_));
-            assert!(
-                !is_pattern,
-                "a pattern is matched by the coordinator of the consumer protocol"
-            );
-            classic.joins_because = Some("the subscription has changed");
+            assert!(!is_pattern, "pattern subscriptions require the consumer group protocol");
+            classic.joins_because = Some("the subscription changed");
         }
     }
 
-    /// The application polls: it isn't stuck. Returns whether the member comes back from doing
-    /// nothing.
+    /// Resets the poll timer. Returns whether the member was inactive until now.
     ///
     /// # Errors
-    /// What has ended the membership. With the next call it comes back.
+    /// The error that made the member inactive. The next call reactivates it.
     pub(super) fn polled(&mut self, now: Instant) -> Result<bool, Error> {
         self.place.polled(now)
     }
@@ -151,7 +145,7 @@ impl Membership {
         self.place.is_member()
     }
 
-    /// The next step, when the one before is taken.
+    /// The next step. Call it after the previous one has finished.
     pub(super) fn next(&mut self, now: Instant) -> Step {
         let place = &mut self.place;
         place.committing.clear();
@@ -160,7 +154,7 @@ impl Membership {
         }
         if place.polls_by() <= now {
             place.is_away = true;
-            return self.leave("the application takes too long to poll");
+            return self.leave("consumer poll timeout has expired");
         }
         match &mut self.protocol {
             Protocol::Classic(classic) => classic.next(place, now),
@@ -168,7 +162,7 @@ impl Membership {
         }
     }
 
-    /// Gives up the place in the group, and says so as far as the group is to hear it.
+    /// Gives up the membership. Returns the step that notifies the coordinator, if one is needed.
     pub(super) fn leave(&mut self, reason: &str) -> Step {
         match &mut self.protocol {
             Protocol::Classic(classic) => classic.leave(&mut self.place, reason),
@@ -177,9 +171,9 @@ impl Membership {
     }
 }
 
-/// The application's side.
+/// Methods for the application's `poll` and commits.
 impl Membership {
-    /// What the application is to do next, for what it reads to be what it may read.
+    /// The next change needed to align the consumed partitions with the assignment.
     pub(super) fn order(&self) -> Option<Order> {
         let may_begin = match &self.protocol {
             Protocol::Classic(classic) => classic.has_its_part(&self.place),
@@ -192,32 +186,31 @@ impl Membership {
         self.place.order(may_read, may_begin)
     }
 
-    /// What the application reads, as far as it has heard of it to the end.
+    /// The partitions whose assignment the application has fully applied.
     pub(super) fn read(&self) -> &BTreeSet<TopicPartition> {
         &self.place.read
     }
 
-    /// The application has done what the order says.
+    /// Records that the application has applied an update.
     pub(super) fn obeyed(&mut self, order: Order) {
         self.place.obeyed(order);
     }
 
-    /// A request that commits offsets as a member. Those that wait to be committed of the same
-    /// partitions are older, and dropped.
+    /// Builds a commit request. Drops the queued commits of the same partitions, which are older.
     ///
     /// # Errors
-    /// Partitions that it doesn't read: whoever does may be further on.
+    /// If the member does not consume one of the partitions, as its new owner may be further ahead.
     pub(super) fn commit(&mut self, offsets: &Offsets) -> Result<OffsetCommitRequest, Error> {
         self.place.commit(offsets)
     }
 
-    /// The request of a [`Step::Commit`], as of now: what the application has committed itself since is no part of
-    /// it, and mustn't be overtaken by it. None if nothing is left.
+    /// Builds the request for a [`Step::Commit`], or `None` if nothing is left. It omits partitions
+    /// that the application has committed since, so that it cannot overwrite newer offsets.
     pub(super) fn commit_waiting(&self) -> Option<OffsetCommitRequest> {
         self.place.commit_waiting()
     }
 
-    /// Leaves offsets to be committed by and by.
+    /// Queues an asynchronous commit.
     ///
     /// # Errors
     /// As [`Membership::commit`].
@@ -225,13 +218,13 @@ impl Membership {
         self.place.commit_later(offsets)
     }
 
-    /// What still waits to be committed, or may, when nobody takes steps any more.
+    /// Takes the asynchronous commits that are queued or in flight, for use when closing.
     pub(super) fn unfinished_commits(&mut self) -> Offsets {
         self.place.unfinished_commits()
     }
 
-    /// Takes in why offsets were not committed by a member of a generation. Returns whether it's only
-    /// that the group goes on to the next one.
+    /// Handles the failure of a commit sent in `generation_id`. Returns whether the cause is only a
+    /// rebalance in progress, so that the commit can be retried.
     pub(super) fn commit_refused(&mut self, generation_id: GenerationId, error: &Error) -> bool {
         use ErrorCode::{
             FencedInstanceId, GroupIdNotFound, IllegalGeneration, RebalanceInProgress,
@@ -240,12 +233,12 @@ impl Membership {
         let is_current = generation_id == self.place.metadata.generation_id;
         match error.code() {
             Some(RebalanceInProgress) => true,
-            // The member is about to hear of its next epoch.
+            // The next heartbeat returns the new member epoch.
             Some(StaleMemberEpoch) => {
                 self.place.beats_at = None;
                 true
             }
-            // The group has begun its next generation, and the member is about to hear of it.
+            // The group has a new generation, which the member is about to receive.
             Some(IllegalGeneration) if self.is_joining() || !is_current => true,
             Some(FencedInstanceId | GroupIdNotFound | IllegalGeneration | UnknownMemberId)
                 if is_current =>
@@ -262,8 +255,8 @@ impl Membership {
     }
 }
 
-/// What the coordinator's answers mean to the member. Each function returns the broker's error, where
-/// there is one; [`Membership::refused`] says what it means, whichever request it answers.
+/// Response handlers. Each returns the broker's error, if any, which the caller passes to
+/// [`Membership::on_error`].
 impl Membership {
     pub(super) fn joined(
         &mut self,
@@ -287,7 +280,7 @@ impl Membership {
         self.place.check(response.error_code, None)
     }
 
-    /// Takes in what it's to have by now.
+    /// Handles a ConsumerGroupHeartbeat response.
     pub(super) fn heard(
         &mut self,
         response: ConsumerGroupHeartbeatResponse,
@@ -295,11 +288,13 @@ impl Membership {
     ) -> Result<(), Error> {
         match &mut self.protocol {
             Protocol::Consumer(consumer) => consumer.heard(&mut self.place, response, now),
-            Protocol::Classic(_) => unreachable!("nobody in a classic group reports"),
+            Protocol::Classic(_) => {
+                unreachable!("a classic member does not send ConsumerGroupHeartbeat")
+            }
         }
     }
 
-    /// Whether it knows the names of all that it was given.
+    /// Whether the names of all assigned topic ids are known.
     pub(super) fn knows_its_topics(&self) -> bool {
         match &self.protocol {
             Protocol::Classic(_) => true,
@@ -307,7 +302,7 @@ impl Membership {
         }
     }
 
-    /// Takes in what there is of the topics that it asked about.
+    /// Handles the metadata fetched by a [`Step::FetchMetadata`].
     pub(super) fn looked(
         &mut self,
         existing: &[Arc<Topic>],
@@ -323,12 +318,12 @@ impl Membership {
         }
     }
 
-    /// Takes in where the group left off.
+    /// Handles the fetched committed offsets.
     pub(super) fn fetched(&mut self, offsets: BTreeMap<TopicPartition, Option<OffsetAndMetadata>>) {
         self.place.fetched(offsets);
     }
 
-    /// Takes in why a request failed. Returns whether to wait a while before the next one.
+    /// Handles a failed request. Returns whether to back off before the next one.
     pub(super) fn refused(&mut self, error: Error) -> bool {
         match &mut self.protocol {
             Protocol::Classic(classic) => classic.refused(&mut self.place, error),
@@ -339,7 +334,9 @@ impl Membership {
     fn classic(&mut self) -> (&mut Classic, &mut Place) {
         match &mut self.protocol {
             Protocol::Classic(classic) => (classic, &mut self.place),
-            Protocol::Consumer(_) => unreachable!("nobody in a consumer group joins and syncs"),
+            Protocol::Consumer(_) => {
+                unreachable!("a consumer protocol member does not send JoinGroup or SyncGroup")
+            }
         }
     }
 }

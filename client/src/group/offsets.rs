@@ -1,4 +1,4 @@
-//! Committed offsets: how far a group has read (OffsetCommit, OffsetFetch).
+//! The OffsetCommit and OffsetFetch requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,30 +17,30 @@ use protocol::{
 use super::membership::GroupMetadata;
 use crate::{connection::Connection, error::Error};
 
-/// The last versions that name topics; later ones give their ids.
+/// The last versions with topic names. Later versions use topic ids.
 const COMMIT_BY_NAME_MAX: i16 = 9;
 const FETCH_BY_NAME_MAX: i16 = 9;
 
 /// Offsets by partition.
 pub type Offsets = BTreeMap<TopicPartition, OffsetAndMetadata>;
 
-/// How far a partition was read.
+/// A committed offset.
 ///
 /// ```
 /// use client::{OffsetAndMetadata, protocol::Offset};
 ///
-/// // Record 41 is done with.
+/// // Record 41 has been processed.
 /// let done = OffsetAndMetadata::from(Offset(41).plus(1));
 /// assert_eq!(done.offset, Offset(42));
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OffsetAndMetadata {
-    /// The next record to read.
+    /// The offset of the next record to consume.
     pub offset: Offset,
-    /// The epoch of the leader that appended the last record that was read: with it, whoever reads on
-    /// notices whether that record is lost (KIP-320). -1 = not known.
+    /// The leader epoch of the last consumed record, or -1 if unknown. It lets the next consumer
+    /// detect truncation (KIP-320).
     pub leader_epoch: LeaderEpoch,
-    /// Whatever the application wants to find again.
+    /// Application-defined metadata.
     pub metadata: String,
 }
 
@@ -75,8 +75,8 @@ pub(crate) fn commit_request(metadata: &GroupMetadata, offsets: &Offsets) -> Off
     }
 }
 
-/// Commits offsets: all, or some and an error. That a topic is gone is only said where all others are
-/// committed.
+/// Commits offsets. On error, some may have been committed. An unknown-topic error is returned only
+/// if all other partitions succeeded.
 pub(crate) async fn commit(
     connection: &Connection,
     request: &OffsetCommitRequest,
@@ -110,13 +110,13 @@ fn committed(response: OffsetCommitResponse) -> Result<(), Error> {
     outcome
 }
 
-/// Whether an error says that there is no such topic, as far as the coordinator has heard.
+/// Whether the code means that the coordinator does not know the topic.
 pub(super) fn is_gone(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
 }
 
-/// Where a group left off in these partitions, or in all that it has ever committed; none where it
-/// hasn't.
+/// Fetches a group's committed offsets for `partitions`, or all of them for `None`. A partition
+/// without a committed offset maps to `None`.
 pub(crate) async fn fetch(
     connection: &Connection,
     group_id: &GroupId,
@@ -133,7 +133,7 @@ pub(crate) async fn fetch(
             topics,
             ..Default::default()
         }],
-        // Offsets that an open transaction is about to replace are no place to begin (KIP-447).
+        // Do not start from offsets that an open transaction is about to replace (KIP-447).
         require_stable: true,
     };
     let mut response = connection.call_at(&request, version).await?;
@@ -158,7 +158,7 @@ pub(crate) async fn fetch(
     }
     match partitions.into_iter().flatten().find(|at| !offsets.contains_key(*at)) {
         Some(at) => {
-            let message = "the broker's answer leaves it out";
+            let message = "the partition is missing from the response";
             Err(Error::answer(ErrorCode::UnknownServerError, at, Some(message)))
         }
         None => Ok(offsets),
@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deleted_topic_hides_no_other_reason_why_offsets_are_not_committed() {
+    fn unknown_topic_error_does_not_hide_other_errors() {
         let answer = |(name, error_code): (&str, ErrorCode)| OffsetCommitResponseTopic {
             name: name.into(),
             partitions: vec![OffsetCommitResponsePartition { error_code, ..Default::default() }],

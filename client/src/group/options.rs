@@ -1,4 +1,4 @@
-//! How a member of a group behaves.
+//! Group consumer options.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,24 +10,24 @@ use crate::{
     consumer::ConsumerOptions,
 };
 
-/// How the members of a group come to their partitions (`group.protocol`). Members that speak different
-/// ones can share a group: so a group changes over without a stop.
+/// The rebalance protocol (`group.protocol`). A group can mix members of both protocols, which
+/// allows migration without downtime.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum GroupProtocol {
-    /// The members share them out among themselves.
+    /// The group leader assigns the partitions.
     #[default]
     Classic,
-    /// The coordinator assigns them, and whoever has nothing to give up reads on undisturbed (KIP-848).
-    /// How long sessions and the time between heartbeats are is the brokers' to say, and `assignors`
-    /// has no say.
+    /// The coordinator assigns the partitions, and members whose assignment is unchanged are not
+    /// interrupted (KIP-848). The brokers set the session timeout and heartbeat interval, and
+    /// `assignors` is ignored.
     Consumer {
-        /// The coordinator's assignor, `uniform` or `range`; none = its own choice
+        /// The server-side assignor, `uniform` or `range`, or `None` for the coordinator's default
         /// (`group.remote.assignor`).
         assignor: Option<String>,
     },
 }
 
-/// How a member of a group behaves. The default is Kafka's.
+/// Group consumer options. The defaults are Kafka's.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -44,32 +44,31 @@ pub enum GroupProtocol {
 /// ```
 #[derive(Clone, Debug)]
 pub struct GroupOptions {
-    /// The group (`group.id`).
+    /// The group id (`group.id`).
     pub group_id: GroupId,
-    /// A name that this member keeps over restarts (`group.instance.id`, KIP-345). If it's back
-    /// within the session timeout, it has what it had, and nobody else notices.
+    /// The id of a static member (`group.instance.id`, KIP-345). If it restarts within the session
+    /// timeout, it keeps its assignment without a rebalance.
     pub instance_id: Option<GroupInstanceId>,
-    /// How the group's members come to their partitions.
+    /// The rebalance protocol.
     pub protocol: GroupProtocol,
-    /// What it can share out partitions by, the preferred first (`partition.assignment.strategy`).
-    /// The group takes one that all its members have. Members read on during a rebalance only if all
-    /// of these are cooperative.
+    /// The supported assignors, in order of preference (`partition.assignment.strategy`). The group
+    /// selects one that all members support. Rebalances are cooperative only if all of these are.
     pub assignors: Vec<Arc<dyn Assignor>>,
-    /// After so long without a heartbeat the group takes the member for dead (`session.timeout.ms`).
+    /// The time without a heartbeat after which the member is removed (`session.timeout.ms`).
     pub session_timeout: Duration,
     /// The time between heartbeats: at most a third of the session timeout
     /// (`heartbeat.interval.ms`).
     pub heartbeat_interval: Duration,
-    /// If the application doesn't poll for so long, the member leaves the group: it's taken for
-    /// stuck. Also how long a rebalance waits for it (`max.poll.interval.ms`).
+    /// The time without a poll after which the member leaves the group. Also the rebalance timeout
+    /// (`max.poll.interval.ms`).
     pub max_poll_interval: Duration,
-    /// How often the positions are committed, by [`GroupConsumer::poll`](super::GroupConsumer::poll),
-    /// and before partitions are given up; none = only when the application says so
+    /// The interval at which [`GroupConsumer::poll`](super::GroupConsumer::poll) commits the
+    /// positions; they are also committed before a revocation. `None` disables auto-commit
     /// (`enable.auto.commit`, `auto.commit.interval.ms`).
     pub auto_commit: Option<Duration>,
-    /// Who hears of partitions that come and go.
+    /// The listener for assignment changes.
     pub listener: Option<Arc<dyn RebalanceListener>>,
-    /// How it reads.
+    /// The options for fetching.
     pub consumer: ConsumerOptions,
 }
 
@@ -91,7 +90,7 @@ impl GroupOptions {
         }
     }
 
-    /// Whether members read on during a rebalance (KIP-429).
+    /// Whether members keep consuming during a rebalance (KIP-429).
     pub(super) fn is_cooperative(&self) -> bool {
         self.assignors.iter().all(|assignor| assignor.is_cooperative())
     }

@@ -1,5 +1,5 @@
-//! Partitions that come and go, as the application sees it. Which ones is
-//! [`super::membership`]'s business.
+//! Applies the assignment updates from [`super::membership`] to the consumer and calls the
+//! rebalance listener.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,11 +14,11 @@ use super::{
 use crate::error::Error;
 
 impl GroupConsumer {
-    /// Does what the group wants, one thing after the other. Returns whether the deadline has left
-    /// time for all of it; if not, the next poll goes on with it.
+    /// Applies all pending updates in order. Returns false if the deadline passed first; the next
+    /// poll then continues.
     ///
     /// # Errors
-    /// The listener's. What it was told of is done all the same.
+    /// The listener's error. The update is applied regardless.
     pub(super) async fn obey(&mut self, deadline: Instant) -> Result<bool, Error> {
         self.forget_what_was_only_begun();
         while let Some(order) = self.shared.order() {
@@ -33,7 +33,7 @@ impl GroupConsumer {
                             return Ok(false);
                         }
                         let group = &self.shared.options.group_id;
-                        tracing::warn!(%group, %error, "given up without a last commit");
+                        tracing::warn!(%group, %error, "commit before revocation failed");
                     }
                     self.give_up(partitions, Change::Revoked).await
                 }
@@ -47,8 +47,8 @@ impl GroupConsumer {
         Ok(true)
     }
 
-    /// A poll that was dropped while the application heard of new partitions leaves them in the middle. They may be
-    /// another member's by now; if they aren't, they are begun again.
+    /// Unassigns partitions whose `assigned` callback was cancelled with its poll. They may have
+    /// moved to another member; if not, they are assigned again.
     pub(super) fn forget_what_was_only_begun(&mut self) {
         let read = self.shared.membership().read().clone();
         if !self.consumer.assignment().eq(&read) {
@@ -56,7 +56,7 @@ impl GroupConsumer {
         }
     }
 
-    /// Gives up everything, for good.
+    /// Revokes all partitions when closing.
     pub(super) async fn give_up_all(&mut self) -> Result<(), Error> {
         let partitions: BTreeSet<_> = self.consumer.assignment().cloned().collect();
         if partitions.is_empty() {
@@ -78,7 +78,7 @@ impl GroupConsumer {
         told
     }
 
-    /// Begins where the group left off, or where the reset policy says.
+    /// Assigns partitions and seeks to their committed offsets, if they have any.
     async fn begin(
         &mut self,
         beginnings: &BTreeMap<TopicPartition, Option<OffsetAndMetadata>>,
@@ -101,7 +101,7 @@ impl GroupConsumer {
     ) -> Result<(), Error> {
         let Self { shared, consumer, .. } = self;
         let names = || partitions.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
-        tracing::info!(group = %shared.options.group_id, ?change, partitions = names(), "rebalance");
+        tracing::info!(group = %shared.options.group_id, ?change, partitions = names(), "assignment changed");
         match &shared.options.listener {
             Some(listener) => {
                 change.tell(&**listener, Rebalance { partitions, consumer, shared }).await

@@ -1,4 +1,4 @@
-//! What a member of a group does as any consumer.
+//! The group consumer's methods that delegate to the underlying consumer.
 
 use protocol::{Offset, TopicPartition};
 
@@ -6,12 +6,12 @@ use super::GroupConsumer;
 use crate::{error::Error, offsets::Place};
 
 impl GroupConsumer {
-    /// The partitions that it reads, paused or not.
+    /// The assigned partitions, including paused ones.
     pub fn assignment(&self) -> impl Iterator<Item = &TopicPartition> {
         self.consumer.assignment()
     }
 
-    /// Reads a partition from another place on, as [`Consumer::seek`](crate::Consumer::seek).
+    /// Moves a partition's position, like [`Consumer::seek`](crate::Consumer::seek).
     ///
     /// # Errors
     /// [`Error::NotAssigned`].
@@ -19,11 +19,11 @@ impl GroupConsumer {
         self.consumer.seek(partition, place)
     }
 
-    /// Hands out nothing of these partitions until they are resumed, or go to another member and come
-    /// back.
+    /// Stops returning records of these partitions until they are resumed, or revoked and assigned
+    /// again.
     ///
     /// # Errors
-    /// [`Error::NotAssigned`]; then none of them is paused.
+    /// [`Error::NotAssigned`], in which case no partition is paused.
     pub fn pause<'a>(
         &mut self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
@@ -31,10 +31,10 @@ impl GroupConsumer {
         self.consumer.pause(partitions)
     }
 
-    /// Goes on with partitions that were paused.
+    /// Resumes paused partitions.
     ///
     /// # Errors
-    /// [`Error::NotAssigned`]; then none of them is resumed.
+    /// [`Error::NotAssigned`], in which case no partition is resumed.
     pub fn resume<'a>(
         &mut self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
@@ -47,17 +47,15 @@ impl GroupConsumer {
         self.consumer.paused()
     }
 
-    /// The offset of the next record that is handed out of a partition, as
-    /// [`Consumer::position`](crate::Consumer::position).
+    /// A partition's position, like [`Consumer::position`](crate::Consumer::position).
     ///
     /// # Errors
-    /// [`Error::NotAssigned`]; why it could not be found out.
+    /// [`Error::NotAssigned`], or if the offset lookup fails.
     pub async fn position(&mut self, partition: &TopicPartition) -> Result<Offset, Error> {
         self.consumer.position(partition).await
     }
 
-    /// How many offsets a partition's position is behind its end, as
-    /// [`Consumer::lag`](crate::Consumer::lag).
+    /// A partition's lag, like [`Consumer::lag`](crate::Consumer::lag).
     #[must_use]
     pub fn lag(&self, partition: &TopicPartition) -> Option<i64> {
         self.consumer.lag(partition)

@@ -1,4 +1,4 @@
-//! What an application hears of partitions that come and go.
+//! The rebalance listener, which notifies the application of assignment changes.
 
 use std::{collections::BTreeSet, fmt, future::ready};
 
@@ -8,24 +8,24 @@ use protocol::{Offset, TopicPartition};
 use super::{GroupMetadata, Shared, commits::positions};
 use crate::{consumer::Consumer, error::Error, offsets::Place};
 
-/// What a listener returns. An error is what the poll returns that it was called from; the rebalance
-/// goes on all the same.
+/// The future that a listener returns. The calling poll returns its error, but the rebalance
+/// continues.
 pub type Told<'a> = BoxFuture<'a, Result<(), Error>>;
 
-/// Hears of partitions that come and go (Kafka's `ConsumerRebalanceListener`).
+/// Callbacks for assignment changes, like Kafka's `ConsumerRebalanceListener`.
 ///
-/// It's called from within [`GroupConsumer::poll`](super::GroupConsumer::poll), and the poll waits for
-/// it. If the poll is dropped meanwhile, the next one calls it again.
+/// They run inside [`GroupConsumer::poll`](super::GroupConsumer::poll), which waits for them. If
+/// that poll is cancelled, the next one calls the callback again.
 ///
 /// ```
-/// use client::{GroupOptions, Rebalance, RebalanceListener, Told};
+/// use client::{GroupOptions, ListenerFuture, Rebalance, RebalanceListener};
 ///
-/// /// Writes what it has counted before somebody else goes on counting.
+/// /// Flushes its counts before another member takes over.
 /// #[derive(Debug)]
 /// struct Counts;
 ///
 /// impl RebalanceListener for Counts {
-///     fn revoked<'a>(&'a self, mut rebalance: Rebalance<'a>) -> Told<'a> {
+///     fn revoked<'a>(&'a self, mut rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
 ///         Box::pin(async move {
 ///             // .. write the counts of rebalance.partitions() ..
 ///             rebalance.commit().await
@@ -38,29 +38,29 @@ pub type Told<'a> = BoxFuture<'a, Result<(), Error>>;
 /// # let _ = options;
 /// ```
 pub trait RebalanceListener: Send + Sync + fmt::Debug + 'static {
-    /// These partitions are this member's from now on. None of their records has been handed out
-    /// yet: it's the moment to go elsewhere than where the group left off.
+    /// Called after partitions are assigned and before any of their records are returned. Seek here
+    /// to start somewhere other than the committed offset.
     fn assigned<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
         let _ = rebalance;
         Box::pin(ready(Ok(())))
     }
 
-    /// These partitions are about to be another member's: it's the last moment to commit how far they
-    /// were read. With automatic commits that is done already.
+    /// Called before partitions are revoked: the last chance to commit their offsets. With
+    /// auto-commit, they have already been committed.
     fn revoked<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
         let _ = rebalance;
         Box::pin(ready(Ok(())))
     }
 
-    /// These partitions may be another member's already: the group has taken this one for dead.
-    /// What wasn't committed will be read again.
+    /// Called when the member was removed from the group, so another member may already own these
+    /// partitions. Uncommitted records will be consumed again.
     fn lost<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
         let _ = rebalance;
         Box::pin(ready(Ok(())))
     }
 }
 
-/// What happens to partitions.
+/// The kind of an assignment change.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Change {
     Assigned,
@@ -82,7 +82,7 @@ impl Change {
     }
 }
 
-/// Some partitions that come or go, and what can be done about them.
+/// The argument of a listener: the affected partitions, and access to the consumer.
 #[derive(Debug)]
 pub struct Rebalance<'a> {
     pub(super) partitions: &'a BTreeSet<TopicPartition>,
@@ -91,7 +91,7 @@ pub struct Rebalance<'a> {
 }
 
 impl Rebalance<'_> {
-    /// The partitions.
+    /// The partitions that were assigned, revoked or lost.
     #[must_use]
     pub fn partitions(&self) -> &BTreeSet<TopicPartition> {
         self.partitions
@@ -114,12 +114,12 @@ impl Rebalance<'_> {
     /// As [`GroupConsumer::position`](super::GroupConsumer::position).
     ///
     /// # Errors
-    /// [`Error::NotAssigned`]; why it could not be found out.
+    /// [`Error::NotAssigned`], or if the offset lookup fails.
     pub async fn position(&mut self, partition: &TopicPartition) -> Result<Offset, Error> {
         self.consumer.position(partition).await
     }
 
-    /// Commits how far these partitions were read.
+    /// Commits the positions of the affected partitions.
     ///
     /// # Errors
     /// As [`GroupConsumer::commit`](super::GroupConsumer::commit).

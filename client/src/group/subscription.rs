@@ -1,4 +1,4 @@
-//! What a member wants to read.
+//! A group member's subscription.
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
@@ -6,7 +6,7 @@ use protocol::TopicName;
 
 use crate::metadata_cache::Topic;
 
-/// Topics by name, or whichever match: as this client finds, or as the coordinator does.
+/// Topic names, a predicate that the client evaluates, or a pattern that the coordinator evaluates.
 #[derive(Clone)]
 pub(super) enum Subscription {
     Names(BTreeSet<TopicName>),
@@ -15,13 +15,13 @@ pub(super) enum Subscription {
 }
 
 impl Subscription {
-    /// Nothing: the member leaves the group.
+    /// Whether the subscription is empty, which makes the member leave the group.
     pub(super) fn is_nothing(&self) -> bool {
         matches!(self, Self::Names(names) if names.is_empty())
     }
 
-    /// The topics that it stands for, given all that exist. The brokers' own have to be named. What a
-    /// pattern stands for only the coordinator knows.
+    /// The subscribed topics, given all existing ones. A predicate never matches internal topics.
+    /// Empty for a pattern, which only the coordinator resolves.
     pub(super) fn topics(&self, existing: &[Arc<Topic>]) -> BTreeSet<TopicName> {
         match self {
             Self::Names(names) => names.clone(),

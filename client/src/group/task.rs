@@ -1,5 +1,5 @@
-//! The task that keeps a member in its group, while the application reads and works. What to do is
-//! [`super::membership`]'s business.
+//! The background task that performs the I/O for [`super::membership`]: joins, heartbeats, metadata
+//! refreshes and asynchronous commits.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{connection::Connection, error::Error, metadata_cache::Topic};
 
-/// Takes one step after the other, for as long as somebody wants the member.
+/// Performs membership steps until the task is aborted.
 pub(super) async fn run(shared: Arc<Shared>) {
     let options = shared.cluster.options();
     let mut failures = 0;
@@ -32,7 +32,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
             continue;
         };
         shared.coordinator.learn_from(&error);
-        tracing::debug!(group = %shared.options.group_id, %error, "the coordinator refuses");
+        tracing::debug!(group = %shared.options.group_id, %error, "group request failed");
         let is_to_rest = shared.membership().refused(error);
         shared.news.notify_one();
         if is_to_rest {
@@ -66,7 +66,7 @@ async fn take(shared: &Shared, step: Step) -> Result<(), Error> {
         Step::LookUp(topics) => {
             let age_max = shared.cluster.options().metadata_age_max;
             if !shared.membership().knows_its_topics() {
-                // One that was created again has another id than the one that is known.
+                // The cache may hold the old id of a re-created topic.
                 topics.iter().flatten().for_each(|topic| shared.cluster.invalidate(topic));
             }
             let existing = look_up(shared, topics).await?;
@@ -83,13 +83,13 @@ async fn take(shared: &Shared, step: Step) -> Result<(), Error> {
         Step::Commit => {
             let mut generation_id = None;
             let committing = coordinator.ask(async |to| {
-                // Made when it can be sent: the application may commit while the coordinator is looked for.
+                // Build the request late: a synchronous commit may supersede it during the lookup.
                 let Some(request) = shared.membership().commit_waiting() else { return Ok(()) };
                 generation_id = Some(request.generation_id_or_member_epoch.into());
                 commit(&to, &request).await
             });
             if let Err(error) = committing.await {
-                tracing::warn!(group = %options.group_id, %error, "offsets are not committed");
+                tracing::warn!(group = %options.group_id, %error, "asynchronous offset commit failed");
                 if let Some(generation_id) = generation_id {
                     shared.membership().commit_refused(generation_id, &error);
                 }
@@ -108,9 +108,9 @@ async fn take(shared: &Shared, step: Step) -> Result<(), Error> {
             shared.membership().heard(heard, Instant::now())
         }
         Step::Leave(farewell) => {
-            // Whoever can't say so is found out by its silence.
+            // If this fails, the session timeout removes the member.
             if let Err(error) = coordinator.ask(async |to| farewell.say(&to).await).await {
-                tracing::debug!(group = %options.group_id, %error, "left without a word");
+                tracing::debug!(group = %options.group_id, %error, "failed to leave the group");
             }
             Ok(())
         }
@@ -119,7 +119,7 @@ async fn take(shared: &Shared, step: Step) -> Result<(), Error> {
 }
 
 impl Farewell {
-    /// Says it. What the coordinator thinks of it changes nothing.
+    /// Sends the request and ignores error codes in the response.
     pub(super) async fn say(&self, to: &Connection) -> Result<(), Error> {
         match self {
             Self::Classic(request) => to.call(request).await.map(drop),
@@ -128,7 +128,7 @@ impl Farewell {
     }
 }
 
-/// What exists of some topics, or all that do.
+/// The metadata of those of `topics` that exist, or of all topics for `None`.
 async fn look_up(
     shared: &Shared,
     topics: Option<BTreeSet<TopicName>>,
@@ -136,7 +136,7 @@ async fn look_up(
     let Some(topics) = topics else { return shared.cluster.all_topics().await };
     let topics: Vec<_> = topics.into_iter().collect();
     for (topic, code) in shared.cluster.refresh(&topics).await? {
-        // A topic that doesn't exist yet is no error; one that may not be read is.
+        // A missing topic may be created later; an authorization error is fatal.
         if !code.is_retriable() {
             return Err(Error::answer(code, format_args!("topic {topic}"), None));
         }

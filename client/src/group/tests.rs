@@ -1,3 +1,5 @@
+//! Tests of the group consumer against the fake broker.
+
 mod anything;
 
 use std::{
@@ -49,7 +51,7 @@ fn cooperative() -> GroupOptions {
     GroupOptions { assignors: vec![Arc::new(CooperativeSticky)], ..options() }
 }
 
-/// Members whose coordinator assigns.
+/// Options for the consumer protocol (KIP-848).
 fn assigned() -> GroupOptions {
     GroupOptions { protocol: GroupProtocol::Consumer { assignor: None }, ..options() }
 }
@@ -60,7 +62,7 @@ async fn member(broker: &FakeBroker, options: GroupOptions) -> GroupConsumer {
     consumer
 }
 
-/// Polls all members in turn until they have so many partitions each, and counts the records.
+/// Polls the members in turn until each has its share of partitions. Returns the record count.
 async fn settle<const N: usize>(mut members: [&mut GroupConsumer; N], shares: [usize; N]) -> usize {
     let mut count = 0;
     for _ in 0..200 {
@@ -76,7 +78,7 @@ async fn settle<const N: usize>(mut members: [&mut GroupConsumer; N], shares: [u
     panic!("{:?}", members.map(|member| member.assignment().cloned().collect::<Vec<_>>()));
 }
 
-/// Notes what it hears, by change and partition.
+/// A listener that records each change and partition.
 #[derive(Debug, Default)]
 struct Ear(Mutex<Vec<(&'static str, i32)>>);
 
@@ -107,7 +109,7 @@ impl RebalanceListener for Ear {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_goes_on_where_the_group_left_off() {
+async fn member_resumes_from_the_committed_offset() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 5);
     let mut first = member(&broker, options()).await;
@@ -124,7 +126,7 @@ async fn a_member_goes_on_where_the_group_left_off() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_works_from_another_task() {
+async fn member_is_usable_from_another_task() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 5);
     let mut consumer = member(&broker, GroupOptions { auto_commit: None, ..options() }).await;
@@ -139,7 +141,7 @@ async fn a_member_works_from_another_task() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_handed_out_is_committed_with_a_later_poll() {
+async fn auto_commit_happens_in_a_later_poll() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 5);
     let mut consumer = member(&broker, options()).await;
@@ -151,7 +153,7 @@ async fn what_was_handed_out_is_committed_with_a_later_poll() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn members_share_the_partitions_and_take_over_from_who_leaves() {
+async fn members_share_partitions_and_take_over_after_a_leave() {
     for options in [options(), cooperative(), assigned()] {
         let broker = FakeBroker::with_topic("orders", 4);
         (0..4).for_each(|partition| fill(&broker, partition, 10));
@@ -169,13 +171,13 @@ async fn members_share_the_partitions_and_take_over_from_who_leaves() {
             assert!(!records.is_empty(), "{count} of 40");
             count += records.len();
         }
-        // Nothing was read twice: each gave up what it had committed.
+        // No duplicates: each member committed before revoking.
         assert_eq!(count, 40);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn cooperative_members_keep_what_they_needn_t_give_up() {
+async fn cooperative_rebalance_revokes_only_moved_partitions() {
     let broker = FakeBroker::with_topic("orders", 4);
     let (ear, other) = (Arc::new(Ear::default()), Arc::new(Ear::default()));
     let listening = GroupOptions { listener: Some(ear.clone()), ..cooperative() };
@@ -190,7 +192,7 @@ async fn cooperative_members_keep_what_they_needn_t_give_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn eager_members_give_up_everything_first() {
+async fn eager_rebalance_revokes_all_partitions() {
     let broker = FakeBroker::with_topic("orders", 2);
     let ear = Arc::new(Ear::default());
     let listening = GroupOptions { listener: Some(ear.clone()), ..options() };
@@ -204,7 +206,7 @@ async fn eager_members_give_up_everything_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_taken_for_dead_has_lost_its_partitions_and_comes_back() {
+async fn removed_member_loses_its_partitions_and_rejoins() {
     for options in [options(), assigned()] {
         let broker = FakeBroker::with_topic("orders", 1);
         fill(&broker, 0, 5);
@@ -215,7 +217,7 @@ async fn who_is_taken_for_dead_has_lost_its_partitions_and_comes_back() {
         broker.forget_members();
         let error = consumer.commit().await.unwrap_err();
         assert_eq!(error.code(), Some(ErrorCode::GroupIdNotFound));
-        // Nothing was committed: the records come again.
+        // Nothing was committed, so the records are consumed again.
         assert_eq!(consumer.poll(SOON).await.unwrap().len(), 5);
         assert_eq!(ear.take(), [("assigned", 0), ("lost", 0), ("assigned", 0)]);
         consumer.commit().await.unwrap();
@@ -224,7 +226,7 @@ async fn who_is_taken_for_dead_has_lost_its_partitions_and_comes_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_static_member_comes_back_unnoticed() {
+async fn static_member_restarts_without_a_rebalance() {
     for options in [cooperative(), assigned()] {
         let broker = FakeBroker::with_topic("orders", 2);
         let till = || GroupOptions { instance_id: Some("till-1".into()), ..options.clone() };
@@ -245,7 +247,7 @@ async fn a_static_member_comes_back_unnoticed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_assigned_member_gives_up_only_what_others_are_to_have() {
+async fn consumer_protocol_revokes_only_moved_partitions() {
     let broker = FakeBroker::with_topic("orders", 4);
     let (ear, other) = (Arc::new(Ear::default()), Arc::new(Ear::default()));
     let mut first =
@@ -262,7 +264,7 @@ async fn an_assigned_member_gives_up_only_what_others_are_to_have() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_group_changes_over_to_the_other_protocol_and_back() {
+async fn group_migrates_between_protocols() {
     let broker = FakeBroker::with_topic("orders", 4);
     (0..4).for_each(|partition| fill(&broker, partition, 10));
     let mut first = member(&broker, cooperative()).await;
@@ -279,7 +281,7 @@ async fn a_group_changes_over_to_the_other_protocol_and_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pattern_that_is_none_is_told() {
+async fn invalid_pattern_fails_the_poll() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = GroupConsumer::new(broker.cluster().await, assigned());
     consumer.subscribe_pattern("(orders");
@@ -291,7 +293,7 @@ async fn a_pattern_that_is_none_is_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_application_that_does_not_poll_gives_way_to_others() {
+async fn member_leaves_after_max_poll_interval() {
     for options in [options(), assigned()] {
         let broker = FakeBroker::with_topic("orders", 2);
         let max_poll_interval = Duration::from_secs(2);
@@ -309,7 +311,7 @@ async fn an_application_that_does_not_poll_gives_way_to_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_what_a_member_has_can_be_committed() {
+async fn only_assigned_partitions_can_be_committed() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = member(&broker, GroupOptions { auto_commit: None, ..options() }).await;
     settle([&mut consumer], [1]).await;
@@ -322,7 +324,7 @@ async fn only_what_a_member_has_can_be_committed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn topics_that_match_are_read_once_they_exist() {
+async fn matching_topics_are_consumed_once_created() {
     type Subscribe = fn(&mut GroupConsumer);
     let matching: Subscribe =
         |consumer| consumer.subscribe_matching(|topic| topic.as_str().starts_with("order"));
@@ -347,26 +349,26 @@ async fn topics_that_match_are_read_once_they_exist() {
 }
 
 #[tokio::test(start_paused = true)]
-#[should_panic = "a group's member has ended"]
-async fn a_panic_in_what_the_application_said_of_topics_reaches_who_polls() {
+#[should_panic = "group membership task panicked"]
+async fn panic_in_the_topic_matcher_reaches_poll() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = GroupConsumer::new(broker.cluster().await, options());
-    consumer.subscribe_matching(|_| panic!("the application's own"));
+    consumer.subscribe_matching(|_| panic!("panic in application code"));
     consumer.poll(SOON).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_whose_runtime_has_ended_is_polled_without_a_panic() {
+async fn poll_does_not_panic_after_runtime_shutdown() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = member(&broker, options()).await;
-    // That is what a runtime does to its tasks.
+    // Abort the task, as a runtime shutdown does.
     consumer.task.handle.abort();
     for _ in 0..2 {
         assert!(consumer.poll(AT_ONCE).await.unwrap().is_empty());
     }
 }
 
-/// Goes to the end of what it gets, if somebody waits for it.
+/// A listener that hangs on its first call, and seeks to offset 4 on later calls.
 #[derive(Debug, Default)]
 struct Seeker(AtomicBool);
 
@@ -385,7 +387,7 @@ impl RebalanceListener for Seeker {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_listener_whose_poll_is_dropped_is_told_again() {
+async fn listener_is_called_again_after_a_cancelled_poll() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 5);
     let listening = GroupOptions { listener: Some(Arc::new(Seeker::default())), ..options() };
@@ -395,7 +397,7 @@ async fn a_listener_whose_poll_is_dropped_is_told_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_goes_to_another_while_a_listener_is_dropped_is_not_read() {
+async fn partition_moved_during_a_cancelled_listener_is_not_consumed() {
     for options in [cooperative(), assigned()] {
         let broker = FakeBroker::with_topic("orders", 2);
         let listener = Some(Arc::new(Seeker::default()) as _);
@@ -411,7 +413,7 @@ async fn what_goes_to_another_while_a_listener_is_dropped_is_not_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_static_member_that_reads_other_topics_now_is_given_those() {
+async fn static_member_with_a_new_subscription_is_reassigned() {
     let broker = FakeBroker::with_topic("orders", 2);
     broker.create(&"payments".into(), 3);
     let till = || GroupOptions { instance_id: Some("till-1".into()), ..options() };

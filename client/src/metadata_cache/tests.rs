@@ -1,3 +1,5 @@
+//! Tests of the metadata cache.
+
 use protocol::{Uuid, api::metadata::MetadataResponseBroker};
 
 use super::*;
@@ -13,7 +15,7 @@ fn broker(id: i32, host: &str) -> MetadataResponseBroker {
     }
 }
 
-/// One topic of one partition.
+/// A response with one topic of one partition.
 fn response(id: u8, leader: i32, epoch: i32) -> MetadataResponse {
     let partition = MetadataResponsePartition {
         leader_id: BrokerId(leader),
@@ -43,13 +45,13 @@ fn orders() -> TopicPartition {
 }
 
 #[tokio::test]
-async fn a_leader_epoch_never_goes_back() {
+async fn leader_epoch_never_decreases() {
     let now = Instant::now();
     let mut cache = MetadataCache::default();
     cache.update(&response(7, 1, 5), now);
     cache.update(&response(7, 2, 4), now);
     assert_eq!(leader(&cache, now), Some((1, 5)));
-    // The same epoch may lose its leader, and a later one may have another.
+    // A partition can lose its leader within an epoch, and get a new one in a later epoch.
     cache.update(&response(7, -1, 5), now);
     assert_eq!(leader(&cache, now), None);
     cache.update(&response(7, 2, 6), now);
@@ -57,7 +59,7 @@ async fn a_leader_epoch_never_goes_back() {
 }
 
 #[tokio::test]
-async fn a_topic_created_anew_starts_its_epochs_again() {
+async fn recreated_topic_restarts_its_epochs() {
     let now = Instant::now();
     let mut cache = MetadataCache::default();
     cache.update(&response(7, 1, 5), now);
@@ -68,7 +70,7 @@ async fn a_topic_created_anew_starts_its_epochs_again() {
 }
 
 #[tokio::test]
-async fn a_topic_has_fewer_partitions_only_when_it_is_created_anew() {
+async fn partition_count_shrinks_only_on_recreation() {
     let now = Instant::now();
     let mut cache = MetadataCache::default();
     let mut grown = response(7, 1, 5);
@@ -83,7 +85,7 @@ async fn a_topic_has_fewer_partitions_only_when_it_is_created_anew() {
 }
 
 #[tokio::test]
-async fn what_is_old_or_found_wrong_is_not_used() {
+async fn expired_or_invalidated_metadata_is_not_used() {
     let now = Instant::now();
     let mut cache = MetadataCache::default();
     cache.update(&response(7, 1, 5), now);
@@ -100,14 +102,17 @@ async fn what_is_old_or_found_wrong_is_not_used() {
     assert!(leader(&cache, now).is_some());
     cache.forget_leader(&orders(), BrokerId(1));
     assert!(leader(&cache, now).is_none());
-    assert!(cache.topic(&"orders".into(), now, MINUTE).is_some(), "the others' leaders are known");
+    assert!(
+        cache.topic(&"orders".into(), now, MINUTE).is_some(),
+        "the topic itself must stay cached"
+    );
     cache.update(&response(7, 1, 5), now);
     cache.invalidate(&"orders".into());
     assert!(leader(&cache, now).is_none());
 }
 
 #[tokio::test]
-async fn a_topic_that_is_gone_is_forgotten_and_one_in_trouble_is_not() {
+async fn only_unknown_topic_error_removes_a_topic() {
     let now = Instant::now();
     let mut cache = MetadataCache::default();
     cache.update(&response(7, 1, 5), now);
@@ -123,7 +128,7 @@ async fn a_topic_that_is_gone_is_forgotten_and_one_in_trouble_is_not() {
 }
 
 #[tokio::test]
-async fn a_leader_named_in_passing_counts_only_if_it_is_newer_and_known() {
+async fn leader_hint_needs_a_newer_epoch_and_a_known_broker() {
     let now = Instant::now();
     let mut cache = MetadataCache::default();
     let hint = |id, epoch| Leader { id: BrokerId(id), epoch: LeaderEpoch(epoch) };
@@ -135,7 +140,7 @@ async fn a_leader_named_in_passing_counts_only_if_it_is_newer_and_known() {
 }
 
 #[tokio::test]
-async fn brokers_are_replaced_but_never_by_none() {
+async fn empty_broker_list_does_not_replace_the_cached_one() {
     let now = Instant::now();
     let mut cache = MetadataCache::default();
     cache.update(&response(7, 1, 5), now);

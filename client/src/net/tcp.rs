@@ -1,4 +1,4 @@
-//! TCP as the system has it.
+//! The [`Net`] implementation on the operating system's TCP sockets.
 
 use std::{
     io,
@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::{Listener, Net, Stream};
 
-/// Production's network.
+/// The production network.
 ///
 /// Both ends of every connection send without delay: Nagle's algorithm and delayed
 /// acknowledgements together cost 40 to 90 ms per small write. A listener binds with
@@ -48,10 +48,11 @@ impl Net for Tcp {
     }
 }
 
-/// How long the system has to connect to an address before the next one is tried too (RFC 8305).
+/// How long a connection attempt runs before the next address is tried in parallel (RFC 8305).
 const HEAD_START: Duration = Duration::from_millis(250);
 
-/// Connects to the first of a name's addresses that answers. One that is silent would take minutes.
+/// Connects to the first address that accepts. Attempts overlap, because an unresponsive address
+/// takes minutes to time out.
 async fn connect_to_any(addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
     let (mut addresses, mut attempts) = (addresses.fuse(), FuturesUnordered::new());
     let mut failure = no_address();
@@ -69,11 +70,12 @@ async fn connect_to_any(addresses: impl Iterator<Item = SocketAddr>) -> io::Resu
 }
 
 fn no_address() -> io::Error {
-    io::Error::new(io::ErrorKind::NotFound, "the name has no address")
+    io::Error::new(io::ErrorKind::NotFound, "the host name resolves to no address")
 }
 
-/// How many connections may wait to be accepted, if the system allows as many. One more is dropped without a word, and
-/// tries again a second later: all members of a group come at once, and all clients of a broker that is back.
+/// The listen backlog, which the system may cap. A connection beyond it is silently dropped and
+/// retried a second later. Bursts are common: all members of a group, or all clients of a restarted
+/// broker, connect at once.
 const BACKLOG: u32 = 4096;
 
 fn listen_at(address: SocketAddr) -> io::Result<TcpListener> {
@@ -87,7 +89,7 @@ fn listen_at(address: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-/// Listens at the first of a name's addresses that can be had.
+/// Listens on the first address that can be bound.
 fn listen_at_any(addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpListener> {
     let mut failure = no_address();
     for address in addresses {
@@ -173,7 +175,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_silent_address_does_not_hide_the_next_one() {
+    async fn unresponsive_address_does_not_block_the_next() {
         let full = TcpSocket::new_v4().unwrap();
         full.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let full = full.listen(1).unwrap();
@@ -185,32 +187,37 @@ mod tests {
         let mut listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
         let addresses = [silent, listener.local_addr()];
         let connected = timeout(HEAD_START * 10, connect_to_any(addresses.into_iter())).await;
-        connected.expect("in time").unwrap();
+        connected.expect("connects before the timeout").unwrap();
         listener.accept().await.unwrap();
         assert!(connect_to_any(std::iter::empty()).await.is_err());
     }
 
-    /// Other systems allow no more than 128.
+    /// Other systems cap the backlog at 128.
     #[cfg(target_os = "linux")]
     #[tokio::test]
-    async fn hundreds_of_connections_may_wait_to_be_accepted() {
+    async fn backlog_holds_hundreds_of_connections() {
         let listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
         let mut waiting = Vec::new();
         for _ in 0..200 {
             let connecting = TcpStream::connect(listener.local_addr());
-            waiting.push(timeout(HEAD_START * 40, connecting).await.expect("room").unwrap());
+            waiting.push(
+                timeout(HEAD_START * 40, connecting)
+                    .await
+                    .expect("the backlog is not full")
+                    .unwrap(),
+            );
         }
     }
 
     #[tokio::test]
-    async fn a_port_in_use_is_an_error() {
+    async fn port_in_use_is_an_error() {
         let listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
         let error = Tcp.listen("127.0.0.1", listener.local_addr().port()).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
     }
 
     #[tokio::test]
-    async fn a_refused_connection_is_an_error() {
+    async fn refused_connection_is_an_error() {
         let port = Tcp.listen("127.0.0.1", 0).await.unwrap().local_addr().port();
         let error = Tcp.connect("127.0.0.1", port).await.map(|_| ()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);

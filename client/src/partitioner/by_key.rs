@@ -1,4 +1,4 @@
-//! Kafka's default: keys by their hash, and what has no key in full batches.
+//! Kafka's default partitioner: hashing for keyed records, sticky partitioning for keyless ones.
 
 use std::{
     collections::BTreeMap,
@@ -9,18 +9,18 @@ use protocol::{PartitionIndex, TopicName};
 
 use super::{Choice, Partitioner, murmur2};
 
-/// The partition of a key, in a topic of so many partitions.
+/// The partition of `key` in a topic with `partition_count` partitions.
 ///
 /// ```
 /// use client::{partitioner::partition_of, protocol::PartitionIndex};
 ///
 /// assert_eq!(partition_of(b"truck-7", 1), PartitionIndex(0));
-/// // More partitions move keys.
+/// // Adding partitions moves keys.
 /// assert_ne!(partition_of(b"truck-7", 10), partition_of(b"truck-7", 11));
 /// ```
 ///
 /// # Panics
-/// When there are no partitions.
+/// If `partition_count` is 0.
 #[must_use]
 pub fn partition_of(key: &[u8], partition_count: usize) -> PartitionIndex {
     let count = u32::try_from(partition_count).expect("partitions are numbered by an i32");
@@ -29,16 +29,17 @@ pub fn partition_of(key: &[u8], partition_count: usize) -> PartitionIndex {
     PartitionIndex(i32::try_from(index).expect("below the number of partitions"))
 }
 
-/// Keys by their hash. Records without key stay with one partition for a batch's worth of bytes and
-/// then move on to a random one (KIP-480, KIP-794): full batches, and all partitions in turn.
+/// Partitions by the murmur2 hash of the key. Keyless records stick to one partition for a batch's
+/// worth of bytes, then move to a random one (KIP-480, KIP-794), which gives full batches and an
+/// even spread.
 ///
-/// Partitions without leader get no record without key as long as there are others.
+/// Keyless records avoid leaderless partitions unless no partition has a leader.
 #[derive(Debug, Default)]
 pub struct ByKey {
     stays: Mutex<BTreeMap<TopicName, Stay>>,
 }
 
-/// Where a topic's records without key go at the moment.
+/// A topic's current partition for keyless records, and the bytes sent to it so far.
 #[derive(Clone, Copy, Debug)]
 struct Stay {
     partition: PartitionIndex,
@@ -67,7 +68,7 @@ impl Partitioner for ByKey {
 }
 
 impl Choice<'_> {
-    /// A random partition, one with a leader if there is one.
+    /// A random partition, preferring those with a leader.
     fn any(&self) -> Option<PartitionIndex> {
         let partitions = &self.topic.partitions;
         let led = partitions.iter().filter(|(_, partition)| partition.leader.is_some());
@@ -75,8 +76,8 @@ impl Choice<'_> {
         if choices.is_empty() {
             choices = partitions.keys().copied().collect();
         }
-        let count = u64::try_from(choices.len()).expect("a length");
+        let count = u64::try_from(choices.len()).expect("a length fits in a u64");
         let chosen = self.entropy.number().checked_rem(count)?;
-        Some(choices[usize::try_from(chosen).expect("below a length")])
+        Some(choices[usize::try_from(chosen).expect("the index is less than the length")])
     }
 }

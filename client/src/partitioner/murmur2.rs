@@ -1,6 +1,6 @@
-//! The hash that Kafka's clients go by.
+//! The key hash of Kafka's default partitioner.
 
-/// The 32-bit murmur2 hash as Kafka seeds it.
+/// The 32-bit murmur2 hash with Kafka's seed.
 ///
 /// ```
 /// use client::partitioner::murmur2;

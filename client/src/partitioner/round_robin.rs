@@ -1,4 +1,4 @@
-//! All partitions in turn.
+//! The round-robin partitioner.
 
 use std::{
     collections::BTreeMap,
@@ -10,10 +10,10 @@ use protocol::{PartitionIndex, TopicName};
 
 use super::{Choice, Partitioner};
 
-/// Each record to the next partition, whatever its key. Partitions without leader are left out as
-/// long as there are others.
+/// Sends each record to the next partition, ignoring its key. Skips leaderless partitions unless no
+/// partition has a leader.
 ///
-/// Spreads records evenly, in batches that fill slowly where there are many partitions.
+/// The spread is even, but batches fill slowly if there are many partitions.
 #[derive(Debug, Default)]
 pub struct RoundRobin {
     last: Mutex<BTreeMap<TopicName, PartitionIndex>>,

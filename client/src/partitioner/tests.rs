@@ -1,3 +1,5 @@
+//! Tests of the partitioners.
+
 use std::collections::BTreeSet;
 
 use protocol::{BrokerId, LeaderEpoch};
@@ -24,7 +26,7 @@ fn topic(leaders: &[i32]) -> Topic {
     }
 }
 
-/// Where a record without key goes.
+/// Partitions one keyless record.
 fn choose(
     partitioner: &dyn Partitioner,
     topic: &Topic,
@@ -35,9 +37,9 @@ fn choose(
     partitioner.partition(&Choice { record: &record, topic, batch_bytes: 1000, entropy })
 }
 
-// The hashes are those of Kafka's own test, UtilsTest.testMurmur2.
+// The expected hashes come from Kafka's UtilsTest.testMurmur2.
 #[test]
-fn murmur2_gives_what_kafkas_clients_give() {
+fn murmur2_matches_kafka() {
     for (key, hash) in [
         ("21", -973_932_308_i32),
         ("foobar", -790_332_482),
@@ -51,7 +53,7 @@ fn murmur2_gives_what_kafkas_clients_give() {
 }
 
 #[test]
-fn a_negative_hash_still_gives_a_partition() {
+fn negative_hash_gives_a_valid_partition() {
     for count in 1..50 {
         let partition = partition_of(b"21", count);
         assert!((0..i32::try_from(count).unwrap()).contains(&partition.0));
@@ -59,7 +61,7 @@ fn a_negative_hash_still_gives_a_partition() {
 }
 
 #[test]
-fn a_key_always_goes_to_its_partition() {
+fn key_always_maps_to_the_same_partition() {
     let (by_key, topic) = (ByKey::default(), topic(&[1, -1, 1]));
     for _ in 0..20 {
         for key in ["21", "foobar", "abc"] {
@@ -72,7 +74,7 @@ fn a_key_always_goes_to_its_partition() {
 }
 
 #[test]
-fn without_key_a_partition_is_kept_for_a_batch_of_bytes() {
+fn keyless_records_stick_for_one_batch() {
     let topic = topic(&[1; 100]);
     let by_key = ByKey::default();
     let first = choose(&by_key, &topic, 60).unwrap();
@@ -84,7 +86,7 @@ fn without_key_a_partition_is_kept_for_a_batch_of_bytes() {
 }
 
 #[test]
-fn partitions_without_leader_are_avoided_while_there_are_others() {
+fn leaderless_partitions_are_avoided_if_possible() {
     for partitioner in [&ByKey::default() as &dyn Partitioner, &RoundRobin::default()] {
         for _ in 0..50 {
             let chosen = choose(partitioner, &topic(&[-1, 1, -1]), 1000);
@@ -96,7 +98,7 @@ fn partitions_without_leader_are_avoided_while_there_are_others() {
 }
 
 #[test]
-fn round_robin_takes_partitions_in_turn() {
+fn round_robin_cycles_through_partitions() {
     let round_robin = RoundRobin::default();
     let chosen = (0..7).map(|_| choose(&round_robin, &topic(&[1, 1, -1, 1]), 10).unwrap().0);
     assert_eq!(chosen.collect::<Vec<_>>(), [0, 1, 3, 0, 1, 3, 0]);

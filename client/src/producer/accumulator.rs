@@ -1,8 +1,8 @@
-//! What a producer has yet to get acknowledged, partition by partition. Pure: time and chance come
-//! in as arguments, and what to send or to tell goes out as values.
+//! The record accumulator: all unacknowledged batches, by partition. It does no I/O: time and
+//! randomness are arguments, and batches to send and results to report are return values.
 //!
-//! Whatever happens costs no more than the partitions that it concerns, however many there are: an
-//! agenda says which partition is due when, and a list of open batches which one is late first.
+//! The cost of an event depends only on the partitions that it affects. Two ordered indexes make
+//! this possible: partitions by the time they become ready, and batches by delivery deadline.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{backoff::Backoff, deadline::after, door::Entropy, error::Error};
 
-/// What the accumulator goes by.
+/// The accumulator's settings, derived from the producer options.
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
     pub(super) batch_bytes: usize,
@@ -29,53 +29,53 @@ pub(super) struct Settings {
     pub(super) delivery_timeout: Duration,
     pub(super) retries: u32,
     pub(super) is_idempotent: bool,
-    /// How many batches of one partition may be under way.
+    /// The maximum number of batches in flight per partition.
     pub(super) in_flight_max: usize,
     pub(super) codec: Codec,
     pub(super) backoff: Backoff,
 }
 
-/// Names a batch, and says where it stands among the others of its partition.
+/// Identifies a batch and orders it within its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BatchId {
-    /// Counts up over all partitions.
+    /// A counter shared by all partitions.
     number: u64,
-    /// The place of its first record in the batch that it was once part of.
+    /// After a split, the index of this part's first record in the original batch; otherwise 0.
     first_record: i32,
 }
 
 impl BatchId {
-    /// The part of this batch behind so many records.
+    /// The id of the part that starts after the first `record_count` records.
     pub(super) fn behind(self, record_count: i32) -> Self {
         Self { first_record: self.first_record + record_count, ..self }
     }
 }
 
-/// Where a batch went, or why it didn't.
+/// The result of sending a batch.
 pub(super) type Outcome = Result<Appended, Error>;
 
-/// Where a batch went.
+/// The broker's acknowledgement of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Appended {
-    /// The first record's; none where the broker doesn't say.
+    /// The first record's offset, if the broker reported it.
     pub(super) base_offset: Option<Offset>,
-    /// The time that all records were given, where it isn't each one's own.
+    /// The timestamp of all records, if the topic uses LogAppendTime.
     pub(super) log_append_time: Option<Timestamp>,
 }
 
-/// A record's place in the batch that it was added to.
+/// The result of appending a record: its batch's token and its index in that batch.
 #[derive(Debug)]
 pub(super) struct Added<T> {
     pub(super) token: Arc<T>,
     pub(super) index: i32,
-    /// Whether this made something due earlier than anything else was.
+    /// Whether the append moved [`Accumulator::wake_at`] earlier.
     pub(super) is_due_earlier: bool,
 }
 
-/// A batch whose senders are to be told.
+/// A completed batch whose result must be reported.
 #[derive(Debug)]
 pub(super) struct Settled<T> {
-    /// None where they were told already.
+    /// `None` if the result was already reported, because the batch expired in flight.
     pub(super) receipt: Option<Receipt<T>>,
     pub(super) result: Outcome,
 }
@@ -88,22 +88,22 @@ pub(super) struct Sending {
     pub(super) bytes: Bytes,
 }
 
-/// All of a producer's batches. `T` is what the senders of a batch's records are told through.
+/// All of a producer's batches. `T` is the token through which a batch's result is reported.
 #[derive(Debug)]
 pub(super) struct Accumulator<T> {
     settings: Settings,
     identity: Option<Identity>,
     lanes: BTreeMap<TopicPartition, Entry<T>>,
-    /// When to look at which lane.
+    /// Partitions ordered by the time at which they become ready.
     agenda: BTreeSet<(Instant, TopicPartition)>,
-    /// Lanes that wait for an identity, out of the agenda meanwhile.
+    /// Partitions that wait for a producer id. They are not in `due_times` meanwhile.
     unidentified: BTreeSet<TopicPartition>,
-    /// The batches whose senders are still to be told, and by when.
+    /// The batches whose result is not yet reported, with their delivery deadlines.
     open: BTreeMap<BatchId, (Instant, TopicPartition)>,
-    /// What is to be told.
+    /// Results that wait to be reported.
     settled: Vec<Settled<T>>,
     next_number: u64,
-    /// Batches before this one don't linger.
+    /// Batches with a lower id do not linger.
     flush: BatchId,
 }
 
@@ -113,14 +113,14 @@ struct Entry<T> {
     place: Place,
 }
 
-/// Where a lane is to be found.
+/// The scheduling state of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
-    /// Nowhere: there is nothing to send before something else happens.
+    /// Nothing can be sent until another event occurs.
     Idle,
-    /// In the agenda, at this time.
+    /// In `due_times`, at this time.
     Agenda(Instant),
-    /// Handed out as ready, or unidentified.
+    /// Returned by [`Accumulator::ready`] and not yet taken from, or waiting for a producer id.
     Out,
 }
 
@@ -139,7 +139,8 @@ impl<T> Accumulator<T> {
         }
     }
 
-    /// Adds a record. Only one that begins a batch asks for the time and for a token.
+    /// Appends a record. Calls `new_batch` for the time and a token only if the record opens a
+    /// batch.
     pub(super) fn append(
         &mut self,
         to: &TopicPartition,
@@ -186,12 +187,12 @@ impl<T> Accumulator<T> {
         Added { token, index, is_due_earlier }
     }
 
-    /// The partitions that have a batch to send now, the one that has waited longest first. Each is
-    /// handed out once, until something is [taken](Accumulator::take) from it.
+    /// The partitions that have a batch ready, longest-waiting first. A partition is not returned
+    /// again until it is [taken from](Accumulator::take) or put back.
     pub(super) fn ready(&mut self, now: Instant) -> Vec<TopicPartition> {
         let mut ready = Vec::new();
         while self.agenda.first().is_some_and(|(at, _)| *at <= now) {
-            let (_, partition) = self.agenda.pop_first().expect("it has a first");
+            let (_, partition) = self.agenda.pop_first().expect("checked by the loop condition");
             self.entry(&partition).place = Place::Out;
             ready.push(partition);
         }
@@ -203,12 +204,13 @@ impl<T> Accumulator<T> {
         self.lanes.get(of).map_or(0, |entry| entry.lane.next_bytes())
     }
 
-    /// Takes the next batch of a partition that was handed out as ready. None where it isn't ready
-    /// any more, or waits for an identity.
+    /// Takes the next batch of a partition returned by [`Accumulator::ready`]. Returns `None` if it
+    /// is no longer ready or needs a producer id.
     pub(super) fn take(&mut self, from: &TopicPartition, now: Instant) -> Option<Sending> {
         let (settings, flush, identity) = (&self.settings, self.flush, self.identity);
-        let Entry { lane, place } = self.lanes.get_mut(from).expect("it was handed out");
-        assert_eq!(*place, Place::Out, "{from} is handed out once");
+        let Entry { lane, place } =
+            self.lanes.get_mut(from).expect("a ready partition has a queue");
+        assert_eq!(*place, Place::Out, "{from} was not returned as ready");
         let mut ended = Ended::new();
         let next = match lane.due_at(settings, flush) {
             Some(at) if at <= now => lane.take(settings, identity, &mut ended),
@@ -225,23 +227,23 @@ impl<T> Accumulator<T> {
         Some(Sending { to: from.clone(), id, bytes })
     }
 
-    /// Takes back a partition that was handed out as ready, and that nothing could be taken from.
+    /// Reschedules a partition returned by [`Accumulator::ready`] without taking a batch.
     pub(super) fn put_back(&mut self, partition: &TopicPartition) {
         self.entry(partition).place = Place::Idle;
         self.schedule(partition);
     }
 
-    /// Whether batches wait for an identity other than the present one.
+    /// Whether batches are waiting for a new producer id or epoch.
     pub(super) fn needs_identity(&self) -> bool {
         !self.unidentified.is_empty()
     }
 
-    /// The producer's present identity.
+    /// The current producer id and epoch.
     pub(super) fn identity(&self) -> Option<Identity> {
         self.identity
     }
 
-    /// Gives the producer an identity, or takes one away that the brokers don't accept any more.
+    /// Sets the producer id and epoch, or clears them if the brokers no longer accept them.
     pub(super) fn set_identity(&mut self, identity: Option<Identity>) {
         self.identity = identity;
         for partition in std::mem::take(&mut self.unidentified) {
@@ -250,7 +252,7 @@ impl<T> Accumulator<T> {
         }
     }
 
-    /// Takes in how sending a batch went.
+    /// Handles the result of sending a batch: completes, retries or splits it.
     pub(super) fn settle(
         &mut self,
         of: &TopicPartition,
@@ -259,9 +261,9 @@ impl<T> Accumulator<T> {
         now: Instant,
         entropy: &dyn Entropy,
     ) {
-        let lane = &mut self.lanes.get_mut(of).expect("only what was sent is settled").lane;
+        let lane = &mut self.lanes.get_mut(of).expect("a sent batch has a queue").lane;
         if let Some(second) = lane.split(id, &outcome) {
-            let deadline = self.open.get(&id).expect("its senders aren't told").clone();
+            let deadline = self.open.get(&id).expect("a batch that is split is incomplete").clone();
             self.open.insert(second, deadline);
         } else if let Some(settled) = lane.settle(&self.settings, id, outcome, now, entropy) {
             self.end(vec![(id, settled)]);
@@ -269,7 +271,7 @@ impl<T> Accumulator<T> {
         self.schedule(of);
     }
 
-    /// Fails the batches that have waited for too long.
+    /// Fails the batches whose delivery timeout has passed.
     pub(super) fn expire(&mut self, now: Instant) {
         let after = self.settings.delivery_timeout;
         while let Some(first) = self.open.first_entry().filter(|first| first.get().0 <= now) {
@@ -283,7 +285,7 @@ impl<T> Accumulator<T> {
         }
     }
 
-    /// Fails every batch that isn't under way.
+    /// Fails every batch that is not in flight.
     pub(super) fn fail_all(&mut self, error: &Error) {
         let failed: Vec<_> = self
             .lanes
@@ -296,12 +298,13 @@ impl<T> Accumulator<T> {
         }
     }
 
-    /// What has come to an end since this was last asked.
+    /// Takes the results that have accumulated since the last call.
     pub(super) fn settled(&mut self) -> Vec<Settled<T>> {
         std::mem::take(&mut self.settled)
     }
 
-    /// Makes everything due that is here now. Returns what to ask [`Accumulator::is_settled`] for.
+    /// Ends the linger of all current batches. Returns the id to pass to
+    /// [`Accumulator::is_complete`].
     pub(super) fn flush(&mut self) -> BatchId {
         self.flush = BatchId { number: self.next_number, first_record: 0 };
         let partitions: Vec<_> = self.lanes.keys().cloned().collect();
@@ -309,12 +312,12 @@ impl<T> Accumulator<T> {
         self.flush
     }
 
-    /// Whether every batch before this one is settled.
+    /// Whether every batch with an id below `before` has completed.
     pub(super) fn is_settled(&self, before: BatchId) -> bool {
         self.open.first_key_value().is_none_or(|(oldest, _)| *oldest >= before)
     }
 
-    /// When to look again, should nothing else happen.
+    /// The next time at which a partition becomes ready or a batch expires.
     pub(super) fn wake_at(&self) -> Option<Instant> {
         let due = self.agenda.first().map(|(at, _)| *at);
         let late = self.open.first_key_value().map(|(_, (deadline, _))| *deadline);
@@ -322,7 +325,7 @@ impl<T> Accumulator<T> {
     }
 
     fn entry(&mut self, of: &TopicPartition) -> &mut Entry<T> {
-        self.lanes.get_mut(of).expect("a lane stays once it is there")
+        self.lanes.get_mut(of).expect("partition queues are never removed")
     }
 
     fn end(&mut self, ended: Ended<T>) {
@@ -332,10 +335,11 @@ impl<T> Accumulator<T> {
         }
     }
 
-    /// Brings the agenda up to date after something happened in a lane.
+    /// Updates a partition's entry in `due_times` after its queue has changed.
     fn schedule(&mut self, partition: &TopicPartition) {
         let (settings, flush) = (&self.settings, self.flush);
-        let Entry { lane, place } = self.lanes.get_mut(partition).expect("it is there");
+        let Entry { lane, place } =
+            self.lanes.get_mut(partition).expect("partition queues are never removed");
         let due = lane.due_at(settings, flush).map_or(Place::Idle, Place::Agenda);
         if *place == Place::Out || *place == due {
             return;

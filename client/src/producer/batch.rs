@@ -1,4 +1,4 @@
-//! Records on their way to one partition together.
+//! A producer batch: records for one partition that are sent together.
 
 use std::{ops::Range, sync::Arc};
 
@@ -12,51 +12,51 @@ use tokio::time::Instant;
 use super::ProducerRecord;
 use crate::error::Error;
 
-/// Who an idempotent producer is.
+/// The id and epoch of an idempotent producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Identity {
     pub(super) id: ProducerId,
     pub(super) epoch: ProducerEpoch,
 }
 
-/// What makes a batch known again when it is sent twice.
+/// The producer id, epoch and base sequence by which a broker detects a duplicate batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stamp {
     pub(super) identity: Identity,
     pub(super) base_sequence: Sequence,
-    /// How many batches were sent before it, of this partition in this epoch.
+    /// The number of earlier batches sent to this partition in this epoch.
     pub(super) batches_before: u64,
 }
 
-/// A batch from its first record until all of its receipts are given.
+/// A batch, from its first record until its result is reported.
 #[derive(Debug)]
 pub(super) struct Batch<T> {
     pub(super) created_at: Instant,
-    /// Set when it's first sent; from then on the broker may have it.
+    /// Set on the first send. From then on, the broker may have the batch.
     pub(super) stamp: Option<Stamp>,
-    /// How often it was sent in vain.
+    /// The number of failed attempts.
     pub(super) failures: u32,
-    /// Whether it is sent again, so that others may have overtaken it.
+    /// Whether the batch was sent before, so that later batches may have overtaken it.
     pub(super) is_retry: bool,
-    /// Why it was last sent in vain.
+    /// The error of the last failed attempt.
     pub(super) last_error: Option<Error>,
-    /// Why it isn't known whether the broker has it, once it isn't.
+    /// Set by an error after which the broker may or may not have the batch.
     pub(super) in_doubt: Option<Error>,
-    /// None once its senders were told.
+    /// `None` once the result has been reported.
     pub(super) receipt: Option<Receipt<T>>,
     content: Content,
 }
 
-/// What the senders of some records are told through.
+/// The handle for reporting the result of a range of records.
 #[derive(Debug)]
 pub(super) struct Receipt<T> {
     pub(super) token: Arc<T>,
-    /// Their places in the batch that they were appended to.
+    /// The records' indexes in the batch that they were originally appended to.
     pub(super) records: Range<i32>,
 }
 
 impl<T> Receipt<T> {
-    /// Takes away what is behind the first so many records.
+    /// Splits off the records after the first `record_count`.
     fn split_off(&mut self, record_count: i32) -> Self {
         let end = self.records.end;
         self.records.end = self.records.start + record_count;
@@ -70,7 +70,7 @@ enum Content {
     Sealed { bytes: Bytes, stamp: Option<Stamp>, uncompressed_bytes: usize },
 }
 
-/// How batches are compressed.
+/// The compression codec and level.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Codec {
     pub(super) compression: Compression,
@@ -78,7 +78,7 @@ pub(super) struct Codec {
 }
 
 impl<T> Batch<T> {
-    /// One without records, which takes the memory for so many bytes at once.
+    /// Creates an empty batch with `bytes` of capacity.
     pub(super) fn new(created_at: Instant, token: T, bytes: usize) -> Self {
         Self {
             created_at,
@@ -100,15 +100,15 @@ impl<T> Batch<T> {
         }
     }
 
-    /// How many records' senders are still to be told.
+    /// The number of records whose result is not yet reported.
     pub(super) fn record_count(&self) -> i32 {
         self.receipt.as_ref().map_or(0, |Receipt { records, .. }| records.end - records.start)
     }
 
-    /// Appends a record. Returns its place, and what its sender is told through.
+    /// Appends a record. Returns its index and the batch's token.
     ///
     /// # Panics
-    /// When the batch has been sealed, or its senders were told.
+    /// If the batch is sealed or its result was reported.
     pub(super) fn append(
         &mut self,
         record: &ProducerRecord,
@@ -116,7 +116,7 @@ impl<T> Batch<T> {
     ) -> (i32, Arc<T>) {
         let (Content::Filling(builder), Some(receipt)) = (&mut self.content, &mut self.receipt)
         else {
-            panic!("a sealed batch takes no records")
+            panic!("cannot append to a sealed batch")
         };
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         builder.append(timestamp, key, value, &record.headers);
@@ -125,13 +125,13 @@ impl<T> Batch<T> {
         (index, receipt.token.clone())
     }
 
-    /// The bytes to send, under the stamp that the batch has now.
+    /// Encodes the batch with its current producer id, epoch and sequence.
     pub(super) fn seal(&mut self, codec: Codec) -> Bytes {
         let uncompressed_bytes = self.size_in_bytes();
         let builder = match &mut self.content {
             Content::Filling(builder) => std::mem::take(builder),
             Content::Sealed { bytes, stamp, .. } if *stamp == self.stamp => return bytes.clone(),
-            // Rare: the producer lost its way and starts over in another epoch.
+            // Rare: the batch is resent with a new epoch and sequence, so encode it again.
             Content::Sealed { bytes, .. } => builder(&records(bytes, uncompressed_bytes)),
         };
         let mut options = BatchOptions {
@@ -150,17 +150,17 @@ impl<T> Batch<T> {
         bytes
     }
 
-    /// Takes the second half of the records away, as a batch of their own. The halves keep the
-    /// sequences that the records had together.
+    /// Moves the second half of the records into a new batch. Each record keeps its sequence
+    /// number.
     ///
     /// # Panics
-    /// When it hasn't been sent, or has less than two records.
+    /// If the batch has not been sent or has fewer than two records.
     pub(super) fn split(&mut self) -> Self {
         let Content::Sealed { bytes, uncompressed_bytes, .. } = &self.content else {
-            panic!("only what was sent can have been too large")
+            panic!("cannot split a batch that was never sent")
         };
         let record_count = self.record_count() / 2;
-        assert!(record_count > 0, "a record can't be split");
+        assert!(record_count > 0, "cannot split a batch of one record");
         let records = records(bytes, *uncompressed_bytes);
         let (first, second) = records.split_at(records.len() / 2);
         let receipt = self.receipt.as_mut().map(|receipt| receipt.split_off(record_count));
@@ -179,14 +179,14 @@ impl<T> Batch<T> {
     }
 }
 
-/// The records of a batch of our own making.
+/// Decodes the records of a batch that this producer encoded.
 fn records(bytes: &Bytes, uncompressed_bytes: usize) -> Vec<Record> {
     const OWN: &str = "this client built the batch itself";
     let batch = Decoded::decode(bytes, uncompressed_bytes).expect(OWN);
     batch.owned_records().collect::<Result<_, _>>().expect(OWN)
 }
 
-/// The same records, ready for another header.
+/// A builder filled with `records`.
 fn builder(records: &[Record]) -> BatchBuilder {
     let mut builder = BatchBuilder::new();
     for record in records {

@@ -1,14 +1,16 @@
-//! One partition's batches: those that fill, those that wait, those that are under way.
+//! One partition's batches: open, queued and in flight.
 //!
-//! With idempotence the broker takes a partition's batches of one epoch in the order of their
-//! sequences or not at all, and knows the last five of them again. Five rules follow. The first
-//! batch goes alone: a broker that doesn't know the producer takes any sequence for its first, and
-//! refuses for ever what should have come before. No batch is sent that would make the broker forget
-//! one that may have to be sent again. A batch that it found out of order, behind another that has
-//! yet to arrive, is simply sent again. Once a batch has failed, none behind it can be taken any
-//! more: they start over together in a new epoch. But that makes them new to the broker, so it's done
-//! only with batches that every earlier attempt is known to have left out; a batch in doubt fails
-//! instead, since a broker may have taken it and then forgotten that it did.
+//! With idempotence, the broker accepts the batches of a producer epoch only in sequence order, and
+//! detects duplicates of the last five. The rules that follow from this:
+//!
+//! 1. The first batch is sent alone. A broker without state for the producer accepts any first
+//!    sequence, and then rejects all lower ones for good.
+//! 2. No batch is sent that would evict from the broker's five a batch that may need a retry.
+//! 3. A batch rejected as out of order behind an earlier, unacknowledged one is retried.
+//! 4. After a batch fails, the broker rejects all later ones, so they restart in a new epoch.
+//! 5. A new epoch defeats deduplication, so it is used only for batches that certainly were not
+//!    appended. A batch in doubt fails instead: the broker may have appended it and then lost its
+//!    producer state.
 
 use std::collections::BTreeMap;
 
@@ -24,18 +26,18 @@ use crate::{deadline::after, door::Entropy, error::Error};
 
 #[derive(Debug)]
 pub(super) struct Lane<T> {
-    /// Takes records.
+    /// The open batch, which accepts records.
     pub(super) filling: Option<(BatchId, Batch<T>)>,
-    /// The size of the batch that was filled last, in bytes.
+    /// The size of the last closed batch, in bytes.
     filled_bytes: usize,
-    /// To be sent, or sent again.
+    /// Closed batches that wait to be sent or retried.
     queued: BTreeMap<BatchId, Batch<T>>,
     in_flight: BTreeMap<BatchId, Batch<T>>,
     pub(super) sequences: Option<Sequences>,
-    /// A sequence was lost: nothing new is taken in this epoch.
+    /// Set when a failed batch left a gap in the sequence, so new batches need a new epoch.
     is_broken: bool,
     paused_until: Option<Instant>,
-    /// In a row.
+    /// Consecutive failures, for the backoff.
     failures: u32,
 }
 
@@ -43,24 +45,24 @@ pub(super) struct Lane<T> {
 pub(super) struct Sequences {
     identity: Identity,
     next: Sequence,
-    /// How many batches have got theirs.
+    /// The number of batches that have been assigned a sequence.
     batches: u64,
-    /// Whether a broker has taken one of them, and so knows which comes next.
+    /// Whether a broker has acknowledged one of them, and so knows the next sequence.
     pub(super) are_known: bool,
 }
 
-/// What a lane has for its broker.
+/// The result of [`PartitionQueue::take`].
 #[derive(Debug)]
 pub(super) enum Next {
-    /// This batch, which is under way from now on.
+    /// A batch to send, now counted as in flight.
     Batch(BatchId, Bytes),
-    /// A batch that needs an identity other than the one that was offered.
+    /// The next batch needs a new producer id or epoch.
     NeedsIdentity,
-    /// Nothing at the moment.
+    /// Nothing to send.
     Nothing,
 }
 
-/// The batches whose senders are to be told.
+/// Completed batches whose results must be reported.
 pub(super) type Ended<T> = Vec<(BatchId, Settled<T>)>;
 
 impl<T> Lane<T> {
@@ -77,7 +79,7 @@ impl<T> Lane<T> {
         }
     }
 
-    /// Ends the batch that fills: the next record begins another.
+    /// Closes the open batch. The next record starts a new one.
     pub(super) fn close(&mut self) {
         if let Some((id, batch)) = self.filling.take() {
             self.filled_bytes = batch.size_in_bytes();
@@ -85,31 +87,31 @@ impl<T> Lane<T> {
         }
     }
 
-    /// How much memory another batch takes at once, in bytes: what the last one needed and a bit
-    /// more. Full batches are thus written without a copy, while among thousands of partitions
-    /// those that get a record now and then don't take the room of full ones.
+    /// The initial capacity of the next batch, in bytes: the last batch's size, rounded up. Busy
+    /// partitions fill batches without reallocating, and thousands of quiet ones do not each
+    /// reserve a full batch.
     pub(super) fn capacity(&self, batch_bytes: usize) -> usize {
         self.filled_bytes.next_power_of_two().min(batch_bytes)
     }
 
-    /// The batch that is sent next.
+    /// The next batch to send.
     fn next(&self) -> Option<(BatchId, &Batch<T>)> {
         let queued = self.queued.first_key_value().map(|(id, batch)| (*id, batch));
         queued.or_else(|| self.filling.as_ref().map(|(id, batch)| (*id, batch)))
     }
 
-    /// The size of the batch that is sent next, before compression, in bytes.
+    /// The uncompressed size of the next batch to send, in bytes.
     pub(super) fn next_bytes(&self) -> usize {
         self.next().map_or(0, |(_, batch)| batch.size_in_bytes())
     }
 
-    /// Since when, or from when on, a batch may be sent; it may still lack an identity. None where
-    /// there is nothing to send before something else happens.
+    /// The time from which the next batch may be sent, given a producer id. `None` if nothing can
+    /// be sent until another event occurs.
     pub(super) fn due_at(&self, settings: &Settings, flush: BatchId) -> Option<Instant> {
         let (id, next) = self.next()?;
         let is_alone = self.in_flight.is_empty();
         let is_unknown = self.sequences.is_some_and(|sequences| !sequences.are_known);
-        // What was sent in vain is sent again one by one, so that it isn't overtaken again.
+        // Retries are sent one at a time, so that they are not reordered again.
         let limit = if next.is_retry || is_unknown { 1 } else { settings.in_flight_max };
         let starts_over = self.is_broken && next.stamp.is_none();
         if self.in_flight.len() >= limit || starts_over && !is_alone {
@@ -124,9 +126,9 @@ impl<T> Lane<T> {
         Some(self.paused_until.map_or(due_at, |until| until.max(due_at)))
     }
 
-    /// How many batches a broker has to remember, if it has them all, to know the oldest one again
-    /// that is under way: that one, and whatever was sent behind it. Others may be acknowledged long
-    /// before it where it hangs, at a leader that was replaced, say.
+    /// The number of batches that a broker must remember to deduplicate the oldest one in flight:
+    /// that batch and all sent after it. This can exceed the number in flight, for example if the
+    /// oldest is stuck at a former leader while later ones are acknowledged.
     fn batches_at_stake(&self) -> usize {
         let oldest = self.in_flight.values().find_map(|batch| batch.stamp);
         let sent = self.sequences.map(|sequences| sequences.batches);
@@ -134,7 +136,7 @@ impl<T> Lane<T> {
         usize::try_from(behind).unwrap_or(usize::MAX)
     }
 
-    /// Takes the next batch to send, to be called when the lane is due.
+    /// Takes the next batch to send. Call it only when the queue is due.
     pub(super) fn take(
         &mut self,
         settings: &Settings,
@@ -168,9 +170,10 @@ impl<T> Lane<T> {
         Next::Batch(id, bytes)
     }
 
-    /// Gives up the epoch: what waits gets new sequences.
+    /// Abandons the epoch. Queued batches will get new sequences, except those in doubt, which
+    /// fail.
     fn start_over(&mut self, ended: &mut Ended<T>) {
-        assert!(self.in_flight.is_empty(), "an epoch ends when nothing of it is under way");
+        assert!(self.in_flight.is_empty(), "cannot change epoch with batches in flight");
         self.sequences = None;
         self.is_broken = false;
         for (id, mut batch) in std::mem::take(&mut self.queued) {
@@ -186,14 +189,14 @@ impl<T> Lane<T> {
         }
     }
 
-    /// Sends a batch that the broker found too large again, in halves. Returns the second one's id,
-    /// or none where that can't be done.
+    /// After MESSAGE_TOO_LARGE, splits the batch in two and queues both halves. Returns the second
+    /// half's id, or `None` if the batch is not split.
     ///
-    /// The halves have the sequences of the whole, so that those behind it fit. This takes that no
-    /// earlier attempt can have brought the whole into the partition.
+    /// The halves keep their sequence numbers, so later batches remain valid. This is safe only if
+    /// no earlier attempt can have appended the whole batch.
     pub(super) fn split(&mut self, id: BatchId, outcome: &Outcome) -> Option<BatchId> {
         let code = outcome.as_ref().err().and_then(Error::code);
-        let batch = self.in_flight.get(&id).expect("only what was sent is settled");
+        let batch = self.in_flight.get(&id).expect("a batch with a result is in flight");
         let is_known = batch.in_doubt.is_none();
         if code != Some(ErrorCode::MessageTooLarge) || batch.record_count() < 2 || !is_known {
             return None;
@@ -207,7 +210,8 @@ impl<T> Lane<T> {
         Some(second_id)
     }
 
-    /// Takes in how sending a batch went. Returns it unless it's sent again.
+    /// Handles the result of sending a batch. Returns the completed batch, or `None` if it will be
+    /// retried.
     pub(super) fn settle(
         &mut self,
         settings: &Settings,
@@ -216,7 +220,7 @@ impl<T> Lane<T> {
         now: Instant,
         entropy: &dyn Entropy,
     ) -> Option<Settled<T>> {
-        let mut batch = self.in_flight.remove(&id).expect("only what was sent is settled");
+        let mut batch = self.in_flight.remove(&id).expect("a batch with a result is in flight");
         let error = match outcome {
             Ok(appended) => {
                 self.failures = 0;
@@ -266,27 +270,27 @@ impl<T> Lane<T> {
                 (true, ..) => Verdict::Again,
                 (false, true, None) => Verdict::StartOver,
                 (false, true, Some(_)) => Verdict::Fail,
-                // The answers may have come in another order than the batches, and the one before it be settled by
-                // now. A retry travels alone.
+                // The batch may have overtaken an earlier one that has completed since. Retry it
+                // alone.
                 (false, false, _) if !batch.is_retry => Verdict::Again,
-                // Nothing of ours is missing before it, so the broker lost what it had taken.
+                // No earlier batch is outstanding, so the broker has lost acknowledged data.
                 (false, false, _) => Verdict::Fail,
             };
         }
         if error.is_retriable() { Verdict::Again } else { Verdict::Fail }
     }
 
-    /// A refusal means that the records are not there. Where that isn't so, the senders hear of the
-    /// error that leaves it open.
+    /// Fails a batch. If an earlier attempt left it in doubt, reports that attempt's error, because
+    /// a rejection would imply that the records were not appended.
     fn fail(&mut self, mut batch: Batch<T>, error: Error) -> Settled<T> {
-        // Its sequences are used up, whether the broker took it or not.
+        // The batch's sequence numbers are consumed, whether or not the broker appended it.
         self.is_broken |= batch.stamp.is_some();
         let error = batch.in_doubt.take().unwrap_or(error);
         Settled { receipt: batch.receipt, result: Err(error) }
     }
 
-    /// Fails a batch that has waited for too long. One that is under way goes on, for the sake of
-    /// its sequences, but nobody waits for it any more.
+    /// Fails a batch whose delivery timeout has passed. If it is in flight, it stays tracked,
+    /// because its response determines the sequence state.
     pub(super) fn expire(
         &mut self,
         id: BatchId,
@@ -299,13 +303,14 @@ impl<T> Lane<T> {
         if self.filling.as_ref().is_some_and(|(filling, _)| *filling == id) {
             self.close();
         }
-        let mut batch = self.queued.remove(&id).expect("it is somewhere until it is settled");
+        let mut batch =
+            self.queued.remove(&id).expect("an incomplete batch is open, queued or in flight");
         self.is_broken |= batch.stamp.is_some();
         let result = Err(error(batch.last_error.take()));
         Settled { receipt: batch.receipt, result }
     }
 
-    /// Fails whatever isn't under way.
+    /// Fails every batch that is not in flight.
     pub(super) fn fail_all(&mut self, error: &Error) -> Ended<T> {
         self.close();
         let all = std::mem::take(&mut self.queued).into_iter();
@@ -314,10 +319,10 @@ impl<T> Lane<T> {
 }
 
 enum Verdict {
-    /// Tell the sender of the records.
+    /// Report the error.
     Fail,
-    /// Send the same again.
+    /// Resend the batch unchanged.
     Again,
-    /// Send it under a stamp of a new epoch.
+    /// Resend the batch with a new epoch and sequence.
     StartOver,
 }

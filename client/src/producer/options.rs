@@ -1,4 +1,4 @@
-//! How a producer sends.
+//! Producer options.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,19 +10,19 @@ use crate::{
     partitioner::{ByKey, Partitioner},
 };
 
-/// Who must have a record before it counts as sent.
+/// Which replicas must acknowledge a record (`acks`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Acks {
-    /// Nobody: sent is written to the socket.
+    /// No acknowledgement (`acks=0`): a record counts as sent once it is written to the socket.
     None,
-    /// The leader. A record is lost if the leader is, before others have it.
+    /// The leader only (`acks=1`). A record is lost if the leader fails before replicating it.
     Leader,
     /// All in-sync replicas.
     #[default]
     All,
 }
 
-/// How a producer sends. The default is Kafka's, safe rather than fast.
+/// Producer options. The defaults are Kafka's, which favour safety over speed.
 ///
 /// ```
 /// use std::time::Duration;
@@ -39,44 +39,41 @@ pub enum Acks {
 /// ```
 #[derive(Clone, Debug)]
 pub struct ProducerOptions {
-    /// Who must have a record. Kafka's `acks`.
+    /// Which replicas must acknowledge a record. Kafka's `acks`.
     pub acks: Acks,
-    /// Whether brokers may know a batch that is sent twice, so that it's appended once and in
-    /// order. Works with [`Acks::All`] only, and without it nothing is known again. Kafka's
-    /// `enable.idempotence`.
+    /// Whether brokers deduplicate retried batches, so that each is appended once and in order. Has
+    /// no effect without [`Acks::All`]. Kafka's `enable.idempotence`.
     pub idempotence: bool,
     /// How batches are compressed. Kafka's `compression.type`.
     pub compression: Compression,
-    /// The codec's level; none is Kafka's default.
+    /// The compression level, or `None` for Kafka's default.
     pub compression_level: Option<i32>,
-    /// Chooses the partition of a record that names none; by default, as Kafka's clients do.
-    /// Kafka's `partitioner.class`.
+    /// Chooses the partition of records that do not specify one. Kafka's `partitioner.class`.
     pub partitioner: Arc<dyn Partitioner>,
     /// How long a batch waits to fill. Kafka's `linger.ms`.
     pub linger: Duration,
-    /// A batch of this many bytes, before compression, waits no longer. A larger record has a batch
-    /// of its own. Kafka's `batch.size`.
+    /// The uncompressed size at which a batch is sent without lingering. A larger record gets its
+    /// own batch. Kafka's `batch.size`.
     pub batch_bytes: usize,
-    /// A request holds at most this many bytes of batches, and so does a record. Kafka's
+    /// The maximum bytes of batches in one request, which also limits a record's size. Kafka's
     /// `max.request.size`.
     pub request_bytes_max: usize,
-    /// Records that aren't acknowledged take at most this many bytes; more wait for room. Kafka's
-    /// `buffer.memory`.
+    /// The maximum bytes of unacknowledged records. Further records wait. Kafka's `buffer.memory`.
     pub buffer_bytes: usize,
-    /// How long a record may wait for its topic to be known, and then for room. Kafka's
+    /// How long a record may wait for topic metadata, and then again for buffer space. Kafka's
     /// `max.block.ms`.
     pub block_max: Duration,
-    /// After this long a record has failed, counted from its queueing. If a request with it is
-    /// under way at the moment, its outcome stays unknown. Kafka's `delivery.timeout.ms`.
+    /// The time from queueing after which a record fails. If it is in flight then, its outcome is
+    /// unknown. Kafka's `delivery.timeout.ms`.
     pub delivery_timeout: Duration,
-    /// How often a batch is sent again at most, while there is time left. Kafka's `retries`.
+    /// The maximum number of retries of a batch, within the delivery timeout. Kafka's `retries`.
     pub retries: u32,
-    /// How long the in-sync replicas may take, by the leader's clock; the client waits somewhat
-    /// longer before it ends the connection. Kafka's `request.timeout.ms`.
+    /// How long the leader waits for the in-sync replicas. The client waits slightly longer before
+    /// it closes the connection. Kafka's `request.timeout.ms`.
     pub ack_timeout: Duration,
-    /// How many requests may be under way to each broker; one at least, and no more than the
-    /// connection's `in_flight_max` are written. Of one partition, as many batches are under way
-    /// with idempotence, but five at most; without it one, so that none overtakes another. Kafka's
+    /// The maximum number of requests in flight per broker: at least one, and also limited by the
+    /// connection's `in_flight_max`. Per partition, at most five batches are in flight with
+    /// idempotence, and one without it, to preserve order. Kafka's
     /// `max.in.flight.requests.per.connection`.
     pub in_flight_max: usize,
 }
@@ -102,13 +99,13 @@ impl Default for ProducerOptions {
     }
 }
 
-/// How many batches of each producer a partition remembers, to know duplicates by.
+/// The number of batches per producer that a partition retains to detect duplicates.
 const BATCHES_REMEMBERED: usize = 5;
 
 impl ProducerOptions {
     pub(super) fn settings(&self, backoff: Backoff) -> Settings {
         let is_idempotent = self.idempotence && self.acks == Acks::All;
-        // Without sequences a batch that is sent again would come after those behind it.
+        // Without sequence numbers, a retry would be appended after later batches.
         let in_flight_max =
             if is_idempotent { self.in_flight_max.clamp(1, BATCHES_REMEMBERED) } else { 1 };
         Settings {

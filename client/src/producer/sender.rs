@@ -1,4 +1,4 @@
-//! The producer's task: brings batches to the brokers, and news back.
+//! The producer's sender task: sends batches to the partition leaders and handles the responses.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -34,16 +34,16 @@ use crate::{
     error::Error,
 };
 
-/// How much longer than the leader the client waits, for the way there and back.
+/// Added to the Produce timeout on the client side, to allow for the round trip.
 const ANSWER_MARGIN: Duration = Duration::from_secs(5);
 
-/// The last version that names topics; later ones give their ids.
+/// The last Produce version with topic names. Later versions use topic ids.
 const BY_NAME_MAX: i16 = 12;
 
-/// Where the task looks again at the latest, when it has nothing to wait for.
+/// How long the task sleeps when it has no deadline.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// Runs until it is aborted.
+/// Runs until the task is aborted.
 pub(super) async fn run(shared: Arc<Shared>, pool: Pool) {
     let mut sender = Sender {
         shared,
@@ -71,19 +71,19 @@ struct Sender {
     pool: Arc<Pool>,
     events: FuturesUnordered<BoxFuture<'static, Event>>,
     lines: BTreeMap<BrokerId, Line>,
-    /// Partitions that are ready, and whose leader isn't known.
+    /// Ready partitions whose leader is unknown.
     homeless: BTreeSet<TopicPartition>,
     identity_pace: Pace,
     metadata_pace: Pace,
-    /// The topics that it was last for.
+    /// The topics of the last metadata refresh.
     asked: BTreeSet<TopicName>,
 }
 
-/// The way to one broker.
+/// The send state for one broker.
 #[derive(Default)]
 struct Line {
     requests_in_flight: usize,
-    /// The partitions that are ready, in the order in which they became so: none starves.
+    /// Ready partitions in FIFO order, so that none starves.
     waiting: VecDeque<TopicPartition>,
 }
 
@@ -97,14 +97,15 @@ enum Event {
     MetadataAsked(Result<(), Error>),
 }
 
-/// What a broker said of each partition; nothing of any with acks=0.
+/// A Produce response by partition. Empty with acks=0.
 type Answers = BTreeMap<TopicPartition, PartitionProduceResponse>;
 
-/// A request's batches, and the ids of their topics.
+/// The batches of one request, each with its topic id.
 type Load = Vec<(Sending, Option<TopicId>)>;
 
 impl Sender {
-    /// Starts whatever can be started. Returns when to look again.
+    /// Expires batches, starts all possible requests and reports results. Returns the next wake-up
+    /// time.
     fn work(&mut self) -> Instant {
         let now = Instant::now();
         self.shared.accumulator().expire(now);
@@ -129,7 +130,7 @@ impl Sender {
         pace.into_iter().chain([due]).flatten().min().unwrap_or(now + IDLE)
     }
 
-    /// The leader of a partition, and its topic's id; none while it isn't known.
+    /// A partition's leader and topic id, or `None` if the leader is unknown.
     fn leader(&self, of: &TopicPartition) -> Option<(BrokerId, Option<TopicId>)> {
         let topic = self.shared.cluster.topic_in_use(&of.topic);
         let leader = topic.as_ref().and_then(|topic| topic.leader(of.partition));
@@ -151,8 +152,8 @@ impl Sender {
         }
     }
 
-    /// Starts at most one request to each broker. Returns whether there may be more to start: also a
-    /// partition whose leader has changed moves to another line.
+    /// Starts at most one request per broker. Returns whether another pass may start more, for
+    /// example because a partition moved to its new leader's queue.
     fn start_requests(&mut self, now: Instant) -> bool {
         let limit = self.shared.options.in_flight_max.max(1);
         let is_served = |line: &Line| line.requests_in_flight < limit && !line.waiting.is_empty();
@@ -167,8 +168,8 @@ impl Sender {
         !served.is_empty()
     }
 
-    /// Takes what fits into one request. A partition is in line once, and so at most once in a
-    /// request, as the protocol has it.
+    /// Takes as many batches as fit in one request. A partition is queued only once, so it appears
+    /// at most once in the request, as the protocol requires.
     fn load(&mut self, broker: BrokerId, now: Instant) -> Load {
         let mut load = Load::new();
         let mut room = self.shared.options.request_bytes_max;
@@ -241,7 +242,7 @@ impl Sender {
             Event::MetadataAsked(result) => {
                 self.metadata_pace.end(not_before(&self.metadata_pace));
                 if let Err(error) = result {
-                    tracing::debug!(%error, "no metadata");
+                    tracing::debug!(%error, "metadata refresh failed");
                 }
                 let mut accumulator = self.shared.accumulator();
                 for partition in std::mem::take(&mut self.homeless) {
@@ -256,13 +257,13 @@ impl Sender {
         match result {
             Ok(identity) => accumulator.set_identity(Some(identity)),
             Err(error) if error.is_retriable() => {
-                tracing::debug!(%error, "no producer id");
-                // A broker without its controllers has none to give.
+                tracing::debug!(%error, "InitProducerId failed; retrying");
+                // A broker that cannot reach the controller has no producer ids to allocate.
                 self.shared.cluster.doubt();
             }
-            // KIP-360: who can't go on as the same producer goes on as another.
+            // KIP-360: if the epoch cannot be bumped, request a new producer id.
             Err(error) if accumulator.identity().is_some() => {
-                tracing::debug!(%error, "the producer id is given up");
+                tracing::debug!(%error, "epoch bump failed; requesting a new producer id");
                 accumulator.set_identity(None);
             }
             Err(error) => {
@@ -290,14 +291,14 @@ impl Sender {
                 Err(error) => Err(error.clone()),
             };
             if let Err(error) = &outcome {
-                tracing::debug!(%partition, %error, "batch not appended");
+                tracing::debug!(%partition, %error, "produce attempt failed");
             }
             let entropy = &*cluster.doors().entropy;
             self.shared.accumulator().settle(&partition, id, outcome, now, entropy);
         }
     }
 
-    /// Reads a broker's answer about one partition.
+    /// Interprets the Produce response for one partition.
     fn outcome(
         &self,
         broker: BrokerId,
@@ -309,11 +310,11 @@ impl Sender {
             if self.shared.options.acks == Acks::None {
                 return Ok(Appended { base_offset: None, log_append_time: None });
             }
-            let message = "the broker's answer leaves it out";
+            let message = "the partition is missing from the response";
             return Err(Error::answer(ErrorCode::UnknownServerError, of, Some(message)));
         };
         match answer.error_code {
-            // The broker has the batch, but has forgotten where: it took five more since.
+            // DUPLICATE_SEQUENCE_NUMBER: the broker has the batch but no longer knows its offset.
             ErrorCode::None | ErrorCode::DuplicateSequenceNumber => Ok(Appended {
                 base_offset: Some(answer.base_offset).filter(|offset| *offset >= Offset(0)),
                 log_append_time: Some(answer.log_append_time_ms).filter(|time| time.0 >= 0),
@@ -323,7 +324,7 @@ impl Sender {
                 let detail = first.and_then(|error| error.batch_index_error_message.as_deref());
                 let message = answer.error_message.as_deref().or(detail);
                 let error = Error::answer(code, of, message);
-                // KIP-951: the answer may name the leader, which saves the question.
+                // KIP-951: the response may name the new leader, which saves a Metadata request.
                 let leader = &answer.current_leader;
                 if error.is_of_stale_metadata() || may_come_from_a_deposed_leader(code) {
                     cluster.forget_leader(of, broker);
@@ -334,7 +335,7 @@ impl Sender {
         }
     }
 
-    /// Tells the senders of the records what became of them.
+    /// Reports the results of completed batches.
     fn tell(&self) {
         let settled = self.shared.accumulator().settled();
         if settled.is_empty() {
@@ -349,14 +350,14 @@ impl Sender {
     }
 }
 
-/// A leader that is cut off from its controllers doesn't hear of its successor, and so never says that it doesn't
-/// lead. It only misses its followers, for as long as it's asked.
+/// Whether a deposed leader may return this code. A leader that cannot reach the controller never
+/// returns NOT_LEADER_OR_FOLLOWER; it only sees that its followers have stopped fetching.
 fn may_come_from_a_deposed_leader(code: ErrorCode) -> bool {
     use ErrorCode::{NotEnoughReplicas, NotEnoughReplicasAfterAppend, RequestTimedOut};
     matches!(code, NotEnoughReplicas | NotEnoughReplicasAfterAppend | RequestTimedOut)
 }
 
-/// Sends one request and reads its answer.
+/// Sends one Produce request and waits for its response.
 async fn produce(
     shared: &Shared,
     pool: &Pool,
@@ -423,7 +424,8 @@ fn answers(
     answers
 }
 
-/// Asks who to be; after having lost its way, in a later epoch (KIP-360) or as somebody else.
+/// Sends InitProducerId. With a `current` id, requests an epoch bump (KIP-360); the broker may
+/// return a new id instead.
 async fn identify(cluster: &Cluster, lost: Option<Identity>) -> Result<Identity, Error> {
     let mut request =
         InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..Default::default() };

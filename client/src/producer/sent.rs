@@ -1,5 +1,5 @@
-//! Records on their way, and the news of what became of them: one piece of news for all records of
-//! a batch, or of each part that it was sent in.
+//! Reports delivery results to callers. All records of a batch share one result, or one per part if
+//! the batch was split.
 
 use std::{
     ops::Range,
@@ -15,12 +15,12 @@ use super::{
 };
 use crate::error::Error;
 
-/// A record on its way. Dropping it doesn't call the record back.
+/// The pending result of a queued record. Dropping it does not cancel the send.
 #[derive(Debug)]
-#[must_use = "a record whose delivery isn't awaited may have failed"]
+#[must_use = "the send may have failed; await its delivery"]
 pub struct Sent {
     news: Arc<News>,
-    /// Its place in its batch.
+    /// The record's index in its batch.
     index: i32,
     timestamp: Timestamp,
 }
@@ -29,10 +29,10 @@ impl Sent {
     /// Waits for the acknowledgement.
     ///
     /// # Errors
-    /// Why the record was not sent; see [`Producer::send`](super::Producer::send).
+    /// If the record was not delivered; see [`Producer::send`](super::Producer::send).
     pub async fn delivery(self) -> Result<Delivery, Error> {
         loop {
-            // What is told from here on isn't missed.
+            // Register before checking, so that no notification is missed.
             let told = self.news.told.notified();
             if let Some(delivery) = self.told() {
                 return delivery;
@@ -41,7 +41,7 @@ impl Sent {
         }
     }
 
-    /// What its sender was told, once that has happened.
+    /// The record's result, if it has been reported.
     fn told(&self) -> Option<Result<Delivery, Error>> {
         let state = self.news.state();
         let (part, outcome) = state.outcomes.iter().find(|(part, _)| part.contains(&self.index))?;
@@ -55,20 +55,20 @@ impl Sent {
     }
 }
 
-/// What became of a batch.
+/// The result of a batch, shared by its records.
 #[derive(Debug)]
 struct News {
     of: TopicPartition,
     state: Mutex<State>,
-    /// Told when there is more to know.
+    /// Notified when an outcome is added.
     told: Notify,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// Of records by their places, as it was told; what was told first counts.
+    /// Outcomes by range of record indexes. The first match wins.
     outcomes: Vec<(Range<i32>, Outcome)>,
-    /// The room in the buffer that the records take.
+    /// The buffer space that the records occupy.
     room: Option<OwnedSemaphorePermit>,
 }
 
@@ -78,18 +78,18 @@ impl News {
     }
 }
 
-/// Tells the senders of a batch's records what became of them. Once it's dropped their room in the
-/// buffer is free, and those who haven't been told by then know that they never will be.
+/// Reports a batch's result to its records' futures. Dropping it releases their buffer space and
+/// fails those without a result with [`Error::Closed`].
 #[derive(Debug)]
 pub(super) struct Teller(Arc<News>);
 
 impl Teller {
-    /// For a batch of this partition.
+    /// Creates the notifier for a batch of this partition.
     pub(super) fn new(of: TopicPartition) -> Self {
         Self(Arc::new(News { of, state: Mutex::default(), told: Notify::new() }))
     }
 
-    /// Takes in a record of the batch, and its room.
+    /// Registers a record and takes over its buffer space.
     pub(super) fn sent(
         &self,
         index: i32,
@@ -103,7 +103,7 @@ impl Teller {
         Sent { news: self.0.clone(), index, timestamp }
     }
 
-    /// Tells what became of some of the records.
+    /// Reports the outcome of a range of records.
     pub(super) fn tell(&self, records: Range<i32>, outcome: Outcome) {
         self.0.state().outcomes.push((records, outcome));
         self.0.told.notify_waiters();
@@ -112,7 +112,7 @@ impl Teller {
 
 impl Drop for Teller {
     fn drop(&mut self) {
-        // Who has been told finds that before this.
+        // Outcomes that were reported earlier take precedence over this one.
         self.tell(0..i32::MAX, Err(Error::Closed));
         self.0.state().room = None;
     }

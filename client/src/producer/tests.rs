@@ -1,3 +1,5 @@
+//! Tests of the producer against the fake broker.
+
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -33,7 +35,7 @@ fn numbers(range: std::ops::Range<usize>) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_delivery_says_where_the_record_went() {
+async fn delivery_reports_partition_offset_and_timestamp() {
     let broker = FakeBroker::with_topic("orders", 3);
     let producer = producer(&broker, options()).await;
     for number in 0..3 {
@@ -51,7 +53,7 @@ async fn a_delivery_says_where_the_record_went() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_records_travel_in_few_batches_and_keep_their_order() {
+async fn records_are_batched_in_order() {
     for compression in Compression::ALL {
         let broker = FakeBroker::with_topic("orders", 1);
         let options = ProducerOptions { compression, ..options() };
@@ -69,7 +71,7 @@ async fn many_records_travel_in_few_batches_and_keep_their_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whatever_is_lost_on_the_way_each_record_is_there_once_and_in_order() {
+async fn records_are_appended_once_and_in_order_under_faults() {
     let broker = FakeBroker::with_topic("orders", 1);
     let options = ProducerOptions { batch_bytes: 200, ..options() };
     let producer = producer(&broker, options).await;
@@ -96,7 +98,7 @@ async fn whatever_is_lost_on_the_way_each_record_is_there_once_and_in_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_that_is_refused_fails_alone() {
+async fn rejected_record_does_not_fail_later_ones() {
     let broker = FakeBroker::with_topic("orders", 1);
     let options = ProducerOptions { batch_bytes: 1, linger: Duration::ZERO, ..options() };
     let producer = producer(&broker, options).await;
@@ -116,7 +118,7 @@ async fn a_record_that_is_refused_fails_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_partition_without_leader_keeps_nobody_from_the_others() {
+async fn leaderless_partition_does_not_block_others() {
     let broker = FakeBroker::with_topic("orders", 2);
     broker.set_leaderless(&at(1), true);
     let producer = producer(&broker, options()).await;
@@ -133,7 +135,7 @@ async fn a_partition_without_leader_keeps_nobody_from_the_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn acks_none_tells_no_offset() {
+async fn acks_none_reports_no_offset() {
     let broker = FakeBroker::with_topic("orders", 1);
     let producer = producer(&broker, ProducerOptions { acks: Acks::None, ..options() }).await;
     for number in 0..10 {
@@ -146,7 +148,7 @@ async fn acks_none_tells_no_offset() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_idempotence_batches_carry_no_producer() {
+async fn non_idempotent_batches_have_no_producer_id() {
     let broker = FakeBroker::with_topic("orders", 1);
     let producer = producer(&broker, ProducerOptions { acks: Acks::Leader, ..options() }).await;
     producer.send(numbered(0)).await.unwrap();
@@ -156,7 +158,7 @@ async fn without_idempotence_batches_carry_no_producer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_buffer_makes_the_sender_wait() {
+async fn full_buffer_blocks_queueing() {
     let broker = FakeBroker::with_topic("orders", 1);
     let options = ProducerOptions {
         buffer_bytes: 500,
@@ -176,12 +178,12 @@ async fn a_full_buffer_makes_the_sender_wait() {
     assert!((2..40).contains(&sent.len()), "{}", sent.len());
     producer.flush().await;
     assert_eq!(broker.values(&at(0)), numbers(0..sent.len()));
-    // There is room again.
+    // The flush released the buffer space.
     let _sent = producer.queue(numbered(0)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_larger_than_a_request_is_refused_at_once() {
+async fn oversized_record_fails_immediately() {
     let broker = FakeBroker::with_topic("orders", 1);
     let producer = producer(&broker, options()).await;
     let record = ProducerRecord::new("orders", vec![0; 1 << 20]);
@@ -191,7 +193,7 @@ async fn a_record_larger_than_a_request_is_refused_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_topic_or_partition_that_does_not_exist_is_waited_for_only_so_long() {
+async fn unknown_topic_or_partition_fails_after_block_max() {
     let broker = FakeBroker::with_topic("orders", 1);
     let options = ProducerOptions { block_max: Duration::from_millis(30), ..options() };
     let producer = producer(&broker, options).await;
@@ -203,7 +205,7 @@ async fn a_topic_or_partition_that_does_not_exist_is_waited_for_only_so_long() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_waits_in_a_queue_of_questions_to_a_silent_broker() {
+async fn metadata_timeouts_do_not_accumulate() {
     let broker = FakeBroker::with_topic("orders", 1);
     let producer = producer(&broker, options()).await;
     broker.ignore(Some(ApiKey::Metadata));
@@ -226,7 +228,7 @@ async fn nobody_waits_in_a_queue_of_questions_to_a_silent_broker() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_acknowledged_in_time_has_failed() {
+async fn unacknowledged_record_fails_after_the_delivery_timeout() {
     let broker = FakeBroker::with_topic("orders", 1);
     let options = ProducerOptions { delivery_timeout: Duration::from_millis(50), ..options() };
     let producer = producer(&broker, options).await;
@@ -239,12 +241,12 @@ async fn what_is_not_acknowledged_in_time_has_failed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_is_silent_makes_no_record_wait_longer_than_the_delivery_timeout() {
+async fn delivery_timeout_holds_with_an_unresponsive_broker() {
     let broker = FakeBroker::with_topic("orders", 1);
     let delivery_timeout = Duration::from_secs(3);
     let producer = producer(&broker, ProducerOptions { delivery_timeout, ..options() }).await;
     broker.ignore(Some(ApiKey::Produce));
-    // The second finds the first one's request under way.
+    // The second record is queued while the first one's request is still in flight.
     for _ in 0..2 {
         let queued_at = Instant::now();
         let error = producer.send(numbered(0)).await.unwrap_err();
@@ -254,13 +256,13 @@ async fn a_broker_that_is_silent_makes_no_record_wait_longer_than_the_delivery_t
     }
     producer.flush().await;
     broker.ignore(None);
-    // Once the connection has been given up, all is well again.
+    // The producer recovers once the request timeout has closed the connection.
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(producer.send(numbered(2)).await.unwrap().offset, Some(Offset(0)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_retries_the_first_failure_counts() {
+async fn without_retries_the_first_error_is_final() {
     let broker = FakeBroker::with_topic("orders", 1);
     let producer = producer(&broker, ProducerOptions { retries: 0, ..options() }).await;
     broker.fail_produce([Fault::Refuse(ErrorCode::NotEnoughReplicas)]);
@@ -271,7 +273,7 @@ async fn without_retries_the_first_failure_counts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_misses_its_followers_is_asked_again_only_if_it_is_still_said_to_lead() {
+async fn replication_errors_refresh_the_leader_before_retrying() {
     use ErrorCode::{NotEnoughReplicas, NotEnoughReplicasAfterAppend, RequestTimedOut};
     for code in [NotEnoughReplicas, NotEnoughReplicasAfterAppend, RequestTimedOut] {
         let broker = FakeBroker::with_topic("orders", 1);
@@ -289,7 +291,7 @@ async fn a_leader_that_misses_its_followers_is_asked_again_only_if_it_is_still_s
 }
 
 #[tokio::test(start_paused = true)]
-async fn batches_that_the_broker_finds_too_large_arrive_in_parts() {
+async fn oversized_batches_are_split() {
     for idempotence in [true, false] {
         let broker = FakeBroker::with_topic("orders", 1);
         broker.limit_batches(300);
@@ -303,7 +305,7 @@ async fn batches_that_the_broker_finds_too_large_arrive_in_parts() {
             assert_eq!(sent.delivery().await.unwrap().offset, Some(Offset(number)));
         }
         assert_eq!(broker.values(&at(0)), numbers(0..500));
-        // One record alone can't be made smaller.
+        // A single record cannot be split.
         let large = ProducerRecord::new("orders", vec![b'x'; 400]);
         let error = producer.send(large).await.unwrap_err();
         assert_eq!(error.code(), Some(ErrorCode::MessageTooLarge));
@@ -321,7 +323,7 @@ impl Partitioner for Always {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_partitioner_chooses_where_the_record_does_not_say() {
+async fn partitioner_applies_only_without_an_explicit_partition() {
     let broker = FakeBroker::with_topic("orders", 3);
     let options_with =
         |partition| ProducerOptions { partitioner: Arc::new(Always(partition)), ..options() };
@@ -337,7 +339,7 @@ async fn a_partitioner_chooses_where_the_record_does_not_say() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_thousand_partitions_share_requests() {
+async fn many_partitions_share_requests() {
     let broker = FakeBroker::with_topic("orders", 1000);
     let producer = producer(&broker, options()).await;
     let mut sent = Vec::new();
@@ -353,7 +355,7 @@ async fn a_thousand_partitions_share_requests() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn dropping_the_producer_fails_what_waits() {
+async fn dropping_the_producer_fails_pending_records() {
     let broker = FakeBroker::with_topic("orders", 1);
     let options = ProducerOptions { linger: Duration::from_secs(60), ..options() };
     let producer = producer(&broker, options).await;
@@ -363,7 +365,7 @@ async fn dropping_the_producer_fails_what_waits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_waits_for_a_record_is_told_whoever_else_gave_up_on_its_batch() {
+async fn dropped_future_does_not_affect_others_in_its_batch() {
     let broker = FakeBroker::with_topic("orders", 1);
     let producer = producer(&broker, options()).await;
     let dropped = producer.queue(numbered(0)).await.unwrap();
@@ -382,7 +384,7 @@ async fn who_waits_for_a_record_is_told_whoever_else_gave_up_on_its_batch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_told_frees_its_room_though_nobody_asks() {
+async fn buffer_space_is_released_without_awaiting_deliveries() {
     let broker = FakeBroker::with_topic("orders", 1);
     let options = ProducerOptions { buffer_bytes: 500, batch_bytes: 200, ..options() };
     let producer = producer(&broker, options).await;
@@ -398,7 +400,7 @@ async fn what_is_told_frees_its_room_though_nobody_asks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_producer_works_from_other_tasks() {
+async fn producer_is_usable_from_many_tasks() {
     let broker = FakeBroker::with_topic("orders", 4);
     let producer = Arc::new(producer(&broker, options()).await);
     let tasks: Vec<_> = (0..10)

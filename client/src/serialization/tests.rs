@@ -1,3 +1,5 @@
+//! Tests of the built-in codecs.
+
 use super::*;
 use crate::producer::ProducerRecord;
 
@@ -5,14 +7,14 @@ fn topic() -> TopicName {
     "orders".into()
 }
 
-/// There and back.
+/// Serializes a value and deserializes it again.
 fn back<T, C: Serialize<T> + Deserialize<T>>(codec: &C, value: &T) -> T {
     let bytes = codec.serialize(&topic(), value).unwrap();
     codec.deserialize(&topic(), bytes.as_ref()).unwrap()
 }
 
 #[test]
-fn what_a_codec_writes_it_reads() {
+fn codecs_round_trip() {
     for bytes in [&b""[..], b"\xff\x00"] {
         assert_eq!(back(&Raw, &Bytes::from_static(bytes)), bytes);
         assert_eq!(back(&Raw, &bytes.to_vec()), bytes);
@@ -24,19 +26,19 @@ fn what_a_codec_writes_it_reads() {
 }
 
 #[test]
-fn null_is_a_value_of_nullable_codecs_alone() {
+fn only_nullable_accepts_null() {
     let null = None;
     assert!(Deserialize::<Bytes>::deserialize(&Raw, &topic(), null).is_err());
     assert!(Deserialize::<String>::deserialize(&Text, &topic(), null).is_err());
     assert!(Deserialize::<Option<i32>>::deserialize(&Json, &topic(), null).is_err());
     let nullable: Option<String> = Nullable(Text).deserialize(&topic(), null).unwrap();
     assert_eq!(nullable, None);
-    // JSON has a null of its own.
+    // JSON's `null` is a value, not a null record.
     assert_eq!(Json.serialize(&topic(), &None::<i32>).unwrap().as_deref(), Some(&b"null"[..]));
 }
 
 #[test]
-fn an_error_says_topic_and_part_and_why() {
+fn error_names_topic_part_and_cause() {
     struct Moody;
     impl Serialize<str> for Moody {
         fn serialize(&self, _: &TopicName, _: &str) -> Result<Option<Bytes>, Reason> {
@@ -44,7 +46,10 @@ fn an_error_says_topic_and_part_and_why() {
         }
     }
     let error = ProducerRecord::to("orders").value_as(&Moody, "x").unwrap_err();
-    assert_eq!(error.to_string(), "topic orders: not a value of this codec: not today");
+    assert_eq!(
+        error.to_string(),
+        "topic orders: cannot serialize or deserialize the value: not today"
+    );
     assert!(!error.is_retriable());
     let error = ProducerRecord::to("orders").key_as(&Moody, "x").unwrap_err();
     assert!(matches!(error, Error::Serialization { part: Part::Key, .. }));

@@ -1,4 +1,4 @@
-//! Who has what already, by what the members say.
+//! The partitions that members claim to own.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +6,20 @@ use protocol::{GenerationId, MemberId, TopicPartition};
 
 use super::Topics;
 
-/// What members say that they have. A member that was away may not know yet that somebody else got
-/// its partitions meanwhile: the later generation is right.
+/// Ownership claims by partition. A member that missed a rebalance may claim partitions that were
+/// reassigned since, so the latest generation wins.
 #[derive(Debug)]
 pub(in crate::assignor) struct Claims<'a> {
     topics: &'a Topics,
     latest: BTreeMap<TopicPartition, Claim<'a>>,
-    /// The latest ones that weren't right.
+    /// The latest superseded claim of each partition.
     outdated: BTreeMap<TopicPartition, Claim<'a>>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Claim<'a> {
     generation: GenerationId,
-    /// None where several members have the same claim: then it's nobody's.
+    /// `None` if several members claim the partition in the same generation.
     member: Option<&'a MemberId>,
 }
 
@@ -28,8 +28,8 @@ impl<'a> Claims<'a> {
         Self { topics, latest: BTreeMap::new(), outdated: BTreeMap::new() }
     }
 
-    /// A member says that it has a partition since a generation, -1 where it doesn't say. What no
-    /// longer exists is nobody's.
+    /// Records a member's claim from `generation`, which is -1 if unknown. Ignores partitions that
+    /// no longer exist.
     pub(in crate::assignor) fn add(
         &mut self,
         member: &'a MemberId,
@@ -63,19 +63,19 @@ impl<'a> Claims<'a> {
         }
     }
 
-    /// What members have, each partition at most once.
+    /// Each partition that has an unambiguous owner.
     pub(in crate::assignor) fn owned(
         &self,
     ) -> impl Iterator<Item = (&TopicPartition, &'a MemberId)> {
         self.latest.iter().filter_map(|(partition, claim)| Some((partition, claim.member?)))
     }
 
-    /// Who had a partition before its owner got it.
+    /// The previous owner of a partition.
     pub(in crate::assignor) fn earlier(&self, partition: &TopicPartition) -> Option<&'a MemberId> {
         self.outdated.get(partition)?.member
     }
 
-    /// Whether somebody else has a partition, or may have it.
+    /// Whether another member owns the partition, or its owner is ambiguous.
     pub(in crate::assignor) fn is_held_by_another(
         &self,
         partition: &TopicPartition,

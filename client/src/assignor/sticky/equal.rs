@@ -1,5 +1,5 @@
-//! The usual case: all members subscribe to the same topics. Takes time in proportion to the number
-//! of partitions.
+//! Sticky assignment for the usual case of equal subscriptions. Runs in time proportional to the
+//! number of partitions.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,12 +8,13 @@ use protocol::{MemberId, TopicPartition};
 use super::{Assignment, Claims, Members, Topics};
 use crate::assignor::partitions_of;
 
-/// Everybody gets the same number, some one more. Who has less keeps what it has and gets some of
-/// what is free, in turn; who has more keeps the lowest partitions of each topic.
+/// Gives every member the same quota, plus one for some. Members below the quota keep their
+/// partitions and get free ones in rotation; members above it keep the lowest partitions of each
+/// topic.
 pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>) -> Assignment {
     let mut free: BTreeSet<_> = topics.iter().flat_map(partitions_of).collect();
     let Some(least) = free.len().checked_div(members.len()) else { return Assignment::new() };
-    // So many members get one more than the least.
+    // The number of members that get one extra partition.
     let mut larger = free.len() % members.len();
 
     let mut owned: BTreeMap<&MemberId, Vec<&TopicPartition>> = BTreeMap::new();
@@ -40,8 +41,8 @@ pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>)
     }
     for partition in free {
         let id = below.pop_front().or_else(|| at_least.pop_front());
-        let id = id.expect("as many partitions are free as members have room for");
-        let partitions = assignment.get_mut(id).expect("every member is there");
+        let id = id.expect("the quotas add up to the number of partitions");
+        let partitions = assignment.get_mut(id).expect("every member has an entry");
         partitions.insert(partition);
         match partitions.len() {
             count if count < least => below.push_back(id),

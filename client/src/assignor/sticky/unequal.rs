@@ -1,8 +1,8 @@
-//! Members that subscribe to different topics.
+//! Sticky assignment for members with different subscriptions.
 //!
-//! Nobody can have a partition of a topic that it doesn't subscribe to, so the numbers may differ
-//! by more than one. What holds instead: no partition can move to a member that has two fewer than
-//! its owner.
+//! A member can only own partitions of topics that it subscribes to, so the counts may differ by
+//! more than one. The result is balanced in that no partition can move to a member with at least
+//! two fewer than its owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +11,8 @@ use protocol::{MemberId, TopicName, TopicPartition};
 use super::{Assignment, Claims, Members, Topics};
 use crate::assignor::{nothing_for, partitions_of};
 
-/// Gives what is free to those who have least, and then moves partitions for as long as it makes the
-/// numbers more equal.
+/// Assigns free partitions to the least loaded members, then moves partitions while that improves
+/// the balance.
 pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>) -> Assignment {
     let mut scales = Scales::new(members);
     let mut must_move = false;
@@ -23,7 +23,7 @@ pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>)
             must_move = true;
         }
     }
-    // Those with the fewest subscribers first: they have the least choice.
+    // Assign the topics with the fewest subscribers first, as they are the most constrained.
     let subscribers =
         |topic: &TopicName| members.values().filter(|member| member.topics.contains(topic)).count();
     let mut topics: Vec<_> = topics.iter().map(|topic| (subscribers(topic.0), topic)).collect();
@@ -38,21 +38,21 @@ pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>)
         scales.give(partition.clone(), member);
     }
     if !must_move {
-        // What has no owner yet moves at no cost.
+        // Move the newly assigned partitions first, which costs nothing.
         scales.balance(&free, claims);
     }
     scales.balance(&all, claims);
     scales.assignment()
 }
 
-/// Who has how much.
+/// The current owner of each partition and the load of each member.
 struct Scales<'a> {
     members: &'a Members,
     owners: BTreeMap<TopicPartition, &'a MemberId>,
     counts: BTreeMap<&'a MemberId, usize>,
-    /// The members from the lightest to the heaviest.
+    /// The members, ordered by partition count.
     by_count: BTreeSet<(usize, &'a MemberId)>,
-    /// Where partitions were before they were moved, and where they are.
+    /// The original and current owner of each moved partition.
     moves: BTreeMap<TopicPartition, (&'a MemberId, &'a MemberId)>,
 }
 
@@ -75,27 +75,27 @@ impl<'a> Scales<'a> {
     }
 
     fn weigh(&mut self, member: &'a MemberId, change: impl FnOnce(usize) -> usize) {
-        let count = self.counts.get_mut(member).expect("every member is there");
+        let count = self.counts.get_mut(member).expect("every member has a count");
         self.by_count.remove(&(*count, member));
         *count = change(*count);
         self.by_count.insert((*count, member));
     }
 
-    /// Of those who subscribe to a topic, the one who has least.
+    /// The subscriber of `topic` with the fewest partitions.
     fn lightest(&self, topic: &TopicName) -> &'a MemberId {
         let subscribes = |id: &MemberId| self.members[id].topics.contains(topic);
         let lightest = self.by_count.iter().find(|(_, member)| subscribes(member));
-        lightest.expect("only topics with subscribers are shared out").1
+        lightest.expect("only topics with subscribers are assigned").1
     }
 
-    /// Moves some of these partitions until moving another one wouldn't make the numbers more equal.
-    /// It ends, since each move does.
+    /// Moves `partitions` until no move improves the balance. Terminates because every move
+    /// strictly improves it.
     fn balance(&mut self, partitions: &[TopicPartition], claims: &Claims<'_>) {
         loop {
             let mut has_moved = false;
             for partition in partitions {
                 let owner = self.owners[partition];
-                // Back to who had it before, rather than to a third one.
+                // Prefer the partition's previous owner.
                 let earlier = claims.earlier(partition).and_then(|id| {
                     let (id, member) = self.members.get_key_value(id)?;
                     member.topics.contains(&partition.topic).then_some(id)
@@ -114,13 +114,13 @@ impl<'a> Scales<'a> {
         }
     }
 
-    /// Whether the numbers are more equal after a partition has moved from one to the other.
+    /// Whether moving one partition between these members improves the balance.
     fn is_more_equal(&self, from: &MemberId, to: &MemberId) -> bool {
         self.counts[from] > self.counts[to] + 1
     }
 
-    /// Moves a partition, or rather one of the same topic that went the other way before: two moves
-    /// undo each other, where otherwise both members would end up with something new.
+    /// Moves a partition. If one of the same topic moved the opposite way earlier, moves that one
+    /// back instead, so that the two members do not swap partitions.
     fn relocate(&mut self, partition: &TopicPartition, from: &'a MemberId, to: &'a MemberId) {
         let first = TopicPartition { topic: partition.topic.clone(), partition: i32::MIN.into() };
         let of_topic = self.moves.range(first..).take_while(|(at, _)| at.topic == partition.topic);

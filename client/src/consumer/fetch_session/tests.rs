@@ -1,3 +1,5 @@
+//! Tests of the client's fetch session state machine.
+
 use proptest::prelude::*;
 use protocol::{PartitionIndex, Uuid, api::fetch::FetchableTopicResponse};
 
@@ -24,7 +26,7 @@ fn ask(session: &mut FetchSession, wanted: &[(TopicPartition, Wanted)]) -> Fetch
     request
 }
 
-/// The offsets that a request names.
+/// The fetch offsets that a request lists.
 fn named(request: &FetchRequest) -> Vec<i64> {
     let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
     partitions.map(|partition| partition.fetch_offset.0).collect()
@@ -48,7 +50,7 @@ fn refused(error_code: ErrorCode) -> FetchResponse {
 }
 
 #[test]
-fn after_the_first_request_only_changes_are_named() {
+fn incremental_request_lists_only_changes() {
     let mut session = FetchSession::default();
     let request = ask(&mut session, &[(at("t", 0), wanted(1)), (at("t", 1), wanted(2))]);
     assert_eq!((request.session_id, request.session_epoch), (0, 0));
@@ -68,7 +70,7 @@ fn after_the_first_request_only_changes_are_named() {
 }
 
 #[test]
-fn without_a_session_everything_is_named_each_time() {
+fn sessionless_requests_are_always_full() {
     let mut session = FetchSession::default();
     for offset in [1, 1, 2] {
         let request = ask(&mut session, &[(at("t", 0), wanted(offset))]);
@@ -80,7 +82,7 @@ fn without_a_session_everything_is_named_each_time() {
 }
 
 #[test]
-fn a_session_that_the_broker_lost_is_not_named_again() {
+fn session_error_causes_a_full_fetch() {
     let mut session = FetchSession::default();
     for (code, id) in [
         (ErrorCode::FetchSessionIdNotFound, 0),
@@ -98,7 +100,7 @@ fn a_session_that_the_broker_lost_is_not_named_again() {
 }
 
 #[test]
-fn after_a_lost_request_another_session_replaces_the_old_one() {
+fn lost_request_replaces_the_session() {
     let mut session = FetchSession::default();
     ask(&mut session, &[(at("t", 0), wanted(1))]);
     session.answered(answer(9, &[0])).unwrap();
@@ -111,7 +113,7 @@ fn after_a_lost_request_another_session_replaces_the_old_one() {
 }
 
 #[test]
-fn another_way_of_naming_topics_takes_another_session() {
+fn switching_from_ids_to_names_replaces_the_session() {
     let mut session = FetchSession::default();
     ask(&mut session, &[(at("t", 0), wanted(1))]);
     session.answered(answer(9, &[0])).unwrap();
@@ -122,7 +124,7 @@ fn another_way_of_naming_topics_takes_another_session() {
 }
 
 #[test]
-fn a_topic_that_was_created_anew_replaces_the_old_one() {
+fn recreated_topic_replaces_the_old_one() {
     let mut session = FetchSession::default();
     ask(&mut session, &[(at("t", 0), wanted(1))]);
     session.answered(answer(9, &[0])).unwrap();
@@ -130,12 +132,12 @@ fn a_topic_that_was_created_anew_replaces_the_old_one() {
     let request = ask(&mut session, &[(at("t", 0), anew)]);
     assert_eq!(request.topics[0].topic_id, Uuid([8; 16]));
     assert_eq!(request.forgotten_topics_data[0].topic_id, Uuid([7; 16]));
-    // What is still told of the old one is about nothing that is wanted.
+    // A response for the old topic id does not match the session.
     assert_eq!(session.answered(answer(9, &[0])), Err(Refusal::Mismatch));
 }
 
 #[test]
-fn an_answer_about_something_else_is_refused() {
+fn mismatched_response_is_rejected() {
     let one = [(at("t", 0), wanted(1))];
     for wrong in [&[][..], &[0, 1]] {
         let mut session = FetchSession::default();
@@ -151,7 +153,7 @@ fn an_answer_about_something_else_is_refused() {
 }
 
 #[test]
-fn the_epoch_after_the_largest_is_one() {
+fn epoch_wraps_to_one() {
     let mut session = FetchSession::default();
     ask(&mut session, &[(at("t", 0), wanted(1))]);
     session.answered(answer(9, &[0])).unwrap();
@@ -162,7 +164,7 @@ fn the_epoch_after_the_largest_is_one() {
 }
 
 #[test]
-fn the_last_request_ends_the_session() {
+fn close_request_has_the_final_epoch() {
     let mut session = FetchSession::default();
     ask(&mut session, &[(at("t", 0), wanted(1))]);
     session.answered(answer(9, &[0])).unwrap();
@@ -170,7 +172,7 @@ fn the_last_request_ends_the_session() {
     assert_eq!((request.session_id, request.session_epoch), (9, -1));
 }
 
-/// What becomes of one request.
+/// The fault injected for one request.
 #[derive(Clone, Debug)]
 enum Fate {
     Answered,
@@ -192,7 +194,7 @@ fn fate() -> impl Strategy<Value = Fate> {
     ]
 }
 
-/// Topics of one of two ids, and offsets in their partitions.
+/// Arbitrary partitions and offsets. Each topic has one of two ids, to model re-creation.
 fn many() -> impl Strategy<Value = Vec<(TopicPartition, Wanted)>> {
     let partitions = prop::collection::btree_map(0..3, 0..3_i64, 0..4);
     let topics = prop::collection::btree_map(0..3_u8, (0..2_u8, partitions), 0..4);
@@ -209,10 +211,10 @@ fn many() -> impl Strategy<Value = Vec<(TopicPartition, Wanted)>> {
 }
 
 proptest! {
-    /// Whatever is lost or forgotten: a broker that accepts a request reads exactly what the
-    /// client wants, and it refuses at most one in a row.
+    /// Under any loss or eviction, a broker that accepts a request reads exactly the requested
+    /// partitions, and never rejects two requests in a row.
     #[test]
-    fn the_broker_reads_what_the_client_wants(
+    fn broker_reads_exactly_the_requested_partitions(
         steps in prop::collection::vec((many(), prop::bool::weighted(0.9), fate()), 1..40),
     ) {
         let (mut session, mut broker) = (FetchSession::default(), FetchSessions::default());
@@ -247,19 +249,19 @@ proptest! {
                 }
             };
             if matches!(fate, Fate::AnswerLost) {
-                // A session of which only the broker knows is left to it.
+                // The broker may have created a session whose id the client never received.
                 orphans += usize::from(request.session_epoch == 0);
                 session.lost();
                 continue;
             }
             let was_refused = !response.error_code.is_none();
             prop_assert_eq!(session.answered(response).is_err(), was_refused);
-            prop_assert!(broker.sessions().len() <= 1 + orphans, "others are ended");
+            prop_assert!(broker.sessions().len() <= 1 + orphans, "a replaced session was not closed");
         }
     }
 }
 
-/// As the wire does: names or ids.
+/// Keeps either topic names or topic ids, as encoding does.
 fn strip(request: &mut FetchRequest, by_id: bool) {
     let strip = |topic: &mut TopicName, id: &mut TopicId| match by_id {
         true => *topic = TopicName::default(),

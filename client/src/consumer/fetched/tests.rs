@@ -1,3 +1,5 @@
+//! Tests of decoding fetched batches.
+
 use protocol::{
     PartitionIndex, ProducerEpoch, ProducerId, Timestamp,
     api::fetch::AbortedTransaction,
@@ -19,7 +21,7 @@ fn options(base_offset: i64) -> BatchOptions {
     BatchOptions { base_offset: Offset(base_offset), ..Default::default() }
 }
 
-/// Three records.
+/// A batch of three records.
 fn batch(options: BatchOptions) -> Bytes {
     let mut builder = BatchBuilder::new();
     for number in 0..3_u8 {
@@ -43,13 +45,13 @@ fn abort(base_offset: i64, producer: i64) -> Bytes {
     record.to_batch(Timestamp(0), transactional(base_offset, producer))
 }
 
-/// What is read from an offset on: offsets of records, and where it ends.
+/// Reads from `offset`. Returns the records' offsets and the final position.
 fn read(offset: i64, bytes: Bytes, aborted: Aborted) -> Result<(Vec<i64>, i64), BatchError> {
     let mut next = Point::at(Offset(offset));
     let held = Arc::new(ReadAhead::default().hold(0));
     let mut fetched = Fetched::new(next, bytes, aborted, held)?;
     let mut records = Vec::new();
-    // By twos, so that batches are left half read.
+    // Take two at a time, so that calls end in the middle of batches.
     while !fetched.is_used_up() {
         fetched.take(&at(), &mut next, records.len() + 2, LIMIT, &mut records)?;
     }
@@ -63,21 +65,21 @@ fn uncommitted(offset: i64, batches: &[Bytes]) -> Result<(Vec<i64>, i64), BatchE
 }
 
 #[test]
-fn records_before_the_offset_are_passed_over() {
+fn records_before_the_offset_are_skipped() {
     let batches = [batch(options(0)), batch(options(3)), batch(options(8))];
     assert_eq!(uncommitted(4, &batches).unwrap(), (vec![4, 5, 8, 9, 10], 11));
-    assert!(uncommitted(11, &batches).is_err(), "no progress");
+    assert!(uncommitted(11, &batches).is_err(), "a response without progress is an error");
 }
 
 #[test]
-fn a_batch_that_is_cut_short_comes_next_time() {
+fn partial_last_batch_is_left_for_the_next_fetch() {
     let second = batch(options(3));
     let batches = [batch(options(0)), second.slice(..second.len() - 1)];
     assert_eq!(uncommitted(0, &batches).unwrap(), (vec![0, 1, 2], 3));
 }
 
 #[test]
-fn bytes_that_are_no_batch_come_first_the_next_time() {
+fn trailing_garbage_fails_the_next_fetch() {
     let garbage = Bytes::from(vec![0; 100]);
     let batches = [batch(options(0)), garbage.clone()];
     assert_eq!(uncommitted(0, &batches).unwrap(), (vec![0, 1, 2], 3));
@@ -85,17 +87,17 @@ fn bytes_that_are_no_batch_come_first_the_next_time() {
 }
 
 #[test]
-fn an_answer_without_one_whole_batch_is_corrupt() {
+fn response_without_a_complete_batch_is_corrupt() {
     let bytes = batch(options(0));
     let error = uncommitted(0, &[bytes.slice(..bytes.len() - 1)]).unwrap_err();
     assert!(matches!(error, BatchError::Truncated { .. }));
 }
 
 #[test]
-fn any_flipped_bit_under_the_checksum_is_found() {
+fn checksum_detects_every_bit_flip() {
     for compression in [Compression::None, Compression::Zstd] {
         let bytes = batch(BatchOptions { compression, ..options(0) });
-        // The checksum covers what follows it: it ends at byte 21.
+        // The CRC field ends at byte 21 and covers everything after it.
         for bit in 21 * 8..bytes.len() * 8 {
             let mut flipped = bytes.to_vec();
             flipped[bit / 8] ^= 1 << (bit % 8);
@@ -105,7 +107,7 @@ fn any_flipped_bit_under_the_checksum_is_found() {
 }
 
 #[test]
-fn records_are_handed_out_up_to_a_bad_batch() {
+fn records_before_a_corrupt_batch_are_returned() {
     let mut bad = batch(options(3)).to_vec();
     *bad.last_mut().unwrap() ^= 1;
     let bytes = [batch(options(0)), bad.into()].concat().into();
@@ -118,7 +120,7 @@ fn records_are_handed_out_up_to_a_bad_batch() {
 }
 
 #[test]
-fn a_record_knows_when_where_and_under_which_leader() {
+fn record_has_timestamp_offset_and_leader_epoch() {
     let mut builder = BatchBuilder::new();
     let headers = [("a".to_owned(), Some(Bytes::from("1"))), ("b".to_owned(), None)];
     builder.append(Timestamp(50), Some(b"key"), None, &headers);
@@ -145,7 +147,7 @@ fn a_record_knows_when_where_and_under_which_leader() {
 }
 
 #[test]
-fn readers_of_committed_records_see_no_aborted_ones() {
+fn read_committed_skips_aborted_records() {
     let batches = [
         batch(transactional(0, 7)),
         batch(options(3)),
@@ -170,12 +172,12 @@ fn readers_of_committed_records_see_no_aborted_ones() {
 }
 
 #[test]
-fn an_answer_of_nothing_but_markers_moves_the_position() {
+fn control_batches_advance_the_position() {
     assert_eq!(uncommitted(5, &[abort(5, 7), abort(6, 8)]).unwrap(), (vec![], 7));
 }
 
 #[test]
-fn a_decompressed_batch_is_bounded() {
+fn decompressed_size_is_limited() {
     let mut builder = BatchBuilder::new();
     builder.append(Timestamp(0), None, Some(&[0; 100_000]), &[]);
     let options = BatchOptions { compression: Compression::Zstd, ..options(0) };

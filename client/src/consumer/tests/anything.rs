@@ -1,4 +1,4 @@
-//! Whatever happens: each record once, in order, from where the partition was sent.
+//! Property test: under any faults, records are returned once and in order from the last seek.
 
 use proptest::prelude::*;
 use tokio::runtime::Builder;
@@ -42,7 +42,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What the application knows of one partition.
+/// The expected state of one partition.
 #[derive(Default)]
 struct Model {
     end: i64,
@@ -153,7 +153,7 @@ impl Bench {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 100, ..Default::default() })]
     #[test]
-    fn each_record_comes_once_and_in_order(
+    fn records_are_returned_once_and_in_order(
         has_sessions in any::<bool>(),
         steps in prop::collection::vec(step(), 1..80),
     ) {

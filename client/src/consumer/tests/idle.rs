@@ -1,8 +1,8 @@
-//! Applications that work for long between two polls.
+//! Tests with long pauses between polls, and with re-created topics.
 
 use super::*;
 
-/// Reads one record, with another one at hand, so that the next poll doesn't wait for anything.
+/// Returns a consumer with buffered records, so that its next poll does not wait.
 async fn in_the_middle(broker: &FakeBroker) -> Consumer {
     fill(broker, 0, 0..5);
     let options = ConsumerOptions { poll_records_max: 1, ..options(OffsetReset::Earliest) };
@@ -13,26 +13,29 @@ async fn in_the_middle(broker: &FakeBroker) -> Consumer {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_waits_for_a_consumer_that_is_not_polled() {
+async fn unpolled_consumer_does_not_block_metadata_requests() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = in_the_middle(&broker).await;
     let cluster = consumer.cluster.clone();
     for round in 1..4 {
         sleep(AT_ONCE).await;
-        // The next poll finds that it doesn't know the leader, asks, and has a record to return.
+        // The next poll starts a metadata refresh and returns a record without waiting for it.
         cluster.invalidate(&at(0).topic);
         consumer.resume([&at(0)]).unwrap();
         assert_eq!(consumer.poll(SOON).await.unwrap().len(), 1, "round {round}");
         cluster.invalidate(&at(0).topic);
         let others = timeout(SOON, cluster.topic(&at(0).topic)).await;
-        others.expect("somebody else asks about the same topic").unwrap();
+        others.expect("another user of the cluster is not blocked").unwrap();
         let ends = timeout(SOON, consumer.end_offsets([at(0)])).await;
-        assert_eq!(ends.expect("its own question").unwrap()[&at(0)], Offset(5));
+        assert_eq!(
+            ends.expect("the consumer's own lookup is not blocked").unwrap()[&at(0)],
+            Offset(5)
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_comes_after_a_search_by_time_has_begun_is_read() {
+async fn records_appended_during_a_timestamp_lookup_are_read() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..5);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
@@ -40,13 +43,13 @@ async fn what_comes_after_a_search_by_time_has_begun_is_read() {
     consumer.seek(&at(0), Place::Time(Timestamp(45))).unwrap();
     assert!(consumer.poll(Duration::ZERO).await.unwrap().is_empty());
     sleep(AT_ONCE).await;
-    // The answer waits for the next poll, and there was no such record yet.
+    // The lookup found no record, and its response is not handled until the next poll.
     fill(&broker, 0, 5..7);
     assert_eq!(read(&mut consumer).await, [5, 6]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_topic_that_was_created_again_is_read_from_its_beginning() {
+async fn recreated_topic_is_read_from_the_beginning() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..5);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
@@ -59,7 +62,7 @@ async fn a_topic_that_was_created_again_is_read_from_its_beginning() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_tells_of_an_old_topic_does_not_make_it_forget_its_place() {
+async fn stale_topic_id_does_not_reset_the_position() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..5);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;

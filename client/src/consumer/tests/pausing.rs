@@ -1,9 +1,9 @@
-//! Partitions that rest, and those that go on meanwhile.
+//! Tests of pausing and resuming partitions.
 
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn nothing_of_a_paused_partition_is_handed_out() {
+async fn paused_partition_returns_no_records() {
     let broker = FakeBroker::with_topic("orders", 2);
     fill(&broker, 0, 0..5);
     fill(&broker, 1, 0..5);
@@ -19,7 +19,7 @@ async fn nothing_of_a_paused_partition_is_handed_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_fetched_before_a_pause_is_not_fetched_again() {
+async fn pause_keeps_buffered_records() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..20);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
@@ -34,7 +34,7 @@ async fn what_was_fetched_before_a_pause_is_not_fetched_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_paused_partition_gives_its_memory_to_others() {
+async fn paused_partition_releases_memory_for_others() {
     let broker = FakeBroker::with_topic("orders", 2);
     for partition in 0..2 {
         for batch in 0..20 {
@@ -54,7 +54,7 @@ async fn a_paused_partition_gives_its_memory_to_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_paused_partition_can_be_sent_elsewhere() {
+async fn paused_partition_can_seek() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..10);
     let mut consumer = consumer(&broker, OffsetReset::None).await;
@@ -67,10 +67,10 @@ async fn a_paused_partition_can_be_sent_elsewhere() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_what_is_assigned_can_be_paused() {
+async fn pausing_an_unassigned_partition_fails() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = consumer(&broker, OffsetReset::None).await;
     let error = consumer.pause([&at(0), &at(1)]).unwrap_err();
     assert!(matches!(error, Error::NotAssigned { partition } if partition == at(1)));
-    assert_eq!(consumer.paused().count(), 0, "all or none");
+    assert_eq!(consumer.paused().count(), 0, "a failed pause must pause nothing");
 }

@@ -1,10 +1,10 @@
-//! Fetch sessions, against brokers of several ages.
+//! Tests of fetch sessions (KIP-227) against several broker versions.
 
 use protocol::{ApiKey, api::fetch::FetchRequest};
 
 use super::*;
 
-/// How many partitions a request names, and how many it forgets.
+/// The number of partitions that a request lists, and the number that it forgets.
 fn named(request: &FetchRequest) -> (usize, usize) {
     let named = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     let forgotten = request.forgotten_topics_data.iter();
@@ -21,7 +21,7 @@ async fn reader_of_three(broker: &FakeBroker) -> Consumer {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_session_names_only_what_changed() {
+async fn incremental_fetch_lists_only_changed_partitions() {
     let broker = FakeBroker::with_topic("orders", 3);
     broker.open_fetch_sessions();
     let mut consumer = reader_of_three(&broker).await;
@@ -43,7 +43,7 @@ async fn a_session_names_only_what_changed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_partition_that_is_assigned_again_is_told_of_again() {
+async fn reassigned_partition_gets_its_high_watermark_again() {
     let broker = FakeBroker::with_topic("orders", 3);
     broker.open_fetch_sessions();
     let mut consumer = reader_of_three(&broker).await;
@@ -58,7 +58,7 @@ async fn a_partition_that_is_assigned_again_is_told_of_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_session_that_the_broker_forgot_is_replaced() {
+async fn evicted_session_is_replaced() {
     let broker = FakeBroker::with_topic("orders", 3);
     broker.open_fetch_sessions();
     let mut consumer = reader_of_three(&broker).await;
@@ -70,7 +70,7 @@ async fn a_session_that_the_broker_forgot_is_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_connection_costs_the_session_and_no_record() {
+async fn disconnect_replaces_the_session_without_losing_records() {
     let broker = FakeBroker::with_topic("orders", 3);
     broker.open_fetch_sessions();
     let mut consumer = reader_of_three(&broker).await;
@@ -80,12 +80,12 @@ async fn a_lost_connection_costs_the_session_and_no_record() {
     broker.set_down(false);
     fill(&broker, 0, 5..6);
     assert_eq!(consumer.poll(SOON).await.unwrap().len(), 1);
-    assert_eq!(broker.fetch_sessions(), 1, "the new one took the place of the old one");
+    assert_eq!(broker.fetch_sessions(), 1, "the new session must replace the old one");
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_brokers_are_read_too() {
-    // Without sessions; with sessions, but topics by name; with topics by id.
+async fn fetches_from_older_brokers() {
+    // Sessions exist from v7, and topic ids from v13.
     for version in [4, 6, 7, 12, 13] {
         let broker = FakeBroker::with_topic("orders", 3);
         broker.open_fetch_sessions();
@@ -99,20 +99,20 @@ async fn older_brokers_are_read_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn closing_ends_the_session() {
+async fn close_ends_the_session() {
     let broker = FakeBroker::with_topic("orders", 3);
     broker.open_fetch_sessions();
     let mut consumer = reader_of_three(&broker).await;
     assert_eq!(read(&mut consumer).await.len(), 15);
     assert_eq!(broker.fetch_sessions(), 1);
-    // A fetch is under way.
+    // Leave a fetch in flight.
     consumer.poll(Duration::from_millis(1)).await.unwrap();
     consumer.close().await;
     assert_eq!(broker.fetch_sessions(), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn closing_takes_no_longer_than_it_may() {
+async fn close_does_not_wait_for_an_unreachable_broker() {
     let broker = FakeBroker::with_topic("orders", 3);
     broker.open_fetch_sessions();
     let mut consumer = reader_of_three(&broker).await;

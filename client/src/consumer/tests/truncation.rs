@@ -1,4 +1,4 @@
-//! A new leader has less than the old one: KIP-320.
+//! Tests of log truncation detection after a leader change (KIP-320).
 
 use protocol::ApiKey;
 
@@ -14,7 +14,7 @@ async fn reader_of_ten(broker: &FakeBroker, reset: OffsetReset) -> Consumer {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_election_without_loss_is_checked_once_and_goes_unnoticed() {
+async fn clean_election_validates_the_position_once() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = reader_of_ten(&broker, OffsetReset::None).await;
     broker.elect(&at(0), 10);
@@ -28,12 +28,12 @@ async fn an_election_without_loss_is_checked_once_and_goes_unnoticed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_appended_nothing_leaves_no_trace() {
+async fn epoch_without_records_is_not_a_truncation() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = reader_of_ten(&broker, OffsetReset::None).await;
     broker.elect(&at(0), 10);
     assert!(read(&mut consumer).await.is_empty());
-    // The end, as the leader of epoch 4 knows it.
+    // The position gets leader epoch 4, which has no records.
     consumer.seek(&at(0), Place::End).unwrap();
     assert!(read(&mut consumer).await.is_empty());
     broker.elect(&at(0), 10);
@@ -42,10 +42,10 @@ async fn a_leader_that_appended_nothing_leaves_no_trace() {
     assert_eq!(consumer.poll(SOON).await.unwrap().len(), 2);
 }
 
-/// The leader is asked where the epoch ended, or where it doesn't tell consumers, answers so to
-/// the next fetch.
+/// The divergence point comes from OffsetForLeaderEpoch or, if that API is too old for consumers,
+/// from the next Fetch response.
 #[tokio::test(start_paused = true)]
-async fn with_a_reset_policy_reading_goes_on_where_the_logs_part() {
+async fn reset_policy_resumes_at_the_divergence_point() {
     for version in [4, 2] {
         let broker = FakeBroker::with_topic("orders", 1);
         broker.limit_version(ApiKey::OffsetForLeaderEpoch, version);
@@ -58,7 +58,7 @@ async fn with_a_reset_policy_reading_goes_on_where_the_logs_part() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_reset_policy_a_truncation_is_told_until_somebody_seeks() {
+async fn without_reset_policy_truncation_fails_polls_until_seek() {
     for version in [4, 2] {
         let broker = FakeBroker::with_topic("orders", 1);
         broker.limit_version(ApiKey::OffsetForLeaderEpoch, version);
@@ -80,7 +80,7 @@ async fn without_a_reset_policy_a_truncation_is_told_until_somebody_seeks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_log_that_lost_everything_is_read_as_the_policy_says() {
+async fn fully_truncated_log_follows_the_reset_policy() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = reader_of_ten(&broker, OffsetReset::Earliest).await;
     broker.elect(&at(0), 0);
@@ -95,7 +95,7 @@ async fn a_log_that_lost_everything_is_read_as_the_policy_says() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_lost_before_anybody_saw_it_is_no_truncation() {
+async fn truncation_of_unreturned_records_is_not_an_error() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..10);
     fill(&broker, 0, 10..20);
@@ -106,13 +106,17 @@ async fn what_is_lost_before_anybody_saw_it_is_no_truncation() {
     broker.elect(&at(0), 10);
     fill(&broker, 0, 10..11);
     assert!(consumer.poll(Duration::from_millis(200)).await.unwrap().is_empty());
-    assert_eq!(broker.epoch_requests(), 2, "of what was fetched, then of what was handed out");
+    assert_eq!(
+        broker.epoch_requests(),
+        2,
+        "validates the fetch position, then the consumed position"
+    );
     consumer.resume([&at(0)]).unwrap();
     assert_eq!(read(&mut consumer).await, [7, 8, 9, 10]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_position_from_elsewhere_is_checked_by_its_epoch() {
+async fn seek_with_epoch_is_validated() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..5);
     broker.elect(&at(0), 5);
@@ -127,7 +131,7 @@ async fn a_position_from_elsewhere_is_checked_by_its_epoch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_has_not_heard_of_an_epoch_is_doubted_for_a_while() {
+async fn unknown_epoch_is_retried_before_reporting_truncation() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..5);
     let mut consumer = consumer(&broker, OffsetReset::None).await;

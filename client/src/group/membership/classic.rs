@@ -1,5 +1,5 @@
-//! The classic protocol: all members join, one of them shares out the partitions, and each gets its
-//! part. Whoever comes or goes makes all of them join again.
+//! The classic group protocol: all members send JoinGroup, the leader computes the assignment, and
+//! SyncGroup distributes it. Any membership change makes all members rejoin.
 
 mod answers;
 mod requests;
@@ -11,33 +11,33 @@ use crate::assignor::{LastAssignment, Topics};
 
 #[derive(Debug, Default)]
 pub(super) struct Classic {
-    /// What the subscription stood for when the member joined.
+    /// The subscribed topics in the last JoinGroup request.
     joined_for: BTreeSet<TopicName>,
-    /// The one that the group has taken.
+    /// The name of the assignor that the group selected.
     assignor: String,
     stage: Stage,
-    /// Whether the coordinator has a request to join that isn't answered yet.
+    /// Whether a JoinGroup request is in flight.
     pub(super) is_joining: bool,
-    /// Why to join, if it's to join.
+    /// The reason to rejoin, if a rejoin is needed.
     pub(super) joins_because: Option<&'static str>,
     last: LastAssignment,
-    /// As the leader: what it shared out.
+    /// Set on the leader: the metadata that it used for the assignment.
     led: Option<Led>,
 }
 
-/// Where it is in a rebalance.
+/// The member's progress in a rebalance.
 #[derive(Debug, Default)]
 enum Stage {
-    /// In none, as far as it has heard.
+    /// Not between JoinGroup and SyncGroup.
     #[default]
     Settled,
-    /// All have joined, and it is to share out the partitions.
+    /// JoinGroup made this member the leader, so it must compute the assignment.
     Leading { members: Vec<JoinGroupResponseMember>, skips: bool },
-    /// It is to ask for its part, and as the leader to hand in those of all.
+    /// SyncGroup is next. The leader includes all members' assignments.
     Syncing(Vec<SyncGroupRequestAssignment>),
 }
 
-/// What the leader goes by: when it changes, the group is to be shared out anew.
+/// The metadata behind an assignment. The leader triggers a rebalance when it changes.
 #[derive(Debug)]
 struct Led {
     topics: BTreeSet<TopicName>,
@@ -45,15 +45,15 @@ struct Led {
 }
 
 impl Classic {
-    /// Whether the application may read a partition of those that were given to this member.
+    /// Whether the application may consume this partition.
     pub(super) fn may_read(&self, place: &Place, partition: &TopicPartition) -> bool {
         let stays = self.joins_because.is_none()
             || place.options.is_cooperative() && place.topics.contains(&partition.topic);
         stays && place.is_member() && place.owned.contains(partition)
     }
 
-    /// Whether it was given its part in the generation that it has joined. Until then it reads on, and begins nothing:
-    /// what it was given before may be another member's.
+    /// Whether SyncGroup has completed in the current generation. Until then, the member keeps
+    /// consuming but starts no new partitions, because its old assignment may have moved.
     pub(super) fn has_its_part(&self, place: &Place) -> bool {
         self.last.generation == place.metadata.generation_id
     }
@@ -76,7 +76,7 @@ impl Classic {
         if is_watching && place.looks_at.is_none_or(|at| at <= now) {
             return Step::LookUp(self.topics_to_look_up(place));
         }
-        // Before it joins: then they may be offsets of somebody else's partitions.
+        // Commit before rejoining, after which the partitions may belong to another member.
         if let Some(commit) = place.commit_what_waits() {
             return commit;
         }
@@ -86,7 +86,7 @@ impl Classic {
         {
             if place.subscription.is_nothing() {
                 self.joins_because = None;
-                return self.leave(place, "it subscribes to nothing");
+                return self.leave(place, "the consumer unsubscribed from all topics");
             }
             self.is_joining = true;
             return Step::Join(self.join(place, reason));

@@ -1,5 +1,5 @@
-//! A member's place in its group, whichever protocol has brought it there: what the group has given to
-//! it, what the application reads of that, and what is to be committed.
+//! The member state common to both group protocols: the assigned partitions, those that the
+//! application consumes, and pending commits.
 
 use protocol::TopicId;
 
@@ -10,28 +10,29 @@ use crate::group::offsets;
 pub(super) struct Place {
     pub(super) options: Arc<GroupOptions>,
     pub(super) subscription: Subscription,
-    /// What the subscription stands for at the moment.
+    /// The topics that currently match the subscription.
     pub(super) topics: BTreeSet<TopicName>,
     pub(super) metadata: GroupMetadata,
-    /// What the group has given to this member.
+    /// The partitions that the group has assigned to this member.
     pub(super) owned: BTreeSet<TopicPartition>,
-    /// The ids of the topics that this member has or had to do with until now, where the group names them so.
+    /// The ids of the topics that are assigned, consumed or being committed. Consumer protocol
+    /// only.
     topic_ids: BTreeMap<TopicName, TopicId>,
-    /// What the application reads.
+    /// The partitions that the application consumes.
     pub(super) read: BTreeSet<TopicPartition>,
-    /// What of it may be somebody else's already.
+    /// The consumed partitions that another member may already own.
     pub(super) lost: BTreeSet<TopicPartition>,
-    /// Where to begin with what it doesn't read yet.
+    /// The committed offsets of assigned partitions that are not consumed yet.
     pub(super) beginnings: BTreeMap<TopicPartition, Option<OffsetAndMetadata>>,
-    /// What the application has left to be committed by and by.
+    /// Queued asynchronous commits.
     pub(super) to_commit: Offsets,
-    /// Under way.
+    /// Asynchronous commits in flight.
     pub(super) committing: Offsets,
     polled_at: Instant,
-    /// None = at once.
+    /// The time of the next heartbeat. `None` means now.
     pub(super) beats_at: Option<Instant>,
     pub(super) looks_at: Option<Instant>,
-    /// Does nothing until the application polls.
+    /// While set, the member sends nothing until the application polls.
     pub(super) is_away: bool,
     pub(super) failure: Option<Error>,
 }
@@ -77,7 +78,7 @@ impl Place {
         }
     }
 
-    /// When the application is taken for stuck, unless it polls.
+    /// The time at which `max_poll_interval` expires.
     pub(super) fn polls_by(&self) -> Instant {
         after(self.polled_at, self.options.max_poll_interval)
     }
@@ -86,7 +87,7 @@ impl Place {
         self.metadata.generation_id != GenerationId::default()
     }
 
-    /// Whether something waits to be committed. If so, its turn has come.
+    /// Starts the queued asynchronous commits, if there are any.
     pub(super) fn commit_what_waits(&mut self) -> Option<Step> {
         if !self.is_member() || self.to_commit.is_empty() {
             return None;
@@ -95,13 +96,13 @@ impl Place {
         Some(Step::Commit)
     }
 
-    /// What is left to be committed of that whose turn has come.
+    /// The request for the started commits that have not been superseded.
     pub(super) fn commit_waiting(&self) -> Option<OffsetCommitRequest> {
         let is_left = self.is_member() && !self.committing.is_empty();
         is_left.then(|| self.commit_request(&self.committing))
     }
 
-    /// Asks where the group left off in what the application may begin to read, if that isn't known.
+    /// The step that fetches the missing committed offsets of newly assigned partitions, if any.
     pub(super) fn ask_for_beginnings(
         &self,
         may_read: impl Fn(&TopicPartition) -> bool,
@@ -113,12 +114,12 @@ impl Place {
     }
 
     pub(super) fn fetched(&mut self, offsets: BTreeMap<TopicPartition, Option<OffsetAndMetadata>>) {
-        // It may have lost them since it asked.
+        // The partitions may have been revoked since the request.
         let owned = offsets.into_iter().filter(|(partition, _)| self.owned.contains(partition));
         self.beginnings.extend(owned);
     }
 
-    /// The group has given these partitions to this member, of topics with these ids.
+    /// Sets the assigned partitions, each with its topic id.
     pub(super) fn own(&mut self, named: Vec<(TopicId, TopicPartition)>) {
         for (id, TopicPartition { topic, .. }) in &named {
             let before = self.topic_ids.insert(topic.clone(), *id);
@@ -134,7 +135,7 @@ impl Place {
         self.topic_ids.retain(|topic, _| in_use.contains(topic));
     }
 
-    /// The topic was deleted, and another one has its name: what was read of the first says nothing of it.
+    /// Handles a re-created topic: its consumed partitions are lost, and their offsets are invalid.
     fn lose_topic(&mut self, topic: &TopicName) {
         let is_other = |partition: &TopicPartition| partition.topic != *topic;
         self.lost.extend(self.read.iter().filter(|at| !is_other(at)).cloned());
@@ -143,7 +144,7 @@ impl Place {
         self.committing.retain(|partition, _| is_other(partition));
     }
 
-    /// Commits offsets of the topics that were given to this member, and of none that was created again since.
+    /// Builds a commit request with topic ids, so that it cannot apply to a re-created topic.
     fn commit_request(&self, offsets: &Offsets) -> OffsetCommitRequest {
         let mut request = offsets::commit_request(&self.metadata, offsets);
         for topic in &mut request.topics {
@@ -152,7 +153,7 @@ impl Place {
         request
     }
 
-    /// It's no member any more, and what it had may be somebody else's.
+    /// Resets the membership and marks the partitions as lost.
     pub(super) fn lose(&mut self) {
         self.metadata.generation_id = GenerationId::default();
         self.owned.clear();
@@ -162,7 +163,7 @@ impl Place {
         self.committing.clear();
     }
 
-    /// Does nothing more before the application has heard why.
+    /// Suspends the member until `poll` has returned `error`.
     pub(super) fn fail(&mut self, error: Error) {
         self.is_away = true;
         self.failure = Some(error);
@@ -177,7 +178,7 @@ impl Place {
     }
 }
 
-/// The application's side.
+/// Methods for the application's `poll` and commits.
 impl Place {
     pub(super) fn order(
         &self,
@@ -204,8 +205,9 @@ impl Place {
                 self.lost.retain(|at| !partitions.contains(at));
             }
             Order::Take(beginnings) => {
-                // The group may have gone on while the application heard of them. What was given back since then
-                // begins where another member left off.
+                // The assignment may have changed while the listener ran. If a partition's
+                // committed offset is no longer the same, treat it as lost, so that it restarts
+                // from the new one.
                 let known = &self.beginnings;
                 let outdated =
                     beginnings.iter().filter(|(at, begun)| known.get(*at) != Some(*begun));

@@ -1,3 +1,5 @@
+//! Tests of the membership state machine in the classic protocol.
+
 mod assigned;
 
 use protocol::{Offset, PartitionIndex, api::join_group::JoinGroupResponseMember};
@@ -36,7 +38,7 @@ fn error(code: ErrorCode) -> Error {
     Error::answer(code, "group billing", None)
 }
 
-/// A member, and the time.
+/// A member with a manual clock.
 struct Test {
     member: Membership,
     now: Instant,
@@ -48,7 +50,11 @@ impl Test {
         let mut member = Membership::new(Arc::new(options), Uuid([7; 16]), now);
         assert_eq!(member.next(now), Step::Wait(None));
         member.subscribe(Subscription::Names(BTreeSet::from(["orders".into()])));
-        assert_eq!(member.next(now), Step::Wait(None), "not before the application polls");
+        assert_eq!(
+            member.next(now),
+            Step::Wait(None),
+            "the member must not join before the first poll"
+        );
         assert!(member.polled(now).unwrap());
         Self { member, now }
     }
@@ -71,7 +77,7 @@ impl Test {
         self.next()
     }
 
-    /// Joins, and returns what it has said it owns.
+    /// Completes JoinGroup. Returns the owned partitions in the request.
     fn join(&mut self, generation: i32) -> BTreeSet<TopicPartition> {
         let Step::Join(request) = self.next() else { panic!("{:?}", self.next()) };
         let response = JoinGroupResponse {
@@ -93,7 +99,7 @@ impl Test {
         self.member.synced(response, self.now).unwrap();
     }
 
-    /// Begins with what it was given.
+    /// Fetches the committed offsets and applies the assignment.
     fn take(&mut self, partitions: &[i32]) {
         assert_eq!(self.next(), Step::FetchOffsets(several(partitions)));
         let beginnings: BTreeMap<_, _> =
@@ -114,7 +120,7 @@ impl Test {
 }
 
 #[test]
-fn a_new_member_asks_again_with_the_id_that_it_was_given() {
+fn new_member_rejoins_with_its_assigned_id() {
     let mut test = Test::eager();
     let Step::Join(first) = test.next() else { panic!() };
     assert_eq!(first.member_id, MemberId::default());
@@ -126,7 +132,7 @@ fn a_new_member_asks_again_with_the_id_that_it_was_given() {
 }
 
 #[test]
-fn an_eager_member_lives_on_until_the_application_has_let_go_of_everything() {
+fn eager_member_heartbeats_until_everything_is_revoked() {
     let mut test = Test::eager();
     test.join(1);
     test.sync(&[0, 1]);
@@ -143,16 +149,16 @@ fn an_eager_member_lives_on_until_the_application_has_let_go_of_everything() {
 }
 
 #[test]
-fn a_cooperative_member_gives_up_what_the_group_says_and_joins_once_more() {
+fn cooperative_member_revokes_and_rejoins() {
     let mut test = Test::cooperative();
     test.join(1);
     test.sync(&[0, 1, 2]);
     test.take(&[0, 1, 2]);
     test.member.refused(error(ErrorCode::RebalanceInProgress));
-    assert_eq!(test.member.order(), None, "it reads on");
+    assert_eq!(test.member.order(), None, "a cooperative member keeps consuming");
     assert_eq!(test.join(2), several(&[0, 1, 2]));
     test.sync(&[0, 3]);
-    assert!(!matches!(test.next(), Step::Join(_)), "not as long as it reads them");
+    assert!(!matches!(test.next(), Step::Join(_)), "the member must revoke before it rejoins");
     test.give_up(&[1, 2], false);
     assert_eq!(test.join(3), several(&[0, 3]));
     test.sync(&[0, 3]);
@@ -160,7 +166,7 @@ fn a_cooperative_member_gives_up_what_the_group_says_and_joins_once_more() {
 }
 
 #[test]
-fn a_cooperative_member_also_gives_up_what_was_never_read() {
+fn cooperative_member_rejoins_after_losing_an_unstarted_partition() {
     let mut test = Test::cooperative();
     test.join(1);
     test.sync(&[0, 1]);
@@ -172,14 +178,18 @@ fn a_cooperative_member_also_gives_up_what_was_never_read() {
 }
 
 #[test]
-fn a_generation_that_is_over_takes_the_partitions_but_not_the_id() {
+fn illegal_generation_keeps_the_member_id_and_unknown_member_clears_it() {
     for (code, id) in [(ErrorCode::IllegalGeneration, "me"), (ErrorCode::UnknownMemberId, "")] {
         let mut test = Test::cooperative();
         test.join(1);
         test.sync(&[0]);
         test.take(&[0]);
         assert!(!test.member.refused(error(code)));
-        assert_eq!(test.next(), Step::Wait(None), "the application is to hear of it first");
+        assert_eq!(
+            test.next(),
+            Step::Wait(None),
+            "lost partitions must be handled before rejoining"
+        );
         let offsets = Offsets::from([(at(0), Offset(1).into())]);
         assert!(test.member.commit(&offsets).is_err());
         test.give_up(&[0], true);
@@ -189,7 +199,7 @@ fn a_generation_that_is_over_takes_the_partitions_but_not_the_id() {
 }
 
 #[test]
-fn who_is_fenced_tells_the_application_before_it_tries_again() {
+fn fenced_static_member_fails_a_poll_before_rejoining() {
     let instance_id = Some("till-1".into());
     let mut test = Test::new(GroupOptions { instance_id, ..GroupOptions::new("billing") });
     test.join(1);
@@ -203,7 +213,7 @@ fn who_is_fenced_tells_the_application_before_it_tries_again() {
 }
 
 #[test]
-fn a_static_member_that_is_stuck_goes_without_a_word() {
+fn static_member_sends_no_leave_group_on_poll_timeout() {
     for instance_id in [None, Some("till-1".into())] {
         let says_so = instance_id.is_none();
         let mut test = Test::new(GroupOptions { instance_id, ..GroupOptions::new("billing") });
@@ -216,7 +226,7 @@ fn a_static_member_that_is_stuck_goes_without_a_word() {
 }
 
 #[test]
-fn the_leader_shares_out_anew_when_there_are_more_partitions() {
+fn leader_rejoins_when_partitions_are_added() {
     let mut test = Test::eager();
     let Step::Join(request) = test.next() else { panic!() };
     let protocol = &request.protocols[0];
@@ -252,13 +262,13 @@ fn the_leader_shares_out_anew_when_there_are_more_partitions() {
 }
 
 #[test]
-fn what_the_application_hears_of_too_late_is_lost() {
+fn partition_reassigned_during_the_listener_is_lost() {
     let mut test = Test::cooperative();
     test.join(1);
     test.sync(&[0]);
     test.member.fetched(BTreeMap::from([(at(0), None)]));
     let order = test.member.order().unwrap();
-    // While the listener thinks about it, the group goes on.
+    // The group rebalances while the listener runs.
     test.member.refused(error(ErrorCode::UnknownMemberId));
     test.join(5);
     test.sync(&[1]);
@@ -267,7 +277,7 @@ fn what_the_application_hears_of_too_late_is_lost() {
 }
 
 #[test]
-fn what_waits_is_committed_before_its_partitions_go() {
+fn async_commit_is_sent_before_rejoining() {
     let mut test = Test::cooperative();
     test.join(1);
     test.sync(&[0, 1]);
@@ -282,30 +292,30 @@ fn what_waits_is_committed_before_its_partitions_go() {
 }
 
 #[test]
-fn an_eager_member_asks_anew_where_to_begin() {
+fn eager_member_refetches_committed_offsets() {
     let mut test = Test::eager();
     test.join(1);
     test.sync(&[0]);
     test.member.fetched(BTreeMap::from([(at(0), None)]));
     test.member.refused(error(ErrorCode::RebalanceInProgress));
     test.join(2);
-    // Another one may read it in between.
+    // Another member may consume the partition in this generation.
     test.member.refused(error(ErrorCode::RebalanceInProgress));
     test.join(3);
     test.sync(&[0]);
     test.take(&[0]);
 }
 
-/// Found by seed 62465 of the groups: the next generation of a coordinator that dies is nobody's.
+/// If the coordinator fails between JoinGroup and SyncGroup, the new generation is never persisted.
 #[test]
-fn nothing_is_begun_between_joining_a_generation_and_being_given_a_part_of_it() {
+fn no_partition_starts_between_join_and_sync() {
     let mut test = Test::cooperative();
     test.join(1);
     test.sync(&[0]);
     let beginnings = BTreeMap::from([(at(0), None)]);
     test.member.fetched(beginnings.clone());
     test.member.refused(error(ErrorCode::RebalanceInProgress));
-    assert_eq!(test.join(2), several(&[0]), "it's claimed all the same");
+    assert_eq!(test.join(2), several(&[0]), "the partition is still claimed");
     assert_eq!(test.member.order(), None);
     test.sync(&[0]);
     test.obey(Order::Take(beginnings));
@@ -313,7 +323,7 @@ fn nothing_is_begun_between_joining_a_generation_and_being_given_a_part_of_it() 
 }
 
 #[test]
-fn later_offsets_take_the_place_of_those_that_wait() {
+fn sync_commit_supersedes_queued_async_commits() {
     let mut test = Test::cooperative();
     test.join(1);
     test.sync(&[0, 1]);
@@ -325,7 +335,7 @@ fn later_offsets_take_the_place_of_those_that_wait() {
     assert_eq!(test.next(), Step::Commit);
     let request = offsets::commit_request(test.member.metadata(), &offsets(1, 5));
     assert_eq!(test.member.commit_waiting(), Some(request));
-    // The application may overtake it, until it's sent.
+    // A synchronous commit can supersede it until it is sent.
     test.member.commit(&offsets(1, 6)).unwrap();
     assert_eq!(test.member.commit_waiting(), None);
     assert!(test.member.commit_later(offsets(2, 5)).is_err());

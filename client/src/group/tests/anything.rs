@@ -1,4 +1,5 @@
-//! Whatever happens to the members: the group reads each record, and only once if nothing broke.
+//! Property test: the group consumes every record under any faults, and exactly once without
+//! faults.
 
 use proptest::prelude::*;
 use tokio::runtime::Builder;
@@ -13,7 +14,7 @@ enum Step {
     Poll(usize),
     Wait(u64),
     Join,
-    /// The rest breaks something, but for `Close`.
+    /// A clean shutdown. The steps below are faults.
     Close(usize),
     Crash(usize),
     ForgetMembers,
@@ -37,11 +38,11 @@ fn step(breaks: bool) -> impl Strategy<Value = Step> {
 
 struct Bench {
     broker: FakeBroker,
-    /// Those of one new member after the other.
+    /// The options for new members, used in rotation.
     options: Vec<GroupOptions>,
     members: Vec<GroupConsumer>,
     ends: BTreeMap<TopicPartition, i64>,
-    /// How far the group has read.
+    /// The next offset that no member has consumed.
     read: BTreeMap<TopicPartition, i64>,
     committed: BTreeMap<TopicPartition, i64>,
     breaks: bool,
@@ -65,8 +66,8 @@ impl Bench {
             ends: zeros(),
             read: zeros(),
             committed: zeros(),
-            // Where the last member that is assigned leaves the others, one that is a step behind is in
-            // no generation of theirs, and reads on from its last commit (as in Kafka).
+            // When the last consumer protocol member leaves a mixed group, a classic member with an
+            // old epoch is fenced and resumes from its last commit, as in Kafka.
             breaks: breaks || is_mixed,
         }
     }
@@ -103,17 +104,24 @@ impl Bench {
         let Some(member) = self.members.get_mut(index) else { return };
         for record in member.poll(at_most).await.unwrap() {
             let next = self.read.get_mut(&record.partition).unwrap();
-            assert!(record.offset.0 <= *next, "{} {} is left out", record.partition, next);
-            assert!(self.breaks || record.offset.0 == *next, "{} is read again", record.offset);
+            assert!(record.offset.0 <= *next, "{} offset {} was skipped", record.partition, next);
+            assert!(
+                self.breaks || record.offset.0 == *next,
+                "offset {} was consumed twice",
+                record.offset
+            );
             *next = (*next).max(record.offset.0 + 1);
         }
     }
 
-    /// Nobody takes back what another member has committed.
+    /// Checks that committed offsets never decrease or pass the consumed ones.
     fn check_commits(&mut self) {
         for (partition, before) in &mut self.committed {
             let now = self.broker.committed("billing", partition).unwrap_or(0);
-            assert!(now >= *before, "{partition} goes back from {before} to {now}");
+            assert!(
+                now >= *before,
+                "the committed offset of {partition} went back from {before} to {now}"
+            );
             assert!(now <= self.read[partition]);
             *before = now;
         }
@@ -134,7 +142,7 @@ impl Bench {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 100, max_shrink_iters: 200, ..Default::default() })]
     #[test]
-    fn the_group_reads_each_record(
+    fn group_consumes_every_record(
         (breaks, steps) in any::<bool>()
             .prop_flat_map(|breaks| (Just(breaks), prop::collection::vec(step(breaks), 1..80))),
         options in prop_oneof![

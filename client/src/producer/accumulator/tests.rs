@@ -1,3 +1,5 @@
+//! Tests of the accumulator: batching, retries, sequence numbers and expiry.
+
 use std::{cell::RefCell, collections::VecDeque};
 
 use proptest::prelude::*;
@@ -11,7 +13,7 @@ use crate::{door::SystemEntropy, producer::ProducerOptions};
 
 const ID: Identity = Identity { id: ProducerId(7), epoch: ProducerEpoch(0) };
 const NEXT_ID: Identity = Identity { id: ProducerId(7), epoch: ProducerEpoch(1) };
-/// Whom a settled batch concerns that is sent again.
+/// The result of `complete` for a batch that will be retried: no record is reported.
 const NOBODY: [usize; 0] = [];
 
 fn settings() -> Settings {
@@ -35,12 +37,12 @@ fn record(value: usize) -> ProducerRecord {
     ProducerRecord::new("orders", value.to_string())
 }
 
-/// A producer's accumulator whose clock stands still unless it's moved.
+/// An accumulator with a manual clock.
 struct Bench {
-    /// A batch's token lists its records.
+    /// Each batch's token lists its record numbers.
     accumulator: Accumulator<RefCell<Vec<usize>>>,
     now: Instant,
-    /// Whether brokers know the producer, whatever they have taken.
+    /// Whether to act as if the broker already has state for this producer.
     is_known: bool,
 }
 
@@ -58,7 +60,7 @@ impl Bench {
         added.is_due_earlier
     }
 
-    /// Appends one record as a batch of its own, due at once.
+    /// Appends one record and closes its batch, which is ready at once.
     fn append_alone(&mut self, number: usize) {
         self.append(0, number);
         self.accumulator.lanes.get_mut(&at(0)).unwrap().lane.close();
@@ -82,7 +84,7 @@ impl Bench {
         sending
     }
 
-    /// It's as if the partition's broker had taken something before.
+    /// Acts as if the partition's leader had already acknowledged a batch.
     fn get_known(&mut self, in_partition: &TopicPartition) {
         let lane = &mut self.accumulator.lanes.get_mut(in_partition).unwrap().lane;
         if let Some(sequences) = &mut lane.sequences {
@@ -95,13 +97,13 @@ impl Bench {
         self.accumulator.ready(self.now)
     }
 
-    /// Settles a batch. Returns whom that concerns, in order.
+    /// Handles a batch's result. Returns the numbers of the records reported, in order.
     fn settle(&mut self, id: BatchId, outcome: Outcome) -> Vec<usize> {
         self.accumulator.settle(&at(0), id, outcome, self.now, &SystemEntropy);
         self.told().into_iter().map(|(number, _)| number).collect()
     }
 
-    /// Who has been told since this was last asked, and what.
+    /// The records reported since the last call, with their results.
     fn told(&mut self) -> Vec<(usize, Outcome)> {
         let settled = self.accumulator.settled().into_iter();
         let each = settled.filter_map(|Settled { receipt, result }| {
@@ -140,16 +142,19 @@ fn values(bytes: &Bytes) -> Vec<usize> {
 }
 
 #[tokio::test]
-async fn nothing_makes_the_broker_forget_a_batch_that_is_under_way() {
+async fn stalled_batch_stays_within_the_brokers_dedup_window() {
     let mut bench = Bench::new(settings());
     (0..7).for_each(|number| bench.append_alone(number));
     let hanging = bench.take(ID).unwrap().id;
     for number in 1..5 {
-        // Others are acknowledged meanwhile, by a new leader that has this one too.
+        // A new leader, which also has the stalled batch, acknowledges later ones.
         let next = bench.take(ID).unwrap().id;
         assert_eq!(bench.settle(next, appended()), [number]);
     }
-    assert!(bench.take(ID).is_none(), "the broker remembers five batches, and this is the sixth");
+    assert!(
+        bench.take(ID).is_none(),
+        "a sixth batch would evict the first from the broker's cache"
+    );
     assert_eq!(bench.settle(hanging, lost()), NOBODY);
     bench.later(5);
     let again = bench.take(ID).unwrap();
@@ -159,7 +164,7 @@ async fn nothing_makes_the_broker_forget_a_batch_that_is_under_way() {
 }
 
 #[tokio::test]
-async fn a_batch_waits_for_its_linger_or_until_it_is_full() {
+async fn batch_is_ready_after_linger_or_when_full() {
     let mut bench = Bench::new(settings());
     assert!(bench.append(0, 1));
     assert!(!bench.append(0, 2));
@@ -179,7 +184,7 @@ async fn a_batch_waits_for_its_linger_or_until_it_is_full() {
 }
 
 #[tokio::test]
-async fn a_batch_takes_as_much_memory_at_once_as_the_last_one_needed() {
+async fn batch_capacity_follows_the_previous_batch() {
     let mut bench = Bench::new(settings());
     let capacity = |bench: &Bench| bench.accumulator.lanes[&at(0)].lane.capacity(1000);
     bench.append_alone(0);
@@ -189,7 +194,7 @@ async fn a_batch_takes_as_much_memory_at_once_as_the_last_one_needed() {
 }
 
 #[tokio::test]
-async fn flush_makes_due_what_is_there_and_nothing_later() {
+async fn flush_affects_only_existing_batches() {
     let mut bench = Bench::new(settings());
     bench.append(0, 1);
     let flush = bench.accumulator.flush();
@@ -203,7 +208,7 @@ async fn flush_makes_due_what_is_there_and_nothing_later() {
 }
 
 #[tokio::test]
-async fn as_many_batches_are_under_way_as_the_partition_remembers_and_one_without_idempotence() {
+async fn in_flight_limit_is_at_most_five_and_one_without_idempotence() {
     for (idempotence, in_flight_max, limit) in
         [(true, 5, 5), (true, 3, 3), (true, 9, 5), (true, 0, 1), (false, 5, 1)]
     {
@@ -216,27 +221,27 @@ async fn as_many_batches_are_under_way_as_the_partition_remembers_and_one_withou
 }
 
 #[tokio::test]
-async fn nothing_is_sent_without_an_identity() {
+async fn nothing_is_sent_without_a_producer_id() {
     let mut bench = Bench::new(settings());
     bench.append_alone(1);
     assert_eq!(bench.ready(), [at(0)]);
     assert!(bench.accumulator.take(&at(0), bench.now).is_none());
     assert!(bench.accumulator.needs_identity());
-    // It is in nobody's way until there is one.
+    // The partition is not returned again while it waits for a producer id.
     assert!(bench.ready().is_empty());
     assert_eq!(stamp(&bench.take(ID).unwrap()), (0, 0));
     assert!(!bench.accumulator.needs_identity());
 }
 
 #[tokio::test]
-async fn what_happens_in_one_partition_hands_out_no_other() {
+async fn append_makes_only_its_own_partition_ready() {
     let mut bench = Bench::new(Settings { linger: Duration::ZERO, ..settings() });
     for partition in 0..1000 {
         bench.append(partition, 0);
     }
     let ready = bench.ready();
     assert_eq!(ready.len(), 1000);
-    assert!(!bench.append(7, 1), "what is handed out already is no news");
+    assert!(!bench.append(7, 1), "a partition that is already ready must not wake the sender");
     assert!(bench.ready().is_empty());
     bench.accumulator.set_identity(Some(ID));
     let sending = bench.accumulator.take(&at(7), bench.now).unwrap();
@@ -249,7 +254,7 @@ async fn what_happens_in_one_partition_hands_out_no_other() {
 }
 
 #[tokio::test]
-async fn nothing_is_sent_behind_the_first_batch_before_a_broker_has_taken_that() {
+async fn first_batch_is_sent_alone_until_acknowledged() {
     let mut bench = Bench { is_known: false, ..Bench::new(settings()) };
     (0..3).for_each(|number| bench.append_alone(number));
     let first = bench.take(ID).unwrap();
@@ -263,7 +268,7 @@ async fn nothing_is_sent_behind_the_first_batch_before_a_broker_has_taken_that()
 }
 
 #[tokio::test]
-async fn a_retry_keeps_its_sequence_and_overtakes_what_is_new() {
+async fn retry_keeps_its_sequence_and_precedes_new_batches() {
     let mut bench = Bench::new(settings());
     (0..3).for_each(|number| bench.append_alone(number));
     let first = bench.take(ID).unwrap();
@@ -273,7 +278,7 @@ async fn a_retry_keeps_its_sequence_and_overtakes_what_is_new() {
     bench.later(5);
     let again = bench.take(ID).unwrap();
     assert_eq!((again.id, again.bytes), (first.id, first.bytes));
-    // One by one, until nothing is sent in vain any more.
+    // Retries are sent one at a time.
     assert!(bench.take(ID).is_none());
     assert_eq!(bench.settle(first.id, appended()), [0]);
     assert_eq!(bench.take(ID).unwrap().id, second.id);
@@ -282,14 +287,14 @@ async fn a_retry_keeps_its_sequence_and_overtakes_what_is_new() {
 }
 
 #[tokio::test]
-async fn those_behind_a_batch_that_failed_start_over_in_another_epoch() {
+async fn batches_after_a_failed_one_restart_in_a_new_epoch() {
     let mut bench = Bench::new(settings());
     (0..4).for_each(|number| bench.append_alone(number));
     let sent: Vec<_> = (0..3).map(|_| bench.take(ID).unwrap()).collect();
     assert_eq!(bench.settle(sent[0].id, refused(ErrorCode::MessageTooLarge)), [0]);
     assert_eq!(bench.settle(sent[1].id, refused(ErrorCode::OutOfOrderSequenceNumber)), NOBODY);
     bench.later(5);
-    // Not while something of the old epoch is under way.
+    // The epoch does not change while one of its batches is in flight.
     assert!(bench.take(ID).is_none());
     assert!(!bench.accumulator.needs_identity());
     assert_eq!(bench.settle(sent[2].id, refused(ErrorCode::OutOfOrderSequenceNumber)), NOBODY);
@@ -305,14 +310,14 @@ async fn those_behind_a_batch_that_failed_start_over_in_another_epoch() {
 }
 
 #[tokio::test]
-async fn a_gap_that_is_not_ours_is_told() {
+async fn unexplained_sequence_gap_fails_the_batch() {
     let mut bench = Bench::new(settings());
     bench.append_alone(0);
     bench.append_alone(1);
     let first = bench.take(ID).unwrap();
     assert_eq!(bench.settle(first.id, appended()), [0]);
     let second = bench.take(ID).unwrap();
-    // It may have overtaken the first one, whose answer came sooner.
+    // Retried once: it may have overtaken the first batch, whose response arrived earlier.
     assert_eq!(bench.settle(second.id, refused(ErrorCode::OutOfOrderSequenceNumber)), NOBODY);
     bench.later(1000);
     let again = bench.take(ID).unwrap();
@@ -320,7 +325,7 @@ async fn a_gap_that_is_not_ours_is_told() {
 }
 
 #[tokio::test]
-async fn whatever_takes_too_long_fails_even_under_way() {
+async fn batches_expire_even_in_flight() {
     let mut bench = Bench::new(settings());
     bench.append_alone(0);
     bench.append_alone(1);
@@ -333,7 +338,7 @@ async fn whatever_takes_too_long_fails_even_under_way() {
     for (_, result) in told {
         assert!(matches!(result, Err(Error::DeliveryTimedOut { last: None, .. })));
     }
-    // Late now, it isn't sent again, and nobody is told twice. The epoch is lost.
+    // The expired batch is neither retried nor reported twice, and a new epoch is needed.
     assert_eq!(bench.settle(first.id, refused(ErrorCode::NotLeaderOrFollower)), NOBODY);
     bench.append_alone(3);
     assert!(bench.take(ID).is_none());
@@ -342,7 +347,7 @@ async fn whatever_takes_too_long_fails_even_under_way() {
 }
 
 #[tokio::test]
-async fn an_answer_that_comes_too_late_keeps_the_epoch() {
+async fn late_acknowledgement_keeps_the_epoch() {
     let mut bench = Bench::new(settings());
     bench.append_alone(0);
     let first = bench.take(ID).unwrap();
@@ -355,13 +360,13 @@ async fn an_answer_that_comes_too_late_keeps_the_epoch() {
 }
 
 #[tokio::test]
-async fn a_batch_is_sent_again_as_often_as_retries_say() {
+async fn retries_are_limited() {
     let mut bench = Bench::new(Settings { retries: 2, ..settings() });
     bench.append_alone(0);
     for _ in 0..2 {
         let sending = bench.take(ID).unwrap();
         assert_eq!(bench.settle(sending.id, refused(ErrorCode::NotEnoughReplicas)), NOBODY);
-        assert!(bench.take(ID).is_none(), "no wait between attempts");
+        assert!(bench.take(ID).is_none(), "a retry must wait for the backoff");
         bench.later(5);
     }
     let sending = bench.take(ID).unwrap();
@@ -369,7 +374,7 @@ async fn a_batch_is_sent_again_as_often_as_retries_say() {
 }
 
 #[tokio::test]
-async fn a_batch_that_is_too_large_is_sent_again_in_halves_with_the_same_sequences() {
+async fn oversized_batch_is_split_and_keeps_its_sequences() {
     let mut bench = Bench::new(settings());
     (0..5).for_each(|number| _ = bench.append(0, number));
     bench.append_alone(5);
@@ -391,8 +396,8 @@ async fn a_batch_that_is_too_large_is_sent_again_in_halves_with_the_same_sequenc
 }
 
 #[tokio::test]
-async fn what_may_have_been_appended_is_neither_split_nor_given_other_sequences() {
-    // Its first attempt may yet arrive, or may have.
+async fn in_doubt_batch_is_neither_split_nor_resequenced() {
+    // The first attempt may have arrived, or still may.
     let mut bench = Bench::new(settings());
     bench.append(0, 0);
     bench.append_alone(1);
@@ -409,10 +414,14 @@ async fn what_may_have_been_appended_is_neither_split_nor_given_other_sequences(
     );
     for (_, result) in bench.told() {
         let code = result.unwrap_err().code();
-        assert_eq!(code, Some(ErrorCode::NetworkException), "no refusal: it may be there");
+        assert_eq!(
+            code,
+            Some(ErrorCode::NetworkException),
+            "the error must leave the outcome in doubt"
+        );
     }
 
-    // A broker that restarted may remember no more than the last of five batches.
+    // A restarted broker may remember only the last of five batches.
     let mut bench = Bench::new(settings());
     (0..3).for_each(|number| bench.append_alone(number));
     let sent: Vec<_> = (0..3).map(|_| bench.take(ID).unwrap()).collect();
@@ -428,7 +437,7 @@ async fn what_may_have_been_appended_is_neither_split_nor_given_other_sequences(
     assert_eq!(bench.settle(sent[2].id, appended()), [2]);
 }
 
-/// A broker's memory of one producer in one partition.
+/// A model of a broker's log and producer state for one partition.
 #[derive(Default)]
 struct Log {
     epoch: i16,
@@ -464,23 +473,23 @@ impl Log {
 enum Step {
     Append,
     Take,
-    /// The oldest under way arrives and is answered.
+    /// The oldest request in flight arrives and gets a response.
     Answer,
-    /// It arrives, but its answer is lost.
+    /// The request arrives, but its response is lost.
     LoseAnswer,
-    /// It's lost.
+    /// The request is lost.
     LoseRequest,
-    /// It's given up, and arrives later.
+    /// The request times out on the client, and may arrive later.
     Delay,
-    /// What was given up first arrives.
+    /// The oldest delayed request arrives.
     Arrive,
-    /// It's refused for good.
+    /// The request fails with a non-retriable error.
     Refuse,
-    /// It's found too large.
+    /// The request fails with MESSAGE_TOO_LARGE.
     FindTooLarge,
-    /// The broker restarts, and knows no more than the last batch.
+    /// The broker restarts and remembers only the last batch.
     Forget,
-    /// Much time passes.
+    /// Four seconds pass.
     Wait,
 }
 
@@ -504,7 +513,7 @@ fn lost() -> Outcome {
     refused(ErrorCode::NetworkException)
 }
 
-/// A producer's partition, and what is on its way to a broker.
+/// A producer, a broker and the requests between them, for one partition.
 struct World {
     bench: Bench,
     log: Log,
@@ -553,7 +562,7 @@ impl World {
         self.told.extend(self.bench.told());
     }
 
-    /// Something happens to the oldest batch under way.
+    /// Applies `step` to the oldest batch in flight.
     fn answer(&mut self, step: Step) {
         let Some(oldest) = self.under_way.pop_front() else { return };
         let outcome = match step {
@@ -572,31 +581,31 @@ impl World {
 }
 
 proptest! {
-    /// Whatever is lost on the way, or comes late: what is acknowledged is in the log, once and in
-    /// order, and what was refused is not.
+    /// Under any loss or delay, acknowledged records are in the log once and in order, and rejected
+    /// records are not in it.
     #[test]
-    fn acknowledged_records_are_there_once_and_in_order(
+    fn acknowledged_records_are_appended_once_and_in_order(
         steps in proptest::collection::vec(step(), 0..300),
         compression in prop_oneof![Just(Compression::None), Just(Compression::Lz4)],
     ) {
         let mut world = World::new(Codec { compression, level: None });
-        // However it went, in the end everything arrives.
+        // Finish without faults, so that every batch completes.
         let drain = std::iter::repeat_n([Step::Answer, Step::Take, Step::Arrive], 2000).flatten();
         steps.into_iter().chain(drain).for_each(|step| world.step(step));
 
         let World { bench, log, sent_count, mut told, .. } = world;
         let end = BatchId { number: u64::MAX, first_record: 0 };
-        prop_assert!(bench.accumulator.is_settled(end), "something is never settled");
+        prop_assert!(bench.accumulator.is_settled(end), "a batch never completed");
         told.sort_by_key(|(number, _)| *number);
-        prop_assert!(told.iter().map(|(number, _)| *number).eq(0..sent_count), "told once");
+        prop_assert!(told.iter().map(|(number, _)| *number).eq(0..sent_count), "each record is reported once");
         prop_assert!(log.values.is_sorted(), "{:?}", log.values);
         prop_assert!(log.values.windows(2).all(|two| two[0] != two[1]), "{:?}", log.values);
         for (number, result) in told {
             let is_there = log.values.contains(&number);
             match result {
-                Ok(_) => prop_assert!(is_there, "{number} is lost"),
+                Ok(_) => prop_assert!(is_there, "acknowledged record {number} is not in the log"),
                 Err(error) if error.leaves_in_doubt() => {}
-                Err(error) => prop_assert!(!is_there, "{number} is there: {error}"),
+                Err(error) => prop_assert!(!is_there, "rejected record {number} is in the log: {error}"),
             }
         }
     }

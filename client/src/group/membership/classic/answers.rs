@@ -1,9 +1,9 @@
-//! What the coordinator's answers mean to a member of a classic group.
+//! Response and error handling in the classic group protocol.
 
 use super::*;
 use crate::group::{consumer_protocol, leader};
 
-/// How soon to look again for topics that somebody subscribes to and that don't exist.
+/// The metadata refresh interval while a subscribed topic does not exist.
 const LOOKS_FOR_MISSING_EVERY: Duration = Duration::from_secs(1);
 
 impl Classic {
@@ -14,7 +14,7 @@ impl Classic {
         now: Instant,
     ) -> Result<(), Error> {
         if response.error_code == ErrorCode::MemberIdRequired {
-            // KIP-394: nothing is kept of a new member before it has shown that it has its id.
+            // KIP-394: a new member must join again with the id that it was given.
             place.metadata.member_id = response.member_id;
             return Ok(());
         }
@@ -36,7 +36,7 @@ impl Classic {
         Ok(())
     }
 
-    /// Takes in what there is of the topics that it asked about.
+    /// Handles fetched metadata: computes the assignment as leader, or detects the need to rejoin.
     pub(in super::super) fn looked(
         &mut self,
         place: &mut Place,
@@ -48,7 +48,7 @@ impl Classic {
         let topics = place.subscription.topics(existing);
         if topics != place.topics {
             place.topics = topics;
-            self.joins_because = Some("other topics match the subscription");
+            self.joins_because = Some("the topics matching the subscription changed");
         }
         let counts = |topics: &BTreeSet<TopicName>| -> Topics {
             let theirs = existing.iter().filter(|topic| topics.contains(&topic.name));
@@ -60,7 +60,7 @@ impl Classic {
             let counts = counts(&topics);
             let assignors = &place.options.assignors;
             let assignments = match skips {
-                // KIP-814: it came back as itself, and the assignment still holds.
+                // KIP-814: a static leader rejoined, and the existing assignment stays.
                 true => Vec::new(),
                 false => leader::assign(assignors, &self.assignor, members, &counts)?,
             };
@@ -69,7 +69,7 @@ impl Classic {
         } else if let Some(led) = &self.led
             && led.counts != counts(&led.topics)
         {
-            self.joins_because = Some("the topics have other partitions");
+            self.joins_because = Some("the partition counts of the subscribed topics changed");
         }
         if self.led.as_ref().is_some_and(|led| led.counts.len() < led.topics.len()) {
             place.looks_at = Some(now + age_max.min(LOOKS_FOR_MISSING_EVERY));
@@ -85,19 +85,19 @@ impl Classic {
     ) -> Result<(), Error> {
         place.check(response.error_code, None)?;
         let owned = consumer_protocol::partitions(response.assignment).map_err(|error| {
-            let message = format!("the leader's assignment is none: {error}");
+            let message = format!("malformed assignment from the group leader: {error}");
             Error::answer(ErrorCode::InconsistentGroupProtocol, place.subject(), Some(&message))
         })?;
         self.stage = Stage::Settled;
         place.beats_at = Some(now + place.options.heartbeat_interval);
         if !place.owned.is_subset(&owned) {
-            // KIP-429: who is to have the others gets them when this member joins without them, even
-            // if the application has never heard of them.
-            self.joins_because = Some("it has given up partitions");
+            // KIP-429: rejoin without the revoked partitions so that they can be reassigned, even
+            // if the application never started consuming them.
+            self.joins_because = Some("need to revoke partitions and re-join");
         }
         if owned.iter().any(|partition| !place.topics.contains(&partition.topic)) {
-            // A static member's last process read others, and its assignment still holds (KIP-345).
-            self.joins_because = Some("it was given topics that it doesn't read");
+            // A static member inherited the assignment of an instance with other topics (KIP-345).
+            self.joins_because = Some("the assignment does not match the subscription");
         }
         place.beginnings.retain(|partition, _| owned.contains(partition));
         let generation = place.metadata.generation_id;
@@ -110,16 +110,17 @@ impl Classic {
         match error.code() {
             Some(ErrorCode::RebalanceInProgress) => {
                 self.stage = Stage::Settled;
-                // A member that joins already is told so when the coordinator couldn't note it.
-                self.joins_because.replace("the group rebalances").is_some()
+                // Back off if already rejoining: the coordinator also returns this error when it
+                // could not write the group's state.
+                self.joins_because.replace("group is already rebalancing").is_some()
             }
             Some(ErrorCode::IllegalGeneration) => {
                 self.lose(place);
                 false
             }
-            // A group ends with its last member, if it has no offsets.
+            // A group without offsets is deleted when its last member leaves.
             Some(ErrorCode::UnknownMemberId | ErrorCode::GroupIdNotFound) => {
-                // Who was no member yet has been refused, and needn't hurry.
+                // A former member rejoins at once; a rejected join backs off.
                 let was_member = place.is_member();
                 self.lose(place);
                 place.metadata.member_id = MemberId::default();
@@ -135,7 +136,7 @@ impl Classic {
                     place.metadata.member_id = MemberId::default();
                 }
                 if !matches!(std::mem::take(&mut self.stage), Stage::Settled) {
-                    self.joins_because = Some("the last rebalance failed");
+                    self.joins_because = Some("the previous rebalance failed");
                 }
                 place.fail(error);
                 true
@@ -143,13 +144,13 @@ impl Classic {
         }
     }
 
-    /// It's no member any more, and what it had may be somebody else's.
+    /// Resets the membership and marks the partitions as lost.
     pub(super) fn lose(&mut self, place: &mut Place) {
         place.lose();
         self.stage = Stage::Settled;
         self.led = None;
         if !place.subscription.is_nothing() {
-            self.joins_because = Some("it was a member before");
+            self.joins_because = Some("the member was removed from the group");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a member of a classic group writes to the coordinator.
+//! Builds the JoinGroup, SyncGroup and LeaveGroup requests of the classic protocol.
 
 use protocol::api::{join_group::JoinGroupRequestProtocol, leave_group::MemberIdentity};
 
@@ -14,7 +14,7 @@ use crate::{
 impl Classic {
     pub(super) fn join(&mut self, place: &mut Place, reason: &str) -> JoinGroupRequest {
         self.joined_for.clone_from(&place.topics);
-        // What it doesn't claim may be another member's for a while, which then goes on with it.
+        // Forget unclaimed partitions and their offsets: another member may consume them meanwhile.
         place.owned = place.owned.iter().filter(|at| self.may_read(place, at)).cloned().collect();
         place.beginnings.retain(|partition, _| place.owned.contains(partition));
         let protocol = |assignor: &Arc<dyn Assignor>| JoinGroupRequestProtocol {
@@ -55,8 +55,8 @@ impl Classic {
         }
     }
 
-    /// Says that it goes, unless the place is to be kept over a restart: then the session ends it
-    /// (KIP-345).
+    /// Leaves the group. A static member sends no LeaveGroup, so that it keeps its assignment
+    /// across a restart, until the session timeout (KIP-345).
     pub(in super::super) fn leave(&mut self, place: &mut Place, reason: &str) -> Step {
         self.lose(place);
         let member_id = std::mem::take(&mut place.metadata.member_id);
@@ -74,7 +74,7 @@ impl Classic {
         }))
     }
 
-    /// The topics that matter to the next decision; none = all.
+    /// The topics whose metadata is needed next, or `None` for all topics.
     pub(super) fn topics_to_look_up(&self, place: &Place) -> Option<BTreeSet<TopicName>> {
         if let Subscription::Matching(_) = place.subscription {
             return None;

@@ -1,4 +1,4 @@
-//! Members whose coordinator assigns the partitions.
+//! Tests of the membership state machine in the consumer protocol (KIP-848).
 
 use protocol::{MemberEpoch, api::consumer_group_heartbeat};
 
@@ -19,7 +19,7 @@ impl Test {
         }
     }
 
-    /// Answers a report. Without partitions nothing has changed.
+    /// Responds to a heartbeat. `None` leaves the assignment unchanged.
     fn hear(&mut self, epoch: i32, partitions: Option<&[i32]>) {
         let assignment = partitions.map(|partitions| consumer_group_heartbeat::Assignment {
             topic_partitions: owned(partitions),
@@ -33,14 +33,14 @@ impl Test {
         self.member.heard(response, self.now).unwrap();
     }
 
-    /// Looks up the name of what it was given.
+    /// Resolves the assigned topic's name.
     fn learn_names(&mut self) {
         assert_eq!(self.next(), Step::LookUp(Some(BTreeSet::from(["orders".into()]))));
         let named = Topic { id: Some(ORDERS), ..Topic::clone(&topic("orders", 3)) };
         self.member.looked(&[Arc::new(named)], AGE_MAX, self.now).unwrap();
     }
 
-    /// A member that reads these.
+    /// A member that consumes these partitions.
     fn reading(partitions: &[i32]) -> Self {
         let mut test = Self::assigned();
         test.report();
@@ -59,7 +59,7 @@ fn owned(partitions: &[i32]) -> Vec<consumer_group_heartbeat::TopicPartitions> {
 }
 
 #[test]
-fn a_member_says_everything_once_and_then_what_has_changed() {
+fn heartbeat_sends_all_fields_once_and_then_only_changes() {
     let mut test = Test::assigned();
     let joining = test.report();
     assert_eq!(joining.member_epoch, MemberEpoch(0));
@@ -70,7 +70,11 @@ fn a_member_says_everything_once_and_then_what_has_changed() {
     test.hear(4, None);
     assert_eq!(test.member.metadata().generation_id, GenerationId(4));
     let Step::Wait(Some(until)) = test.next() else { panic!() };
-    assert_eq!(until, test.now + Duration::from_secs(5), "as often as the coordinator wants");
+    assert_eq!(
+        until,
+        test.now + Duration::from_secs(5),
+        "the coordinator sets the heartbeat interval"
+    );
     test.now = until;
     let silent = test.report();
     assert_eq!(silent.member_epoch, MemberEpoch(4));
@@ -79,23 +83,23 @@ fn a_member_says_everything_once_and_then_what_has_changed() {
 }
 
 #[test]
-fn what_is_taken_away_is_reported_when_the_application_has_let_go_of_it() {
+fn revocation_is_acknowledged_after_the_application_applies_it() {
     let mut test = Test::reading(&[0, 1, 2]);
     test.now += Duration::from_secs(5);
     test.report();
     test.hear(1, Some(&[0]));
-    assert!(matches!(test.next(), Step::Wait(_)), "somebody still reads them");
+    assert!(matches!(test.next(), Step::Wait(_)), "the application still consumes the partitions");
     test.now += Duration::from_secs(5);
     assert_eq!(test.report().topic_partitions, None);
     test.hear(1, None);
     test.give_up(&[1, 2], false);
     assert_eq!(test.report().topic_partitions, Some(owned(&[0])));
     test.hear(2, None);
-    assert_eq!(test.member.order(), None, "the rest is read on");
+    assert_eq!(test.member.order(), None, "the remaining partition stays assigned");
 }
 
 #[test]
-fn after_a_lost_answer_everything_is_said_again() {
+fn failed_heartbeat_resends_all_fields() {
     let mut test = Test::reading(&[0]);
     test.now += Duration::from_secs(5);
     test.report();
@@ -107,7 +111,7 @@ fn after_a_lost_answer_everything_is_said_again() {
 }
 
 #[test]
-fn a_revocation_is_acknowledged_again_until_a_response_arrives() {
+fn revocation_is_acknowledged_until_a_response_arrives() {
     let mut test = Test::reading(&[0, 1, 2]);
     test.now += Duration::from_secs(5);
     test.report();
@@ -127,7 +131,7 @@ fn a_revocation_is_acknowledged_again_until_a_response_arrives() {
 }
 
 #[test]
-fn who_is_fenced_joins_again_when_the_application_knows_what_it_has_lost() {
+fn fenced_member_rejoins_after_handling_lost_partitions() {
     let mut test = Test::reading(&[0]);
     assert!(!test.member.refused(error(ErrorCode::FencedMemberEpoch)));
     assert_eq!(test.next(), Step::Wait(None));
@@ -137,7 +141,7 @@ fn who_is_fenced_joins_again_when_the_application_knows_what_it_has_lost() {
 }
 
 #[test]
-fn a_static_member_leaves_only_for_a_while() {
+fn static_member_leaves_temporarily() {
     for (instance_id, epoch) in [(None, -1), (Some("till-1".into()), -2)] {
         let protocol = GroupProtocol::Consumer { assignor: None };
         let options = GroupOptions { instance_id, protocol, ..GroupOptions::new("billing") };
@@ -150,7 +154,7 @@ fn a_static_member_leaves_only_for_a_while() {
 }
 
 #[test]
-fn what_was_anothers_while_the_application_began_with_it_begins_anew() {
+fn partition_reassigned_during_the_listener_restarts_from_the_new_offset() {
     let mut test = Test::assigned();
     test.report();
     test.hear(1, Some(&[0]));
@@ -161,7 +165,7 @@ fn what_was_anothers_while_the_application_began_with_it_begins_anew() {
     assert_eq!(test.next(), Step::FetchOffsets(several(&[0])));
     test.member.fetched(begins_at(100));
     let order = test.member.order().unwrap();
-    // Restoring its state takes the application long.
+    // The partition moves away and back while the listener runs.
     for (epoch, partitions) in [(2, &[][..]), (3, &[0])] {
         test.now += Duration::from_secs(5);
         test.report();
@@ -177,16 +181,16 @@ fn what_was_anothers_while_the_application_began_with_it_begins_anew() {
 }
 
 #[test]
-fn whoever_may_have_joined_says_that_it_leaves() {
+fn member_with_a_join_in_flight_sends_a_leave() {
     let mut test = Test::assigned();
     assert_eq!(test.member.leave(""), Step::Wait(None));
     let mut test = Test::assigned();
     test.report();
-    assert!(matches!(test.member.leave(""), Step::Leave(_)), "the answer is on its way");
+    assert!(matches!(test.member.leave(""), Step::Leave(_)), "the join is in flight");
 }
 
 #[test]
-fn a_member_that_a_group_of_another_kind_keeps_out_hears_of_it() {
+fn incompatible_group_type_fails_the_poll() {
     let mut test = Test::assigned();
     test.report();
     assert!(test.member.refused(error(ErrorCode::GroupIdNotFound)));
@@ -195,7 +199,7 @@ fn a_member_that_a_group_of_another_kind_keeps_out_hears_of_it() {
 }
 
 #[test]
-fn a_pattern_is_taken_back_until_the_coordinator_has_heard_it() {
+fn empty_regex_is_resent_until_acknowledged() {
     let mut test = Test::assigned();
     test.member.subscribe(Subscription::Pattern("o.*".into()));
     assert_eq!(test.report().subscribed_topic_regex, Some("o.*".into()));
@@ -208,7 +212,7 @@ fn a_pattern_is_taken_back_until_the_coordinator_has_heard_it() {
 }
 
 #[test]
-fn what_waits_is_committed_before_another_member_may_begin_there() {
+fn async_commit_is_sent_before_acknowledging_a_revocation() {
     let mut test = Test::reading(&[0, 1]);
     test.after(Duration::from_secs(5));
     test.hear(2, Some(&[0]));
@@ -224,7 +228,7 @@ fn what_waits_is_committed_before_another_member_may_begin_there() {
 }
 
 #[test]
-fn what_was_read_of_a_topic_says_nothing_of_the_next_one_of_that_name() {
+fn recreated_topic_does_not_inherit_offsets() {
     const AGAIN: Uuid = Uuid([4; 16]);
     let mut test = Test::reading(&[0]);
     let offsets = Offsets::from([(at(0), Offset(5).into())]);
@@ -239,7 +243,7 @@ fn what_was_read_of_a_topic_says_nothing_of_the_next_one_of_that_name() {
         ..Default::default()
     };
     test.member.heard(response, test.now).unwrap();
-    // Nobody knows yet what it's called.
+    // The name of the new topic id is not known yet.
     let committed = test.member.commit(&offsets).unwrap();
     assert_eq!(committed.topics[0].topic_id, ORDERS);
     test.member.commit_later(offsets).unwrap();
