@@ -1,22 +1,21 @@
-//! Kafka's `.kafka_cleanshutdown`: written when everything is synced, gone before anything is
-//! written again. Its presence at start means that the logs need no recovery; the broker epoch in
-//! it tells the controller which registration ended cleanly (KIP-966).
+//! Kafka's clean-shutdown marker, `.kafka_cleanshutdown`. It is written after the last sync and
+//! removed before the next write. If it exists at startup, the logs need no recovery. Its broker
+//! epoch identifies, for the controller, the registration that shut down cleanly (KIP-966).
 
 use protocol::BrokerEpoch;
 
-/// The file's name, in every log directory.
+/// The marker's file name in each log directory.
 pub(crate) const FILE_NAME: &str = ".kafka_cleanshutdown";
 
-/// The only version there is.
+/// The only format version.
 const VERSION: i64 = 0;
 
 pub(crate) fn format(broker_epoch: BrokerEpoch) -> String {
     format!("{{\"version\":{VERSION},\"brokerEpoch\":{broker_epoch}}}")
 }
 
-/// The broker epoch; -1 where the file doesn't name one, as in older versions of Kafka. A file
-/// that isn't even JSON of a flat object is still a clean shutdown's: an empty one is Kafka's
-/// before 3.7.
+/// Returns the broker epoch, or -1 if the file has none. A file that is not valid JSON still marks
+/// a clean shutdown: Kafka before 3.7 writes an empty one.
 pub(crate) fn parse(bytes: &[u8]) -> BrokerEpoch {
     let text = String::from_utf8_lossy(bytes);
     let field = |name: &str| {
@@ -39,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_text_is_kafkas() {
+    fn format_matches_kafka() {
         assert_eq!(format(BrokerEpoch(17)), r#"{"version":0,"brokerEpoch":17}"#);
         assert_eq!(parse(format(BrokerEpoch(17)).as_bytes()), BrokerEpoch(17));
         assert_eq!(parse(b"{ \"brokerEpoch\" : 5 , \"version\" : 0 }\n"), BrokerEpoch(5));

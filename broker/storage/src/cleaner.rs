@@ -1,14 +1,13 @@
-//! The log cleaner: of every key in a compacted log it keeps the last record (`cleanup.policy` with
-//! `compact`).
+//! The log cleaner: keeps the latest record of each key in a compacted log (`cleanup.policy`
+//! includes `compact`).
 //!
-//! A round of cleaning reads the dirty part of a log, which no round has seen yet, and notes where
-//! each key was written last. Then it writes the log anew from its start, in groups of segments, and
-//! leaves out what was written again later. Offsets, order, producers and codecs stay as they are.
+//! A cleaning round first scans the dirty section of the log and builds an offset map from each key
+//! to its latest offset. It then rewrites the log from the start, in groups of segments, and drops
+//! superseded records. Offsets, order, producer ids and compression codecs are preserved.
 //!
-//! The partition's lock is needed for moments only: [`Log::to_clean`](crate::Log::to_clean)
-//! tells what there is to clean, and a [`SwapJob`](crate::SwapJob) puts a
-//! cleaned segment in the place of its originals. In between, the caller decides the pace: every
-//! [`Cleaner::step`] does a bounded piece of work.
+//! The partition lock is held only briefly: [`Log::log_to_clean`](crate::Log::log_to_clean) selects
+//! the segments, and a [`SwapJob`](crate::SwapJob) replaces them with the cleaned segment. Each
+//! [`Cleaner::step`] does a bounded amount of work, so the caller can throttle the cleaner.
 
 mod group;
 mod log_to_clean;
@@ -30,33 +29,33 @@ pub use group::CleanedSegment;
 pub use log_to_clean::LogToClean;
 pub(crate) use log_to_clean::SourceSegment;
 
-/// Cleans one log, once.
+/// Runs one cleaning round on one log.
 #[derive(Debug)]
 pub struct Cleaner {
     log: LogToClean,
     round: Round,
-    /// The dirty segments whose keys aren't known yet.
+    /// The dirty segments whose keys are not in the offset map yet.
     unmapped: VecDeque<SegmentReader>,
     group: Option<Group>,
 }
 
-/// What a step came to.
+/// The outcome of a [`Cleaner::step`].
 #[derive(Debug)]
 pub enum CleanerStep {
-    /// So many bytes were read, and at most as many written.
+    /// The number of bytes read. The step wrote at most as many.
     Worked(usize),
-    /// A segment is ready to be put in its place: before the next step.
+    /// A cleaned segment is ready. The caller must swap it in before the next step.
     Cleaned(CleanedSegment),
-    /// There is nothing left to do.
+    /// The round is complete.
     Done,
 }
 
 impl Cleaner {
-    /// Begins a round. What an earlier one left unfinished is removed.
+    /// Starts a round, and removes the `.cleaned` files of an unfinished earlier one.
     ///
-    /// `producers` are those that the log still knows: their last batches stay, though maybe empty.
-    /// `memory_bytes` is for telling keys apart; if the dirty part has more keys than fit in, its end
-    /// is left for the next round. The hash key is any random number, another one for every round.
+    /// `producers` are the active producers: the last batch of each is retained, even if it becomes
+    /// empty. `memory_bytes` limits the offset map; dirty records whose keys do not fit are left
+    /// for the next round. `hash_key` must be random and different for each round.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -72,18 +71,19 @@ impl Cleaner {
         Ok(Self { round: Round::new(&log, map, producers), log, unmapped, group: None })
     }
 
-    /// Removes what is unfinished: on a full disk somebody needs the space. What can't be removed now is when the
-    /// log is cleaned or opened again.
+    /// Removes the unfinished `.cleaned` files to free disk space. Files that cannot be removed now
+    /// are removed when the log is next cleaned or opened.
     pub fn give_up(&self) {
         let _ = remove_cleaned(&self.log.dir, &self.log.path);
     }
 
-    /// Does the next piece of work, now. Blocks for the disk. There is nothing left to do either when the
-    /// log was truncated, or what is to be cleaned is deleted.
+    /// Does a bounded amount of work. Blocks on disk I/O. Also returns [`CleanerStep::Done`] if the
+    /// log was truncated or the segments were deleted meanwhile.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] when a batch isn't what was written: the log can't be cleaned.
-    /// [`Error::Io`], [`Error::LogDirOffline`]. The log is as it was; this cleaner is of no more use.
+    /// [`Error::Corrupt`] if a batch is damaged, so the log cannot be cleaned; [`Error::Io`],
+    /// [`Error::LogDirOffline`]. After an error the log is unchanged and the cleaner must be
+    /// dropped.
     pub fn step(&mut self, now: Timestamp) -> Result<CleanerStep, Error> {
         let step = if self.unmapped.is_empty() { self.rewrite(now) } else { self.map() };
         let Err(error) = step else { return step };
@@ -95,9 +95,9 @@ impl Cleaner {
         }
     }
 
-    /// Notes where the keys of the next few batches are.
+    /// Adds the keys of the next chunk of batches to the offset map.
     fn map(&mut self) -> Result<CleanerStep, Error> {
-        let reader = self.unmapped.front_mut().expect("the caller has looked");
+        let reader = self.unmapped.front_mut().expect("`step` checked that a segment is unmapped");
         let mut bytes = 0;
         for batch in reader.read()? {
             bytes += batch.bytes.len();
@@ -114,7 +114,7 @@ impl Cleaner {
         Ok(CleanerStep::Worked(bytes))
     }
 
-    /// Writes what is left of the next few batches.
+    /// Copies the retained records of the next chunk of batches to the cleaned segment.
     fn rewrite(&mut self, now: Timestamp) -> Result<CleanerStep, Error> {
         if self.group.is_none() {
             self.round.time_is(now);
@@ -125,7 +125,7 @@ impl Cleaner {
         if !group.is_at_end() {
             return Ok(CleanerStep::Worked(bytes));
         }
-        let group = self.group.take().expect("there is one");
+        let group = self.group.take().expect("a group is in progress");
         let is_last = !self.log.has_segment_before(self.round.mapped_end());
         group.finish(is_last.then(|| self.round.mapped_end())).map(CleanerStep::Cleaned)
     }

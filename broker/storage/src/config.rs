@@ -1,40 +1,42 @@
-//! The topic configs that a log obeys. What they are called and may be is metadata's business.
+//! The topic configs that apply to a log. The `metadata` crate defines and validates them.
 
-/// A partition's configs, by their names in Kafka with `.` as `_`.
+/// The configs of one log, named as in Kafka with `_` for `.`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogConfig {
-    /// `segment.bytes`: the size at which a segment is closed.
+    /// `segment.bytes`: the size at which a segment is rolled.
     pub segment_bytes: u32,
-    /// `segment.ms`: the age at which a segment is closed, by its records' timestamps.
+    /// `segment.ms`: the age, by record timestamps, at which a segment is rolled.
     pub segment_ms: i64,
-    /// How much earlier than `segment_ms` this log closes its segments: drawn by the caller between
-    /// 0 and `segment.jitter.ms`, so that not all logs do it at once.
+    /// Subtracted from `segment_ms`, so that logs do not all roll at once. The caller draws it
+    /// between 0 and `segment.jitter.ms`.
     pub segment_jitter_ms: i64,
-    /// `segment.index.bytes`: the size of an index at which a segment is closed.
+    /// `segment.index.bytes`: the index size at which a segment is rolled.
     pub segment_index_bytes: u32,
-    /// `index.interval.bytes`: how far the entries of an index are apart.
+    /// `index.interval.bytes`: the number of log bytes between index entries.
     pub index_interval_bytes: u32,
-    /// `retention.ms`: how long records are kept. `None` = for ever.
+    /// `retention.ms`: how long records are kept. `None` is unlimited.
     pub retention_ms: Option<i64>,
-    /// `retention.bytes`: how much of the log is kept. `None` = all.
+    /// `retention.bytes`: the log size to retain. `None` is unlimited.
     pub retention_bytes: Option<u64>,
-    /// Whether `cleanup.policy` has `compact`: offsets may then be missing between batches.
+    /// Whether `cleanup.policy` includes `compact`. A compacted log may have offset gaps.
     pub compact: bool,
-    /// Whether `cleanup.policy` has `delete`: old segments go by time and size.
+    /// Whether `cleanup.policy` includes `delete`, which enables retention by time and size.
     pub delete: bool,
-    /// `min.cleanable.dirty.ratio`: how much of the log must be dirty to be cleaned, from 0 to 1.
+    /// `min.cleanable.dirty.ratio`: the dirty ratio, from 0 to 1, above which the log is cleaned.
     pub min_cleanable_dirty_ratio: f64,
-    /// `min.compaction.lag.ms`: how long a record isn't compacted.
+    /// `min.compaction.lag.ms`: the minimum age of a record before it is compacted.
     pub min_compaction_lag_ms: i64,
-    /// `max.compaction.lag.ms`: after how long a record is compacted, however clean the log is.
+    /// `max.compaction.lag.ms`: the age at which a record is compacted regardless of the dirty
+    /// ratio.
     pub max_compaction_lag_ms: i64,
-    /// `delete.retention.ms`: how long a tombstone is kept once what it deletes is gone.
+    /// `delete.retention.ms`: how long a tombstone is kept after the records that it deletes are
+    /// removed.
     pub delete_retention_ms: i64,
 }
 
 impl LogConfig {
-    /// The age at which a segment is closed: only then it can be compacted, which may be due sooner
-    /// than `segment.ms` says.
+    /// The age at which a segment is rolled. The active segment is never compacted, so
+    /// `max.compaction.lag.ms` can force a roll before `segment.ms`.
     pub(crate) fn segment_age_max_ms(&self) -> i64 {
         let lag_ms = if self.compact { self.max_compaction_lag_ms } else { i64::MAX };
         self.segment_ms.min(lag_ms).saturating_sub(self.segment_jitter_ms)

@@ -11,7 +11,7 @@ use crate::{Error, LogDir, segment::Segment, segment_file::SegmentFile};
 /// The suffix of a file that is no longer part of its log.
 pub(crate) const DELETED: &str = ".deleted";
 
-/// Renamed files that still take space.
+/// Files that are renamed to `.deleted` and still occupy disk space.
 #[derive(Debug)]
 #[must_use = "the files stay until they are removed, or their log is opened again"]
 pub struct DeletedFiles {

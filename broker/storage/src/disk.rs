@@ -1,9 +1,9 @@
-//! The disk door: the file calls that storage makes, as a trait.
+//! The file system interface: the [`Disk`] and [`File`] traits, through which storage does all I/O.
 //!
-//! Every call blocks. [`OsDisk`] is production; the simulator brings a disk that forgets what was
-//! not synced. What a caller may rely on after a power loss is only this: bytes of a file survive
-//! once [`File::sync_data`] returned, and the names in a directory (a file created, renamed or
-//! removed) once [`Disk::sync_dir`] on that directory returned. Nothing else is ordered.
+//! Every call blocks. Production uses [`OsDisk`]; the simulator injects a disk that loses unsynced
+//! writes. Only two things survive a power loss: a file's bytes after [`File::sync_data`] returns,
+//! and a directory's entries (creations, renames, removals) after [`Disk::sync_dir`] returns. There
+//! is no other ordering guarantee.
 
 mod cache;
 mod os;
@@ -23,20 +23,20 @@ use crate::error::lacks_space;
 /// How a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// For reading; it must exist.
+    /// Read-only. The file must exist.
     Read,
-    /// For reading and writing; created empty when missing.
+    /// Read-write. The file is created if it is missing.
     Write,
-    /// For reading and writing; it must not exist yet.
+    /// Read-write. The file must not exist yet.
     CreateNew,
 }
 
-/// One name in a directory.
+/// A directory entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Entry {
     /// The name, without the directory's path.
     pub name: String,
-    /// Whether it is a directory itself.
+    /// Whether the entry is a directory.
     pub is_dir: bool,
 }
 
@@ -45,167 +45,168 @@ pub trait Disk: Send + Sync + std::fmt::Debug + 'static {
     /// Opens a file.
     ///
     /// # Errors
-    /// `NotFound`, `AlreadyExists` for [`Mode::CreateNew`], and what the system says.
+    /// `NotFound`, `AlreadyExists` for [`Mode::CreateNew`], or another I/O error.
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Arc<dyn File>>;
 
     /// Opens a file for reading and writing, and never creates it. The default is not atomic: a disk
     /// that wraps another must forward this.
     ///
     /// # Errors
-    /// `NotFound`, and the system's errors.
+    /// `NotFound`, or another I/O error.
     fn open_existing(&self, path: &Path) -> io::Result<Arc<dyn File>> {
         self.file_len(path)?;
         self.open(path, Mode::Write)
     }
 
-    /// Gives a file or directory another name, replacing a file of that name atomically.
+    /// Renames a file or directory, atomically replacing any file at `to`.
     ///
     /// # Errors
-    /// `NotFound`, and what the system says.
+    /// `NotFound`, or another I/O error.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
-    /// Removes a file's name. Open handles keep reading its bytes, within the limit of a
-    /// [`CachedDisk`].
+    /// Unlinks a file. Open handles can still read it, subject to the limit of a [`CachedDisk`].
     ///
     /// # Errors
-    /// `NotFound`, and what the system says.
+    /// `NotFound`, or another I/O error.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 
-    /// Creates a directory, and its parents where they are missing.
+    /// Creates a directory and any missing parents.
     ///
     /// # Errors
-    /// What the system says; an existing directory is no error.
+    /// Any I/O error. An existing directory is not an error.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
 
-    /// Removes a directory and all that is in it.
+    /// Removes a directory and its contents.
     ///
     /// # Errors
-    /// `NotFound`, and what the system says.
+    /// `NotFound`, or another I/O error.
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;
 
-    /// What is in a directory, sorted by name. Names that are not UTF-8 are left out: none of ours
-    /// is.
+    /// Lists a directory, sorted by name. Skips names that are not UTF-8, which the broker never
+    /// creates.
     ///
     /// # Errors
-    /// `NotFound`, and what the system says.
+    /// `NotFound`, or another I/O error.
     fn list(&self, dir: &Path) -> io::Result<Vec<Entry>>;
 
-    /// Whether there is something of that name.
+    /// Whether a file or directory exists at `path`.
     ///
     /// # Errors
-    /// What the system says, when it cannot tell.
+    /// Any I/O error that prevents the check.
     fn exists(&self, path: &Path) -> io::Result<bool>;
 
     /// A file's length in bytes, without opening it.
     ///
     /// # Errors
-    /// `NotFound`, and what the system says.
+    /// `NotFound`, or another I/O error.
     fn file_len(&self, path: &Path) -> io::Result<u64>;
 
-    /// When a file was last written; `None` on a disk that keeps no modification times. A disk that
-    /// wraps another must forward this and [`Disk::set_modified`].
+    /// A file's modification time; `None` if the disk does not track it. A disk that wraps another
+    /// must forward this and [`Disk::set_modified`].
     ///
     /// # Errors
-    /// `NotFound`, and what the system says.
+    /// `NotFound`, or another I/O error.
     fn modified(&self, _path: &Path) -> io::Result<Option<Timestamp>> {
         Ok(None)
     }
 
-    /// Sets a file's modification time, on a disk that keeps one.
+    /// Sets a file's modification time, if the disk tracks it.
     ///
     /// # Errors
-    /// `NotFound`, and what the system says.
+    /// `NotFound`, or another I/O error.
     fn set_modified(&self, _path: &Path, _time: Timestamp) -> io::Result<()> {
         Ok(())
     }
 
-    /// Makes the names in a directory durable.
+    /// Makes a directory's entries durable.
     ///
     /// # Errors
-    /// What the system says. The names' durability is then unknown for ever: stop, never retry.
+    /// Any I/O error. The durability of the entries is then unknown, so the caller must not retry.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// Takes an exclusive lock between processes; it ends with the returned value, or the process.
+    /// Takes an exclusive inter-process lock, held until the returned value is dropped or the
+    /// process exits.
     ///
     /// # Errors
-    /// `WouldBlock` when somebody else holds it, and what the system says.
+    /// `WouldBlock` if the lock is already held, or another I/O error.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>>;
 
-    /// How large the file system is that holds `dir`.
+    /// The total and free space of the file system that holds `dir`.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn space(&self, dir: &Path) -> io::Result<Space>;
 }
 
-/// How large a file system is, in bytes.
+/// The size of a file system, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Space {
-    /// All of it.
+    /// The total capacity.
     pub total: u64,
-    /// What can still be written.
+    /// The space available for writing.
     pub free: u64,
 }
 
-/// An open file. Calls take positions: there is no cursor, and handles are shared freely.
+/// An open file. All I/O is positional, so a handle can be shared between threads.
 pub trait File: Send + Sync + std::fmt::Debug {
     /// The length in bytes.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn len(&self) -> io::Result<u64>;
 
     /// Whether the file has no bytes.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
 
-    /// Reads up to `buffer.len()` bytes; fewer only at the end of the file. Returns how many.
+    /// Reads up to `buffer.len()` bytes, fewer only at the end of the file. Returns the number
+    /// read.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
 
-    /// Reads what memory holds and never waits for the device. Returns how many bytes, which may
-    /// be fewer than there are.
+    /// Reads from the page cache only, without waiting for the device. Returns the number of bytes
+    /// read, which may be short even before the end of the file.
     ///
     /// # Errors
-    /// `WouldBlock` when not even the first byte is in memory, and what the system says.
+    /// `WouldBlock` if the first byte is not cached, or another I/O error.
     fn try_read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
 
     /// Writes all bytes, extending the file where needed.
     ///
     /// # Errors
-    /// What the system says; some of the bytes may then be written.
+    /// Any I/O error. Some of the bytes may have been written.
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()>;
 
-    /// Cuts the file to `len` bytes.
+    /// Truncates the file to `len` bytes.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn truncate(&self, len: u64) -> io::Result<()>;
 
-    /// Makes the bytes and the length durable.
+    /// Makes the file's data and length durable.
     ///
     /// # Errors
-    /// What the system says. The bytes' durability is then unknown for ever: the kernel may have
-    /// dropped them and call the next sync a success. Stop, never retry.
+    /// Any I/O error. The durability of the data is then unknown, so the caller must not retry: the
+    /// kernel may drop the dirty pages and report the next sync as successful.
     fn sync_data(&self) -> io::Result<()>;
 
-    /// Lets memory forget the bytes that it takes for written, so that the device is asked for them.
+    /// Drops the file's clean pages from the page cache, so that later reads come from the device.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     fn evict(&self) -> io::Result<()>;
 
     /// Keeps the inode in memory without a descriptor, and with it any write-back error that no sync
     /// has reported yet. A file that wraps another must forward this.
     ///
     /// # Errors
-    /// `Unsupported`, a limit on pins, and the system's errors.
+    /// `Unsupported`, too many pins, or another I/O error.
     fn pin(&self) -> io::Result<Box<dyn Pin>> {
         Err(io::ErrorKind::Unsupported.into())
     }
@@ -214,13 +215,13 @@ pub trait File: Send + Sync + std::fmt::Debug {
 /// Keeps an inode in memory until it is dropped: see [`File::pin`].
 pub trait Pin: Send + Sync + std::fmt::Debug {}
 
-/// A lock that ends when it is dropped.
+/// A file lock, released on drop.
 pub trait Lock: Send + Sync + std::fmt::Debug {}
 
-/// Reads a whole file; `None` when there is none.
+/// Reads a whole file; `None` if it does not exist.
 ///
 /// # Errors
-/// What the system says.
+/// Any I/O error other than `NotFound`.
 pub fn read_file(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(path, Mode::Read) {
         Ok(file) => file,
@@ -234,27 +235,27 @@ pub fn read_file(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(bytes))
 }
 
-/// Replaces a whole file so that after any crash it holds the old bytes or the new, never a mix:
-/// a temporary file is written and synced, renamed over the old one, and the directory synced.
+/// Replaces a file atomically and durably: writes and syncs a temporary file, renames it over the
+/// old one, and syncs the directory. After a crash the file has either the old or the new content.
 ///
 /// # Errors
-/// What the system says. Lack of space means that the old file stays. After a failed sync of the directory nobody knows
-/// which one does, and that is never told as lack of space.
+/// Any I/O error. An out-of-space error means that the old file is intact. After a failed directory
+/// sync either version may survive, so that failure is never reported as out of space.
 pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
     replace_file_unsynced(disk, path, bytes)?;
-    disk.sync_dir(path.parent().expect("a file has a directory")).map_err(
-        |error| match lacks_space(&error) {
+    disk.sync_dir(path.parent().expect("a file path has a parent")).map_err(|error| {
+        match lacks_space(&error) {
             true => io::Error::other(format!("sync failed: {error}")),
             false => error,
-        },
-    )
+        }
+    })
 }
 
-/// Like [`replace_file`], without the sync of the directory: until somebody does that, a crash may
-/// bring the old bytes back.
+/// Like [`replace_file`], but does not sync the directory. Until the caller does, a crash may
+/// restore the old content.
 ///
 /// # Errors
-/// What the system says.
+/// Any I/O error.
 pub fn replace_file_unsynced(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(TEMPORARY_SUFFIX);
@@ -266,6 +267,6 @@ pub fn replace_file_unsynced(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::
     disk.rename(&temporary, path)
 }
 
-/// What [`replace_file`] appends to a name while it writes. A file of that name at start is left
-/// over from a crash.
+/// The suffix of the temporary file of [`replace_file`]. Such a file found at startup is left over
+/// from a crash.
 pub const TEMPORARY_SUFFIX: &str = ".tmp";

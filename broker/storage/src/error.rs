@@ -1,93 +1,93 @@
-//! What can go wrong on disk.
+//! Storage errors.
 
 use std::{io, path::PathBuf};
 
 use protocol::Offset;
 use rustix::io::Errno;
 
-/// A fault of the disk or of what is stored there.
+/// An I/O failure, or invalid data on disk.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A file call failed. Only a shortage leaves the log directory usable.
+    /// A file operation failed. This takes the log directory offline, except for errors such as
+    /// running out of space or file descriptors.
     #[error("{}: {source}", path.display())]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// An earlier fault stopped the log directory: nothing is read from it or written to it until
-    /// the process is started again.
+    /// An earlier failure took the log directory offline. It serves no reads or writes until the
+    /// process restarts.
     #[error("log directory {} is offline: {reason}", path.display())]
     LogDirOffline {
         /// The log directory.
         path: PathBuf,
-        /// The fault that stopped it.
+        /// The original failure.
         reason: String,
     },
-    /// Stored bytes are not what was written.
+    /// Stored data is damaged.
     #[error("{} is corrupt at byte {position}: {reason}", path.display())]
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// Where in the file.
+        /// The byte position in the file.
         position: u64,
-        /// What is wrong.
+        /// The check that failed.
         reason: String,
     },
-    /// A small file that people may have edited cannot be understood.
+    /// A text file, such as a checkpoint or `meta.properties`, cannot be parsed.
     #[error("{}: {reason}", path.display())]
     Malformed {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The parse error.
         reason: String,
     },
-    /// Another process uses the log directory.
+    /// Another process holds the log directory's lock.
     #[error("log directory {} is in use by another process", path.display())]
     Locked {
         /// The log directory.
         path: PathBuf,
     },
-    /// There is no such offset in the log, or no longer.
+    /// The offset is below the log start offset or above the log end offset.
     #[error("offset {offset} is out of range {log_start_offset}..={log_end_offset}")]
     OffsetOutOfRange {
-        /// What was asked for.
+        /// The requested offset.
         offset: Offset,
-        /// The first offset there is.
+        /// The first readable offset.
         log_start_offset: Offset,
-        /// The offset that the next record gets.
+        /// The offset of the next record to be appended.
         log_end_offset: Offset,
     },
 }
 
 impl Error {
-    /// Whether a file isn't there: a segment that retention has deleted, where one is read.
+    /// Whether a file is missing, for example because retention deleted a segment during a read.
     #[must_use]
     pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
     }
 
-    /// Whether only space was missing, or a file descriptor: when there is some, it can be tried again.
+    /// Whether the call failed only for lack of disk space or file descriptors, and can be retried.
     #[must_use]
     pub fn is_shortage(&self) -> bool {
         matches!(self, Self::Io { source, .. } if is_shortage(source))
     }
 }
 
-/// Whether a call failed only for lack of space or of file descriptors. What was there before it is as
-/// good as ever.
+/// Whether a call failed only for lack of disk space or file descriptors. Existing data is intact.
 pub(crate) fn is_shortage(error: &io::Error) -> bool {
     lacks_space(error) || lacks_descriptors(error)
 }
 
-/// Whether the disk is full, or the part of it that may be used.
+/// Whether the disk is full, or a quota or file size limit is reached.
 pub(crate) fn lacks_space(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
 
-/// Whether a file couldn't be opened because too many are open: nothing was done to it.
+/// Whether an open failed with `EMFILE` or `ENFILE`, which leaves the file unchanged.
 pub(crate) fn lacks_descriptors(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
 }

@@ -1,4 +1,5 @@
-//! Which leader epoch wrote which offsets, in memory and as Kafka's `leader-epoch-checkpoint`.
+//! The leader epoch cache, which maps each leader epoch to its start offset, and its file, Kafka's
+//! `leader-epoch-checkpoint`.
 //!
 //! ```text
 //! 0                    version
@@ -7,8 +8,9 @@
 //! 3 4711               epoch 3 starts at offset 4711
 //! ```
 //!
-//! The batches in the log say the same, each in its header; compaction leaves the first one of every
-//! epoch. The file need only be complete below the recovery point: recovery reads the batches above it.
+//! Each batch header also carries its epoch, and compaction keeps the first batch of every epoch.
+//! The file only has to be complete below the recovery point, since recovery scans the batches
+//! above it.
 
 use std::{fmt::Write as _, path::Path, sync::Arc};
 
@@ -19,21 +21,21 @@ use crate::{
     offset_checkpoint::{checkpoint_lines, malformed},
 };
 
-/// The file's name, in the directory of the partition.
+/// The checkpoint's file name in the partition directory.
 pub(crate) const FILE_NAME: &str = "leader-epoch-checkpoint";
 
-/// Where an epoch starts.
+/// A leader epoch and its start offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochEntry {
-    /// The epoch.
+    /// The leader epoch.
     pub epoch: LeaderEpoch,
     /// The offset of its first record.
     pub start_offset: Offset,
 }
 
-/// The epochs of one log; both epochs and offsets ascend strictly.
+/// The leader epoch cache of one log. Epochs and offsets both increase strictly.
 ///
-/// Cheap to clone: readers take a copy out of the partition's lock.
+/// Cloning is cheap, so readers take a copy to use outside the partition lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LeaderEpochs {
     entries: Arc<Vec<EpochEntry>>,
@@ -64,7 +66,7 @@ impl LeaderEpochs {
     pub(crate) fn format(&self) -> String {
         let mut text = format!("0\n{}\n", self.entries.len());
         for EpochEntry { epoch, start_offset } in self.entries.iter() {
-            writeln!(text, "{epoch} {start_offset}").expect("a string takes any text");
+            writeln!(text, "{epoch} {start_offset}").expect("writing to a String cannot fail");
         }
         text
     }
@@ -81,24 +83,23 @@ impl LeaderEpochs {
         self.entries.first().copied()
     }
 
-    /// The epoch that wrote the record at an offset.
+    /// The leader epoch of the record at `offset`.
     pub(crate) fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
         let count = self.entries.partition_point(|entry| entry.start_offset <= offset);
         count.checked_sub(1).map(|index| self.entries[index].epoch)
     }
 
-    /// Whether one of them starts at an offset.
+    /// Whether an epoch starts exactly at `offset`.
     pub(crate) fn start_at(&self, offset: Offset) -> bool {
         self.entries.binary_search_by_key(&offset, |entry| entry.start_offset).is_ok()
     }
 
-    /// Notes that a record at an offset is of an epoch. Entries that contradict it are dropped: their
-    /// records are no longer in the log, or never were. What remains of them may be an earlier part of
-    /// the same epoch: a leader that wrote nothing finds records of the one before it behind its own end,
-    /// once it follows somebody who has them.
+    /// Records that `epoch` wrote the record at `start_offset`, and drops conflicting entries. If
+    /// the cache has an earlier start for the same epoch, that entry is kept: a leader that wrote
+    /// nothing can become a follower and then fetch more records of the previous epoch.
     pub(crate) fn assign(&mut self, epoch: LeaderEpoch, start_offset: Offset) {
         if epoch < LeaderEpoch(0) {
-            return; // A batch that was never replicated has no epoch.
+            return; // The batch has no leader epoch.
         }
         if let Some(latest) = self.latest()
             && latest.epoch == epoch
@@ -116,8 +117,8 @@ impl LeaderEpochs {
         }
     }
 
-    /// Where an epoch ends: the largest epoch up to the requested one, and the offset after its
-    /// last record (KIP-101, KIP-279). `None` when the log can't tell.
+    /// Returns the largest epoch up to `requested` and its end offset (KIP-101, KIP-279). `None` if
+    /// `requested` is negative or later than every cached epoch.
     pub(crate) fn end_offset(
         &self,
         requested: LeaderEpoch,
@@ -132,13 +133,13 @@ impl LeaderEpochs {
         if requested < LeaderEpoch(0) {
             return None;
         }
-        // An epoch older than the log: its records are gone, and what is there starts with `next`.
+        // An epoch older than the whole log ends where the earliest cached epoch starts.
         let known = higher.checked_sub(1).filter(|_| !bug!(UnknownEpochEndsAtLaterEpoch));
         let epoch = known.map_or(requested, |index| self.entries[index].epoch);
         Some((epoch, next.start_offset))
     }
 
-    /// Drops the epochs that start at or after an offset: the log ends there now.
+    /// Drops the epochs that start at or after `offset`, the new log end offset.
     pub(crate) fn truncate_from_end(&mut self, offset: Offset) {
         let keep = self.entries.partition_point(|entry| entry.start_offset < offset);
         if keep < self.entries.len() {
@@ -146,7 +147,7 @@ impl LeaderEpochs {
         }
     }
 
-    /// Drops the epochs that end before an offset: the log starts there now.
+    /// Drops the epochs that end at or before `offset`, the new log start offset.
     pub(crate) fn truncate_from_start(&mut self, offset: Offset) {
         let started = self.entries.partition_point(|entry| entry.start_offset <= offset);
         let Some(current) = started.checked_sub(1) else { return };
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_text_is_kafkas() {
+    fn format_matches_kafka() {
         let epochs = epochs(&[(0, 0), (3, 4711)]);
         assert_eq!(epochs.format(), "0\n2\n0 0\n3 4711\n");
         assert_eq!(LeaderEpochs::parse(Path::new("f"), b"0\n2\n0 0\n3 4711\n").unwrap(), epochs);
@@ -184,34 +185,34 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_ends_where_the_next_one_starts() {
+    fn epoch_ends_where_the_next_starts() {
         let epochs = epochs(&[(1, 10), (3, 20), (4, 30)]);
         let end =
             |epoch| epochs.end_offset(LeaderEpoch(epoch), Offset(35)).map(|(e, o)| (e.0, o.0));
         assert_eq!(end(-1), None);
-        assert_eq!(end(0), Some((0, 10)), "older than the log");
+        assert_eq!(end(0), Some((0, 10)), "epoch older than the log");
         assert_eq!(end(1), Some((1, 20)));
-        assert_eq!(end(2), Some((1, 20)), "an epoch without records ends with the one before");
+        assert_eq!(end(2), Some((1, 20)), "an unknown epoch resolves to the previous one");
         assert_eq!(end(3), Some((3, 30)));
-        assert_eq!(end(4), Some((4, 35)), "the current one ends with the log");
-        assert_eq!(end(5), None, "an epoch from the future");
+        assert_eq!(end(4), Some((4, 35)), "the latest epoch ends at the log end offset");
+        assert_eq!(end(5), None, "epoch later than the latest");
     }
 
     #[test]
-    fn a_new_epoch_drops_what_contradicts_it() {
+    fn assign_drops_conflicting_entries() {
         assert_eq!(epochs(&[(1, 10), (3, 20), (4, 20)]), epochs(&[(1, 10), (4, 20)]));
         assert_eq!(epochs(&[(1, 10), (3, 20), (2, 25)]), epochs(&[(1, 10), (2, 25)]));
         assert_eq!(epochs(&[(1, 10), (3, 20), (3, 25)]), epochs(&[(1, 10), (3, 20)]));
     }
 
     #[test]
-    fn an_epoch_goes_on_behind_one_that_wrote_nothing() {
+    fn epoch_resumes_after_an_epoch_without_records() {
         assert_eq!(epochs(&[(0, 0), (1, 41), (2, 60), (1, 60)]), epochs(&[(0, 0), (1, 41)]));
         assert_eq!(epochs(&[(0, 0), (1, 41), (2, 60), (1, 30)]), epochs(&[(0, 0), (1, 30)]));
     }
 
     #[test]
-    fn both_ends_can_be_cut() {
+    fn truncates_from_both_ends() {
         let mut cut = epochs(&[(1, 10), (3, 20), (4, 30)]);
         cut.truncate_from_end(Offset(30));
         assert_eq!(cut, epochs(&[(1, 10), (3, 20)]));

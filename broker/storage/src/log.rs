@@ -1,8 +1,8 @@
-//! One partition's log: a chain of segments, of which the last is appended to.
+//! The log of one partition: a sequence of segments, of which the last is the active one.
 //!
-//! A `Log` is a value with one owner, which the broker keeps under its partition lock. Work that
-//! waits for the device is prepared under that lock, run outside it, and finished under it again.
-//! The README lists the steps.
+//! A `Log` has a single owner; the broker keeps it under the partition lock. Blocking work is
+//! prepared under that lock, run outside it, and applied under it again. The README lists these
+//! jobs.
 
 mod append;
 mod cleaning;
@@ -51,22 +51,22 @@ pub struct Log {
     topic_partition: TopicPartition,
     topic_id: Option<TopicId>,
     config: LogConfig,
-    /// By base offset; never empty. The last is the active one.
+    /// Keyed by base offset, and never empty. The last is the active segment.
     segments: BTreeMap<Offset, Segment>,
     log_start_offset: Offset,
     log_end_offset: Offset,
     synced_end: Offset,
     epochs: LeaderEpochs,
-    /// What the checkpoint file says of them; `None` where that is not known.
+    /// The content of `leader-epoch-checkpoint`; `None` if unknown.
     epochs_written: Option<LeaderEpochs>,
-    /// The offsets that there are producer snapshots of.
+    /// The offsets of the producer snapshots.
     snapshots: BTreeSet<Offset>,
-    /// Snapshots that are not durable yet.
+    /// Producer snapshots that are not synced yet.
     snapshots_unsynced: Vec<Arc<SegmentFile>>,
     names: Names,
-    /// Counts what takes bytes away that a reader may just be reading.
+    /// Incremented by each truncation, so that concurrent readers can detect it.
     truncations: Arc<AtomicU64>,
-    /// Whether a truncation has begun to remove records, and hasn't ended.
+    /// Whether a truncation has started to remove records and has not completed.
     is_cut_in_part: bool,
     /// Whether a [`RollJob`] is in progress.
     is_rolling: bool,
@@ -74,7 +74,7 @@ pub struct Log {
     is_truncating: bool,
 }
 
-/// The changes to the partition's directory, counted.
+/// Counts of the changes to the partition directory's entries: all of them, and the synced ones.
 #[derive(Clone, Copy, Debug, Default)]
 struct Names {
     changed: u64,
@@ -82,7 +82,7 @@ struct Names {
 }
 
 impl Log {
-    /// A log without records that starts at some offset, in a directory that is there.
+    /// Creates an empty log that starts at `start`, in an existing directory.
     pub(crate) fn empty(
         dir: &Arc<LogDir>,
         topic_partition: TopicPartition,
@@ -122,7 +122,7 @@ impl Log {
     /// If a roll or a truncation is in progress.
     #[must_use]
     pub fn working_copy(&self) -> Self {
-        assert!(!self.is_rolling && !self.is_truncating, "another job is changing the log");
+        assert!(!self.is_rolling && !self.is_truncating, "a roll or truncation is in progress");
         Self {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
@@ -145,33 +145,36 @@ impl Log {
         self.snapshots_unsynced.clear();
     }
 
-    /// Whose log this is.
+    /// The partition of this log.
     #[must_use]
     pub fn topic_partition(&self) -> &TopicPartition {
         &self.topic_partition
     }
 
-    /// The directory that the log is in.
+    /// The log directory that holds this log.
     #[must_use]
     pub fn log_dir(&self) -> &Arc<LogDir> {
         &self.dir
     }
 
-    /// The topic's id, as `partition.metadata` says; `None` for a log of an older Kafka.
+    /// The topic id from `partition.metadata`; `None` for a log written by an older Kafka.
     #[must_use]
     pub fn topic_id(&self) -> Option<TopicId> {
         self.topic_id
     }
 
-    /// Writes the topic's id, for a log that has none.
+    /// Writes the topic id to `partition.metadata`, unless the log already has it.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     ///
     /// # Panics
-    /// If the log has another id.
+    /// If the log has a different topic id.
     pub fn assign_topic_id(&mut self, topic_id: TopicId) -> Result<(), Error> {
-        assert!(self.topic_id.is_none_or(|id| id == topic_id), "a log keeps its topic");
+        assert!(
+            self.topic_id.is_none_or(|id| id == topic_id),
+            "the topic id of a log cannot change"
+        );
         if self.topic_id.is_none() {
             self.dir.before_write()?;
             self.dir.write_partition_metadata(&self.path, topic_id)?;
@@ -180,13 +183,13 @@ impl Log {
         Ok(())
     }
 
-    /// The configs that the log obeys.
+    /// The log's configuration.
     #[must_use]
     pub fn config(&self) -> &LogConfig {
         &self.config
     }
 
-    /// Changes the configs from now on.
+    /// Replaces the log's configuration.
     pub fn set_config(&mut self, config: LogConfig) {
         self.config = config;
     }
@@ -197,13 +200,13 @@ impl Log {
         self.log_start_offset
     }
 
-    /// The offset that the next record gets.
+    /// The offset of the next record to be appended.
     #[must_use]
     pub fn log_end_offset(&self) -> Offset {
         self.log_end_offset
     }
 
-    /// Everything before this offset survives a power loss: the recovery point.
+    /// The recovery point: all records below this offset survive a power loss.
     #[must_use]
     pub fn synced_end(&self) -> Offset {
         self.synced_end
@@ -220,27 +223,26 @@ impl Log {
         self.segments.keys().copied()
     }
 
-    /// Whether a segment was closed and isn't durable yet. Until it is, recovery has to scan it.
+    /// Whether a rolled segment is not synced yet. Until it is, recovery has to scan it.
     #[must_use]
     pub fn has_closed_unsynced(&self) -> bool {
         self.synced_end < self.active().base_offset
     }
 
-    /// The latest leader epoch that was assigned.
+    /// The latest epoch in the leader epoch cache.
     #[must_use]
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.latest().map(|entry| entry.epoch)
     }
 
-    /// The leader epoch that wrote the record at an offset.
+    /// The leader epoch of the record at `offset`.
     #[must_use]
     pub fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.epochs.epoch_of(offset)
     }
 
-    /// The leader epoch that wrote the last record; `None` where there never was one, or it has no epoch.
-    /// Where all records were deleted their epoch is still known, unless a leader has begun another one since:
-    /// then it's that.
+    /// The leader epoch of the last record; `None` if the log never had a record, or that record
+    /// has no epoch. If all records were deleted, this is the latest epoch in the cache.
     #[must_use]
     pub fn last_epoch(&self) -> Option<LeaderEpoch> {
         if self.was_emptied() {
@@ -249,17 +251,18 @@ impl Log {
         self.epochs.epoch_of(self.log_end_offset.plus(-1))
     }
 
-    /// Whether there were records, and all were deleted.
+    /// Whether the log had records and all of them were deleted.
     fn was_emptied(&self) -> bool {
         self.log_end_offset == self.log_start_offset && self.log_end_offset > Offset(0)
     }
 
-    /// Forgets the epochs of leaders who wrote nothing. The last one of an emptied log stays: it tells whether
-    /// another log that goes on from there is the same one.
+    /// Drops the epochs of leaders that wrote nothing. An emptied log keeps its last epoch, which
+    /// is needed to detect divergence from the leader's log.
     fn forget_epochs_without_records(&mut self) {
         let end = self.log_end_offset;
         self.epochs.truncate_from_end(end.plus(self.was_emptied().into()));
-        // Of two that end there the older one has had the records, and is in the file already.
+        // If two epochs started at the log end offset, the older one wrote the records and is
+        // already checkpointed.
         if self.epochs.start_at(end)
             && let Some(written) = self.epochs_written.as_ref().filter(|known| known.start_at(end))
         {
@@ -267,32 +270,32 @@ impl Log {
         }
     }
 
-    /// Where a leader epoch ends here: the largest epoch up to the requested one, and the offset
-    /// after its last record. `None` when the log can't tell (KIP-101, KIP-279).
+    /// Returns the largest epoch up to `requested` and its end offset (KIP-101, KIP-279). `None` if
+    /// `requested` is negative or later than every cached epoch.
     #[must_use]
     pub fn epoch_end_offset(&self, requested: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         self.epochs.end_offset(requested, self.log_end_offset)
     }
 
-    /// Notes that a leader epoch starts at an offset: a new leader's own, before its first append.
-    /// Batches that are appended bring theirs with them.
+    /// Records the start offset of a new leader's epoch, before its first append. Appends assign
+    /// the epochs of their batches themselves.
     pub fn assign_epoch(&mut self, epoch: LeaderEpoch, start_offset: Offset) {
         self.epochs.assign(epoch, start_offset);
     }
 
     fn active(&self) -> &Segment {
-        self.segments.last_key_value().expect("a log has a segment").1
+        self.segments.last_key_value().expect("a log has at least one segment").1
     }
 
     fn active_mut(&mut self) -> &mut Segment {
-        self.segments.last_entry().expect("a log has a segment").into_mut()
+        self.segments.last_entry().expect("a log has at least one segment").into_mut()
     }
 
     fn first_base_offset(&self) -> Offset {
-        *self.segments.first_key_value().expect("a log has a segment").0
+        *self.segments.first_key_value().expect("a log has at least one segment").0
     }
 
-    /// Where a segment's offsets end: at the next one's base, or with the log.
+    /// A segment's end offset: the next segment's base offset, or the log end offset.
     fn end_of(&self, base_offset: Offset) -> Offset {
         let after = (std::ops::Bound::Excluded(base_offset), std::ops::Bound::Unbounded);
         self.segments.range(after).next().map_or(self.log_end_offset, |(next, _)| *next)
@@ -302,8 +305,8 @@ impl Log {
         self.path.join(file_name(offset, SNAPSHOT))
     }
 
-    /// Writes what is known about producers up to the log's end. It becomes durable with the next
-    /// sync; a torn snapshot is recognised.
+    /// Writes a producer snapshot at the log end offset. It becomes durable with the next sync; its
+    /// CRC detects a torn write.
     fn write_snapshot(&mut self, producers: &[ProducerStateEntry]) -> Result<(), Error> {
         let offset = self.log_end_offset;
         let file = write_snapshot_file(&self.dir, self.snapshot_path(offset), producers)?;
@@ -322,7 +325,7 @@ impl Log {
         self.snapshots.iter().copied().filter(|offset| which(self, *offset)).collect()
     }
 
-    /// Removes the producer snapshots that `which` picks.
+    /// Removes the producer snapshots that match the predicate.
     fn remove_snapshots(&mut self, which: impl Fn(&Self, Offset) -> bool) -> Result<(), Error> {
         for offset in self.snapshots_where(which) {
             self.remove_file(&self.snapshot_path(offset))?;
@@ -331,14 +334,14 @@ impl Log {
         Ok(())
     }
 
-    /// Forgets a producer snapshot whose file is gone.
+    /// Stops tracking a producer snapshot whose file was removed.
     fn forget_snapshot(&mut self, offset: Offset) {
         let path = self.snapshot_path(offset);
         self.snapshots.remove(&offset);
         self.snapshots_unsynced.retain(|file| file.path() != path);
     }
 
-    /// Removes a file, if it is there.
+    /// Removes a file if it exists.
     fn remove_file(&mut self, path: &Path) -> Result<(), Error> {
         let disk = self.dir.disk();
         if self.dir.check(path, disk.exists(path))? {
@@ -349,8 +352,8 @@ impl Log {
         Ok(())
     }
 
-    /// Removes all files of a segment that is no longer in the chain, the log file first: the others
-    /// mean nothing without it, and are removed when the log is opened.
+    /// Removes the files of a segment that has left `segments`. The `.log` file goes first: after a
+    /// crash, opening the log removes indexes that have no `.log` file.
     fn remove_segment_files(&mut self, segment: &Segment) -> Result<(), Error> {
         for path in segment.paths() {
             self.remove_file(&path)?;
@@ -359,7 +362,7 @@ impl Log {
         Ok(())
     }
 
-    /// Makes the names in the partition's directory durable now.
+    /// Syncs the partition directory if its entries have changed.
     fn sync_names(&mut self) -> Result<(), Error> {
         if self.names.synced != self.names.changed {
             self.dir.sync_dir(&self.path)?;

@@ -1,9 +1,8 @@
-//! One of a broker's `log.dirs`: its lock, its checkpoints, its logs' directories, and whether it
-//! still works.
+//! One of a broker's `log.dirs`: its lock, checkpoints, partition directories and offline state.
 //!
-//! A log directory fails as a whole: after a failed sync, or any other fault than a full disk,
-//! nothing is read from it or written to it any more ([`Error::LogDirOffline`]). What the kernel
-//! holds of a file after a failed sync may not be what a restart will find.
+//! A log directory fails as a whole. After a failed sync, or an I/O error other than a lack of
+//! space or file descriptors, it serves no more reads or writes ([`Error::LogDirOffline`]). After a
+//! failed sync, the page cache may differ from what a restart finds on the device.
 
 mod checkpoint;
 
@@ -37,23 +36,23 @@ const LOG_START_OFFSETS: &str = "log-start-offset-checkpoint";
 const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
 
-/// What the name of a directory ends with whose log is being deleted.
+/// The suffix of a partition directory that is being deleted.
 const DELETED: &str = "-delete";
-/// What the name of a directory ends with whose log belongs to no topic of the cluster.
+/// The suffix of a partition directory that belongs to no topic of the cluster.
 const STRAY: &str = "-stray";
-/// The longest name of a directory.
+/// The maximum length of a directory name.
 const NAME_LEN_MAX: usize = 255;
-/// The metadata log of a Kafka controller that shares the directory. Not a topic of ours.
+/// The metadata log of an Apache Kafka controller that shares the directory. It is ignored.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
 
-/// A log directory, open and locked. Shared by the logs in it; locks itself where it must.
+/// An open, locked log directory. It is shared by its logs, and synchronizes internally.
 pub struct LogDir {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     _lock: Box<dyn Lock>,
     meta_properties: Option<MetaProperties>,
     previous_broker_epoch: Option<BrokerEpoch>,
-    /// Whether the clean-shutdown marker is still there. The mutex is for who removes it.
+    /// Whether the clean-shutdown marker exists. The mutex serializes its removal.
     marked_clean: (AtomicBool, Mutex<()>),
     recovery_points: Checkpoint,
     log_start_offsets: Checkpoint,
@@ -64,8 +63,8 @@ pub struct LogDir {
 }
 
 impl LogDir {
-    /// Opens a directory, creating it where it is missing, and locks it against other processes.
-    /// What an interrupted deletion left is removed.
+    /// Opens a log directory, creating it if necessary, and locks it against other processes.
+    /// Removes the leftovers of interrupted deletions.
     ///
     /// # Errors
     /// [`Error::Locked`], [`Error::Malformed`] for `meta.properties`, [`Error::Io`].
@@ -103,12 +102,12 @@ impl LogDir {
             disk,
         };
         if !dir.was_closed_cleanly() {
-            // A checkpoint that the last process replaced may have its name in memory only. Before
-            // recovery acts on what it says, it must be sure to say that for ever. And a log that was just
-            // deleted could come back, without a part of its files.
+            // The previous process's renames may not be durable. Recovery must not act on a
+            // checkpoint that a power loss could revert, and a deleted log must not reappear with
+            // some of its files missing.
             dir.check_sync(path, dir.disk.sync_dir(path))?;
         }
-        // Before it's formatted, what is there may be anybody's.
+        // An unformatted directory may hold unrelated files, so remove nothing from it.
         if dir.meta_properties.is_some() {
             dir.remove_leftovers()?;
         }
@@ -127,31 +126,32 @@ impl LogDir {
         Ok(())
     }
 
-    /// Where the directory is.
+    /// The directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Whom the directory belongs to, as it was when it was opened.
+    /// The content of `meta.properties` when the directory was opened.
     #[must_use]
     pub fn meta_properties(&self) -> Option<&MetaProperties> {
         self.meta_properties.as_ref()
     }
 
-    /// The broker epoch that ended with everything synced; `None` if the last one didn't.
+    /// The broker epoch in the clean-shutdown marker; `None` after an unclean shutdown.
     #[must_use]
     pub fn previous_broker_epoch(&self) -> Option<BrokerEpoch> {
         self.previous_broker_epoch
     }
 
-    /// Checkpoints that were found damaged, and are therefore taken for empty. For the operator.
+    /// The parse errors of damaged checkpoints, for the caller to log. Those checkpoints are
+    /// treated as empty.
     #[must_use]
     pub fn damage(&self) -> &[Error] {
         &self.damage
     }
 
-    /// The partitions whose logs are in this directory, sorted by the names of their directories.
+    /// The partitions that have a log in this directory, sorted by directory name.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -162,7 +162,7 @@ impl LogDir {
         Ok(directories.filter_map(|entry| parse_log_name(&entry.name)).collect())
     }
 
-    /// Whether something is where a partition's log would be.
+    /// Whether the partition's directory exists.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -172,10 +172,11 @@ impl LogDir {
         self.check(&path, self.disk.exists(&path))
     }
 
-    /// Creates the directory of a new log, durably. Segment files come with the first records.
+    /// Creates the directory of a new log, durably. Segment files are created with the first
+    /// append.
     ///
     /// # Errors
-    /// [`Error::Io`]: among others, when there is such a directory; [`Error::LogDirOffline`].
+    /// [`Error::Io`], also if the directory already exists; [`Error::LogDirOffline`].
     pub fn create_log(
         self: &Arc<Self>,
         partition: &TopicPartition,
@@ -188,8 +189,9 @@ impl LogDir {
         Ok(log)
     }
 
-    /// Like [`LogDir::create_log`], for many logs that share one [`LogDir::sync_names`]. Nothing may
-    /// be written to them before that: it could be reported durable, and its directory be lost.
+    /// Like [`LogDir::create_log`], so that many logs can share one [`LogDir::sync_entries`].
+    /// Nothing may be appended before that call: records could be reported durable while their
+    /// directory is not.
     ///
     /// # Errors
     /// As [`LogDir::create_log`].
@@ -205,7 +207,7 @@ impl LogDir {
         if self.has_log(partition)? {
             return Err(Error::Io { path, source: ErrorKind::AlreadyExists.into() });
         }
-        // What is left of an earlier log of the same name must never be taken for this one's.
+        // Remove the checkpoint entries of an earlier log with the same name.
         for checkpoint in self.checkpoints() {
             self.check(checkpoint.path(), checkpoint.forget(&*self.disk, partition))?;
         }
@@ -213,15 +215,15 @@ impl LogDir {
         if let Some(topic_id) = topic_id
             && let Err(error) = self.write_partition_metadata(&path, topic_id)
         {
-            // On a full disk. Half a log would be in the way when there is room again; the error to tell
-            // is the first one.
+            // The disk is probably full. Remove the incomplete directory so that a retry can
+            // succeed, and report the original error.
             let _ = self.disk.remove_dir_all(&path);
             return Err(error);
         }
         Ok(Log::empty(self, partition.clone(), path, topic_id, config, Offset(0), now))
     }
 
-    /// Makes the names of the logs in this directory durable.
+    /// Syncs the log directory, which makes newly created logs durable.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`]. After a failed sync the directory is offline.
@@ -230,14 +232,15 @@ impl LogDir {
         self.check_sync(&self.path, self.disk.sync_dir(&self.path))
     }
 
-    /// Opens a log, and recovers it unless the directory was closed cleanly. Logs are independent
-    /// of each other: open many at once.
+    /// Opens a log, and recovers it unless the directory was shut down cleanly. Logs are
+    /// independent, so many can be opened in parallel.
     ///
-    /// `topic_id` is what [`LogDir::topic_id`] says: whose log it is, one asks before it is changed.
-    /// `replay` gets what producers wrote: the newest snapshot, then the batches since.
+    /// `topic_id` is the result of [`LogDir::topic_id`], which the caller checks before recovery
+    /// modifies the log. `replay` receives the producer state: the newest snapshot, then the later
+    /// batches.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] when bytes that were durable are damaged, [`Error::Malformed`],
+    /// [`Error::Corrupt`] if data below the recovery point is damaged, [`Error::Malformed`],
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn open_log(
         self: &Arc<Self>,
@@ -251,8 +254,8 @@ impl LogDir {
         Log::open(self, partition.clone(), topic_id, config, now, replay)
     }
 
-    /// Takes a log out of use: its directory gets the name of a deleted one, durably. `unique`
-    /// tells it from others of the same partition. Whoever has opened it may not write to it afterwards.
+    /// Renames a log's directory with the `-delete` suffix, durably. `unique` distinguishes it from
+    /// other deleted logs of the partition. The log must not be written afterwards.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -266,8 +269,8 @@ impl LogDir {
         Ok(Removal { dir: Arc::clone(self), path: to })
     }
 
-    /// The id of the topic whose log is in the directory of that partition; `None` for a log of an
-    /// older Kafka.
+    /// The topic id in the partition's `partition.metadata`; `None` for a log written by an older
+    /// Kafka.
     ///
     /// # Errors
     /// [`Error::Malformed`], [`Error::Io`], [`Error::LogDirOffline`].
@@ -278,9 +281,10 @@ impl LogDir {
         bytes.map(|bytes| partition_metadata::parse(&path, &bytes)).transpose()
     }
 
-    /// Sets a log aside that belongs to no topic of the cluster: it was deleted while this broker
-    /// was away, or the directory comes from elsewhere. As in Kafka, nobody uses it any more, and
-    /// nothing of it is removed. Returns where it is now.
+    /// Renames a log's directory with the `-stray` suffix, and returns the new path. A stray log
+    /// belongs to no topic of the cluster: the topic was deleted while this broker was down, or the
+    /// directory was copied from elsewhere. As in Kafka, it is no longer used, and its data is
+    /// kept.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -290,18 +294,18 @@ impl LogDir {
         Ok(to)
     }
 
-    /// Gives a log's directory another name, durably, and forgets its checkpoints.
+    /// Renames a log's directory, durably, and drops its checkpoint entries.
     fn take_away(&self, partition: &TopicPartition, to: &Path) -> Result<(), Error> {
         self.before_write()?;
         let from = self.log_path(partition);
         self.check(&from, self.disk.rename(&from, to))?;
         match self.disk.sync_dir(&self.path) {
-            // A log that is back after a power loss is found to be nobody's, and a new one of its name is made
-            // durable together with this.
+            // Skipping the sync is safe. A log that reappears after a power loss is detected as
+            // stray, and creating a new log with this name syncs this rename too.
             Err(error) if lacks_descriptors(&error) => {}
             synced => self.check_sync(&self.path, synced)?,
         }
-        // Whoever creates a log of that name makes sure that the files do too.
+        // In memory only: `create_log_unsynced` rewrites the files before the name is reused.
         self.checkpoints().iter().for_each(|checkpoint| checkpoint.forget_soon(partition));
         Ok(())
     }
@@ -312,26 +316,25 @@ impl LogDir {
         [recovery_points, log_start_offsets, high_watermarks, cleaner_offsets]
     }
 
-    /// The high watermark that was last written for a partition.
+    /// The partition's latest recorded high watermark, which may not be checkpointed yet.
     #[must_use]
     pub fn high_watermark(&self, partition: &TopicPartition) -> Option<Offset> {
         self.high_watermarks.get(partition)
     }
 
-    /// The high watermark that a partition has at the least when its log is opened anew, whatever happens
-    /// before. Blocks.
+    /// The partition's checkpointed high watermark, which survives any crash. Blocks.
     #[must_use]
     pub fn durable_high_watermark(&self, partition: &TopicPartition) -> Option<Offset> {
         self.high_watermarks.written(partition)
     }
 
-    /// Notes a partition's high watermark, to be written with the next checkpoint of them. It's forgotten
-    /// with the log.
+    /// Records a partition's high watermark for the next checkpoint. Deleting the log drops the
+    /// entry.
     pub fn note_high_watermark(&self, partition: &TopicPartition, offset: Offset) {
         self.high_watermarks.set(partition, offset);
     }
 
-    /// See [`Checkpoint::lower`]: for a log that ends there, or is about to.
+    /// Lowers the checkpointed high watermark to a log's new end offset. See [`Checkpoint::lower`].
     pub(crate) fn lower_high_watermark(
         &self,
         partition: &TopicPartition,
@@ -341,7 +344,7 @@ impl LogDir {
         self.check(checkpoint.path(), checkpoint.lower(&*self.disk, partition, offset))
     }
 
-    /// Writes the high watermarks that were noted, where one has changed.
+    /// Writes the high watermark checkpoint if it has changed.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -351,9 +354,9 @@ impl LogDir {
         self.check(checkpoint.path(), checkpoint.write(&*self.disk))
     }
 
-    /// Writes the recovery points and log start offsets of all logs, and up to where they're clean,
-    /// where that changed. What is above a recovery point is scanned at the next start, so call this
-    /// every now and then.
+    /// Writes the checkpoints of recovery points, log start offsets and cleaner offsets that have
+    /// changed. Call it periodically: recovery scans everything above the checkpointed recovery
+    /// point.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -365,8 +368,8 @@ impl LogDir {
         Ok(())
     }
 
-    /// Marks the directory as closed cleanly. Call it when every log in it has been closed; nothing
-    /// may be written afterwards.
+    /// Writes the checkpoints and the clean-shutdown marker. Call it after closing every log;
+    /// nothing may be written afterwards.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -379,14 +382,14 @@ impl LogDir {
         Ok(())
     }
 
-    /// Whether the mark of a clean stop is there: nothing was written since.
+    /// Whether the clean-shutdown marker exists, which means that nothing was written since.
     #[must_use]
     pub fn is_marked_clean(&self) -> bool {
         self.marked_clean.0.load(Ordering::Acquire)
     }
 
-    /// Takes the mark of a clean stop away, durably, before anything is written. The first change
-    /// does it too, if nobody did it before; but it may be waited for.
+    /// Removes the clean-shutdown marker, durably. The first write would do that too, but would
+    /// then block on the device.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -394,13 +397,13 @@ impl LogDir {
         self.before_write()
     }
 
-    /// Why the directory is offline; `None` while it works.
+    /// The reason why the directory is offline; `None` while it is online.
     #[must_use]
     pub fn failure(&self) -> Option<&str> {
         self.failure.get().map(String::as_str)
     }
 
-    /// How large its file system is.
+    /// The total and free space of the directory's file system.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -416,7 +419,7 @@ impl LogDir {
         &*self.disk
     }
 
-    /// When a file was last written, if the disk keeps that.
+    /// A file's modification time, if the disk tracks it.
     pub(crate) fn modified(&self, path: &Path) -> Result<Option<Timestamp>, Error> {
         self.check(path, self.disk().modified(path))
     }
@@ -437,7 +440,7 @@ impl LogDir {
         self.path.join(partition.to_string())
     }
 
-    /// Whether the logs need no recovery.
+    /// Whether the last shutdown was clean, so that the logs need no recovery.
     pub(crate) fn was_closed_cleanly(&self) -> bool {
         self.previous_broker_epoch.is_some()
     }
@@ -450,14 +453,14 @@ impl LogDir {
         self.recovery_points.set(partition, offset);
     }
 
-    /// Makes sure that a log has a recovery point on disk, if it's 0: recovery then knows that no other
-    /// broker wrote the log.
+    /// Ensures that the checkpoint has a recovery point for the log, even if it is 0. Recovery uses
+    /// the entry to distinguish this broker's logs from copied ones.
     pub(crate) fn mention_recovery_point(&self, partition: &TopicPartition) -> Result<(), Error> {
         let checkpoint = &self.recovery_points;
         self.check(checkpoint.path(), checkpoint.mention(&*self.disk, partition))
     }
 
-    /// See [`Checkpoint::lower`]: for a log that is about to be cut below its recovery point.
+    /// Lowers the recovery point before a truncation below it. See [`Checkpoint::lower`].
     pub(crate) fn lower_recovery_point(
         &self,
         partition: &TopicPartition,
@@ -475,7 +478,7 @@ impl LogDir {
         self.log_start_offsets.set(partition, offset);
     }
 
-    /// See [`Checkpoint::lower`]: for a log that is to start again before its old start.
+    /// Lowers the log start offset before a truncation below it. See [`Checkpoint::lower`].
     pub(crate) fn lower_log_start_offset(
         &self,
         partition: &TopicPartition,
@@ -485,7 +488,7 @@ impl LogDir {
         self.check(checkpoint.path(), checkpoint.lower(&*self.disk, partition, offset))
     }
 
-    /// Up to where a log is clean.
+    /// The end of the log's clean section.
     pub(crate) fn cleaner_offset(&self, partition: &TopicPartition) -> Option<Offset> {
         self.cleaner_offsets.get(partition)
     }
@@ -494,7 +497,8 @@ impl LogDir {
         self.cleaner_offsets.set(partition, offset);
     }
 
-    /// See [`Checkpoint::lower`]: what comes in the place of what is about to be cut off is dirty.
+    /// Lowers the cleaner offset before a truncation, since the records that replace the truncated
+    /// ones are dirty. See [`Checkpoint::lower`].
     pub(crate) fn lower_cleaner_offset(
         &self,
         partition: &TopicPartition,
@@ -514,7 +518,7 @@ impl LogDir {
         self.check(&path, replace_file(&*self.disk, &path, text.as_bytes()))
     }
 
-    /// Whether the directory works.
+    /// Fails if the directory is offline.
     pub(crate) fn online(&self) -> Result<(), Error> {
         match self.failure.get() {
             None => Ok(()),
@@ -524,7 +528,7 @@ impl LogDir {
         }
     }
 
-    /// Must come before every change: the first one ends the state of being closed cleanly.
+    /// Must precede every write. The first call removes the clean-shutdown marker, durably.
     pub(crate) fn before_write(&self) -> Result<(), Error> {
         self.online()?;
         let (marked, removing) = &self.marked_clean;
@@ -543,12 +547,11 @@ impl LogDir {
 
     /// Takes the directory offline.
     pub(crate) fn fail(&self, path: &Path, reason: &dyn fmt::Display) {
-        // The first fault is the one to tell: later ones follow from it.
+        // Keep the first failure: later ones are its consequences.
         self.failure.get_or_init(|| format!("{}: {reason}", path.display()));
     }
 
-    /// Gives a file call's error its path, and takes the directory offline unless the call failed
-    /// for a reason that leaves it as good as before.
+    /// Adds the path to an I/O error, and takes the directory offline unless the error is harmless.
     pub(crate) fn check<T>(&self, path: &Path, result: io::Result<T>) -> Result<T, Error> {
         result.map_err(|source| {
             let harmless = match source.kind() {
@@ -563,15 +566,15 @@ impl LogDir {
         })
     }
 
-    /// Whether the directory isn't there any more: its disk was unmounted, say. What is appended to open
-    /// files would be found nowhere.
+    /// Whether the directory has disappeared, for example because its disk was unmounted. Appends
+    /// to open files would then be lost.
     fn has_vanished(&self) -> bool {
         let meta_properties = self.path.join(meta_properties::FILE_NAME);
         self.meta_properties.is_some() && matches!(self.disk.exists(&meta_properties), Ok(false))
     }
 
-    /// The same for a sync: no failure is harmless, except that the file is gone by now, with the
-    /// log that it belonged to.
+    /// Like [`LogDir::check`], for a sync. Every failure takes the directory offline, except
+    /// `NotFound` for a log that was deleted meanwhile.
     pub(crate) fn check_sync(&self, path: &Path, result: io::Result<()>) -> Result<(), Error> {
         assert_may_wait();
         result.map_err(|source| {
@@ -582,8 +585,8 @@ impl LogDir {
         })
     }
 
-    /// Makes the names in a directory durable, for whoever tries again: where the directory couldn't be opened
-    /// for lack of file descriptors, all is as it was.
+    /// Syncs a directory. If it cannot be opened for lack of file descriptors, the log directory
+    /// stays online and the caller may retry.
     pub(crate) fn sync_dir(&self, path: &Path) -> Result<(), Error> {
         match self.disk.sync_dir(path) {
             Err(source) if lacks_descriptors(&source) => {
@@ -600,7 +603,7 @@ impl fmt::Debug for LogDir {
     }
 }
 
-/// A log that was taken out of use, whose files are still there.
+/// A deleted log whose files have yet to be removed.
 #[derive(Debug)]
 #[must_use = "the files stay until this is run, or the log directory is opened again"]
 pub struct Removal {
@@ -619,8 +622,9 @@ impl Removal {
     }
 }
 
-/// Creates a directory where it is missing, and its parents, durably. Until it's formatted that includes those that are
-/// there: an operator may have made them a moment ago, or a process that died before it synced.
+/// Durably creates a directory and its parents. Until the directory is formatted, existing parents
+/// are synced too: an operator, or a process that crashed before syncing, may have just created
+/// them.
 fn create_dir(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
 
@@ -631,7 +635,7 @@ fn create_dir(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     for parent in path.ancestors().skip(1) {
         let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
         match disk.sync_dir(parent) {
-            // Further up are directories that we may only pass, and file systems that nobody writes to.
+            // An ancestor may be traverse-only, or on a read-only file system.
             Err(error)
                 if matches!(error.kind(), PermissionDenied | ReadOnlyFilesystem | InvalidInput) => {
             }
@@ -641,19 +645,19 @@ fn create_dir(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The partition that a directory's name stands for.
+/// Parses a partition directory name.
 fn parse_log_name(name: &str) -> Option<TopicPartition> {
     let (topic, partition) = name.rsplit_once('-')?;
     let well_formed = !topic.is_empty() && partition.bytes().all(|byte| byte.is_ascii_digit());
     if !well_formed || topic == CLUSTER_METADATA {
         return None;
     }
-    // `orders-00` is somebody's copy.
+    // Reject non-canonical numbers: `orders-00` is a manual copy, not a partition.
     let index: i32 = partition.parse().ok().filter(|index: &i32| index.to_string() == partition)?;
     Some(TopicPartition { topic: TopicName::from(topic), partition: PartitionIndex(index) })
 }
 
-/// Kafka's name for the directory of a log that is out of use.
+/// Kafka's name for the directory of a deleted or stray log.
 fn unique_name(partition: &TopicPartition, unique: Uuid, ending: &str) -> String {
     let hex: String = unique.0.iter().map(|byte| format!("{byte:02x}")).collect();
     let suffix = format!("-{}.{hex}{ending}", partition.partition);

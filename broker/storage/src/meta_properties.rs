@@ -1,6 +1,6 @@
 //! Kafka's `meta.properties`: which cluster and node a directory belongs to (KIP-631, KIP-858).
 //!
-//! `ottla format` writes it; a node that finds another cluster's or node's refuses to start.
+//! `ottla format` writes it. A node refuses to start if the cluster id or node id is not its own.
 
 use std::{collections::BTreeMap, fmt::Write as _, io, path::Path};
 
@@ -12,7 +12,7 @@ use crate::{
     properties,
 };
 
-/// The file's name, in every log directory and in the metadata directory.
+/// The file name in each log directory and in the metadata directory.
 pub(crate) const FILE_NAME: &str = "meta.properties";
 
 /// The content of `meta.properties`, version 1.
@@ -27,7 +27,7 @@ pub struct MetaProperties {
 }
 
 impl MetaProperties {
-    /// Reads the file of a directory; `None` when there is none.
+    /// Reads `meta.properties` in `dir`; `None` if it does not exist.
     ///
     /// # Errors
     /// [`Error::Malformed`], [`Error::Io`].
@@ -38,10 +38,10 @@ impl MetaProperties {
         bytes.map(|bytes| Self::parse(&path, &bytes)).transpose()
     }
 
-    /// Writes the file of a directory, durably and atomically.
+    /// Writes `meta.properties` in `dir`, atomically and durably.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     pub fn write(&self, disk: &dyn Disk, dir: &Path) -> io::Result<()> {
         replace_file(disk, &dir.join(FILE_NAME), self.format().as_bytes())
     }
@@ -49,9 +49,10 @@ impl MetaProperties {
     fn format(&self) -> String {
         let mut text = format!("cluster.id={}\n", properties::escape(&self.cluster_id));
         if let Some(id) = self.directory_id {
-            writeln!(text, "directory.id={id}").expect("a string takes any text");
+            writeln!(text, "directory.id={id}").expect("writing to a String cannot fail");
         }
-        write!(text, "node.id={}\nversion=1\n", self.node_id).expect("a string takes any text");
+        write!(text, "node.id={}\nversion=1\n", self.node_id)
+            .expect("writing to a String cannot fail");
         text
     }
 
@@ -73,12 +74,16 @@ impl MetaProperties {
         let node_id = value("node.id")?;
         let directory_id = match properties.get("directory.id") {
             None => None,
-            Some(id) => Some(id.parse().map_err(|_| malformed(format!("{id:?} is not an id")))?),
+            Some(id) => Some(
+                id.parse().map_err(|_| malformed(format!("{id:?} is not a valid directory.id")))?,
+            ),
         };
         Ok(Self {
             cluster_id: value("cluster.id")?.to_owned(),
             node_id: BrokerId(
-                node_id.parse().map_err(|_| malformed(format!("{node_id:?} is not a node id")))?,
+                node_id
+                    .parse()
+                    .map_err(|_| malformed(format!("{node_id:?} is not a valid node.id")))?,
             ),
             directory_id,
         })
@@ -92,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kafkas_file_is_read() {
+    fn parses_a_file_written_by_kafka() {
         let text = b"#\n#Thu Nov 20 10:00:00 UTC 2025\nnode.id=1\n\
             directory.id=pdX3BCdLSPqRJyXLbHmYhQ\nversion=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\n";
         let meta = MetaProperties::parse(Path::new("f"), text).unwrap();
@@ -102,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn round_trips() {
         for directory_id in [None, Some(Uuid([7; 16]))] {
             let meta =
                 MetaProperties { cluster_id: "c".into(), node_id: BrokerId(3), directory_id };
@@ -112,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn any_text_is_a_cluster_id() {
+    fn cluster_id_may_be_any_string() {
         for id in ["my-cluster", "YQ==", " a b ", "Zürich\\#1\nnode.id=9"] {
             let meta =
                 MetaProperties { cluster_id: id.into(), node_id: BrokerId(3), directory_id: None };
@@ -124,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_version_is_refused() {
+    fn rejects_other_versions_and_missing_keys() {
         for text in ["version=0\nbroker.id=1\n", "node.id=1\n", "version=1\nnode.id=1\n"] {
             assert!(MetaProperties::parse(Path::new("f"), text.as_bytes()).is_err(), "{text:?}");
         }

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! A log directory has four: `recovery-point-offset-checkpoint`, `log-start-offset-checkpoint`,
-//! `replication-offset-checkpoint` (the high watermarks) and `cleaner-offset-checkpoint` (where the
-//! dirty part of a compacted log begins).
+//! `replication-offset-checkpoint` (high watermarks) and `cleaner-offset-checkpoint` (first dirty
+//! offsets).
 
 use std::{collections::BTreeMap, fmt::Write as _, path::Path};
 
@@ -20,16 +20,16 @@ use crate::Error;
 /// The content of one checkpoint file.
 pub(crate) type Offsets = BTreeMap<TopicPartition, Offset>;
 
-/// The file's text.
+/// Formats a checkpoint file.
 pub(crate) fn format(offsets: &Offsets) -> String {
     let mut text = format!("0\n{}\n", offsets.len());
     for (TopicPartition { topic, partition }, offset) in offsets {
-        writeln!(text, "{topic} {partition} {offset}").expect("a string takes any text");
+        writeln!(text, "{topic} {partition} {offset}").expect("writing to a String cannot fail");
     }
     text
 }
 
-/// Reads the file's text.
+/// Parses a checkpoint file.
 pub(crate) fn parse(path: &Path, bytes: &[u8]) -> Result<Offsets, Error> {
     let lines = checkpoint_lines(path, bytes)?;
     let mut offsets = Offsets::new();
@@ -51,13 +51,14 @@ pub(crate) fn parse(path: &Path, bytes: &[u8]) -> Result<Offsets, Error> {
     Ok(offsets)
 }
 
-/// What all of Kafka's checkpoint files have in common: version 0, the number of lines, the lines.
+/// Checks the header common to Kafka's checkpoint files (version 0, entry count), and returns the
+/// entry lines.
 pub(crate) fn checkpoint_lines<'a>(path: &Path, bytes: &'a [u8]) -> Result<Vec<&'a str>, Error> {
     let error = |reason: &str| Error::Malformed { path: path.to_owned(), reason: reason.into() };
-    let text = std::str::from_utf8(bytes).map_err(|_| error("not text"))?;
+    let text = std::str::from_utf8(bytes).map_err(|_| error("not valid UTF-8"))?;
     let mut lines = text.lines();
     if lines.next().map(str::trim) != Some("0") {
-        return Err(error("not a checkpoint of version 0"));
+        return Err(error("the first line is not checkpoint version 0"));
     }
     let count: usize = lines
         .next()
@@ -65,7 +66,7 @@ pub(crate) fn checkpoint_lines<'a>(path: &Path, bytes: &'a [u8]) -> Result<Vec<&
         .ok_or_else(|| error("the second line is not the number of entries"))?;
     let lines: Vec<&str> = lines.collect();
     if lines.len() != count {
-        return Err(error("the number of entries is not what the second line says"));
+        return Err(error("the number of entries differs from the count in the second line"));
     }
     Ok(lines)
 }
@@ -83,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn the_text_is_kafkas() {
+    fn format_matches_kafka() {
         let offsets = Offsets::from([
             (partition("orders", 0), Offset(4711)),
             (partition("a.b_c-d", 12), Offset(0)),
@@ -94,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_cut_or_garbled_is_refused() {
+    fn rejects_truncated_or_malformed_files() {
         for text in ["", "0", "0\n1\n", "1\n0\n", "0\n1\na 0\n", "0\n1\na 0 x\n", "0\n0\na 0 0\n"] {
             assert!(parse(Path::new("f"), text.as_bytes()).is_err(), "{text:?}");
         }

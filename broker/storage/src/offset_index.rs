@@ -1,4 +1,4 @@
-//! Kafka's `.index`: where in a segment a batch is.
+//! Kafka's offset index (`.index`), which maps offsets to positions in a segment.
 //!
 //! An entry of eight bytes holds a batch's last offset, relative to the segment's base offset, and
 //! the position of the batch's first byte; one entry about every `index.interval.bytes`.
@@ -7,15 +7,15 @@ use protocol::Offset;
 
 use crate::sparse_index::{IndexEntry, SparseIndex};
 
-/// The index of one segment.
+/// The offset index of one segment.
 pub(crate) type OffsetIndex = SparseIndex<OffsetEntry>;
 
-/// One batch's place.
+/// The position of one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OffsetEntry {
     /// The batch's last offset.
     pub(crate) offset: Offset,
-    /// Where the batch starts, in bytes.
+    /// The batch's byte position in the `.log` file.
     pub(crate) position: u32,
 }
 
@@ -31,7 +31,9 @@ impl IndexEntry for OffsetEntry {
         let (offset, position) = bytes.split_at(4);
         Self {
             offset: absolute(base_offset, offset),
-            position: u32::from_be_bytes(position.try_into().expect("four bytes")),
+            position: u32::from_be_bytes(
+                position.try_into().expect("the position field is four bytes"),
+            ),
         }
     }
 
@@ -44,18 +46,19 @@ impl IndexEntry for OffsetEntry {
     }
 }
 
-/// Whether an offset is near enough to a segment's base for its indexes.
+/// Whether `offset` fits in the 32-bit relative offsets of a segment's indexes.
 pub(crate) fn is_in_reach(base_offset: Offset, offset: Offset) -> bool {
     i32::try_from(offset.0 - base_offset.0).is_ok()
 }
 
-/// An offset as an index stores it. A segment is rolled before an offset gets too far from its base.
+/// Converts an offset to a relative offset. A segment is rolled before that can overflow.
 pub(crate) fn relative(base_offset: Offset, offset: Offset) -> i32 {
     i32::try_from(offset.0 - base_offset.0).expect("a segment spans at most 2^31 offsets")
 }
 
 pub(crate) fn absolute(base_offset: Offset, bytes: &[u8]) -> Offset {
-    base_offset.plus(i32::from_be_bytes(bytes.try_into().expect("four bytes")).into())
+    base_offset
+        .plus(i32::from_be_bytes(bytes.try_into().expect("a relative offset is four bytes")).into())
 }
 
 #[cfg(test)]
@@ -63,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_are_kafkas() {
+    fn encoding_matches_kafka() {
         let entry = OffsetEntry { offset: Offset(1_000_007), position: 4200 };
         let mut bytes = Vec::new();
         entry.encode(Offset(1_000_000), &mut bytes);

@@ -1,7 +1,7 @@
 //! Kafka's `partition.metadata`: which topic a partition's directory belongs to (KIP-516).
 //!
-//! A topic that was deleted and created again has the same name and another id; this file tells
-//! an old directory from a new one.
+//! A topic that was deleted and recreated has the same name and a new id. The id in this file
+//! distinguishes the old topic's directory from the new one's.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use protocol::TopicId;
 
 use crate::Error;
 
-/// The file's name, in the directory of the partition.
+/// The file name in the partition directory.
 pub(crate) const FILE_NAME: &str = "partition.metadata";
 
 pub(crate) fn format(topic_id: TopicId) -> String {
@@ -19,7 +19,7 @@ pub(crate) fn format(topic_id: TopicId) -> String {
 pub(crate) fn parse(path: &Path, bytes: &[u8]) -> Result<TopicId, Error> {
     let malformed =
         |reason: &str| Error::Malformed { path: path.to_owned(), reason: reason.into() };
-    let text = std::str::from_utf8(bytes).map_err(|_| malformed("not text"))?;
+    let text = std::str::from_utf8(bytes).map_err(|_| malformed("not valid UTF-8"))?;
     let mut lines = text.lines();
     let mut value = |key| {
         lines
@@ -33,7 +33,7 @@ pub(crate) fn parse(path: &Path, bytes: &[u8]) -> Result<TopicId, Error> {
     }
     value("topic_id")
         .and_then(|id| id.parse().ok())
-        .ok_or_else(|| malformed("the second line is not `topic_id: ` and an id"))
+        .ok_or_else(|| malformed("the second line is not `topic_id: <id>`"))
 }
 
 #[cfg(test)]
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_text_is_kafkas() {
+    fn format_matches_kafka() {
         let text = format(Uuid([0; 16]));
         assert_eq!(text, "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAA");
         let id = Uuid([0xa5; 16]);

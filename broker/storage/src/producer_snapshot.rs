@@ -1,7 +1,8 @@
-//! What a log knew about its idempotent producers at some offset: Kafka's `.snapshot` files.
+//! Producer state snapshots, in the format of Kafka's `.snapshot` files.
 //!
-//! The file's name is the offset up to which the log has been taken in. A snapshot only shortens
-//! start-up: the batches say the same. One that fails its checksum is ignored.
+//! The file name is the offset that the snapshot covers the log up to. A snapshot speeds up
+//! startup, since the same state can be rebuilt from the batches. One that fails its CRC is
+//! ignored.
 //!
 //! ```text
 //! version i16 = 1, CRC-32C u32 of what follows, count i32, entries of 46 bytes each
@@ -17,9 +18,9 @@ const COUNT_AT: usize = 6;
 const ENTRIES_AT: usize = 10;
 const ENTRY_SIZE: usize = 46;
 
-/// The file's bytes.
+/// Encodes a snapshot file.
 pub(crate) fn encode(entries: &[ProducerStateEntry]) -> Vec<u8> {
-    let count = i32::try_from(entries.len()).expect("producers are expired before 2^31 of them");
+    let count = i32::try_from(entries.len()).expect("the number of producers fits in an i32");
     let mut out = Vec::with_capacity(ENTRIES_AT + entries.len() * ENTRY_SIZE);
     out.extend_from_slice(&VERSION.to_be_bytes());
     out.extend_from_slice(&[0; 4]);
@@ -40,7 +41,7 @@ pub(crate) fn encode(entries: &[ProducerStateEntry]) -> Vec<u8> {
     out
 }
 
-/// Reads the file's bytes; `None` for anything but a whole, unharmed snapshot.
+/// Decodes a snapshot file; `None` if it is truncated, corrupt or of another version.
 pub(crate) fn decode(bytes: &[u8]) -> Option<Vec<ProducerStateEntry>> {
     let header = bytes.get(..ENTRIES_AT)?;
     let version = i16::from_be_bytes(array(header, 0));
@@ -92,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_are_kafkas() {
+    fn encoding_matches_kafka() {
         let bytes = encode(&[entry(1, None)]);
         let expected: [&[u8]; 10] = [
             &[0, 0, 0, 1],             // One entry.
@@ -112,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_and_a_flipped_bit_is_not() {
+    fn round_trips_and_rejects_corruption() {
         let entries = [entry(1, None), entry(9, Some(100))];
         let bytes = encode(&entries);
         assert_eq!(decode(&bytes).unwrap(), entries);
@@ -123,7 +124,7 @@ mod tests {
             assert_eq!(decode(&bytes), None, "bit {bit}");
         }
         for len in 0..bytes.len() {
-            assert_eq!(decode(&bytes[..len]), None, "cut to {len}");
+            assert_eq!(decode(&bytes[..len]), None, "truncated to {len} bytes");
         }
     }
 }

@@ -1,34 +1,34 @@
 //! Java's properties format, in which `server.properties` and `meta.properties` are written.
 //!
-//! Comments, three separators, escapes and continued lines, as `java.util.Properties` reads them.
-//! Unlike Java, it ignores characters that an editor adds unseen: byte order marks and trailing
-//! blanks. It knows no keys and reads no file.
+//! The parser handles comments, the three separators, escapes and line continuations as
+//! `java.util.Properties` does. Unlike Java, it ignores invisible characters that editors add: byte
+//! order marks and trailing whitespace. It does no I/O and does not interpret keys.
 
 mod encoding;
 
 pub use encoding::decode;
 
-/// One `key=value`, and the line that it begins on, counted from one.
+/// One `key=value` entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Property {
-    /// The line.
+    /// The line on which the entry starts, counted from 1.
     pub line: usize,
-    /// The key, without escapes.
+    /// The unescaped key.
     pub key: String,
-    /// The value, without escapes.
+    /// The unescaped value.
     pub value: String,
 }
 
-/// A `\u` that four hexadecimal digits don't follow.
+/// A `\u` escape that is not followed by four hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BadEscape {
-    /// The line on which its property begins.
+    /// The line on which the property starts.
     pub line: usize,
 }
 
-/// All properties of a text in their order. A key that comes twice is there twice.
+/// Parses all properties, in order. Duplicate keys are preserved.
 ///
 /// # Errors
 /// The first malformed escape.
@@ -39,7 +39,7 @@ pub fn parse(text: &str) -> Result<Vec<Property>, BadEscape> {
         .collect()
 }
 
-/// Writes a value so that this parser and Java's read it back unchanged.
+/// Escapes a value so that this parser and Java's read it back unchanged.
 pub(crate) fn escape(text: &str) -> String {
     let escape_unit = |unit: u16| match u8::try_from(unit) {
         Ok(byte) if byte.is_ascii_graphic() && !br"\=:#!".contains(&byte) => {
@@ -55,7 +55,7 @@ fn is_blank(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\x0c' | '\u{a0}' | '\u{feff}' | '\x1a')
 }
 
-/// Lines as the format counts them: without comments and blank ones, continued ones joined.
+/// Splits the text into logical lines: drops comments and blank lines, and joins continuations.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let indent = |line: &str| line.chars().take_while(|c| matches!(c, ' ' | '\t')).count();
@@ -74,8 +74,9 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
                 break;
             }
             joined.pop();
-            // To Java, a backslash and a blank are an escaped blank. They are taken for a continued
-            // line with a stray blank only behind a comma, or before a line that is indented more.
+            // Java reads a trailing backslash and space as an escaped space. Treat it as a
+            // continuation with stray whitespace only after a comma, or if the next line is
+            // indented further.
             let is_continued = line.ends_with('\\')
                 || joined.trim_end().ends_with(',')
                 || natural.peek().is_some_and(|(next, _)| indent(next) > indent(first));
@@ -91,7 +92,8 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
     lines
 }
 
-/// Splits a line at its first bare separator and takes the escapes out. `None` = a bad escape.
+/// Splits a line at its first unescaped separator, and unescapes both parts. `None` for a malformed
+/// escape.
 fn property(line: usize, content: &str) -> Option<Property> {
     let mut escaped = false;
     let end = content.find(|c: char| {
@@ -106,8 +108,8 @@ fn property(line: usize, content: &str) -> Option<Property> {
     Some(Property { line, key: unescape(key)?, value: unescape(value)? })
 }
 
-/// Takes the backslashes out. Code points beyond 16 bits are written as two `\u` escapes, so the
-/// text is put together in 16-bit units.
+/// Resolves backslash escapes. The text is assembled as UTF-16, because a supplementary code point
+/// is written as two `\u` escapes.
 fn unescape(text: &str) -> Option<String> {
     let mut units = Vec::with_capacity(text.len());
     let mut chars = text.chars();
@@ -154,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn every_separator_splits_once() {
+    fn splits_at_the_first_separator() {
         for text in ["k=v", "k:v", "k v", "k = v", "k\t:\tv", "  k=v", "k   v", "\x0ck\x0cv"] {
             assert_eq!(pair(text), ("k".into(), "v".into()), "{text:?}");
         }
@@ -166,23 +168,23 @@ mod tests {
     }
 
     #[test]
-    fn comments_and_blank_lines_are_nothing() {
+    fn skips_comments_and_blank_lines() {
         assert!(pairs("# one\n  ! two\n\n   \n#ends with \\\n").is_empty());
         assert_eq!(pairs("a=1 # no comment"), [("a".into(), "1 # no comment".into())]);
     }
 
     #[test]
-    fn a_backslash_at_the_end_continues_the_line() {
+    fn trailing_backslash_continues_the_line() {
         assert_eq!(pair("dirs=/a,\\\n    /b,\\\r\n\t/c").1, "/a,/b,/c");
         assert_eq!(pair("k=even\\\\\n").1, "even\\");
         assert_eq!(pair("k=odd\\\\\\\nnext").1, "odd\\next");
-        // A comment sign within a continued line is text.
+        // In a continuation line, `#` does not start a comment.
         assert_eq!(pair("k=a\\\n#b").1, "a#b");
         assert_eq!(pair("k=end\\").1, "end");
     }
 
     #[test]
-    fn escapes_are_taken_out() {
+    fn resolves_escapes() {
         assert_eq!(pair(r"a\=b\:c\ d=e"), ("a=b:c d".into(), "e".into()));
         assert_eq!(pair(r"k=\t\n\r\f\z\#").1, "\t\n\r\x0cz#");
         assert_eq!(pair(r"k=\u0041\u00e4").1, "Aä");
@@ -191,20 +193,20 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_escape_names_its_line() {
+    fn bad_escape_reports_its_line() {
         for text in ["a=1\nb=\\u12", "a=1\nb=\\u12g4", "a=1\nb=\\uD83D", "#\nb=\\u+123"] {
             assert_eq!(parse(text), Err(BadEscape { line: 2 }), "{text:?}");
         }
     }
 
     #[test]
-    fn a_property_knows_the_line_that_it_begins_on() {
+    fn property_reports_its_first_line() {
         let lines: Vec<_> = parse("a=1\n\n# c\nb=\\\n2\nc=3").unwrap();
         assert_eq!(lines.iter().map(|p| p.line).collect::<Vec<_>>(), [1, 4, 6]);
     }
 
     #[test]
-    fn an_escaped_blank_does_not_swallow_the_next_property() {
+    fn escaped_space_does_not_continue_the_line() {
         let expected = [("a".into(), "x ".into()), ("b".into(), "2".into())];
         assert_eq!(pairs("a=x\\ \nb=2"), expected);
         assert_eq!(pair("a=x,\\ \ny").1, "x,y");
@@ -213,7 +215,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_reads_back(
+        fn escaped_properties_round_trip(
             entries in prop::collection::vec(("[^\\x00]{1,12}", any::<String>()), 0..8),
         ) {
             let text: String =
@@ -222,12 +224,12 @@ mod tests {
         }
 
         #[test]
-        fn no_text_makes_it_panic(text in any::<String>()) {
+        fn arbitrary_text_never_panics(text in any::<String>()) {
             let _ = parse(&text);
         }
 
         #[test]
-        fn no_text_of_its_own_alphabet_makes_it_panic(text in "[\\\\u0dD8=: #!a\n\r\t]{0,40}") {
+        fn syntax_heavy_text_never_panics(text in "[\\\\u0dD8=: #!a\n\r\t]{0,40}") {
             let _ = parse(&text);
         }
     }

@@ -1,7 +1,7 @@
-//! Buffers for reads from segments. The large ones are used again: a new one would have to be zeroed for every
-//! read, which costs as much as a copy.
+//! Buffers for segment reads. Large buffers are pooled, because zeroing a new one for each read
+//! costs as much as a copy.
 //!
-//! What an old one holds is never shown: whoever reads into it shows what was read.
+//! A reused buffer holds stale data, so callers expose only the range that they have read into.
 
 use std::{
     mem::take,
@@ -11,20 +11,20 @@ use std::{
 
 use bytes::Bytes;
 
-/// The sizes that are worth it: smaller ones are cheap, larger ones rare.
+/// The buffer sizes to pool. Smaller buffers are cheap to allocate, and larger ones are rare.
 const KEPT_SIZES: Range<usize> = 256 << 10..4 << 20;
 
-/// How many wait to be used again.
+/// The maximum number of idle buffers in the pool.
 const KEPT_MAX: usize = 4;
 
 static SHELF: Shelf = Shelf(Mutex::new(Vec::new()));
 
-/// Where buffers wait.
+/// A pool of idle buffers, oldest first.
 #[derive(Debug)]
 struct Shelf(Mutex<Vec<Vec<u8>>>);
 
 impl Shelf {
-    /// One that isn't much larger: nobody is to hold memory that isn't counted.
+    /// Takes a buffer at most 25% larger than `size`, since memory limits do not count the excess.
     fn take(&self, size: usize) -> Option<Vec<u8>> {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let fits = |buffer: &Vec<u8>| (size..=size + size / 4).contains(&buffer.len());
@@ -35,14 +35,14 @@ impl Shelf {
     fn put(&self, buffer: Vec<u8>) {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if kept.len() == KEPT_MAX {
-            // The oldest: nobody has asked for its size for the longest time.
+            // Evict the buffer that has been idle longest.
             kept.remove(0);
         }
         kept.push(buffer);
     }
 }
 
-/// A buffer, given back when nobody looks at it any more.
+/// A buffer that returns to the pool when its last reference is dropped.
 #[derive(Debug)]
 pub(crate) struct ReadBuffer {
     bytes: Vec<u8>,
@@ -54,7 +54,7 @@ impl ReadBuffer {
         Self { bytes: Vec::new(), shelf: &SHELF }
     }
 
-    /// One of at least that size.
+    /// Returns a buffer of at least `size` bytes.
     pub(crate) fn of(size: usize) -> Self {
         Self::from(&SHELF, size)
     }
@@ -64,7 +64,7 @@ impl ReadBuffer {
         Self { bytes: kept.unwrap_or_else(|| vec![0; size]), shelf }
     }
 
-    /// A part of it, to keep.
+    /// Converts a range of the buffer to `Bytes`, without copying.
     pub(crate) fn into_bytes(mut self, part: Range<usize>) -> Bytes {
         let bytes = match self.is_kept() {
             true => Bytes::from_owner(self),
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_buffer_is_used_again_once_nobody_looks_at_it() {
+    fn large_buffer_is_reused_after_its_last_reference_is_dropped() {
         static OWN: Shelf = Shelf(Mutex::new(Vec::new()));
         let size = KEPT_SIZES.start;
         let mut buffer = ReadBuffer::from(&OWN, size);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_buffer_is_a_new_one() {
+    fn small_buffer_is_not_pooled() {
         static OWN: Shelf = Shelf(Mutex::new(Vec::new()));
         drop(ReadBuffer::from(&OWN, KEPT_SIZES.start - 1));
         assert!(OWN.0.lock().unwrap().is_empty());

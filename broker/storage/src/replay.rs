@@ -1,17 +1,18 @@
-//! What opening a log tells about its producers.
+//! The callback through which a log replays its producer state.
 
 use protocol::{ProducerStateEntry, records::BatchHeader};
 
-/// Rebuilds the state of producers while a log is opened: at most one snapshot, then the headers of
-/// all batches since, in order.
+/// Rebuilds producer state while a log is opened. It receives at most one snapshot, then the
+/// headers of all later batches, in order.
 pub trait Replay {
-    /// The state up to some offset.
+    /// Loads the entries of a producer snapshot.
     fn snapshot(&mut self, entries: Vec<ProducerStateEntry>);
-    /// A batch behind it. Control batches and batches without a producer are among them.
+    /// Applies a batch after the snapshot. Control batches and batches without a producer id are
+    /// included.
     fn batch(&mut self, header: &BatchHeader);
 }
 
-/// For those who don't care.
+/// Ignores the producer state.
 impl Replay for () {
     fn snapshot(&mut self, _: Vec<ProducerStateEntry>) {}
     fn batch(&mut self, _: &BatchHeader) {}

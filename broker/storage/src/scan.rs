@@ -1,4 +1,4 @@
-//! A walk over the batches of a segment file, from header to header.
+//! A sequential scan over the batch headers of a segment file.
 
 use std::sync::Arc;
 
@@ -12,23 +12,23 @@ use crate::{
     segment_file::{SegmentFile, Touch},
 };
 
-/// Bytes read at once. Small batches share a read; of large ones only the start is wanted.
+/// The default read size. One read covers many small batches, or the start of a large one.
 const READ_BYTES: usize = 64 * 1024;
 
-/// One step of the walk.
+/// The result of one [`Scan::next`].
 #[derive(Debug)]
 pub(crate) enum Step {
-    /// A header, and where its batch starts. Only the header has been looked at.
+    /// A batch's position and header. The rest of the batch is not validated.
     Batch(u64, BatchHeader),
-    /// The end, exactly behind a batch.
+    /// The scan reached its limit at a batch boundary.
     End,
-    /// No batch starts here, or not a whole one.
+    /// The header is invalid, or the batch is incomplete.
     Broken(BatchError),
-    /// Memory doesn't hold what comes next, and the disk may not be touched.
+    /// The data is not in the page cache, and the scan may not block.
     Blocked,
 }
 
-/// The walk.
+/// A buffered cursor over a segment file.
 #[derive(Debug)]
 pub(crate) struct Scan {
     file: Arc<SegmentFile>,
@@ -36,15 +36,15 @@ pub(crate) struct Scan {
     position: u64,
     limit: u64,
     read_bytes: usize,
-    /// Its start holds what was read last; the rest is left from larger reads.
+    /// The first `buffered` bytes hold the last read; the rest is stale.
     buffer: ReadBuffer,
     buffered: usize,
-    /// Where in the file the buffer starts.
+    /// The file position of the buffer's first byte.
     buffered_at: u64,
 }
 
 impl Scan {
-    /// Starts at `position`, where a batch must start, and ends at `limit`.
+    /// Scans from `position`, which must be a batch boundary, up to `limit`.
     pub(crate) fn new(file: &Arc<SegmentFile>, position: u64, limit: u64) -> Self {
         Self {
             file: Arc::clone(file),
@@ -58,12 +58,12 @@ impl Scan {
         }
     }
 
-    /// The same walk, by reads of another size and maybe of memory only.
+    /// Sets the read mode and the read size.
     pub(crate) fn reading(self, touch: Touch, read_bytes: usize) -> Self {
         Self { touch, read_bytes, ..self }
     }
 
-    /// Where the next step looks.
+    /// The position of the next batch.
     pub(crate) fn position(&self) -> u64 {
         self.position
     }
@@ -90,7 +90,7 @@ impl Scan {
         Ok(Step::Batch(position, header))
     }
 
-    /// What the next step will find.
+    /// Returns the next step without advancing.
     pub(crate) fn peek(&mut self) -> Result<Step, Error> {
         let position = self.position;
         let step = self.next();
@@ -98,8 +98,7 @@ impl Scan {
         step
     }
 
-    /// The bytes of a batch that a step found, checked to be what was written. `None` when memory
-    /// doesn't hold them.
+    /// Reads a batch and verifies its CRC. `None` if the read would block.
     pub(crate) fn validated(
         &mut self,
         position: u64,
@@ -109,23 +108,24 @@ impl Scan {
         Ok(Some(records::validate(&bytes).map(|_| bytes)))
     }
 
-    /// Checks a batch that a step found, without keeping its bytes.
+    /// Verifies a batch's CRC, without returning its bytes.
     pub(crate) fn validate(
         &mut self,
         position: u64,
         header: &BatchHeader,
     ) -> Result<Result<(), BatchError>, Error> {
         let bytes = self.read(position, header.size_in_bytes())?;
-        let bytes = bytes.expect("a walk that may touch the disk never blocks");
+        let bytes = bytes.expect("a blocking scan always completes");
         Ok(records::validate(bytes).map(|_| ()))
     }
 
-    /// Up to `len` bytes, to keep; fewer only at the end. Takes over the walk's buffer where that
-    /// holds them. `None` when memory doesn't hold all of them.
+    /// Returns `len` bytes, fewer only at the limit, by taking over the scan's buffer. `None` if
+    /// the read would block.
     pub(crate) fn bytes(&mut self, position: u64, len: usize) -> Result<Option<Bytes>, Error> {
         let len = self.left(position).min(len);
         let Some(found) = self.read(position, len)?.map(<[u8]>::len) else { return Ok(None) };
-        let start = usize::try_from(position - self.buffered_at).expect("it is in the buffer");
+        let start = usize::try_from(position - self.buffered_at)
+            .expect("the position is within the buffer");
         self.buffered = 0;
         let buffer = std::mem::replace(&mut self.buffer, ReadBuffer::empty());
         Ok(Some(buffer.into_bytes(start..start + found)))
@@ -135,7 +135,8 @@ impl Scan {
         usize::try_from(self.limit - position).unwrap_or(usize::MAX)
     }
 
-    /// Up to `len` bytes; fewer only at the end.
+    /// Borrows `len` bytes from the buffer, fewer only at the limit. `None` if the read would
+    /// block.
     fn read(&mut self, position: u64, len: usize) -> Result<Option<&[u8]>, Error> {
         let len = self.left(position).min(len);
         let is_buffered = position >= self.buffered_at
@@ -143,7 +144,7 @@ impl Scan {
         if !is_buffered {
             let wanted = self.left(position).min(len.max(self.read_bytes));
             if self.buffer.len() < wanted {
-                // Another one: nothing of the old one is wanted.
+                // Replace the buffer instead of growing it: its content is not needed.
                 self.buffer = ReadBuffer::of(wanted);
             }
             self.buffered_at = position;
@@ -154,7 +155,8 @@ impl Scan {
                 return Ok(None);
             }
         }
-        let start = usize::try_from(position - self.buffered_at).expect("it is in the buffer");
+        let start = usize::try_from(position - self.buffered_at)
+            .expect("the position is within the buffer");
         let end = (start + len).min(self.buffered);
         Ok(Some(&self.buffer[start..end]))
     }

@@ -1,7 +1,7 @@
 //! One segment of a log: a `.log` file and its indexes, all named by the segment's base offset.
 //!
-//! Only the last segment of a log, the active one, is appended to. The others are closed: their
-//! files are opened when somebody reads them.
+//! Only the last segment of a log, the active one, is appended to. The others are closed, and their
+//! files are opened on demand.
 
 use std::{
     path::{Path, PathBuf},
@@ -25,15 +25,15 @@ pub(crate) const LOG: &str = "log";
 pub(crate) const INDEX: &str = "index";
 pub(crate) const TIME_INDEX: &str = "timeindex";
 pub(crate) const SNAPSHOT: &str = "snapshot";
-/// What follows the extension while a compacted segment is written.
+/// The suffix of a segment's files while the cleaner writes them.
 pub(crate) const CLEANED: &str = ".cleaned";
 
-/// The name of a segment's file: its base offset with twenty digits, and what it holds.
+/// A segment file's name: the base offset padded to twenty digits, and the extension.
 pub(crate) fn file_name(base_offset: Offset, extension: &str) -> String {
     format!("{:020}.{extension}", base_offset.0)
 }
 
-/// What a file name of [`file_name`]'s form says.
+/// Parses a [`file_name`] into its base offset and extension.
 pub(crate) fn parse_file_name(name: &str) -> Option<(Offset, &str)> {
     let (digits, extension) = name.split_once('.')?;
     let well_formed = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -49,16 +49,16 @@ pub(crate) struct Segment {
     pub(crate) time_index: TimeIndex,
     /// The size of the log file, in bytes.
     pub(crate) size: u64,
-    /// How many of them are durable; `None` where even the file's length may not be.
+    /// The number of durable bytes; `None` if even the file's length may not be durable.
     pub(crate) synced_size: Option<u64>,
-    /// Whether the index files hold all entries, durably. They are only made to when the segment is
-    /// closed, or the log.
+    /// Whether the index files are complete and synced. That happens only after a roll, or when the
+    /// log is closed.
     pub(crate) indexes_synced: bool,
-    /// The largest timestamp, once known. A timestamp of -1: no record has one.
+    /// The largest timestamp, once loaded; -1 if no record has a timestamp.
     max_timestamp: OnceLock<TimeEntry>,
-    /// The first batch's largest timestamp: what `segment.ms` counts from.
+    /// The first batch's largest timestamp, from which `segment.ms` counts.
     rolling_timestamp: Option<Timestamp>,
-    /// The age of a segment whose records have no timestamp, once known.
+    /// The retention timestamp of a segment whose records have no timestamp, once loaded.
     fallback_timestamp: OnceLock<Timestamp>,
     /// Whether the log and index files are open for writing, so that an append creates none.
     pub(crate) has_files: bool,
@@ -68,12 +68,12 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    /// A segment to append to; its files are created when there is something to write.
+    /// A new active segment. Its files are created on first use.
     pub(crate) fn new(dir: &Arc<LogDir>, path: &Path, base: Offset, created: Timestamp) -> Self {
         Self::named(dir, path, base, created, "")
     }
 
-    /// A segment that isn't in the log yet, under names of its own.
+    /// A segment for the cleaner to write, whose files have the `.cleaned` suffix.
     pub(crate) fn cleaned(dir: &Arc<LogDir>, path: &Path, base: Offset) -> Self {
         Self::named(dir, path, base, Timestamp::default(), CLEANED)
     }
@@ -125,7 +125,7 @@ impl Segment {
         }
     }
 
-    /// Makes a closed segment the active one. Its indexes are as good as they were.
+    /// Makes a closed segment the active one. Its indexes are reused without validation.
     pub(crate) fn activate(&mut self) -> Result<(), Error> {
         self.log = self.log.reopened(Mode::Write);
         let offset_index = self.offset_index.file().reopened(Mode::Write);
@@ -144,8 +144,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Creates the missing files of the active segment. The log file comes last: recovery takes it
-    /// for a segment, whereas it removes indexes that have no log file.
+    /// Creates the missing files of the active segment. The `.log` file comes last: recovery treats
+    /// it as a segment, whereas it removes indexes that have no `.log` file.
     pub(crate) fn create_files(&mut self) -> Result<(), Error> {
         for file in [self.offset_index.file(), self.time_index.file(), &self.log] {
             file.open()?;
@@ -159,16 +159,16 @@ impl Segment {
         assert_eq!(
             (self.base_offset, self.size),
             (clone.base_offset, clone.size),
-            "nothing is appended or truncated during a roll"
+            "the segment must not change during a roll"
         );
         self.offset_index = clone.offset_index;
         self.time_index = clone.time_index;
         self.has_files = clone.has_files;
     }
 
-    /// Takes up a segment of which only what is below the recovery point is known to be durable.
-    /// Returns a walk over the batches that are not in the indexes yet: all that are not durable,
-    /// and those before them that an index might have lost.
+    /// Prepares a segment for recovery, keeping only the index entries below the recovery point.
+    /// Returns a scan over the batches to reindex: those above the recovery point, and earlier ones
+    /// whose entries may have been lost.
     pub(crate) fn salvage(
         &mut self,
         recovery_point: Offset,
@@ -184,7 +184,7 @@ impl Segment {
         let index = self.time_index.file().reopened(Mode::Write);
         self.time_index = TimeIndex::salvage(index, base, |entry| durable(entry.offset))?;
 
-        // The time index is complete up to its last entry, as far as anybody knows.
+        // The time index can be assumed complete only up to its last entry.
         let known = self.time_index.last().map(|entry| entry.offset);
         let entry = match self.offset_index.last().zip(known) {
             None => None,
@@ -193,7 +193,7 @@ impl Segment {
             }
         };
         let position = Self::checked_position(&self.log, self.size, entry)?;
-        // The walk starts with the entry's batch and enters it again.
+        // The scan starts at the entry's batch and indexes it again.
         let indexed = entry.filter(|_| position > 0).map_or(base, |entry| entry.offset);
         self.offset_index.truncate_to(indexed)?;
         self.time_index.truncate_to(indexed)?;
@@ -214,7 +214,7 @@ impl Segment {
         Self::first_timestamp_in(&self.log, self.size)
     }
 
-    /// The same, of a segment that was seen before.
+    /// Like [`Segment::first_timestamp`], given only the `.log` file and its size.
     pub(crate) fn first_timestamp_in(
         log: &Arc<SegmentFile>,
         size: u64,
@@ -225,7 +225,7 @@ impl Segment {
         })
     }
 
-    /// Whether batches must go into a new segment: Kafka's rules.
+    /// Whether the batches must go into a new segment, by Kafka's roll conditions.
     pub(crate) fn must_roll(
         &self,
         len: usize,
@@ -233,7 +233,7 @@ impl Segment {
         config: &LogConfig,
         now: Timestamp,
     ) -> bool {
-        let last = headers.last().expect("an append has a batch").last_offset();
+        let last = headers.last().expect("an append has at least one batch").last_offset();
         if !is_in_reach(self.base_offset, last) {
             return true;
         }
@@ -251,21 +251,22 @@ impl Segment {
     }
 
     fn is_index_full(&self, config: &LogConfig) -> bool {
-        // Kafka keeps room for the entry that the time index gets when the segment is closed.
+        // As in Kafka, reserve one time index entry for when the segment is closed.
         let max = u64::from(config.segment_index_bytes);
         let entry = TimeEntry::SIZE as u64;
         self.offset_index.size_in_bytes() + OffsetEntry::SIZE as u64 > max
             || self.time_index.size_in_bytes() + 2 * entry > max
     }
 
-    /// Appends batches. After an error the segment is what it was before.
+    /// Appends batches. After an error the segment's records are unchanged.
     pub(crate) fn append(
         &mut self,
         bytes: &[u8],
         headers: &[BatchHeader],
         index_interval_bytes: u32,
     ) -> Result<(), Error> {
-        // What was written of it and cut off again might come back after a power loss.
+        // A failed write is undone by a truncation, which a power loss could revert until the next
+        // sync.
         self.log.append(bytes, self.size).inspect_err(|_| self.synced_size = None)?;
         let mut position = self.size;
         self.size += bytes.len() as u64;
@@ -281,7 +282,7 @@ impl Segment {
         self.fallback_timestamp = OnceLock::from(self.rolling_timestamp.unwrap_or(now));
     }
 
-    /// Takes a batch that is in the file into the indexes.
+    /// Updates the indexes and the largest timestamp for a batch that is already in the file.
     pub(crate) fn note(
         &mut self,
         position: u64,
@@ -292,7 +293,8 @@ impl Segment {
         if position == 0 {
             self.rolling_timestamp = timestamp(header.max_timestamp);
         }
-        let mut max = *self.max_timestamp.get().expect("an open segment knows its timestamps");
+        let mut max =
+            *self.max_timestamp.get().expect("a writable segment has its max timestamp loaded");
         if latest_record(header) > max.timestamp {
             max = TimeEntry { timestamp: header.max_timestamp, offset: header.last_offset() };
             self.max_timestamp = OnceLock::from(max);
@@ -315,14 +317,14 @@ impl Segment {
         Ok(())
     }
 
-    /// Writes the indexes as a whole: the segment is to be closed, or the log.
+    /// Completes the index files, before a roll or when the log is closed.
     pub(crate) fn finish_indexes(&mut self) -> Result<(), Error> {
         self.append_time_entry(self.max_timestamp()?)?;
         self.offset_index.flush()?;
         self.time_index.flush()
     }
 
-    /// Makes durable what [`Segment::finish_indexes`] wrote.
+    /// Syncs the files that [`Segment::finish_indexes`] wrote.
     pub(crate) fn sync_indexes(&mut self) -> Result<(), Error> {
         for file in self.written_indexes() {
             file.sync()?;
@@ -336,18 +338,17 @@ impl Segment {
         [self.offset_index.written_file(), self.time_index.written_file()].into_iter().flatten()
     }
 
-    /// Whether the log file is durable as it is.
+    /// Whether the whole `.log` file is durable.
     pub(crate) fn is_synced(&self) -> bool {
         self.synced_size == Some(self.size)
     }
 
-    /// Closes the files of a segment that is closed and durable, if nobody read them since the last
-    /// call.
+    /// Closes the files of a closed, durable segment that were not read since the last call.
     pub(crate) fn close_idle_files(&mut self) {
         if !self.is_synced() || !self.indexes_synced {
             return;
         }
-        // Who asks for a time reads the index alone.
+        // Check each file separately: a timestamp lookup may read only the index.
         if self.log.is_idle() {
             self.log = self.log.reopened(Mode::Read);
         }
@@ -371,8 +372,8 @@ impl Segment {
         self.has_files = false;
     }
 
-    /// The largest timestamp and the last offset of the batch that has it; -1 where none has.
-    /// Reads one index entry, the first time that a closed segment is asked.
+    /// The largest timestamp and the last offset of its batch; -1 if no record has a timestamp. The
+    /// first call on a closed segment reads the time index.
     pub(crate) fn max_timestamp(&self) -> Result<TimeEntry, Error> {
         if let Some(max) = self.max_timestamp.get() {
             return Ok(*max);
@@ -380,14 +381,14 @@ impl Segment {
         let max = match self.time_index.view().last()? {
             None => no_timestamp(self.base_offset),
             Some(last) if self.has_batch_of(last)? => last,
-            // Retention would go by it, and delete what is as good as new.
+            // The entry is corrupt. Trusting it could make retention delete recent records.
             Some(_damaged) => self.max_timestamp_since(no_timestamp(self.base_offset))?,
         };
         Ok(*self.max_timestamp.get_or_init(|| max))
     }
 
-    /// Whether there are the batches that the last entries of the indexes tell of. Nothing but that tells of a damaged
-    /// byte in an index.
+    /// Whether the last entry of each index matches a batch. Indexes have no checksum, so this is
+    /// the only way to detect corruption in them.
     pub(crate) fn has_its_indexes(&self) -> Result<bool, Error> {
         let last = self.offset_index.view().last()?;
         let is_found = last.is_none() || Self::checked_position(&self.log, self.size, last)? > 0;
@@ -410,7 +411,7 @@ impl Segment {
         Ok(false)
     }
 
-    /// The largest timestamp, given that of all before its batch.
+    /// The segment's largest timestamp, given the maximum `max` up to its offset.
     fn max_timestamp_since(&self, mut max: TimeEntry) -> Result<TimeEntry, Error> {
         let mut scan = self.scan_from(max.offset)?;
         while let Step::Batch(_, header) = scan.next()? {
@@ -421,7 +422,7 @@ impl Segment {
         Ok(max)
     }
 
-    /// The same, if nothing has to be read for it.
+    /// The largest timestamp, if it is cached.
     pub(crate) fn known_max_timestamp(&self) -> Option<TimeEntry> {
         self.max_timestamp.get().copied()
     }
@@ -457,21 +458,21 @@ impl Segment {
         }
     }
 
-    /// The index's entry for the last batch that ends at or before an offset.
+    /// The offset index entry with the largest offset at or below `offset`.
     pub(crate) fn floor(&self, offset: Offset) -> Floor<OffsetEntry> {
         self.offset_index.floor(|entry| entry.offset <= offset)
     }
 
-    /// A walk that starts at or before the batch that holds an offset, and not far from it.
+    /// A scan that starts at the nearest indexed batch at or before `offset`.
     pub(crate) fn scan_from(&self, offset: Offset) -> Result<Scan, Error> {
         let floor = self.floor(offset).resolve(Touch::Disk, |entry| entry.offset <= offset)?;
-        let entry = floor.expect("a read that may touch the disk never blocks");
+        let entry = floor.expect("a blocking read always completes");
         let position = Self::checked_position(&self.log, self.size, entry)?;
         Ok(Scan::new(&self.log, position, self.size))
     }
 
-    /// The position that an index entry names, if there is that batch; otherwise the segment's
-    /// start: a damaged index costs time, nothing else.
+    /// The position of an index entry if the batch there matches it, otherwise 0. A corrupt index
+    /// therefore only slows reads down.
     pub(crate) fn checked_position(
         log: &Arc<SegmentFile>,
         size: u64,
@@ -488,9 +489,9 @@ impl Segment {
         })
     }
 
-    /// Where to cut the segment so that it ends at or before an offset: the position behind the last batch
-    /// that does, and its end. Where a log is compacted, that may be long before: an end that no batch tells
-    /// of wouldn't be found again.
+    /// Returns the end position and end offset of the last batch that lies entirely below `offset`.
+    /// In a compacted log that may be far below `offset`, but recovery can only restore a log end
+    /// offset that is the end of a batch.
     pub(crate) fn cut_before(&self, offset: Offset) -> Result<(u64, Offset), Error> {
         let mut scan = self.scan_from(offset.plus(-1))?;
         let mut end = self.base_offset;
@@ -502,13 +503,13 @@ impl Segment {
                 }
                 Step::Batch(..) | Step::End => return Ok((position, end)),
                 Step::Broken(error) => return Err(corrupt(&self.log, position, &error)),
-                Step::Blocked => unreachable!("a walk that may touch the disk never blocks"),
+                Step::Blocked => unreachable!("a blocking scan always completes"),
             }
         }
     }
 
-    /// Cuts log and indexes, durably: a byte that came back after a crash would be taken for what
-    /// was written over it.
+    /// Truncates the `.log` file and the indexes, durably. Old bytes that reappeared after a crash
+    /// would be mistaken for later appends.
     pub(crate) fn cut(&mut self, position: u64, offset: Offset) -> Result<(), Error> {
         self.log.truncate(position)?;
         self.log.sync()?;
@@ -527,8 +528,8 @@ impl Segment {
         self.reload_max_timestamp()
     }
 
-    /// Builds the indexes of a closed segment anew, from the batches. Each file is complete and
-    /// durable before it gets its name.
+    /// Rebuilds the indexes of a closed segment from its batches. Each is written to a temporary
+    /// file, synced and renamed.
     pub(crate) fn rebuild_indexes(&mut self, index_interval_bytes: u32) -> Result<(), Error> {
         let (index, time_index) = (self.offset_index.file(), self.time_index.file());
         let (index, time_index) = (Arc::clone(index), Arc::clone(time_index));
@@ -536,7 +537,7 @@ impl Segment {
         self.time_index = TimeIndex::empty(time_index.temporary()?, self.base_offset);
         self.max_timestamp = OnceLock::from(no_timestamp(self.base_offset));
         let mut scan = Scan::new(&self.log, 0, self.size);
-        // What is damaged is left to whoever reads it.
+        // Stop at a corrupt batch; a read of it reports the error.
         while let Step::Batch(position, header) = scan.next()?
             && is_in_reach(self.base_offset, header.last_offset())
         {
@@ -551,14 +552,14 @@ impl Segment {
         Ok(())
     }
 
-    /// Finds the largest timestamp anew: the last entry of the time index, and the batches since.
+    /// Recomputes the largest timestamp from the last time index entry and the later batches.
     pub(crate) fn reload_max_timestamp(&mut self) -> Result<(), Error> {
         let last = self.time_index.last().unwrap_or_else(|| no_timestamp(self.base_offset));
         self.max_timestamp = OnceLock::from(self.max_timestamp_since(last)?);
         Ok(())
     }
 
-    /// Opens all files, so that who is about to read them can, whatever becomes of their names.
+    /// Opens all files, so that they stay readable after they are renamed or removed.
     pub(crate) fn open_files(&self) -> Result<(), Error> {
         for file in [&self.log, self.offset_index.file(), self.time_index.file()] {
             file.open()?;
@@ -566,7 +567,7 @@ impl Segment {
         Ok(())
     }
 
-    /// The paths of all files that a segment may have, the log itself first.
+    /// The paths of all files that a segment may have, the `.log` file first.
     pub(crate) fn paths(&self) -> impl Iterator<Item = PathBuf> {
         let log = self.log.path().to_owned();
         [LOG, INDEX, TIME_INDEX, txn_index::EXTENSION, SNAPSHOT]
@@ -575,7 +576,7 @@ impl Segment {
     }
 }
 
-/// A fault found at some byte of a file.
+/// An [`Error::Corrupt`] at a position in `file`.
 pub(crate) fn corrupt(file: &SegmentFile, position: u64, reason: &impl ToString) -> Error {
     Error::Corrupt { path: file.path().to_owned(), position, reason: reason.to_string() }
 }
@@ -584,7 +585,8 @@ fn no_timestamp(base_offset: Offset) -> TimeEntry {
     TimeEntry { timestamp: Timestamp::default(), offset: base_offset }
 }
 
-/// The latest timestamp of a batch's records. Where compaction left none, the header still has one.
+/// The largest record timestamp of a batch; -1 if compaction emptied it, although its header keeps
+/// a timestamp.
 pub(crate) fn latest_record(header: &BatchHeader) -> Timestamp {
     if header.record_count > 0 { header.max_timestamp } else { Timestamp::default() }
 }

@@ -1,4 +1,4 @@
-//! One file of a segment: opened when it is first used, and its faults reported to its directory.
+//! One file of a segment. It is opened on first use, and reports I/O errors to its log directory.
 
 use std::{
     io,
@@ -20,9 +20,9 @@ use crate::{
 /// Whether a read may wait for the device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Touch {
-    /// Only what memory holds.
+    /// Read from the page cache only.
     Memory,
-    /// Whatever it takes.
+    /// Wait for the device if necessary.
     Disk,
 }
 
@@ -37,12 +37,12 @@ pub(crate) struct SegmentFile {
 }
 
 impl SegmentFile {
-    /// A file to append to, created when missing.
+    /// A writable file, created if it is missing.
     pub(crate) fn writable(dir: &Arc<LogDir>, path: PathBuf) -> Arc<Self> {
         Self::new(dir, path, Mode::Write)
     }
 
-    /// A file that is complete.
+    /// A read-only file.
     pub(crate) fn readable(dir: &Arc<LogDir>, path: PathBuf) -> Arc<Self> {
         Self::new(dir, path, Mode::Read)
     }
@@ -52,12 +52,12 @@ impl SegmentFile {
         Arc::new(Self { dir, path, mode, handle, used })
     }
 
-    /// The same file, not open, for whoever asks next; readers keep the handle they have.
+    /// A new, unopened handle to the same file. Existing readers keep the old handle.
     pub(crate) fn reopened(&self, mode: Mode) -> Arc<Self> {
         Self::new(&self.dir, self.path.clone(), mode)
     }
 
-    /// An empty file to write, which is to replace this one.
+    /// Creates an empty temporary file that will replace this one.
     pub(crate) fn temporary(&self) -> Result<Arc<Self>, Error> {
         let mut path = self.path.clone().into_os_string();
         path.push(TEMPORARY_SUFFIX);
@@ -66,7 +66,7 @@ impl SegmentFile {
         Ok(temporary)
     }
 
-    /// Makes this file durable, and then gives it the name of another.
+    /// Syncs this file, and renames it over `other`.
     pub(crate) fn replace(&self, other: &Self) -> Result<(), Error> {
         self.sync()?;
         self.dir.check(&self.path, self.dir.disk().rename(&self.path, &other.path))
@@ -76,7 +76,7 @@ impl SegmentFile {
         &self.path
     }
 
-    /// Whether the file is open and nobody has read it since this was last asked.
+    /// Whether the file is open and was not read since the last call.
     pub(crate) fn is_idle(&self) -> bool {
         self.handle.get().is_some() && !self.used.swap(false, Ordering::Relaxed)
     }
@@ -89,7 +89,7 @@ impl SegmentFile {
         Ok(self.handle.get_or_init(|| opened))
     }
 
-    /// Opens the file now, creating it in the mode for writing.
+    /// Opens the file now. A writable file is created if it is missing.
     pub(crate) fn open(&self) -> Result<(), Error> {
         self.handle().map(|_| ())
     }
@@ -98,8 +98,7 @@ impl SegmentFile {
         self.dir.check(&self.path, self.handle()?.len())
     }
 
-    /// Reads until the buffer is full or the file ends. `None` when memory doesn't hold it and
-    /// `touch` forbids more.
+    /// Reads until the buffer is full or the file ends. `None` if a cache-only read would block.
     pub(crate) fn read(
         &self,
         touch: Touch,
@@ -121,9 +120,9 @@ impl SegmentFile {
         }
     }
 
-    /// Appends, or leaves the file as it was. `len` is where it ends.
+    /// Appends at `len`, the current file length, or leaves the file unchanged.
     ///
-    /// A full disk is the writer's problem; anything else that fails stops the log directory.
+    /// A full disk only fails this write. Other I/O errors take the log directory offline.
     pub(crate) fn append(&self, bytes: &[u8], len: u64) -> Result<(), Error> {
         let handle = self.handle()?;
         let Err(error) = handle.write_all_at(bytes, len) else { return Ok(()) };
@@ -149,8 +148,9 @@ impl SegmentFile {
             return self.dir.check(&self.path, synced);
         }
         self.dir.check_sync(&self.path, synced).inspect_err(|_| {
-            // Linux goes on showing the pages that it couldn't write, and calls them clean. The next process would
-            // recover them, sync nothing, and append behind a hole. The fault to tell is the first one.
+            // After a failed sync, Linux marks the unwritten pages clean and keeps serving them.
+            // Evict them, or the next process would recover them, sync nothing, and append after a
+            // hole. An eviction error is ignored in favour of the sync error.
             if !bug!(FailedSyncStaysInPageCache) {
                 let _evicted = handle.evict();
             }

@@ -1,8 +1,8 @@
-//! What offset and time index have in common: ascending entries of one size in a file, of which the
-//! newest are still in memory.
+//! The structure shared by the offset index and the time index: a file of ascending fixed-size
+//! entries, with the newest entries buffered in memory.
 //!
-//! An index can always be built again from its log, so it is written late (in blocks, and as a
-//! whole when its segment is closed) and synced only with a closed segment.
+//! An index can always be rebuilt from its log. It is therefore written lazily, in blocks, and is
+//! completed and synced only when its segment is closed.
 
 use std::{fmt::Debug, io, marker::PhantomData, sync::Arc};
 
@@ -14,24 +14,25 @@ use crate::{
     segment_file::{SegmentFile, Touch},
 };
 
-/// Entries in memory before the older half is written. Recent lookups stay in memory.
+/// When the in-memory tail reaches this many entries, its older half is written. Lookups near the
+/// log end need no I/O.
 const TAIL_ENTRIES_MAX: usize = 512;
 
 /// An entry of an index.
 pub(crate) trait IndexEntry: Copy + Debug + PartialEq + Send + Sync + 'static {
-    /// Bytes in the file.
+    /// The encoded size, in bytes.
     const SIZE: usize;
 
-    /// Appends the entry's bytes; offsets are relative to the segment's base offset.
+    /// Encodes the entry, with its offset relative to `base_offset`.
     fn encode(&self, base_offset: Offset, out: &mut Vec<u8>);
 
-    /// Reads the bytes of one entry.
+    /// Decodes one entry.
     fn decode(base_offset: Offset, bytes: &[u8]) -> Self;
 
-    /// The offset in the entry.
+    /// The entry's absolute offset.
     fn offset(&self) -> Offset;
 
-    /// Whether the entry may stand behind another.
+    /// Whether this entry is strictly greater than `before`.
     fn follows(&self, before: &Self) -> bool;
 }
 
@@ -40,26 +41,27 @@ pub(crate) trait IndexEntry: Copy + Debug + PartialEq + Send + Sync + 'static {
 pub(crate) struct SparseIndex<E> {
     base_offset: Offset,
     file: Arc<SegmentFile>,
-    /// Entries in the file; `None` where nobody has looked yet: all that are there.
+    /// The number of entries in the file; `None` for a closed index, where the file length
+    /// determines it.
     stored: Option<u64>,
-    /// Whether some of them may not be durable.
+    /// Whether the file may have unsynced entries.
     is_written: bool,
     tail: Vec<E>,
     last: Option<E>,
 }
 
 impl<E: IndexEntry> SparseIndex<E> {
-    /// An index without entries. The file is created when there is something to write.
+    /// An empty index. Its file is created on first use.
     pub(crate) fn empty(file: Arc<SegmentFile>, base_offset: Offset) -> Self {
         Self { stored: Some(0), ..Self::closed(file, base_offset) }
     }
 
-    /// The index of a segment that will not change. Nothing is read yet.
+    /// The index of a closed segment. Does no I/O.
     pub(crate) fn closed(file: Arc<SegmentFile>, base_offset: Offset) -> Self {
         Self { base_offset, file, stored: None, is_written: false, tail: Vec::new(), last: None }
     }
 
-    /// Takes up an index whose last write was made durable.
+    /// Opens a fully synced index for appending.
     pub(crate) fn reopen(file: Arc<SegmentFile>, base_offset: Offset) -> Result<Self, Error> {
         let count = file.len()? / E::SIZE as u64;
         let mut index = Self { stored: Some(count), ..Self::closed(file, base_offset) };
@@ -67,8 +69,8 @@ impl<E: IndexEntry> SparseIndex<E> {
         Ok(index)
     }
 
-    /// Takes up an index of which anything may be missing: its first entries that ascend and that
-    /// `keep` agrees to. Lost sectors read as zeros, and zeros don't ascend.
+    /// Opens an index after a crash, and truncates it to the longest ascending prefix that `keep`
+    /// accepts. Lost sectors read as zeros, which break the ascending order.
     pub(crate) fn salvage(
         file: Arc<SegmentFile>,
         base_offset: Offset,
@@ -95,8 +97,8 @@ impl<E: IndexEntry> SparseIndex<E> {
         Ok(index)
     }
 
-    /// Cuts the file, durably. An old entry that came back after a power loss would pass for one
-    /// that was lost.
+    /// Truncates the file, durably. An old entry that reappeared after a power loss would be
+    /// mistaken for a newer one.
     fn cut_file(&self, len: u64) -> Result<(), Error> {
         self.file.truncate(len)?;
         self.file.sync()
@@ -106,31 +108,31 @@ impl<E: IndexEntry> SparseIndex<E> {
         &self.file
     }
 
-    /// The file, if it has to be synced once the index is written: an empty one need not be.
+    /// The file, if it has entries to sync.
     pub(crate) fn written_file(&self) -> Option<&Arc<SegmentFile>> {
         self.is_written.then_some(&self.file)
     }
 
-    /// Closes the file for now; the next reader opens it.
+    /// Replaces the file handle with an unopened one, which the next reader opens.
     pub(crate) fn forget_handle(&mut self, file: Arc<SegmentFile>) {
         self.file = file;
     }
 
-    /// The last entry, where the index has been written or taken up by this process.
+    /// The last entry, if this process has written or opened the index for appending.
     pub(crate) fn last(&self) -> Option<E> {
         self.last
     }
 
-    /// The size that the file has or will have, in bytes.
+    /// The index size in bytes, including the in-memory entries.
     pub(crate) fn size_in_bytes(&self) -> u64 {
         (self.stored.unwrap_or(0) + self.tail.len() as u64) * E::SIZE as u64
     }
 
-    /// Appends an entry. Nothing is lost if it can't be written now: it stays in memory.
+    /// Appends an entry. If the disk is full, the entries stay in memory.
     pub(crate) fn append(&mut self, entry: E) -> Result<(), Error> {
-        assert!(self.stored.is_some(), "a closed index is not appended to");
+        assert!(self.stored.is_some(), "cannot append to a closed index");
         let ascends = self.last.is_none_or(|last| entry.follows(&last));
-        assert!(ascends || bug!(IndexNotTruncated), "index entries ascend");
+        assert!(ascends || bug!(IndexNotTruncated), "index entries must ascend");
         self.tail.push(entry);
         self.last = Some(entry);
         if self.tail.len() < TAIL_ENTRIES_MAX {
@@ -142,7 +144,7 @@ impl<E: IndexEntry> SparseIndex<E> {
         }
     }
 
-    /// Writes what is still in memory.
+    /// Writes the in-memory entries to the file.
     pub(crate) fn flush(&mut self) -> Result<(), Error> {
         if self.stored.is_some() {
             self.file.open()?;
@@ -172,7 +174,7 @@ impl<E: IndexEntry> SparseIndex<E> {
         let view = self.view();
         if self.tail.is_empty() {
             let count = view.reader.count_where(Touch::Disk, |entry| entry.offset() < offset)?;
-            let count = count.expect("a read that may touch the disk never blocks");
+            let count = count.expect("a blocking read always completes");
             if self.stored != Some(count) {
                 self.cut_file(count * E::SIZE as u64)?;
                 self.stored = Some(count);
@@ -185,8 +187,8 @@ impl<E: IndexEntry> SparseIndex<E> {
         Ok(())
     }
 
-    /// The last entry that `before` is true of, as far as memory can tell. `before` must be true of
-    /// a first part of the entries and false of the rest.
+    /// Looks up the last entry that satisfies `before`, without I/O. `before` must hold for a
+    /// prefix of the entries.
     pub(crate) fn floor(&self, before: impl Fn(&E) -> bool) -> Floor<E> {
         match self.tail.partition_point(before).checked_sub(1) {
             Some(index) => Floor::Known(Some(self.tail[index])),
@@ -195,7 +197,7 @@ impl<E: IndexEntry> SparseIndex<E> {
         }
     }
 
-    /// A copy to look things up in, outside the partition's lock.
+    /// A snapshot for lookups outside the partition lock.
     pub(crate) fn view(&self) -> IndexView<E> {
         IndexView { reader: self.reader(), tail: self.tail.clone() }
     }
@@ -206,17 +208,17 @@ impl<E: IndexEntry> SparseIndex<E> {
     }
 }
 
-/// Where a lookup ended.
+/// The result of an in-memory lookup.
 #[derive(Clone, Debug)]
 pub(crate) enum Floor<E> {
-    /// With an answer.
+    /// The lookup is complete.
     Known(Option<E>),
-    /// It has to go on in the file.
+    /// The lookup must continue in the file.
     InFile(IndexReader<E>),
 }
 
 impl<E: IndexEntry> Floor<E> {
-    /// Goes on with the same lookup. `None` when memory doesn't hold it.
+    /// Completes the lookup. `None` if the read would block.
     pub(crate) fn resolve(
         &self,
         touch: Touch,
@@ -229,7 +231,7 @@ impl<E: IndexEntry> Floor<E> {
     }
 }
 
-/// An index as it was at some moment.
+/// A snapshot of an index.
 #[derive(Clone, Debug)]
 pub(crate) struct IndexView<E> {
     reader: IndexReader<E>,
@@ -237,7 +239,7 @@ pub(crate) struct IndexView<E> {
 }
 
 impl<E: IndexEntry> IndexView<E> {
-    /// The last entry that `before` is true of.
+    /// The last entry that satisfies `before`.
     pub(crate) fn floor(&self, before: impl Fn(&E) -> bool) -> Result<Option<E>, Error> {
         match self.tail.partition_point(&before).checked_sub(1) {
             Some(index) => Ok(Some(self.tail[index])),
@@ -268,7 +270,7 @@ impl<E: IndexEntry> IndexReader<E> {
         match self.stored {
             Some(count) => Ok(count),
             None => match self.file.len() {
-                // Without its index a segment is read from its start.
+                // Treat a missing index as empty, so that the segment is scanned from its start.
                 Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(0),
                 len => Ok(len? / E::SIZE as u64),
             },
@@ -290,7 +292,7 @@ impl<E: IndexEntry> IndexReader<E> {
         }
     }
 
-    /// How many of the first entries `before` is true of.
+    /// The number of leading entries that satisfy `before`, by binary search.
     fn count_where(&self, touch: Touch, before: impl Fn(&E) -> bool) -> Result<Option<u64>, Error> {
         if self.stored.is_none() && touch == Touch::Memory {
             return Ok(None);
@@ -300,7 +302,8 @@ impl<E: IndexEntry> IndexReader<E> {
             let middle = low + (high - low) / 2;
             match self.get(touch, middle)? {
                 None if touch == Touch::Memory => return Ok(None),
-                // The file ends early: it was cut since, and so will be what is read with it.
+                // The file was truncated meanwhile, so the caller will discard this read as
+                // outdated.
                 None => high = middle,
                 Some(entry) if before(&entry) => low = middle + 1,
                 Some(_) => high = middle,

@@ -1,8 +1,8 @@
-//! Kafka's `.timeindex`: from which offset on records can be later than a timestamp.
+//! Kafka's time index (`.timeindex`), which maps timestamps to offsets in a segment.
 //!
-//! An entry of twelve bytes holds the largest timestamp so far and the last offset of the batch
-//! that has it, relative to the segment's base offset. Timestamps ascend strictly: there is an
-//! entry along with one in the offset index, and at the segment's end, if there was a later record.
+//! An entry of twelve bytes holds the largest timestamp so far and the last offset of its batch,
+//! relative to the segment's base offset. An entry is added with each offset index entry, and when
+//! the segment is closed, but only if the timestamp has increased.
 
 use protocol::{Offset, Timestamp};
 
@@ -11,15 +11,14 @@ use crate::{
     sparse_index::{IndexEntry, SparseIndex},
 };
 
-/// The index of one segment.
+/// The time index of one segment.
 pub(crate) type TimeIndex = SparseIndex<TimeEntry>;
 
 /// The largest timestamp up to some batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TimeEntry {
-    /// The timestamp.
     pub(crate) timestamp: Timestamp,
-    /// The last offset of the first batch that has it.
+    /// The last offset of the first batch with that timestamp.
     pub(crate) offset: Offset,
 }
 
@@ -34,7 +33,9 @@ impl IndexEntry for TimeEntry {
     fn decode(base_offset: Offset, bytes: &[u8]) -> Self {
         let (timestamp, offset) = bytes.split_at(8);
         Self {
-            timestamp: Timestamp(i64::from_be_bytes(timestamp.try_into().expect("eight bytes"))),
+            timestamp: Timestamp(i64::from_be_bytes(
+                timestamp.try_into().expect("a timestamp is eight bytes"),
+            )),
             offset: absolute(base_offset, offset),
         }
     }
@@ -53,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_are_kafkas() {
+    fn encoding_matches_kafka() {
         let entry = TimeEntry { timestamp: Timestamp(0x0102_0304), offset: Offset(1_000_007) };
         let mut bytes = Vec::new();
         entry.encode(Offset(1_000_000), &mut bytes);

@@ -1,8 +1,9 @@
-//! Kafka's `.txnindex`: the aborted transactions that ended in a segment.
+//! Kafka's transaction index (`.txnindex`), which lists the aborted transactions that ended in a
+//! segment.
 //!
-//! Without transactions a segment has none, and a missing file means the same as an empty one. Its
-//! entries will be written here; what exists already is that the file belongs to its segment: it
-//! is deleted with it, and cut with it.
+//! This broker writes no entries yet, and a missing file is equivalent to an empty one. An existing
+//! file belongs to its segment: it is deleted with the segment, and the cleaner carries its entries
+//! over.
 
-/// The file name's extension.
+/// The file extension.
 pub(crate) const EXTENSION: &str = "txnindex";

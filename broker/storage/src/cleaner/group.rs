@@ -1,4 +1,5 @@
-//! Neighbouring segments that become one, so that segments don't get smaller and smaller.
+//! Groups of adjacent segments that the cleaner merges into one, so that segments do not keep
+//! shrinking.
 
 use std::{collections::VecDeque, path::PathBuf, sync::Arc};
 
@@ -15,50 +16,51 @@ use crate::{
     txn_index,
 };
 
-/// Bytes that are written before they are synced, so that no single sync takes long.
+/// The cleaned segment is synced after this many bytes, which keeps each sync short.
 const UNSYNCED_BYTES_MAX: usize = 32 << 20;
 
-/// The segments, and the one that they become.
+/// Source segments and the cleaned segment that they are merged into.
 #[derive(Debug)]
 pub(super) struct Group {
     dir: Arc<LogDir>,
     path: PathBuf,
     index_interval_bytes: u32,
     truncations: Truncations,
-    /// Those that aren't read to their end yet.
+    /// The source segments that are not fully read yet.
     unread: VecDeque<SegmentReader>,
     read: Vec<SourceSegment>,
     end_offset: Offset,
     cleaned: Segment,
     unsynced_bytes: usize,
-    /// The originals' entries. Those of transactions whose records are gone do no harm.
+    /// The sources' transaction index entries. Entries of transactions whose records were removed
+    /// are harmless.
     txn_index: Vec<u8>,
 }
 
-/// A segment that is to take the place of others: complete, durable, and not yet in the log.
+/// A cleaned segment that is complete and durable, but not yet swapped into the log.
 #[derive(Debug)]
-#[must_use = "it's of no use outside its log"]
+#[must_use = "a cleaned segment has no effect until it is swapped into its log"]
 pub struct CleanedSegment {
     pub(crate) base_offset: Offset,
     pub(crate) end_offset: Offset,
     pub(crate) size: u64,
     pub(crate) truncations: Truncations,
-    /// Up to where the log is clean with this segment, the round's last.
+    /// The log's new first dirty offset. Set only on the last segment of a round.
     pub(crate) clean_end: Option<Offset>,
-    /// They are held open: their bytes are freed when this is dropped, which may take a while and needs
-    /// no lock.
+    /// Kept open so that their blocks are freed when this value is dropped, which can be slow and
+    /// needs no lock.
     pub(crate) originals: Vec<SourceSegment>,
 }
 
 impl CleanedSegment {
-    /// Where the offsets of the last original end.
+    /// The end offset of the last source segment.
     pub fn end_offset(&self) -> Offset {
         self.end_offset
     }
 }
 
 impl Group {
-    /// Takes the next segments off a log, as many as fit into one, if they start before `end`.
+    /// Takes from `log` as many segments as fit in one, among those that start before `end`.
     pub(super) fn next(log: &mut LogToClean, end: Offset) -> Option<Self> {
         let base_offset = log.segments.front()?.base_offset;
         let (mut sources, mut size) = (Vec::new(), 0);
@@ -90,25 +92,26 @@ impl Group {
         self.unread.is_empty()
     }
 
-    /// Writes what a round leaves of the next few batches. Returns how many bytes were read.
+    /// Writes the retained records of the next chunk of batches. Returns the number of bytes read.
     pub(super) fn rewrite(&mut self, round: &Round) -> Result<usize, Error> {
         let is_last_segment = self.unread.len() == 1;
-        let reader = self.unread.front_mut().expect("the caller has looked");
+        let reader = self.unread.front_mut().expect("the group has an unread segment");
         let (mut read, mut bytes, mut headers) = (0, Vec::new(), Vec::new());
         for batch in reader.read()? {
             read += batch.bytes.len();
-            // The last batch tells where the segment's offsets end: to who recovers it, and to a
-            // reader in the gap that would otherwise be left before the next one's first record.
+            // The last batch is kept because it marks the segment's end offset. Recovery needs
+            // that, and so does a reader positioned in the gap before the next segment's first
+            // record.
             let is_needed = is_last_segment && reader.is_last(&batch);
             let compacted = round.compact(&batch, is_needed);
             let compacted = compacted.map_err(|error| reader.corrupt(&batch, &error))?;
             if let Some(batch) = compacted {
-                headers.push(BatchHeader::parse(&batch).expect("it was written just now"));
+                headers.push(BatchHeader::parse(&batch).expect("the cleaner writes valid batches"));
                 bytes.extend_from_slice(&batch);
             }
         }
         if reader.is_at_end() {
-            let reader = self.unread.pop_front().expect("there is one");
+            let reader = self.unread.pop_front().expect("the group has an unread segment");
             let original = reader.into_segment();
             let txn_index = original.log.path().with_extension(txn_index::EXTENSION);
             self.read.push(original);
@@ -124,13 +127,13 @@ impl Group {
         Ok(read)
     }
 
-    /// Gives the cleaned segment its originals' latest modification time. Records without a timestamp
-    /// age by it, and compaction must not make them young again.
+    /// Gives the cleaned segment the latest modification time of its sources. Records without a
+    /// timestamp age by that time, so compaction must not reset it.
     fn keep_modification_time(&self) -> Result<(), Error> {
         let mut latest = None;
         for original in &self.read {
             match self.dir.modified(original.log.path()) {
-                // Deleted since: the swap will be refused.
+                // The segment was deleted meanwhile, so the swap will be rejected.
                 Err(error) if error.is_not_found() => {}
                 modified => latest = latest.max(modified?),
             }
@@ -140,7 +143,7 @@ impl Group {
         self.dir.check(path, self.dir.disk().set_modified(path, latest))
     }
 
-    /// Completes the segment's files, durably.
+    /// Completes and syncs the cleaned segment's files.
     pub(super) fn finish(mut self, clean_end: Option<Offset>) -> Result<CleanedSegment, Error> {
         self.cleaned.finish_indexes()?;
         self.keep_modification_time()?;

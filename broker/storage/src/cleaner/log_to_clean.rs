@@ -1,5 +1,5 @@
-//! What of a log can be cleaned, and whether it's time to: the part of Kafka's `LogCleanerManager`
-//! that looks at one log.
+//! The cleanable section of a log, and whether cleaning is due: the per-log part of Kafka's
+//! `LogCleanerManager`.
 
 use std::{collections::VecDeque, path::PathBuf, sync::Arc};
 
@@ -10,24 +10,24 @@ use crate::{
     segment::Segment, segment_file::SegmentFile,
 };
 
-/// A log that has something to clean, as it was at some moment.
+/// A snapshot of a log that has dirty, cleanable segments.
 #[derive(Debug)]
 pub struct LogToClean {
     pub(crate) dir: Arc<LogDir>,
     pub(crate) path: PathBuf,
     pub(crate) config: LogConfig,
-    /// When that was.
+    /// The time of the snapshot.
     pub(crate) now: Timestamp,
-    /// What lies before it is clean: no key occurs twice.
+    /// The end of the clean section, in which no key occurs twice.
     pub(crate) first_dirty_offset: Offset,
-    /// All segments that may be written anew, oldest first, the clean ones too. None is empty.
+    /// The cleanable segments, clean and dirty, oldest first. None is empty.
     pub(crate) segments: VecDeque<SourceSegment>,
     pub(crate) epochs: LeaderEpochs,
     pub(crate) truncations: Truncations,
     pub(crate) keeps_tombstones: bool,
 }
 
-/// What the cleaner needs to know of a segment.
+/// The cleaner's view of a segment.
 #[derive(Clone, Debug)]
 pub(crate) struct SourceSegment {
     pub(crate) base_offset: Offset,
@@ -38,14 +38,15 @@ pub(crate) struct SourceSegment {
 }
 
 impl LogToClean {
-    /// Drops no tombstone, however old: a replica that is away has yet to hear what was deleted. It would have the
-    /// deleted records for ever, and everybody else would when it leads.
+    /// Retains all tombstones, even past their delete horizon. A replica that is offline has not
+    /// fetched them yet: it would keep the deleted records forever, and spread them if it became
+    /// leader.
     pub fn keep_tombstones(&mut self) {
         self.keeps_tombstones = true;
     }
 
-    /// How much of what can be cleaned is dirty, from 0 to 1, by bytes. The cleaner takes the log
-    /// first that has the most.
+    /// The dirty share of the cleanable bytes, from 0 to 1. The log with the highest ratio is
+    /// cleaned first.
     #[must_use]
     pub fn dirty_ratio(&self) -> f64 {
         let bytes: u64 = self.segments.iter().map(|segment| segment.size).sum();
@@ -53,8 +54,8 @@ impl LogToClean {
         dirty as f64 / bytes as f64
     }
 
-    /// Whether the log is to be cleaned now: it's dirty enough (`min.cleanable.dirty.ratio`), or some
-    /// of it has been for too long (`max.compaction.lag.ms`). May read a header per dirty segment.
+    /// Whether cleaning is due: the dirty ratio exceeds `min.cleanable.dirty.ratio`, or a dirty
+    /// segment is older than `max.compaction.lag.ms`. May read one batch header per dirty segment.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -79,7 +80,7 @@ impl LogToClean {
         self.segments.iter().filter(|segment| segment.end_offset > self.first_dirty_offset)
     }
 
-    /// How many records the dirty part may have.
+    /// An upper bound on the number of dirty records.
     pub(super) fn dirty_offsets(&self) -> usize {
         let end = self.segments.back().map_or(self.first_dirty_offset, |last| last.end_offset);
         usize::try_from(end.0 - self.first_dirty_offset.0).unwrap_or(usize::MAX)

@@ -1,14 +1,14 @@
-//! Where every key was written last, in a table of a fixed size.
+//! The cleaner's offset map: a fixed-size hash table from each key to its latest offset.
 //!
-//! Keys are told apart by hashes of 128 bits, so that a key takes the same memory however long it
-//! is: 24 bytes. Two keys with one hash would lose a record. Among a billion keys that happens by
-//! chance once in 10^20 rounds, and since the hash has a key of its own that changes with every round,
-//! nobody can prepare two such keys (Kafka's MD5 allows that).
+//! Only a 128-bit hash of the key is stored, so an entry takes 24 bytes whatever the key's length.
+//! A hash collision would lose a record. With a billion keys, that happens by chance once in 10^20
+//! rounds. The hash is keyed differently in each round, so collisions cannot be crafted, as they
+//! can with Kafka's MD5.
 
 use protocol::Offset;
 use siphasher::sip128::SipHasher13;
 
-/// Three quarters of the table are used: a fuller one is searched for longer and longer.
+/// The maximum load factor, as a fraction. Probe sequences grow long in a fuller table.
 const LOAD_MAX: (usize, usize) = (3, 4);
 
 #[derive(Clone, Copy, Debug)]
@@ -20,7 +20,7 @@ struct Slot {
 
 const FREE: Slot = Slot { hash: (0, 0), offset: Offset(-1) };
 
-/// The table.
+/// An open-addressing hash table with linear probing.
 pub(super) struct OffsetMap {
     hasher: SipHasher13,
     slots: Vec<Slot>,
@@ -28,8 +28,8 @@ pub(super) struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// A table that takes no more than so much memory, nor more than so many keys need. It has room
-    /// for one key at least.
+    /// Creates a map that uses at most `memory_bytes`, and no more than `keys_max` keys need. It
+    /// holds at least one key.
     pub(super) fn new(hash_key: [u8; 16], memory_bytes: usize, keys_max: usize) -> Self {
         let (used, of) = LOAD_MAX;
         let slots = (memory_bytes / size_of::<Slot>()).min(keys_max.saturating_mul(of) / used + 1);
@@ -38,8 +38,8 @@ impl OffsetMap {
         Self { hasher: SipHasher13::new_with_key(&hash_key), slots: vec![FREE; slots], free }
     }
 
-    /// Notes that a key was written at an offset, later than ever before. Returns whether there was
-    /// room for it.
+    /// Records `offset` as the latest offset of `key`. Returns false if the key is new and the map
+    /// is full.
     pub(super) fn insert(&mut self, key: &[u8], offset: Offset) -> bool {
         let (hash, index) = self.find(key);
         let slot = &mut self.slots[index];
@@ -53,18 +53,20 @@ impl OffsetMap {
         true
     }
 
-    /// Where a key was written last.
+    /// The latest offset of `key`.
     pub(super) fn get(&self, key: &[u8]) -> Option<Offset> {
         let (_, index) = self.find(key);
         let offset = self.slots[index].offset;
         (offset != FREE.offset).then_some(offset)
     }
 
-    /// The hash of a key, and its slot or the free one that it would get. There is always a free one.
+    /// Returns the key's hash and the index of its slot, or of the free slot that it would take. A
+    /// free slot always exists.
     fn find(&self, key: &[u8]) -> ((u64, u64), usize) {
         let hash = self.hasher.hash(key).as_u64();
         let len = self.slots.len();
-        let mut index = usize::try_from(hash.0 % len as u64).expect("it is below the length");
+        let mut index =
+            usize::try_from(hash.0 % len as u64).expect("the index is less than the table length");
         while self.slots[index].offset != FREE.offset && self.slots[index].hash != hash {
             index = if index + 1 == len { 0 } else { index + 1 };
         }
@@ -88,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_found_where_it_was_written_last() {
+    fn returns_latest_offset_of_each_key() {
         let mut map = OffsetMap::new([7; 16], 1 << 20, 1000);
         for offset in 0..1000 {
             assert!(map.insert(&key(offset % 300), Offset(offset)));
@@ -102,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_map_takes_the_keys_that_it_knows() {
+    fn full_map_updates_existing_keys() {
         for memory_bytes in [0, 24, 240, 2400] {
             let mut map = OffsetMap::new([7; 16], memory_bytes, 1000);
             let room = (0..1000).take_while(|at| map.insert(&key(*at), Offset(*at))).count();
@@ -114,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_keys_fit_in_as_were_announced() {
+    fn holds_keys_max_keys() {
         for keys in 1..200 {
             let mut map = OffsetMap::new([7; 16], usize::MAX, usize::try_from(keys).unwrap());
             assert!((0..keys).all(|number| map.insert(&key(number), Offset(number))), "{keys}");

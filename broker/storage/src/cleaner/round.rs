@@ -1,12 +1,12 @@
-//! One round of cleaning: which records it keeps. Rules only, no files.
+//! The rules that decide which records a cleaning round retains. No I/O happens here.
 //!
-//! What isn't known here yet is which transactions were aborted. Until it is, the records of
-//! transactions replace nothing, for they may not count; they are replaced by later ones as all are,
-//! and the markers that end transactions stay for ever. Kafka drops aborted records at once, and
-//! markers when no record of their transaction is left.
+//! The cleaner does not track aborted transactions. Transactional records therefore supersede
+//! nothing, since they may have been aborted, though later records supersede them as usual.
+//! Transaction markers are kept forever. Kafka drops aborted records at once, and drops a marker
+//! once its transaction has no records left.
 //!
 //! A batch with a valid checksum and malformed records was stored without validation. It is kept as
-//! it is and replaces nothing, so that the rest of the log can still be cleaned.
+//! it is and supersedes nothing, so that the rest of the log can still be cleaned.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use protocol::{
 use super::{LogToClean, OffsetMap, segment_reader::StoredBatch};
 use crate::leader_epoch_checkpoint::LeaderEpochs;
 
-/// The round.
+/// The state of one cleaning round.
 #[derive(Debug)]
 pub(super) struct Round {
     now: Timestamp,
@@ -27,9 +27,9 @@ pub(super) struct Round {
     delete_retention_ms: i64,
     first_dirty_offset: Offset,
     last_offsets: OffsetMap,
-    /// What lies behind is for the next round: its keys aren't in the map.
+    /// The end of the offset map's range. Records from here on are left for the next round.
     mapped_end: Offset,
-    /// The last offset of each producer that is still known.
+    /// The last offset of each active producer.
     producers: BTreeMap<ProducerId, Offset>,
     epochs: LeaderEpochs,
 }
@@ -52,22 +52,24 @@ impl Round {
         }
     }
 
-    /// Takes note of the time: from when a segment is replaced, and not before, its tombstones have an effect.
+    /// Advances the round's clock. A delete horizon counts from when the segment is rewritten, not
+    /// from the start of the round.
     pub(super) fn time_is(&mut self, now: Timestamp) {
         self.now = self.now.max(now);
     }
 
-    /// Where the part ends whose keys are known.
+    /// The end of the offset map's range.
     pub(super) fn mapped_end(&self) -> Offset {
         self.mapped_end
     }
 
-    /// Takes note that there is nothing more before an offset.
+    /// Extends the offset map's range to `offset`.
     pub(super) fn mapped_to(&mut self, offset: Offset) {
         self.mapped_end = self.mapped_end.max(offset);
     }
 
-    /// Takes in the keys of a batch. Returns whether the map is full, and this is the round's end.
+    /// Adds the keys of a batch to the offset map. Returns true if the map is full, which ends the
+    /// round's range.
     pub(super) fn map(&mut self, batch: &StoredBatch) -> Result<bool, BatchError> {
         let header = &batch.header;
         if header.next_offset() <= self.mapped_end {
@@ -91,8 +93,8 @@ impl Round {
         Ok(false)
     }
 
-    /// What is left of a batch; `None` for nothing. `is_needed` is a batch that stays even if it has
-    /// no records.
+    /// Returns the compacted batch, or `None` if it is dropped. With `is_needed`, the batch is kept
+    /// even if it becomes empty.
     pub(super) fn compact(
         &self,
         batch: &StoredBatch,
@@ -107,7 +109,8 @@ impl Round {
         };
         let rewrite = |horizon| retained.rewrite(header, &batch.bytes, horizon).map(Bytes::from);
         if retained.is_empty() {
-            // An empty batch still tells what the producer's last sequence was, or where an epoch began.
+            // An empty batch still records a producer's last sequence, or the start of a leader
+            // epoch.
             let is_kept =
                 is_needed || self.is_last_of_producer(header) || self.begins_epoch(header);
             return is_kept.then(|| rewrite(None)).transpose();
@@ -119,7 +122,7 @@ impl Round {
         rewrite(delete_horizon).map(Some)
     }
 
-    /// The records of a batch that stay, and whether one of them is a tombstone.
+    /// Returns the retained records of a batch, and whether any of them is a tombstone.
     fn select(&self, batch: &StoredBatch) -> Result<(Retained, bool), BatchError> {
         let drops_tombstones = self.drops_tombstones(&batch.header);
         let (mut retained, mut has_tombstones) = (Retained::default(), false);
@@ -137,21 +140,21 @@ impl Round {
         if record.offset >= self.mapped_end {
             return true;
         }
-        // A record without a key is from before the topic was compacted.
+        // A record without a key predates the topic's `compact` policy, and is dropped.
         record.has_key
             && self.last_offsets.get(key).is_none_or(|last| last <= record.offset)
             && (record.has_value || !drops_tombstones)
     }
 
-    /// Whether the tombstones of a batch have been there for long enough.
+    /// Whether the batch's tombstones are past their delete horizon and may be dropped.
     fn drops_tombstones(&self, header: &BatchHeader) -> bool {
         self.own_delete_horizon(header).is_some_and(|horizon| horizon <= self.now)
             && !header.attributes.is_transactional()
             && !self.keeps_tombstones
     }
 
-    /// The delete horizon after this round. It's set by the first round that sees the tombstones, for
-    /// that is the one that drops what they delete (KIP-534).
+    /// The batch's delete horizon after this round. The first round that maps the tombstones sets
+    /// it, because that round removes the records that they delete (KIP-534).
     fn delete_horizon(&self, header: &BatchHeader, has_tombstones: bool) -> Option<Timestamp> {
         let is_mapped = header.next_offset() <= self.mapped_end;
         let is_new = has_tombstones && is_mapped && self.own_delete_horizon(header).is_none();
@@ -161,16 +164,17 @@ impl Round {
         header.delete_horizon()
     }
 
-    /// The delete horizon that an earlier round set here. A dirty batch may bring one along from its
-    /// leader, who cleaned it earlier: here, what its tombstones delete is there until now, and who has
-    /// read that needs as long as anybody to learn that it's gone. Kafka takes the leader's.
+    /// The delete horizon set by an earlier round on this replica. A dirty batch may carry a
+    /// horizon from the leader's cleaner. That one is ignored: this replica still has the deleted
+    /// records, and consumers that read them here need the full `delete.retention.ms` to see the
+    /// tombstone. Kafka uses the leader's horizon.
     fn own_delete_horizon(&self, header: &BatchHeader) -> Option<Timestamp> {
         header.delete_horizon().filter(|_| header.next_offset() <= self.first_dirty_offset)
     }
 
-    /// Whether it's the first batch of a leader epoch. Who recovers the log or copies it knows of epochs
-    /// from batches alone. As a leader who lacks one it would have others cut off what is committed: back to
-    /// the end of the last epoch that both know.
+    /// Whether this is the first batch of a leader epoch. Recovery and followers rebuild the leader
+    /// epoch cache from batches alone. A leader that lacks an epoch would make its followers
+    /// truncate committed records, back to the end of the last epoch that both have.
     fn begins_epoch(&self, header: &BatchHeader) -> bool {
         self.epochs.start_at(header.base_offset) && !bug!(CompactionDropsEpoch)
     }

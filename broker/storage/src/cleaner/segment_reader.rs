@@ -1,5 +1,5 @@
-//! Reads a segment from its first batch to its last, in pieces, and checks what it reads: a damaged
-//! batch must not be written anew with a checksum that holds.
+//! Reads a segment in chunks and validates each batch, so that the cleaner never rewrites a damaged
+//! batch with a fresh CRC.
 
 use std::sync::Arc;
 
@@ -16,10 +16,10 @@ use crate::{
     segment_file::{SegmentFile, Touch},
 };
 
-/// The bytes of one piece, unless a batch has more.
+/// The size of one read, unless a single batch is larger.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// A batch as it's stored, with a checksum that holds.
+/// A batch as stored, with a valid CRC.
 #[derive(Debug)]
 pub(super) struct StoredBatch {
     pub(super) header: BatchHeader,
@@ -33,14 +33,15 @@ impl StoredBatch {
         Ok(RecordStream::stored(&self.header, &self.bytes)?.with_keys())
     }
 
-    /// Whether all records can be read. A batch that was stored without validation may hold anything.
+    /// Whether all records can be decoded. A batch that was stored without validation may be
+    /// malformed.
     pub(super) fn is_well_formed(&self) -> bool {
         RecordStream::stored(&self.header, &self.bytes)
             .is_ok_and(|mut records| records.all(|record| record.is_ok()))
     }
 }
 
-/// The reader.
+/// A sequential reader over one source segment.
 #[derive(Debug)]
 pub(super) struct SegmentReader {
     segment: SourceSegment,
@@ -53,17 +54,16 @@ impl SegmentReader {
         Self { segment: segment.clone(), position: 0, next_offset: segment.base_offset }
     }
 
-    /// What was read.
     pub(super) fn into_segment(self) -> SourceSegment {
         self.segment
     }
 
-    /// The file that is read.
+    /// The segment's `.log` file.
     pub(super) fn log(&self) -> &Arc<SegmentFile> {
         &self.segment.log
     }
 
-    /// Where the segment's offsets end.
+    /// The segment's end offset.
     pub(super) fn end_offset(&self) -> Offset {
         self.segment.end_offset
     }
@@ -72,12 +72,12 @@ impl SegmentReader {
         self.position == self.segment.size
     }
 
-    /// Whether a batch is the last one.
+    /// Whether `batch` is the segment's last.
     pub(super) fn is_last(&self, batch: &StoredBatch) -> bool {
         batch.position + batch.bytes.len() as u64 == self.segment.size
     }
 
-    /// Reads the next few batches. None at the end.
+    /// Reads the next chunk of batches. The result is empty at the end of the segment.
     pub(super) fn read(&mut self) -> Result<Vec<StoredBatch>, Error> {
         let bytes = self.read_whole_batches()?;
         let mut read = Vec::new();
@@ -86,9 +86,9 @@ impl SegmentReader {
                 |reason: &dyn ToString| corrupt(self.log(), self.position, &reason.to_string());
             let (header, batch) = batch.map_err(|error| fault(&error))?;
             validate(batch).map_err(|error| fault(&error))?;
-            // The checksum doesn't cover the base offset.
+            // The CRC does not cover the base offset.
             if header.base_offset < self.next_offset || header.next_offset() > self.end_offset() {
-                return Err(fault(&"a batch overlaps with another"));
+                return Err(fault(&"batch offsets overlap with an adjacent batch"));
             }
             let (position, len) = (self.position, batch.len() as u64);
             read.push(StoredBatch { header, bytes: bytes.slice_ref(batch), position });
@@ -98,14 +98,14 @@ impl SegmentReader {
         Ok(read)
     }
 
-    /// Reads a piece that has one whole batch at least, unless it's the end.
+    /// Reads a chunk that holds at least one whole batch, or nothing at the end of the segment.
     fn read_whole_batches(&self) -> Result<Bytes, Error> {
         let left = usize::try_from(self.segment.size - self.position).unwrap_or(usize::MAX);
         let mut len = PIECE_BYTES.min(left);
         loop {
             let mut bytes = vec![0; len];
             let read = self.log().read(Touch::Disk, &mut bytes, self.position)?;
-            bytes.truncate(read.expect("a read that may touch the disk never blocks"));
+            bytes.truncate(read.expect("a blocking read always completes"));
             if len == 0 {
                 return Ok(Bytes::new());
             }
@@ -123,7 +123,7 @@ impl SegmentReader {
         }
     }
 
-    /// The fault of a batch that can't be decoded.
+    /// The error for a batch that cannot be decoded.
     pub(super) fn corrupt(&self, batch: &StoredBatch, error: &BatchError) -> Error {
         corrupt(self.log(), batch.position, error)
     }

@@ -1,5 +1,4 @@
-//! Cleaning on a real file system: what is cleaned, what stays, and for how long. What crashes leave is
-//! tested with the simulated disk.
+//! Log cleaner tests on a real file system. Crashes during cleaning are tested in `simdisk`.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -19,7 +18,7 @@ use crate::{
     disk::{Disk as _, OsDisk, read_file},
 };
 
-/// Far more than any test has keys for.
+/// An offset map size that fits the keys of every test.
 const MEMORY_BYTES: usize = 1 << 16;
 
 fn partition() -> TopicPartition {
@@ -36,7 +35,7 @@ fn compacted() -> LogConfig {
     }
 }
 
-/// A key, and its value unless it's deleted.
+/// A key and its value; `None` is a tombstone.
 type Write<'a> = (&'a str, Option<&'a str>);
 
 struct Fixture {
@@ -69,7 +68,7 @@ impl Fixture {
         self.append(&builder.finish(&BatchOptions { base_offset, ..options }));
     }
 
-    /// Appends a batch, and closes the segment.
+    /// Appends a batch and rolls the segment.
     fn write(&mut self, writes: &[Write<'_>]) {
         self.write_with(writes, BatchOptions::default());
         self.close_segment();
@@ -92,7 +91,7 @@ impl Fixture {
         Some(Cleaner::start(log, &self.producers, memory_bytes, [1; 16]).unwrap())
     }
 
-    /// One round. Returns whether there was something to clean.
+    /// Runs one cleaning round. Returns false if there was nothing to clean.
     fn clean(&mut self) -> bool {
         let Some(mut cleaner) = self.cleaner(MEMORY_BYTES) else { return false };
         finish(&mut self.log, &mut cleaner).unwrap();
@@ -108,13 +107,13 @@ impl Fixture {
         names.into_iter().map(|entry| entry.name).collect()
     }
 
-    /// All that a reader gets who starts at offset 0.
+    /// All batches from the log start offset on.
     fn batches(&self) -> Vec<Batch> {
         let (mut at, end) = (self.log.log_start_offset(), self.log.log_end_offset());
         let mut batches = Vec::new();
         while at < end {
             let bytes = self.log.locate(at, 1, end, FirstBatch::Whole).unwrap().read().unwrap();
-            assert!(!bytes.is_empty(), "a reader at {at} is stuck before {end}");
+            assert!(!bytes.is_empty(), "read at offset {at} returned nothing before log end {end}");
             let batch = Batch::decode(&bytes, 1 << 20).unwrap();
             at = batch.header().next_offset();
             batches.push(batch);
@@ -127,7 +126,7 @@ impl Fixture {
         batches.iter().flat_map(|batch| batch.owned_records().map(Result::unwrap)).collect()
     }
 
-    /// The same, each as `offset key=value`.
+    /// All records, each formatted as `offset key=value`.
     fn shown(&self) -> String {
         let text = |bytes: Option<Bytes>| {
             bytes.map_or_else(|| "null".into(), |b| String::from_utf8(b.to_vec()).unwrap())
@@ -139,12 +138,12 @@ impl Fixture {
     }
 }
 
-/// Lets a cleaner do all its work. Returns whether the log took all that it made.
+/// Runs a cleaner to completion. Returns false if the log rejected a cleaned segment.
 fn finish(log: &mut Log, cleaner: &mut Cleaner) -> Result<bool, Error> {
     finish_at(log, cleaner, Timestamp::default())
 }
 
-/// The same, while time passes.
+/// Like `finish`, with the clock at `now`.
 fn finish_at(log: &mut Log, cleaner: &mut Cleaner, now: Timestamp) -> Result<bool, Error> {
     loop {
         match cleaner.step(now)? {
@@ -182,18 +181,18 @@ fn last_batch(options: BatchOptions, last_offset: i64) -> ProducerStateEntry {
 }
 
 #[test]
-fn of_every_key_the_last_record_stays_where_it_was() {
+fn keeps_latest_record_of_each_key_at_its_offset() {
     let mut fixture = Fixture::new(compacted());
     fixture.write(&[("a", Some("1")), ("b", Some("1")), ("c", Some("1"))]);
     fixture.write(&[("a", Some("2")), ("d", Some("1")), ("a", Some("3"))]);
     fixture.write(&[("b", Some("2"))]);
     assert!(fixture.clean());
     assert_eq!(fixture.shown(), "2 c=1, 4 d=1, 5 a=3, 6 b=2");
-    assert!(!fixture.clean(), "all of it is clean");
+    assert!(!fixture.clean(), "the log is already clean");
 }
 
 #[test]
-fn small_segments_become_one_with_kafkas_files() {
+fn merges_small_segments_into_kafka_layout() {
     let mut fixture = Fixture::new(compacted());
     for at in 0..4 {
         fixture.write(&[("a", Some("1")), (&at.to_string(), Some("1"))]);
@@ -220,7 +219,7 @@ fn small_segments_become_one_with_kafkas_files() {
 }
 
 #[test]
-fn what_is_not_stable_or_too_young_or_active_is_left_alone() {
+fn skips_unstable_young_and_active_segments() {
     let mut fixture = Fixture::new(compacted());
     for _ in 0..3 {
         fixture.write(&[("a", Some("1"))]);
@@ -244,7 +243,7 @@ fn what_is_not_stable_or_too_young_or_active_is_left_alone() {
 }
 
 #[test]
-fn a_log_is_due_when_it_is_dirty_enough_or_has_been_for_too_long() {
+fn cleaning_is_due_by_dirty_ratio_or_max_compaction_lag() {
     let mut fixture = Fixture::new(compacted());
     for at in 0..6 {
         fixture.write(&[(&format!("{at:02}"), Some("1"))]);
@@ -268,7 +267,7 @@ fn a_log_is_due_when_it_is_dirty_enough_or_has_been_for_too_long() {
 }
 
 #[test]
-fn a_tombstone_stays_until_everybody_had_time_to_read_it() {
+fn tombstone_is_retained_for_delete_retention_ms() {
     let mut fixture = Fixture::new(compacted());
     fixture.write(&[("a", Some("1")), ("b", Some("1"))]);
     fixture.write(&[("a", None), ("c", Some("1"))]);
@@ -276,7 +275,11 @@ fn a_tombstone_stays_until_everybody_had_time_to_read_it() {
     assert!(fixture.clean());
     assert_eq!(fixture.shown(), "1 b=1, 2 a=null, 3 c=1");
     let horizon = fixture.batches()[1].header().delete_horizon();
-    assert_eq!(horizon, Some(Timestamp(5100)), "counted from when what it deletes was gone");
+    assert_eq!(
+        horizon,
+        Some(Timestamp(5100)),
+        "the horizon counts from the round that removed the deleted record"
+    );
 
     fixture.now = Timestamp(5099);
     fixture.write(&[("d", Some("1"))]);
@@ -289,7 +292,7 @@ fn a_tombstone_stays_until_everybody_had_time_to_read_it() {
 }
 
 #[test]
-fn the_time_of_a_tombstone_begins_when_a_slow_round_has_got_there() {
+fn delete_horizon_counts_from_the_rewrite() {
     let mut fixture = Fixture::new(compacted());
     fixture.write(&[("a", None), ("b", Some("1"))]);
     let mut cleaner = fixture.cleaner(MEMORY_BYTES).unwrap();
@@ -298,7 +301,7 @@ fn the_time_of_a_tombstone_begins_when_a_slow_round_has_got_there() {
 }
 
 #[test]
-fn no_tombstone_goes_while_a_replica_is_away() {
+fn keep_tombstones_overrides_the_delete_horizon() {
     let mut fixture = Fixture::new(compacted());
     fixture.write(&[("a", None), ("b", Some("1"))]);
     assert!(fixture.clean());
@@ -316,7 +319,7 @@ fn no_tombstone_goes_while_a_replica_is_away() {
 }
 
 #[test]
-fn a_tombstone_that_the_leader_has_cleaned_is_new_to_its_follower() {
+fn follower_resets_the_leaders_delete_horizon() {
     let mut leader = Fixture::new(compacted());
     leader.write(&[("a", None), ("c", Some("1"))]);
     assert!(leader.clean());
@@ -337,7 +340,7 @@ fn a_tombstone_that_the_leader_has_cleaned_is_new_to_its_follower() {
 }
 
 #[test]
-fn the_last_batch_of_a_known_producer_stays_though_empty() {
+fn keeps_empty_last_batch_of_active_producer() {
     let mut fixture = Fixture::new(compacted());
     let (known, expired) = (producer(7, 3), producer(8, 0));
     for options in [producer(7, 2), known, expired] {
@@ -355,7 +358,7 @@ fn the_last_batch_of_a_known_producer_stays_though_empty() {
 }
 
 #[test]
-fn records_without_a_key_go() {
+fn drops_records_without_a_key() {
     let mut fixture = Fixture::new(compacted());
     fixture.write(&[("", Some("1")), ("a", Some("1"))]);
     assert!(fixture.clean());
@@ -363,7 +366,7 @@ fn records_without_a_key_go() {
 }
 
 #[test]
-fn what_is_left_tells_where_every_epoch_began() {
+fn keeps_first_batch_of_each_leader_epoch() {
     let mut fixture = Fixture::new(compacted());
     for (epoch, count) in [(0, 2), (3, 1), (4, 3), (7, 2)] {
         let options =
@@ -379,7 +382,7 @@ fn what_is_left_tells_where_every_epoch_began() {
     assert!(fixture.clean());
     assert_eq!(fixture.shown(), "15 a=2");
 
-    // Whoever copies the log has nothing but the batches.
+    // A follower rebuilds its leader epoch cache from the batches alone.
     let slice = fixture.log.locate(Offset(0), 1 << 20, Offset(16), FirstBatch::Whole).unwrap();
     let headers: Vec<BatchHeader> = fixture.batches().iter().map(|batch| *batch.header()).collect();
     let mut copy = Fixture::new(compacted());
@@ -388,7 +391,7 @@ fn what_is_left_tells_where_every_epoch_began() {
 }
 
 #[test]
-fn records_that_may_have_been_aborted_replace_none() {
+fn transactional_records_supersede_nothing() {
     let mut fixture = Fixture::new(compacted());
     let transactional = BatchOptions { transactional: true, ..producer(7, 0) };
     fixture.write(&[("a", Some("1")), ("b", Some("1"))]);
@@ -403,13 +406,13 @@ fn records_that_may_have_been_aborted_replace_none() {
         fixture.now = Timestamp(fixture.now.0 + 1000);
         fixture.write(&[("d", Some("1"))]);
     }
-    // The tombstone of b has had its time; that of c may not count, and stays.
+    // The tombstone of b has expired. The tombstone of c is transactional, so it is kept.
     assert!(fixture.shown().starts_with("0 a=1, 2 a=2, 4 c=null, 5 "), "{}", fixture.shown());
     assert!(fixture.batches().iter().any(|batch| batch.header().attributes.is_control()));
 }
 
 #[test]
-fn what_does_not_fit_in_memory_is_for_the_next_round() {
+fn full_offset_map_defers_keys_to_the_next_round() {
     let mut fixture = Fixture::new(compacted());
     let keys: Vec<String> = (0..20).map(|key| key.to_string()).collect();
     for value in ["1", "2"] {
@@ -422,18 +425,18 @@ fn what_does_not_fit_in_memory_is_for_the_next_round() {
         rounds += 1;
     }
     assert!((6..=8).contains(&rounds), "{rounds} rounds");
-    // Records that no round saw together with a later one have their key cleaned when that comes.
+    // A record is removed in the round that maps a later record of its key.
     assert!(fixture.records().iter().rev().take(20).all(|record| record.offset >= Offset(20)));
     assert_eq!(fixture.records().len(), 20);
 }
 
 #[test]
-fn a_segment_that_is_replaced_while_it_is_read_stays_readable() {
+fn replaced_segment_stays_readable_for_existing_slices() {
     let mut fixture = Fixture::new(compacted());
     for _ in 0..3 {
         fixture.write(&[("a", Some("1"))]);
     }
-    // Files that nobody reads are closed.
+    // Two retention passes close the idle files.
     for _ in 0..2 {
         fixture.log.delete_old_segments(fixture.now, Offset(0), Vec::new).unwrap();
     }
@@ -448,7 +451,7 @@ fn a_segment_that_is_replaced_while_it_is_read_stays_readable() {
 }
 
 #[test]
-fn a_log_that_has_changed_does_not_take_what_was_cleaned() {
+fn swap_is_rejected_if_the_log_changed() {
     let changes: [fn(&mut Log); 3] = [
         |log| {
             log.truncate_to(Offset(2), Timestamp(0)).unwrap();
@@ -473,7 +476,7 @@ fn a_log_that_has_changed_does_not_take_what_was_cleaned() {
 }
 
 #[test]
-fn of_two_cleaners_the_slower_one_changes_nothing() {
+fn swap_of_slower_concurrent_cleaner_is_rejected() {
     let mut fixture = Fixture::new(compacted());
     fixture.write(&[("a", Some("1"))]);
     fixture.write(&[("a", Some("2"))]);
@@ -485,7 +488,7 @@ fn of_two_cleaners_the_slower_one_changes_nothing() {
 }
 
 #[test]
-fn a_truncated_log_is_dirty_from_there_on() {
+fn truncation_lowers_the_first_dirty_offset() {
     let mut fixture = Fixture::new(compacted());
     for _ in 0..3 {
         fixture.write(&[("a", Some("1"))]);
@@ -500,7 +503,7 @@ fn a_truncated_log_is_dirty_from_there_on() {
 }
 
 #[test]
-fn a_damaged_batch_is_not_written_anew() {
+fn corrupt_batch_is_not_rewritten() {
     let mut fixture = Fixture::new(compacted());
     fixture.write(&[("a", Some("1"))]);
     let name = fixture.path("00000000000000000000.log");
@@ -532,7 +535,7 @@ fn compressed_batches_stay_compressed() {
 }
 
 #[test]
-fn a_batch_stored_without_validation_is_kept_and_replaces_nothing() {
+fn malformed_batch_is_kept_and_supersedes_nothing() {
     let mut fixture = Fixture::new(compacted());
     fixture.write(&[("a", Some("1")), ("b", Some("1"))]);
     let mut builder = BatchBuilder::new();
@@ -541,7 +544,7 @@ fn a_batch_stored_without_validation_is_kept_and_replaces_nothing() {
     let (compression, base_offset) = (Compression::Gzip, Offset(2));
     let options = BatchOptions { compression, base_offset, ..BatchOptions::default() };
     let mut malformed = builder.finish(&options).to_vec();
-    // The header counts one of the two records.
+    // Set the header's record count to 1, although there are two records.
     malformed[57..61].copy_from_slice(&1_i32.to_be_bytes());
     let crc = protocol::records::crc32c(&malformed[21..]);
     malformed[17..21].copy_from_slice(&crc.to_be_bytes());

@@ -7,8 +7,8 @@
 //!   file that took its name. A removed or replaced file stays readable while it is among the
 //!   `UNLINKED_MAX` that keep their descriptor; otherwise its calls fail with `NotFound`. All
 //!   renames and removals must go through this disk, with paths spelled as they were opened.
-//! - **Write-back errors.** The kernel records them in the inode, and may drop an inode that nobody
-//!   has open. So a file with unsynced writes is closed only with a [`Pin`] on its inode, and Linux
+//! - **Write-back errors.** The kernel records them in the inode, and may drop an inode that is not
+//!   open. So a file with unsynced writes is closed only with a [`Pin`] on its inode, and Linux
 //!   (4.17 and later) reports the error to the next sync, through any descriptor. A file that
 //!   cannot be pinned is synced before it is closed, and a failure fails all its later syncs.
 //! - **Blocking.** No shared lock is held during a disk call, and a call on an open file takes only
@@ -59,7 +59,7 @@ impl CachedDisk {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs a call that needs a descriptor, and gives up cached ones while there is none.
+    /// Runs a call that needs a descriptor. On `EMFILE`, closes a cached descriptor and retries.
     fn with_descriptor<T>(&self, call: impl Fn(&dyn Disk) -> io::Result<T>) -> io::Result<T> {
         loop {
             match call(&*self.disk) {
@@ -92,8 +92,9 @@ impl CachedDisk {
         target: &Path,
         call: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
-        // A name in flux cannot be reopened, so its files are held open. One that fails to open is
-        // no reason to keep the name: a removal may be what frees the disk.
+        // A file cannot be reopened while its name changes, so hold the affected files open. A
+        // failure to open one does not cancel the change: the removal may be needed to free disk
+        // space.
         let slots: Vec<Arc<Slot>> = {
             let table = self.table();
             let paths = source.into_iter().chain([target]);
@@ -119,7 +120,8 @@ impl CachedDisk {
         let descriptor = self.with_descriptor(open)?;
         let installed = self.table().install(&file.slot, &path, &descriptor);
         if installed.is_none() {
-            // The name may be another file's by now, so this one could never be reopened.
+            // The path may now refer to another file, so this descriptor cannot be evicted and
+            // reopened.
             return Ok(descriptor);
         }
         self.trim();
@@ -180,7 +182,7 @@ impl Disk for CachedDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        // Only the open can lack a descriptor, so no sync is retried.
+        // Only opening the directory can fail with `EMFILE`, so the sync itself is never retried.
         self.with_descriptor(|disk| disk.sync_dir(dir))
     }
 

@@ -1,5 +1,6 @@
-//! The operating system's file calls: the only file of storage that touches the disk.
-#![allow(clippy::disallowed_methods)] // This is the door that the list sends everybody to.
+//! [`Disk`] on the operating system's file API: the only module of this crate that makes system
+//! calls.
+#![allow(clippy::disallowed_methods)] // The lint directs all other code to this module.
 
 use std::{
     fs, io,
@@ -25,7 +26,7 @@ const PINS_MAX: usize = 48_000;
 /// The number of pins in this process.
 static PINS: AtomicUsize = AtomicUsize::new(0);
 
-/// The machine's own file system.
+/// The real file system.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OsDisk;
 
@@ -71,7 +72,7 @@ impl Disk for OsDisk {
             let entry = entry?;
             if let Ok(name) = entry.file_name().into_string() {
                 let kind = entry.file_type()?;
-                // Follows links: people put log directories on other disks that way.
+                // Follow symlinks: operators use them to place directories on other disks.
                 let leads_to_dir = || fs::metadata(entry.path()).is_ok_and(|found| found.is_dir());
                 let is_dir = kind.is_dir() || (kind.is_symlink() && leads_to_dir());
                 entries.push(Entry { name, is_dir });
@@ -155,7 +156,7 @@ impl File for OsFile {
                 Ok(0) => break,
                 Ok(count) => read += count,
                 Err(Errno::INTR) => {}
-                // Some file systems don't know the flag: then nothing is known to be in memory.
+                // Some file systems do not support `RWF_NOWAIT`. Treat that as a cache miss.
                 Err(Errno::AGAIN | Errno::OPNOTSUPP | Errno::NOSYS) if read == 0 => {
                     return Err(io::ErrorKind::WouldBlock.into());
                 }
@@ -197,12 +198,15 @@ impl File for OsFile {
         let pin = OsPin { _mapping: MmapOptions::new().len(1).map_raw_read_only(&self.0)? };
         match PINS.fetch_add(1, Ordering::Relaxed) < PINS_MAX {
             true => Ok(Box::new(pin)),
-            false => Err(io::Error::other(format!("{PINS_MAX} files are pinned already"))),
+            false => {
+                Err(io::Error::other(format!("the limit of {PINS_MAX} pinned files is reached")))
+            }
         }
     }
 }
 
-/// A mapping refers to its file as a descriptor does. This one is never read, so it takes no memory.
+/// A memory mapping holds its inode as a descriptor does. This one is never read, so it uses no
+/// memory.
 #[derive(Debug)]
 struct OsPin {
     _mapping: MmapRaw,
@@ -216,7 +220,7 @@ impl Drop for OsPin {
     }
 }
 
-/// The lock is the open file's: it ends when the file is closed, by us or by the process's end.
+/// An `flock`, released when the file is closed or the process exits.
 #[derive(Debug)]
 struct OsLock {
     _file: fs::File,

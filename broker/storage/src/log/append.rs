@@ -6,16 +6,16 @@ use super::Log;
 use crate::Error;
 
 impl Log {
-    /// Appends one batch, whose base offset and leader epoch are set already: a leader's append.
+    /// Appends one batch as the leader. Its base offset and leader epoch must already be set.
     ///
-    /// Unless [`Log::can_append`], it first rolls the log, and blocks. Only then is `producers`
-    /// called, for the producer state before this batch.
+    /// If [`Log::can_append`] is false, this first rolls the log, which blocks. `producers` is
+    /// called only for a roll, and returns the producer state before this batch.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::LogDirOffline`]. The log is then what it was before.
+    /// [`Error::Io`], [`Error::LogDirOffline`]. The log's records are then unchanged.
     ///
     /// # Panics
-    /// If the batch doesn't start at the log's end, or isn't as long as its header says.
+    /// If the batch does not start at the log end offset, or its length differs from the header's.
     pub fn append(
         &mut self,
         batch: &[u8],
@@ -23,19 +23,22 @@ impl Log {
         now: Timestamp,
         producers: impl FnOnce() -> Vec<ProducerStateEntry>,
     ) -> Result<(), Error> {
-        assert_eq!(header.base_offset, self.log_end_offset, "a leader's log has no gaps");
+        assert_eq!(
+            header.base_offset, self.log_end_offset,
+            "a leader must append at the log end offset"
+        );
         self.append_fetched(batch, std::slice::from_ref(header), now, producers)
     }
 
-    /// Appends batches as they were fetched from the leader, all or none. Between them there may be
-    /// gaps, where the leader's log is compacted.
+    /// Appends batches fetched from the leader, all or none. They may have offset gaps if the
+    /// leader's log is compacted.
     ///
     /// # Errors
     /// As [`Log::append`].
     ///
     /// # Panics
-    /// If a batch starts before the end of the one before, or the bytes are not as long as the
-    /// headers say, or a roll or a truncation is in progress.
+    /// If a batch overlaps the previous one, the length of `batches` differs from the headers'
+    /// total, or a roll or a truncation is in progress.
     pub fn append_fetched(
         &mut self,
         batches: &[u8],
@@ -46,16 +49,20 @@ impl Log {
         let mut end = self.log_end_offset;
         let mut len = 0;
         for header in headers {
-            assert!(header.base_offset >= end, "{} is before {end}", header.base_offset);
+            assert!(
+                header.base_offset >= end,
+                "base offset {} is below the previous end offset {end}",
+                header.base_offset
+            );
             end = header.next_offset();
             len += header.size_in_bytes();
         }
-        assert_eq!(len, batches.len(), "the headers are those of the bytes");
+        assert_eq!(len, batches.len(), "the headers must match the batch bytes");
         if headers.is_empty() {
             return Ok(());
         }
 
-        assert!(!self.is_rolling && !self.is_truncating, "another job is changing the log");
+        assert!(!self.is_rolling && !self.is_truncating, "a roll or truncation is in progress");
         self.dir.before_write()?;
         if let Some(job) = self.begin_roll_for(headers, now, producers) {
             self.run_roll(job)?;

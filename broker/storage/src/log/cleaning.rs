@@ -1,4 +1,4 @@
-//! What the cleaner needs of a log: to know what it may clean, and to have the result put in place.
+//! The log's side of compaction: selecting the cleanable segments, and swapping in a cleaned one.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -11,8 +11,8 @@ use crate::{
     segment::{SNAPSHOT, Segment, file_name},
 };
 
-/// The replacement of segments by a cleaned one. Appends, rolls and reads go on; no sync, deletion,
-/// truncation or other swap of the log may overlap with it.
+/// The replacement of segments by a cleaned one. Appends, rolls and reads continue meanwhile; no
+/// sync, deletion, truncation or other swap of the log may overlap with it.
 #[derive(Debug)]
 #[must_use = "nothing is replaced before this is run and passed to `Log::finish_swap`"]
 pub struct SwapJob {
@@ -22,7 +22,7 @@ pub struct SwapJob {
     size: u64,
     clean_end: Option<Offset>,
     originals: Vec<Segment>,
-    /// The producer snapshots inside the cleaned segment.
+    /// The offsets of the producer snapshots inside the cleaned segment's range.
     snapshots: Vec<Offset>,
     is_swapped: bool,
     removed_snapshots: usize,
@@ -30,7 +30,7 @@ pub struct SwapJob {
 }
 
 impl SwapJob {
-    /// Puts the cleaned segment's files in the place of the originals', durably. Blocks; needs no lock.
+    /// Replaces the original segments' files with the cleaned ones, durably. Blocks; needs no lock.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`]. A swap that fails halfway takes the log directory
@@ -38,7 +38,7 @@ impl SwapJob {
     pub fn run(&mut self) -> Result<(), Error> {
         let (dir, path) = (&self.dir, &self.path);
         dir.before_write()?;
-        // Readers find the originals until the swap is finished, and need these handles to read them.
+        // Readers use the originals until `finish_swap`, so open their files before renaming them.
         for original in &self.originals {
             original.open_files()?;
             self.files.track_readers(original);
@@ -62,11 +62,11 @@ impl SwapJob {
 }
 
 impl Log {
-    /// Tells what there is to clean; `None` if nothing is, or if the log isn't compacted.
+    /// Selects the cleanable segments; `None` if none is dirty, or the log is not compacted.
     ///
-    /// Records from `last_stable_offset` on are left alone, and replace none before it: they may yet be
-    /// truncated or aborted. So are the active segment, and records younger than
-    /// `min.compaction.lag.ms`.
+    /// Records from `last_stable_offset` on are excluded and supersede nothing, because they may
+    /// still be truncated or aborted. The active segment and dirty segments younger than
+    /// `min.compaction.lag.ms` are excluded too.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -88,7 +88,8 @@ impl Log {
         for segment in self.segments.range(..self.active().base_offset).map(|(_, segment)| segment)
         {
             let end_offset = self.end_of(segment.base_offset);
-            // Recovery doesn't expect a change in what it has to check.
+            // Only durable segments are cleaned: recovery assumes that the segments it scans were
+            // not rewritten.
             let is_durable = segment.is_synced() && segment.indexes_synced;
             let is_dirty = end_offset > first_dirty_offset;
             if end_offset > stable_end.min(self.synced_end)
@@ -121,7 +122,8 @@ impl Log {
         }))
     }
 
-    /// The lookup after which [`Log::to_clean`] needs no disk access; `None` if it needs none already.
+    /// The lookup to run so that [`Log::log_to_clean`] needs no disk access; `None` if all ages are
+    /// cached.
     #[must_use]
     pub fn age_lookup_for_cleaning(&self) -> Option<AgeLookup> {
         if !self.config.compact || self.config.min_compaction_lag_ms <= 0 {
@@ -133,8 +135,7 @@ impl Log {
         AgeLookup::of(&self.dir, dirty)
     }
 
-    /// Where the part begins that no round of cleaning has seen. A checkpoint that can't be true says
-    /// nothing.
+    /// The start of the dirty section. A cleaner checkpoint outside the log's range is ignored.
     fn first_dirty_offset(&self) -> Offset {
         let known = self.dir.cleaner_offset(&self.topic_partition);
         let possible = self.log_start_offset..=self.log_end_offset;
@@ -146,9 +147,8 @@ impl Log {
         Ok(lag_ms > 0 && segment.retention_timestamp(&self.dir)?.0 > now.0.saturating_sub(lag_ms))
     }
 
-    /// Puts a cleaned segment in the place of its originals, durably: all steps of a swap in one call,
-    /// with no delay before the originals are removed. Blocks. Returns false where
-    /// [`Log::begin_swap`] returns `None`.
+    /// Runs all steps of a swap in one blocking call, and removes the originals without delay.
+    /// Returns false if [`Log::begin_swap`] returns `None`.
     ///
     /// # Errors
     /// As [`SwapJob::run`].
@@ -159,9 +159,9 @@ impl Log {
         result.and_then(|()| job.into_deleted_files().remove()).map(|()| true)
     }
 
-    /// Starts to replace the originals of a cleaned segment. Batches that were located in them can
-    /// still be read afterwards. `None` if the log has been truncated since, the originals have been
-    /// deleted or cleaned, or the log is no longer compacted.
+    /// Starts to replace the originals of a cleaned segment. Existing slices of them stay readable.
+    /// `None` if the log was truncated meanwhile, the originals were deleted or cleaned, or the log
+    /// is no longer compacted.
     #[must_use]
     pub fn begin_swap(&self, cleaned: &CleanedSegment) -> Option<SwapJob> {
         if cleaned.truncations.happened() || !self.config.compact || !self.has_originals(cleaned) {
@@ -183,7 +183,7 @@ impl Log {
         })
     }
 
-    /// Applies as much of a job as was done, whether or not it failed.
+    /// Applies the completed part of a job, whether or not it failed.
     pub fn finish_swap(&mut self, job: &SwapJob) {
         if !job.is_swapped {
             return;
@@ -204,8 +204,8 @@ impl Log {
         }
     }
 
-    /// Whether the segments are still those that a cleaned one was made of. Another cleaner may have been
-    /// quicker, and have put more than they held into one file of the same name.
+    /// Whether the log still has the segments that `cleaned` was built from. Another cleaner may
+    /// have finished first, and merged more segments into a file of the same name.
     fn has_originals(&self, cleaned: &CleanedSegment) -> bool {
         let now = self.segments.range(cleaned.base_offset..cleaned.end_offset);
         let now = now.map(|(at, segment)| (*at, segment.size)).filter(|(_, size)| *size > 0);

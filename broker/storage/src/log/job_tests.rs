@@ -1,4 +1,4 @@
-//! The steps of jobs that wait for the device, and the age of records without a timestamp.
+//! Tests of the log's blocking jobs, and of retention for records without a timestamp.
 
 use std::{path::Path, sync::Arc};
 
@@ -55,7 +55,7 @@ fn set_modified(log: &Log, base_offset: i64, time: Timestamp) {
     OsDisk.set_modified(&log.path.join(file_name(Offset(base_offset), LOG)), time).unwrap();
 }
 
-/// The first segment is kept for exactly `retention.ms` after that time.
+/// Asserts that the first segment is retained for exactly `retention.ms` after `modified`.
 fn assert_ages_from(log: &mut Log, modified: Timestamp) {
     let end = log.log_end_offset();
     let mut delete = |age| log.delete_old_segments(Timestamp(modified.0 + age), end, Vec::new);
@@ -128,7 +128,7 @@ fn append_after_a_roll_job_does_not_wait_for_the_device() {
     log.finish_roll(job);
 
     let _no_wait = NoWaitScope::enter();
-    // Enough for the index to be written to its file.
+    // Enough batches to flush index entries to the file.
     (0..1000).for_each(|_| append(&mut log, now));
 }
 
@@ -143,7 +143,7 @@ fn roll_under_a_partition_lock_panics() {
 }
 
 #[test]
-fn roll_for_distant_batches_that_are_never_appended_is_undone() {
+fn unused_roll_to_a_distant_offset_is_undone() {
     let root = tempfile::tempdir().unwrap();
     let now = Timestamp(0);
     let mut log = open(root.path(), now);

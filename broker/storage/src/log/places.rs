@@ -1,8 +1,9 @@
-//! Whether the batches of a log that is being opened have the offsets that they were written with.
+//! Validation of base offsets while a log is opened.
 //!
-//! No checksum covers a base offset. One that has shrunk overlaps with the batch before. One that has grown leaves a
-//! gap, and so does compaction, also in a log that is compacted no longer: only what comes behind the batch tells
-//! the two apart. Nothing here looks at a batch's other bytes, nor decides what becomes of a damaged log.
+//! The CRC does not cover a batch's base offset. If corruption lowered it, the batch overlaps the
+//! previous one. If corruption raised it, there is a gap, but compaction also leaves gaps, even in
+//! a log that is no longer compacted. Only the offset that follows the batch distinguishes the two.
+//! The caller checks the other bytes, and decides how to handle the corruption.
 
 use protocol::{Offset, records::BatchHeader};
 
@@ -13,17 +14,17 @@ use crate::{
     scan::{Scan, Step},
 };
 
-const GAP: &str = "a batch starts behind a gap that compaction hasn't left";
-const TOO_FAR: &str = "a batch ends further from the base offset than a segment reaches";
+const GAP: &str = "batch follows an offset gap that compaction did not create";
+const TOO_FAR: &str = "batch offset is too far from the segment's base offset";
 
-/// Goes along with a walk over one segment.
+/// Validates the offsets of the batches during a scan of one segment.
 #[derive(Debug)]
 pub(super) struct Places {
     base_offset: Offset,
     next_base_offset: Option<Offset>,
     recovery_point: Offset,
     is_compacted: bool,
-    /// Behind the last batch that was in its place.
+    /// The end offset of the last valid batch.
     end: Option<Offset>,
 }
 
@@ -39,19 +40,19 @@ impl Places {
         }
     }
 
-    /// The offset after the last batch that was in its place.
+    /// The end offset of the last valid batch, or the segment's base offset.
     pub(super) fn end(&self) -> Offset {
         self.end.unwrap_or(self.base_offset)
     }
 
-    /// Checks the batch that the walk's last step has found.
+    /// Validates the batch that `scan` has just returned.
     pub(super) fn check(
         &mut self,
         scan: &mut Scan,
         position: u64,
         header: &BatchHeader,
     ) -> Result<Result<(), &'static str>, Error> {
-        // A walk that starts inside the segment starts with a batch that the index vouches for.
+        // A scan that starts inside the segment starts at a batch that matches an index entry.
         let expected = self.end.or_else(|| (position == 0).then_some(self.base_offset));
         let gap = expected.map_or(0, |expected| header.base_offset.0 - expected.0);
         if gap < 0 {
@@ -67,7 +68,7 @@ impl Places {
         Ok(Ok(()))
     }
 
-    /// Whether a batch that stands behind a gap was written without it.
+    /// Whether the gap before a batch is due to a corrupt base offset, not to compaction.
     fn has_grown(&self, end: Offset, gap: i64, next: &Step) -> bool {
         let end_without_gap = end.plus(-gap);
         let followed_at = match next {
@@ -79,7 +80,8 @@ impl Places {
             Some(followed_at) => followed_at == end_without_gap,
             None if end <= self.recovery_point => false,
             None if self.is_compacted => self.recovery_point == end_without_gap,
-            // At best a follower was copying what had been compacted once. Its leader has that, durably.
+            // At best, this follower was fetching a formerly compacted range. The leader has those
+            // records durably.
             None => true,
         }
     }

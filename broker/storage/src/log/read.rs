@@ -1,9 +1,9 @@
 //! Reading batches by offset.
 //!
-//! **A damaged byte is never served.** What is read is checked before it is returned: every batch's
-//! checksum, and what no checksum covers by what stands beside it: a base offset by the neighbouring
-//! batches, a leader epoch by the log's own list of epochs. For replicas too, who check it themselves:
-//! a leader has to find out about its disk while others are in sync who can take over.
+//! **Corrupt data is never served.** Every read verifies each batch's CRC, and the fields outside
+//! the CRC: the base offset against the adjacent batches, and the leader epoch against the leader
+//! epoch cache. This includes follower fetches, although followers validate too: a leader must
+//! detect a bad disk while an in-sync replica can still take over.
 
 use std::sync::Arc;
 
@@ -24,35 +24,34 @@ use crate::{
     sparse_index::Floor,
 };
 
-/// Bytes that are read at once on the way from an index entry to the batch that is wanted. All
-/// that a reader at the end of the log is short of is often among them; of a large batch that is
-/// passed by, they're the most that is read in vain.
+/// The read size while scanning from an index entry to the requested batch. It often covers a whole
+/// fetch near the log end, and bounds the bytes wasted on a large batch that is skipped.
 const APPROACH_BYTES: usize = 16 * 1024;
 
-/// What becomes of a first batch that is larger than the bytes asked for.
+/// How a read treats a first batch that is larger than `max_bytes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstBatch {
-    /// It is returned all the same, so that a reader gets on (KIP-74).
+    /// Return it anyway, so that the consumer makes progress (KIP-74).
     Whole,
-    /// It is not returned.
+    /// Return nothing.
     Limited,
 }
 
-/// Some of the log's batches: found under the partition's lock, read outside it.
+/// A range of batches, located under the partition lock and read outside it.
 #[derive(Clone, Debug)]
 pub struct Slice {
     from: Offset,
     up_to: Offset,
     max_bytes: usize,
     first_batch: FirstBatch,
-    /// The segment that the offset belongs to, and the next one that has any bytes: the first may
-    /// end before the offset, where a log is compacted.
+    /// The segment that contains the offset, and the next non-empty one. In a compacted log, the
+    /// first may have no batch at or after the offset.
     parts: [Option<Part>; 2],
     epochs: LeaderEpochs,
     truncations: Truncations,
 }
 
-/// What a slice needs to know of a segment.
+/// A slice's view of one segment.
 #[derive(Clone, Debug)]
 struct Part {
     base_offset: Offset,
@@ -62,21 +61,22 @@ struct Part {
     floor: Floor<OffsetEntry>,
 }
 
-/// What reading a part came to.
+/// The outcome of reading one segment.
 enum Found {
     Batches(Bytes),
-    /// Everything in it lies before the offset.
+    /// All batches of the segment precede the requested offset.
     Before,
-    /// Memory doesn't hold it.
+    /// The data is not in the page cache.
     Blocked,
 }
 
 impl Log {
-    /// Finds the batches from the one that holds `from` on, as far as they end before `up_to` and
-    /// fit in `max_bytes`. Looks at nothing but memory.
+    /// Locates the batches from the one that contains `from`, limited by the exclusive offset
+    /// `up_to` and by `max_bytes`. Does no I/O.
     ///
     /// # Errors
-    /// [`Error::OffsetOutOfRange`]; `from` may be the log's end, where there is nothing to read.
+    /// [`Error::OffsetOutOfRange`]. `from` may equal the log end offset, which gives an empty
+    /// slice.
     pub fn locate(
         &self,
         from: Offset,
@@ -119,17 +119,17 @@ impl Log {
 }
 
 impl Slice {
-    /// Reads the batches, from the disk where needed. Empty when there is none to return.
+    /// Reads the batches, blocking on the disk if necessary. The result may be empty.
     ///
     /// # Errors
-    /// [`Error::Corrupt`], [`Error::Io`] (`NotFound` when retention has deleted the segment since),
-    /// [`Error::LogDirOffline`].
+    /// [`Error::Corrupt`], [`Error::Io`] (`NotFound` if retention has deleted the segment
+    /// meanwhile), [`Error::LogDirOffline`].
     pub fn read(&self) -> Result<Bytes, Error> {
         let found = self.fetch(Touch::Disk)?;
-        Ok(found.expect("a read that may touch the disk never blocks"))
+        Ok(found.expect("a blocking read always completes"))
     }
 
-    /// Reads the batches if they are in memory. `None` when the disk would have to be touched.
+    /// Reads the batches from the page cache. `None` if the read would block.
     ///
     /// # Errors
     /// As [`Slice::read`].
@@ -137,7 +137,7 @@ impl Slice {
         self.fetch(Touch::Memory)
     }
 
-    /// Whether the log was truncated since the batches were located: then none are read.
+    /// Whether the log was truncated after the slice was located. An outdated slice reads as empty.
     #[must_use]
     pub fn is_outdated(&self) -> bool {
         self.truncations.happened()
@@ -151,8 +151,8 @@ impl Slice {
                 break;
             }
         }
-        // A truncation since then may have put other bytes where these were. Whoever reads beyond
-        // the high watermark finds out about its new leader; for now there is nothing.
+        // A concurrent truncation may have replaced these bytes, so return nothing. A reader above
+        // the high watermark discovers the leader change with its next request.
         if self.is_outdated() {
             return Ok(Some(Bytes::new()));
         }
@@ -171,17 +171,18 @@ impl Slice {
         let scan = Scan::new(&part.log, start, part.size).reading(touch, APPROACH_BYTES);
         match self.first_from(part, scan, floor)? {
             Some(found) => Ok(found),
-            // The index led astray. It can be built again; until then every batch is looked at.
+            // The index entry is wrong. Until the index is rebuilt, scan from the start of the
+            // segment.
             None => {
                 let scan = Scan::new(&part.log, 0, part.size).reading(touch, APPROACH_BYTES);
                 let found = self.first_from(part, scan, None)?;
-                Ok(found.expect("a walk from the segment's start needs no index"))
+                Ok(found.expect("a scan from the segment start uses no index entry"))
             }
         }
     }
 
-    /// Walks to the first batch that holds the offset or lies behind it, and reads from there on.
-    /// `None` when the index entry that the walk started from is wrong.
+    /// Scans to the first batch that ends at or after `from`, and reads from there. `None` if the
+    /// index entry at which the scan started is wrong.
     fn first_from(
         &self,
         part: &Part,
@@ -216,8 +217,8 @@ impl Slice {
                     before = Some((position, header));
                     continue;
                 }
-                // Offsets are missing before this batch: compacted away, or the batch before has
-                // become shorter than it was.
+                // There is an offset gap before this batch. Either compaction left it, or the
+                // previous batch's last offset is corrupt, so verify that batch's CRC.
                 _ if at > behind.max(self.from) || (next.is_none() && at > behind) => {
                     if let Some((position, header)) = before {
                         match scan.validated(position, &header)? {
@@ -236,7 +237,7 @@ impl Slice {
         }
     }
 
-    /// Reads the batches from a position on.
+    /// Reads the batches from `position` on.
     fn take(
         &self,
         part: &Part,
@@ -253,10 +254,10 @@ impl Slice {
             return Ok(Found::Batches(Bytes::new()));
         }
         if first.next_offset() > self.up_to {
-            // Readers' limits lie between batches: rarely is this more than damage.
+            // `up_to` is normally a batch boundary, so a batch that spans it is probably corrupt.
             return self.check_hidden(part, scan, position, first);
         }
-        // One header more: the neighbour of the last batch.
+        // Read one more header, to check the last batch against its successor.
         let Some(bytes) = scan.bytes(position, max_bytes.saturating_add(HEADER_SIZE))? else {
             return Ok(Found::Blocked);
         };
@@ -265,14 +266,15 @@ impl Slice {
         let len = self
             .whole_batches(&bytes, max_bytes, end_offset)
             .map_err(|(at, reason)| corrupt(&part.log, position + at as u64, &reason))?;
-        // A slice holds all that was read, for as long as somebody takes to send it.
+        // A `Bytes` slice keeps the whole buffer alive until the response is sent, so copy a small
+        // result.
         Ok(Found::Batches(match len < bytes.len() / 2 {
             true => Bytes::copy_from_slice(&bytes[..len]),
             false => bytes.slice(..len),
         }))
     }
 
-    /// Checks a batch that starts before the reader's limit and ends behind it.
+    /// Validates a batch that spans `up_to`. The batch is not returned.
     fn check_hidden(
         &self,
         part: &Part,
@@ -290,9 +292,10 @@ impl Slice {
         }
     }
 
-    /// How many of the bytes are batches to return. An error names the byte where it was found.
+    /// Returns the length of the valid, whole batches to serve. An error carries the position of
+    /// the corruption.
     ///
-    /// `end_offset` is where the batches in `bytes` end, if they end with them.
+    /// `end_offset` is the segment's end offset, if `bytes` extends to the end of the segment.
     fn whole_batches(
         &self,
         bytes: &[u8],
@@ -304,12 +307,16 @@ impl Slice {
         loop {
             let rest = &bytes[len..];
             let Ok(header) = BatchHeader::parse(rest) else {
-                // The end, or half a header. A batch that can't be read is the next reader's find,
-                // unless it is the first.
+                // End of the data, or a partial header. An unreadable batch is an error only if it
+                // is the first; otherwise the next read reports it.
                 if next_offset > end_offset && end_offset.is_some() {
                     return Err((len, OVERLAP.into()));
                 }
-                return if len > 0 { Ok(len) } else { Err((0, "no batch starts here".into())) };
+                return if len > 0 {
+                    Ok(len)
+                } else {
+                    Err((0, "no valid batch header at this position".into()))
+                };
             };
             if next_offset.is_some_and(|next_offset| header.base_offset < next_offset) {
                 return Err((len, OVERLAP.into()));
@@ -319,9 +326,10 @@ impl Slice {
                 return Ok(len);
             }
             let Some(batch) = rest.get(..size) else {
-                return Err((len, format!("a batch of {size} bytes, cut to {}", rest.len())));
+                return Err((len, format!("batch of {size} bytes is truncated to {}", rest.len())));
             };
-            // Also of what was written a moment ago: its pages may have been read back from the device since.
+            // Validate recent writes too: their pages may have been evicted and read back from the
+            // device.
             if !bug!(FollowerSkipsCrcCheck) {
                 validate(batch).map_err(|error| (len, error.to_string()))?;
                 self.check_epoch(&header).map_err(|reason| (len, reason))?;
@@ -331,16 +339,16 @@ impl Slice {
         }
     }
 
-    /// The leader epoch in a batch is not covered by its checksum.
+    /// Checks a batch's leader epoch, which its CRC does not cover, against the leader epoch cache.
     fn check_epoch(&self, header: &BatchHeader) -> Result<(), String> {
         let stored = header.partition_leader_epoch;
         match self.epochs.epoch_of(header.base_offset) {
-            Some(epoch) if epoch != stored && stored != LeaderEpoch::default() => {
-                Err(format!("leader epoch {stored} is stored, but {epoch} wrote the batch"))
-            }
+            Some(epoch) if epoch != stored && stored != LeaderEpoch::default() => Err(format!(
+                "batch has leader epoch {stored}, but the leader epoch cache has {epoch}"
+            )),
             _ => Ok(()),
         }
     }
 }
 
-pub(super) const OVERLAP: &str = "a batch starts before the end of the one before";
+pub(super) const OVERLAP: &str = "batch overlaps the offsets of the previous batch";

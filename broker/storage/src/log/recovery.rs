@@ -1,15 +1,13 @@
-//! Opening a log that is already there.
+//! Opening an existing log, and log recovery.
 //!
-//! After a clean stop only the last segment is looked at. After any other, the batches above the
-//! recovery point are read and checked: the log ends where the first of them is torn, missing or
-//! out of place. What lies below the recovery point was made durable once; if that is damaged, the
-//! log is not opened, since cutting it would turn one damaged batch into the loss of all that
-//! follow.
+//! After a clean shutdown only the last segment is read. After an unclean one, the batches above
+//! the recovery point are validated, and the log is truncated at the first that is torn, missing or
+//! has a wrong offset. Data below the recovery point was durable. If it is corrupt the log fails to
+//! open, because truncating there would turn one damaged batch into the loss of all later ones.
 //!
-//! Recovery may itself be interrupted, at any call: done again, it comes to the same end. It makes
-//! what it leaves durable before it returns. What the last process wrote may still be in the
-//! kernel's memory alone, and so may be what it cut off: a truncation that only memory knows of
-//! would be undone by a power loss, behind the back of whoever appended since.
+//! Recovery is idempotent, so it may be interrupted at any point. It syncs its result before it
+//! returns. The previous process's writes and truncations may exist only in the page cache, and a
+//! power loss would otherwise undo such a truncation after new records were appended.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,17 +28,17 @@ use crate::{
     txn_index,
 };
 
-/// What is in a partition's directory.
+/// The files in a partition directory, by base offset.
 #[derive(Debug, Default)]
 struct Files {
     logs: BTreeSet<Offset>,
-    /// Segments that have both indexes are not here.
+    /// The segments that lack their offset index or time index.
     without_index: BTreeSet<Offset>,
     snapshots: BTreeSet<Offset>,
 }
 
 impl Files {
-    /// Lists the directory, and removes what is left over from a crash.
+    /// Lists the directory, and removes temporary files and orphaned indexes left by a crash.
     fn list(dir: &LogDir, path: &Path) -> Result<Self, Error> {
         let names = dir.check(path, dir.disk().list(path))?;
         let names: BTreeSet<String> = names.into_iter().map(|entry| entry.name).collect();
@@ -117,11 +115,15 @@ impl Log {
             }
         }
         if !clean && log.log_end_offset < recovery_point && !bug!(RecoveryPointAheadOfSync) {
-            let lost = format!("ends at {}, durable up to {recovery_point}", log.log_end_offset);
+            let lost = format!(
+                "log ends at offset {}, below the recovery point {recovery_point}",
+                log.log_end_offset
+            );
             return Err(corrupt(&log.active().log, log.active().size, &lost));
         }
         if log.log_end_offset < log.log_start_offset {
-            // All that is left was deleted before the crash.
+            // All remaining records precede the log start offset, so they were deleted before the
+            // crash.
             let epoch = log.latest_epoch();
             log.truncate_fully_and_start_at(start, now)?;
             epoch.map_or(Ok(()), |epoch| log.follow_on(epoch))?;
@@ -146,9 +148,9 @@ impl Log {
         Ok(log)
     }
 
-    /// Takes up a log that was closed cleanly.
+    /// Loads a log after a clean shutdown.
     fn reopen(&mut self, recovery_point: Offset) -> Result<(), Error> {
-        // First of all: an index that is built anew would vouch for a damaged offset.
+        // Find the end first: a rebuilt index would make a corrupt base offset look valid.
         let end = self.find_end(recovery_point)?;
         let active = self.active();
         let damaged = (!active.has_its_indexes()?).then_some(active.base_offset);
@@ -159,7 +161,7 @@ impl Log {
         Ok(())
     }
 
-    /// Where a log ends that was closed cleanly.
+    /// Finds the log end offset after a clean shutdown.
     fn find_end(&self, recovery_point: Offset) -> Result<Offset, Error> {
         let active = self.active();
         let mut places = Places::of(self, active.base_offset, recovery_point);
@@ -172,28 +174,30 @@ impl Log {
                     .map_err(|reason| corrupt(&active.log, position, &reason))?,
                 Step::End => return Ok(places.end()),
                 Step::Broken(error) => return Err(corrupt(&active.log, position, &error)),
-                Step::Blocked => unreachable!("a walk that may touch the disk never blocks"),
+                Step::Blocked => unreachable!("a blocking scan always completes"),
             }
         }
     }
 
-    /// Checks what is above the recovery point, and cuts the log where that ends.
+    /// Validates the batches above the recovery point, and truncates the log at the first invalid
+    /// one.
     fn recover(&mut self, recovery_point: Offset, now: Timestamp) -> Result<(), Error> {
         self.dir.before_write()?;
-        // What is seen may not be durable, and what follows relies on it.
+        // The directory entries may not be durable yet, and recovery relies on them.
         self.names.changed += 1;
         self.sync_names()?;
         let from = self.first_to_scan(recovery_point);
         let scanned: Vec<Offset> = self.segments.range(from..).map(|(base, _)| *base).collect();
-        // The epoch that starts there may be all that is known of an emptied log; of one that was begun anew, the
-        // recovery point may not have been written yet.
+        // Keep the epoch that starts at this offset: it may be the only epoch of an emptied log.
+        // After a full truncation the recovery point may not be checkpointed yet, hence the first
+        // base offset.
         self.epochs.truncate_from_end(recovery_point.max(self.first_base_offset()).plus(1));
 
         let mut end = from;
         for base_offset in &scanned {
             if !self.may_follow(*base_offset, end) {
                 if end < recovery_point && !bug!(RecoveryPointAheadOfSync) {
-                    break; // Which is an error, and nothing is to be deleted before it is told.
+                    break; // `open` reports this as corruption, so delete nothing.
                 }
                 self.drop_segments_from(*base_offset)?;
                 break;
@@ -207,13 +211,14 @@ impl Log {
         }
         self.log_end_offset = end;
         self.synced_end = recovery_point.min(end);
-        // The log start offset may have been further on than what is remembered of it.
+        // After a crash the log start offset can be lower than the start of the checkpointed
+        // epochs.
         let known_from = self.epochs.earliest().map_or(end, |earliest| earliest.start_offset);
         if known_from > self.log_start_offset {
             self.read_epochs_of_batches(known_from)?;
         }
 
-        // All but the last are closed, and their indexes now as good as new.
+        // All scanned segments but the last are closed, so complete their indexes.
         let active = self.active().base_offset;
         for (_, segment) in self.segments.range_mut(from..active) {
             segment.finish_indexes()?;
@@ -221,27 +226,27 @@ impl Log {
         Ok(())
     }
 
-    /// Whether a segment may stand behind one that ends at some offset. Usually it starts there: also
-    /// in a compacted log, whose segments keep their last batch.
+    /// Whether a segment at `base_offset` may follow one that ends at `end`. Normally the two are
+    /// equal, even in a compacted log, because the cleaner keeps each segment's last batch.
     fn may_follow(&self, base_offset: Offset, end: Offset) -> bool {
         let gap = base_offset.0 - end.0;
-        // Kafka's cleaner leaves gaps. Above the recovery point they are losses, unless the log comes
-        // from elsewhere: then there is no recovery point.
+        // Kafka's cleaner leaves gaps between segments. Above the recovery point a gap means lost
+        // data, unless the log was copied from elsewhere and has no recovery point.
         let recovery_point = self.dir.recovery_point(&self.topic_partition);
         let is_cleaned = recovery_point.is_none_or(|recovery_point| end < recovery_point);
-        // And a follower starts a segment where a batch is too far away for the last one's index.
-        // No follower leaves an empty one behind for that.
+        // A follower also skips ahead when a fetched batch is too far from the base offset for the
+        // index. It never leaves an empty segment behind in that case.
         let is_far = gap > i64::from(i32::MAX / 2) && !self.segments.contains_key(&end);
         gap == 0 || (gap > 0 && self.config.compact && (is_cleaned || is_far))
     }
 
-    /// The base offset of the first segment that recovery looks at. The one that ends at the
-    /// recovery point is among them: it may have been closed since, and its indexes not synced.
+    /// The base offset of the first segment to recover. This includes a segment that ends exactly
+    /// at the recovery point: it may have been rolled since, with its indexes not yet synced.
     fn first_to_scan(&self, recovery_point: Offset) -> Offset {
         self.floor(recovery_point.plus(-1))
     }
 
-    /// The base offset of the segment that an offset belongs to.
+    /// The base offset of the segment that contains `offset`.
     fn floor(&self, offset: Offset) -> Offset {
         let floor = self.segments.range(..=offset).next_back();
         floor.map_or_else(|| self.first_base_offset(), |(base_offset, _)| *base_offset)
@@ -261,7 +266,8 @@ impl Log {
         now: Timestamp,
     ) -> Result<RecoveredSegment, Error> {
         let mut places = Places::of(self, base_offset, recovery_point);
-        let segment = self.segments.get_mut(&base_offset).expect("it is in the list");
+        let segment =
+            self.segments.get_mut(&base_offset).expect("the base offset comes from `segments`");
         let mut scan = segment.salvage(recovery_point, now)?;
         let broken = loop {
             let position = scan.position();
@@ -269,7 +275,7 @@ impl Log {
                 Step::Batch(_, header) => header,
                 Step::End => break None,
                 Step::Broken(error) => break Some((position, error.to_string())),
-                Step::Blocked => unreachable!("a walk that may touch the disk never blocks"),
+                Step::Blocked => unreachable!("a blocking scan always completes"),
             };
             if header.next_offset() > recovery_point
                 && !bug!(RecoveryTrustsFileLength)
@@ -296,8 +302,8 @@ impl Log {
         Ok(RecoveredSegment { end, is_cut: true })
     }
 
-    /// Reads the leader epochs. The file is rewritten whole and never torn, so that a bad one was
-    /// edited, or is missing as in a copy: the batches say the same.
+    /// Loads the leader epoch cache. The checkpoint is replaced atomically, so a malformed or
+    /// missing one was edited or not copied. The cache is then rebuilt from the batches.
     fn read_epochs(&mut self) -> Result<(), Error> {
         let path = self.path.join(leader_epoch_checkpoint::FILE_NAME);
         let bytes = self.dir.check(&path, read_file(self.dir.disk(), &path))?;
@@ -310,8 +316,8 @@ impl Log {
         self.read_epochs_of_batches(Offset(i64::MAX))
     }
 
-    /// Takes in the leader epochs of all batches that start before an offset. Those behind it must
-    /// be known.
+    /// Adds the leader epochs of the batches below `end` to the cache, which must already cover the
+    /// rest.
     fn read_epochs_of_batches(&mut self, end: Offset) -> Result<(), Error> {
         let known = std::mem::take(&mut self.epochs);
         for segment in self.segments.range(..end).map(|(_, segment)| segment) {
@@ -328,13 +334,16 @@ impl Log {
         Ok(())
     }
 
-    /// Segments without their indexes, because somebody copied the log files alone, or with damaged ones.
+    /// Rebuilds damaged or missing indexes, for example after only the `.log` files were copied.
     fn rebuild_indexes<'a>(
         &mut self,
         base_offsets: impl Iterator<Item = &'a Offset>,
     ) -> Result<(), Error> {
         for base_offset in base_offsets {
-            let segment = self.segments.get_mut(base_offset).expect("it was listed");
+            let segment = self
+                .segments
+                .get_mut(base_offset)
+                .expect("the base offset comes from the directory listing");
             if segment.size > 0 {
                 self.dir.before_write()?;
                 segment.rebuild_indexes(self.config.index_interval_bytes)?;
@@ -344,14 +353,14 @@ impl Log {
         Ok(())
     }
 
-    /// Tells what producers wrote, as opening the log does: the newest snapshot that can be read,
-    /// and the batches behind it. Blocks. For a log that was cut off.
+    /// Replays the producer state: the newest valid snapshot, then the later batches. Blocks.
+    /// Opening a log does this; call it again after a truncation.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn replay_producers(&mut self, replay: &mut dyn Replay) -> Result<(), Error> {
-        // Batches before the log start offset tell of producers as long as they are there. Between
-        // a snapshot from before them and the first batch, nobody knows what happened.
+        // Batches below the log start offset count as long as their segment exists. Snapshots older
+        // than the first segment are skipped, since the batches that followed them are gone.
         let mut from = self.first_base_offset();
         let snapshots: Vec<Offset> = self.snapshots.range(from..).rev().copied().collect();
         for offset in snapshots {
@@ -377,10 +386,10 @@ impl Log {
     }
 }
 
-/// What is left of a segment.
+/// The result of recovering one segment.
 struct RecoveredSegment {
     /// The offset after its last batch.
     end: Offset,
-    /// Whether there was more, which has been cut off.
+    /// Whether an invalid tail was truncated.
     is_cut: bool,
 }

@@ -1,7 +1,7 @@
 //! Retention: deleting the oldest segments by age, by size, or because they precede the log start offset.
 //!
 //! The log start offset moves first, under the lock, so that no new reader finds the segments. Then
-//! [`DeletionJob::run`] renames their files, while appends, rolls and reads go on.
+//! [`DeletionJob::run`] renames their files, while appends, rolls and reads continue.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -10,7 +10,8 @@ use protocol::{Offset, ProducerStateEntry, Timestamp, bug};
 use super::{AgeLookup, Log};
 use crate::{DeletedFiles, Error, LogDir, segment::Segment, segment_file::SegmentFile};
 
-/// How many segments one job deletes. Each takes a directory sync, and the log's own syncs wait.
+/// The maximum number of segments per deletion job. Each costs a directory sync, which delays the
+/// log's own syncs.
 const DELETED_AT_ONCE_MAX: usize = 8;
 
 /// The deletion of the oldest segments. No sync, swap, truncation or other deletion of the log may
@@ -23,7 +24,7 @@ pub struct DeletionJob {
     /// Oldest first.
     segments: Vec<Segment>,
     snapshots: Vec<Arc<SegmentFile>>,
-    /// How many of the segments have lost their log file.
+    /// The number of segments whose `.log` file is already renamed.
     deleted: usize,
     is_complete: bool,
     files: DeletedFiles,
@@ -36,13 +37,15 @@ impl DeletionJob {
     /// [`Error::Io`], [`Error::LogDirOffline`]. Some of the segments may be deleted.
     pub fn run(&mut self) -> Result<(), Error> {
         self.dir.before_write()?;
-        // Only the snapshots will have the producer state of the deleted batches.
+        // Sync the snapshots first: they will be the only source of the deleted batches' producer
+        // state.
         for snapshot in &self.snapshots {
             snapshot.sync()?;
         }
         for (index, segment) in self.segments.iter().enumerate() {
-            // The names of newer segments must outlive those of older ones, or after a power loss the
-            // log would have a hole, or have lost its end offset.
+            // Sync before each deletion, so that a newer segment is never lost while an older one
+            // survives. A power loss could otherwise leave a hole in the log, or lose its end
+            // offset.
             self.dir.sync_dir(&self.path)?;
             self.files.track_readers(segment);
             for path in segment.paths() {
@@ -62,11 +65,11 @@ impl DeletionJob {
 }
 
 impl Log {
-    /// Deletes the segments that retention no longer keeps, oldest first, none that reaches beyond
-    /// the high watermark. If all records go, the active segment is rolled first; `producers` returns
-    /// the producer state for that. Returns how many segments were deleted: there may be more.
+    /// Deletes the segments that exceed retention, oldest first, and none that extends above the
+    /// high watermark. If all records expire, the active segment is rolled first, with the producer
+    /// state from `producers`. Returns the number of segments deleted; more may still be eligible.
     ///
-    /// This is all steps of retention in one call, with no delay before the files are removed. Blocks.
+    /// This runs all steps of retention in one blocking call, and removes the files without delay.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -90,8 +93,8 @@ impl Log {
         result.and(removed).and_then(|()| self.sync_names()).map(|()| count)
     }
 
-    /// The lookup after which [`Log::is_all_deletable`] and [`Log::begin_deletion`] need no disk
-    /// access; `None` if they need none already.
+    /// The lookup to run so that [`Log::is_all_deletable`] and [`Log::begin_deletion`] need no disk
+    /// access; `None` if all ages are cached.
     #[must_use]
     pub fn age_lookup_for_retention(&self) -> Option<AgeLookup> {
         self.config.retention_ms.filter(|_| self.config.delete)?;
@@ -109,9 +112,9 @@ impl Log {
         Ok(self.deletable_segments(now, high_watermark)? == self.segments.len())
     }
 
-    /// Moves the log start offset past the closed segments that retention no longer keeps, and returns
-    /// the job that deletes them. If there are none, it closes the files of segments that were not
-    /// read since the last such call.
+    /// Moves the log start offset past the closed segments that exceed retention, and returns the
+    /// job that deletes them. If there are none, it closes the files of segments that were not read
+    /// since the last such call.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -156,11 +159,12 @@ impl Log {
         job.deleted
     }
 
-    /// Moves the log start offset up: records were deleted by request, or the leader's log starts
-    /// there. Retention deletes the segments before it.
+    /// Advances the log start offset, for DeleteRecords or to match the leader's. Retention later
+    /// deletes the segments below it.
     ///
     /// # Errors
-    /// [`Error::OffsetOutOfRange`] when the log ends before `offset`; [`Error::LogDirOffline`].
+    /// [`Error::OffsetOutOfRange`] if `offset` is above the log end offset;
+    /// [`Error::LogDirOffline`].
     pub fn advance_log_start_offset(&mut self, offset: Offset) -> Result<(), Error> {
         let (log_start_offset, log_end_offset) = (self.log_start_offset, self.log_end_offset);
         if offset > log_end_offset {
@@ -179,7 +183,8 @@ impl Log {
         self.epochs.truncate_from_start(offset);
     }
 
-    /// How many of the oldest segments the next job deletes, by Kafka's three rules.
+    /// The number of oldest segments to delete, by Kafka's three rules: `retention.ms`,
+    /// `retention.bytes` and the log start offset.
     fn deletable_segments(&self, now: Timestamp, high_watermark: Offset) -> Result<usize, Error> {
         self.dir.online()?;
         let mut count = 0;
@@ -198,12 +203,13 @@ impl Log {
                 break;
             }
             let is_excess = segment.size > 0 && segment.size <= excess;
-            // The active segment holds the log's end: it goes only for its age.
+            // The log start offset alone never deletes the active segment, which holds the log end
+            // offset.
             let before_start = end <= self.log_start_offset && !is_active;
             if !(self.is_expired(segment, now)? || is_excess || before_start) {
                 break;
             }
-            // Whatever it goes for, the log has become smaller.
+            // Every deleted segment counts towards `retention.bytes`, whichever rule selected it.
             excess = excess.saturating_sub(segment.size);
             count += 1;
         }

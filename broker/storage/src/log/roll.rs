@@ -1,8 +1,9 @@
-//! Preparing the active segment for an append: creating its files, or closing it and starting the
-//! next one. Three steps, of which [`RollJob::run`] waits for the device and needs no lock.
+//! Rolling: preparing the active segment for an append, by creating its files or by closing it and
+//! starting the next one. Of the three steps, only [`RollJob::run`] blocks, and it needs no lock.
 //!
 //! Nothing may be appended or truncated between the first step and the last: the producer snapshot
-//! and the new segment are named by the log end offset. Reads, syncs, retention and compaction go on.
+//! and the new segment are named by the log end offset. Reads, syncs, retention and compaction
+//! continue.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -16,9 +17,9 @@ use crate::{
     segment_file::SegmentFile,
 };
 
-/// The device work that must precede an append.
+/// The blocking I/O that must precede an append.
 #[derive(Debug)]
-#[must_use = "the log takes no append until this is passed to `Log::finish_roll`"]
+#[must_use = "the log accepts no append until this is passed to `Log::finish_roll`"]
 pub struct RollJob {
     dir: Arc<LogDir>,
     /// A copy of the active segment.
@@ -27,7 +28,7 @@ pub struct RollJob {
     roll: Option<Roll>,
 }
 
-/// A roll, and how far it has got.
+/// The plan and progress of a roll.
 #[derive(Debug)]
 struct Roll {
     path: PathBuf,
@@ -41,7 +42,7 @@ struct Roll {
     removed_snapshots: Vec<Offset>,
 }
 
-/// The reason why an append has to wait.
+/// The work that an append has to wait for.
 #[derive(Clone, Copy, Debug)]
 enum Needed {
     Files,
@@ -49,7 +50,7 @@ enum Needed {
 }
 
 impl RollJob {
-    /// Does the device work. Blocks; needs no lock.
+    /// Does the I/O. Blocks; needs no lock.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`]. The log keeps its records.
@@ -61,8 +62,8 @@ impl RollJob {
             dir.mention_recovery_point(&roll.topic_partition)?;
             active.finish_indexes()?;
         }
-        // The older segments' names first. If a power loss took them and left the new one, recovery
-        // would take the missing segments for deleted. They are usually durable by now.
+        // Sync the older segments' directory entries first. If a power loss kept only the new
+        // segment, recovery would treat the older ones as deleted. They are usually durable by now.
         if roll.has_unsynced_names {
             dir.sync_dir(&roll.path)?;
         }
@@ -73,8 +74,8 @@ impl RollJob {
             dir.remove_if_exists(&snapshot_path(*offset))?;
             roll.removed_snapshots.push(*offset);
         }
-        // The empty file's name is the only trace of the log end offset, should all older segments
-        // be deleted before the next append.
+        // Create the files now: if all older segments are deleted before the next append, the empty
+        // file's name is the only record of the log end offset.
         roll.next.create_files()?;
         if active.size == 0 {
             for path in active.paths() {
@@ -128,7 +129,7 @@ impl Log {
         Some(self.roll_job(Some(roll)))
     }
 
-    /// Applies as much of a job as was done, whether or not it failed.
+    /// Applies the completed part of a job, whether or not it failed.
     pub fn finish_roll(&mut self, job: RollJob) {
         self.is_rolling = false;
         self.names.changed += 1;
@@ -203,7 +204,7 @@ impl Log {
     }
 
     fn roll_job(&mut self, roll: Option<Roll>) -> RollJob {
-        assert!(!self.is_rolling, "one roll at a time");
+        assert!(!self.is_rolling, "a roll is already in progress");
         self.is_rolling = true;
         RollJob { dir: Arc::clone(&self.dir), active: self.active().clone(), roll }
     }

@@ -1,4 +1,4 @@
-//! Loading the timestamps that retention and `min.compaction.lag.ms` go by, outside the partition
+//! Loading the segment timestamps for retention and `min.compaction.lag.ms` outside the partition
 //! lock. A closed segment's timestamp is read from its files once, and then cached.
 
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::Log;
 use crate::{Error, LogDir, segment::Segment};
 
-/// Segments whose age is not in memory yet.
+/// A job that loads the ages of segments that have none cached.
 #[derive(Debug)]
 #[must_use = "nothing is loaded before this is run and passed to `Log::finish_age_lookup`"]
 pub struct AgeLookup {
@@ -15,7 +15,7 @@ pub struct AgeLookup {
 }
 
 impl AgeLookup {
-    /// `None` if the ages of all these segments are in memory.
+    /// `None` if the ages of all these segments are cached.
     pub(super) fn of<'a>(
         dir: &Arc<LogDir>,
         segments: impl Iterator<Item = &'a Segment>,

@@ -1,14 +1,15 @@
-//! How a cleaned segment takes the place of its originals, so that after any crash the log has either
-//! it or them. The names are Kafka's, and it can finish what was begun here, as can we what it began.
+//! The crash-safe swap of a cleaned segment: after any crash the log has either the cleaned segment
+//! or its originals. The file names are Kafka's, so either broker can complete a swap that the
+//! other started.
 //!
 //! ```text
-//! 0.log.cleaned                       being written; the originals are the log
-//! 0.log.swap       0.log  5.log       complete; from here on it's finished, whatever happens
-//! 0.log.swap                          the originals are renamed to .deleted, the new indexes in place
-//! 0.log                               the new one
+//! 0.log.cleaned                       being written; the originals are still the log
+//! 0.log.swap       0.log  5.log       committed; recovery completes the swap from here on
+//! 0.log.swap                          originals renamed to .deleted; new indexes in place
+//! 0.log                               the cleaned segment is in place
 //! ```
 //!
-//! Between two lines the directory is synced: names that aren't may come back in any order.
+//! The directory is synced between the steps, since unsynced renames may persist in any order.
 
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
@@ -27,19 +28,19 @@ const SWAP: &str = ".swap";
 
 const INDEXES: [&str; 3] = [INDEX, TIME_INDEX, txn_index::EXTENSION];
 
-/// Declares a cleaned segment complete, whose bytes are durable.
+/// Commits the swap of a synced cleaned segment, by renaming its files from `.cleaned` to `.swap`.
 pub(super) fn begin(dir: &LogDir, path: &Path, base_offset: Offset) -> Result<(), Error> {
     let swap = |extension| {
         let name = file_name(base_offset, extension);
         rename(dir, path, &(name.clone() + CLEANED), &(name + SWAP))
     };
     INDEXES.into_iter().try_for_each(swap)?;
-    // The log's name says that all is there.
+    // The `.log.swap` file is the commit point, so the index renames must be durable first.
     sync(dir, path)?;
     swap(LOG)
 }
 
-/// Puts a segment that is complete in the place of its originals, by their base offsets.
+/// Replaces the segments at the base offsets `originals` with a committed `.swap` segment.
 pub(super) fn finish(
     dir: &LogDir,
     path: &Path,
@@ -65,7 +66,7 @@ pub(super) fn finish(
     sync(dir, path)
 }
 
-/// Finishes the replacements that a crash interrupted, and removes what was never complete.
+/// Completes the swaps that a crash interrupted, and removes the uncommitted ones.
 pub(super) fn finish_interrupted(dir: &Arc<LogDir>, path: &Path) -> Result<(), Error> {
     let names = list(dir, path)?;
     let ending = |suffix| names.iter().filter(move |name| name.ends_with(suffix));
@@ -73,10 +74,10 @@ pub(super) fn finish_interrupted(dir: &Arc<LogDir>, path: &Path) -> Result<(), E
         return Ok(());
     }
     dir.before_write()?;
-    // What is seen may be in memory alone, and what follows relies on it.
+    // The directory entries may not be durable yet, and the next steps rely on them.
     sync(dir, path)?;
 
-    // KAFKA-6264: Kafka also splits segments, and these are complete when all parts are.
+    // KAFKA-6264: Kafka also splits segments. A split is committed only if all of its parts are.
     let first_incomplete = ending(CLEANED).find_map(|name| parse_file_name(name)).map(|(at, _)| at);
     let is_complete = |at: Offset| first_incomplete.is_none_or(|incomplete| at < incomplete);
     for name in ending(SWAP) {
@@ -110,7 +111,7 @@ pub(super) fn finish_interrupted(dir: &Arc<LogDir>, path: &Path) -> Result<(), E
     Ok(())
 }
 
-/// Where a segment's last batch ends. It's there even if it has no records left.
+/// The end offset of a segment's last batch, which the cleaner keeps even if it is empty.
 fn end_of(log: &Arc<SegmentFile>, base_offset: Offset) -> Result<Offset, Error> {
     let mut end = base_offset;
     let mut scan = Scan::new(log, 0, log.len()?);
@@ -120,12 +121,12 @@ fn end_of(log: &Arc<SegmentFile>, base_offset: Offset) -> Result<Offset, Error> 
             Step::Batch(_, header) => end = header.next_offset(),
             Step::End => return Ok(end),
             Step::Broken(error) => return Err(corrupt(log, position, &error)),
-            Step::Blocked => unreachable!("a walk that may touch the disk never blocks"),
+            Step::Blocked => unreachable!("a blocking scan always completes"),
         }
     }
 }
 
-/// Removes the segments that a cleaner left unfinished.
+/// Removes the `.cleaned` files of an unfinished cleaning round.
 pub(crate) fn remove_cleaned(dir: &LogDir, path: &Path) -> Result<(), Error> {
     for name in list(dir, path)?.iter().filter(|name| name.ends_with(CLEANED)) {
         remove(dir, path, name)?;
@@ -142,7 +143,7 @@ fn sync(dir: &LogDir, path: &Path) -> Result<(), Error> {
     dir.check_sync(path, dir.disk().sync_dir(path))
 }
 
-/// Removes a file, if it's there.
+/// Removes a file if it exists.
 fn remove(dir: &LogDir, path: &Path, name: &str) -> Result<(), Error> {
     let path = path.join(name);
     if dir.check(&path, dir.disk().exists(&path))? {
@@ -152,7 +153,7 @@ fn remove(dir: &LogDir, path: &Path, name: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Renames a file, if it's there.
+/// Renames a file if it exists.
 fn rename(dir: &LogDir, path: &Path, from: &str, to: &str) -> Result<(), Error> {
     let from = path.join(from);
     if dir.check(&from, dir.disk().exists(&from))? {

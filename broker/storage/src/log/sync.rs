@@ -1,4 +1,5 @@
-//! Making the log durable, in three steps, of which the slow one needs no lock.
+//! Flushing the log and advancing the recovery point. Of the three steps, only [`SyncJob::run`]
+//! blocks, and it needs no lock.
 
 use std::{
     path::PathBuf,
@@ -15,9 +16,9 @@ use crate::{
     segment_file::SegmentFile,
 };
 
-/// What has to be synced, as of the moment when [`Log::begin_sync`] was called.
+/// The files that were unsynced when [`Log::begin_sync`] was called.
 #[derive(Debug)]
-#[must_use = "nothing is synced before this is run and given back"]
+#[must_use = "nothing is synced before this is run and passed to `Log::finish_sync`"]
 pub struct SyncJob {
     dir: Arc<LogDir>,
     path: PathBuf,
@@ -30,7 +31,7 @@ pub struct SyncJob {
     truncations: u64,
 }
 
-/// What of a segment will be durable.
+/// The part of a segment that the job makes durable.
 #[derive(Debug)]
 struct SyncedSegment {
     base_offset: Offset,
@@ -39,17 +40,17 @@ struct SyncedSegment {
 }
 
 impl SyncJob {
-    /// Syncs. Takes as long as the device takes; needs no lock.
+    /// Syncs the files. Blocks; needs no lock.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::LogDirOffline`]. A failed sync takes the log directory offline: it
-    /// is never tried again.
+    /// [`Error::Io`], [`Error::LogDirOffline`]. A failed sync takes the log directory offline, and
+    /// is never retried.
     pub fn run(&self) -> Result<(), Error> {
         for file in self.files.iter().chain(&self.snapshots) {
             file.sync()?;
         }
-        // Recovery finds the epochs of batches above the recovery point. Those below must be in the
-        // file before the recovery point moves past them.
+        // Recovery rebuilds only the epochs above the recovery point, so the checkpoint must be
+        // written before the recovery point advances.
         if let Some(epochs) = &self.epochs {
             let path = self.path.join(leader_epoch_checkpoint::FILE_NAME);
             let text = epochs.format();
@@ -64,7 +65,7 @@ impl SyncJob {
 }
 
 impl Log {
-    /// Collects what is not durable yet. `None` when everything is.
+    /// Collects the unsynced files into a job; `None` if everything is durable.
     pub fn begin_sync(&mut self) -> Option<SyncJob> {
         let names_changed = (self.names.changed != self.names.synced).then_some(self.names.changed);
         let mut files = Vec::new();
@@ -89,7 +90,7 @@ impl Log {
             return None;
         }
         let epochs = (self.epochs_written.as_ref() != Some(&self.epochs)).then(|| {
-            // Until the job is given back, nobody knows what the file says.
+            // The checkpoint's content is unknown until `finish_sync`.
             self.epochs_written = None;
             self.epochs.clone()
         });
@@ -106,8 +107,8 @@ impl Log {
         })
     }
 
-    /// The first segment that has something to sync, or the active one. Closed segments become
-    /// durable in the order in which they were closed.
+    /// The base offset of the first unsynced segment, or of the active one. Closed segments become
+    /// durable in the order in which they were rolled.
     fn first_unsynced(&self) -> Offset {
         let active = self.active().base_offset;
         let closed = self.segments.range(..active).rev();
@@ -116,14 +117,15 @@ impl Log {
         unsynced.last().map_or(active, |(base_offset, _)| *base_offset)
     }
 
-    /// Takes note of what a job made durable. A job from before a truncation proves nothing.
+    /// Applies a completed job and advances the recovery point. Ignores a job that began before a
+    /// truncation.
     pub fn finish_sync(&mut self, job: SyncJob) {
         if job.truncations != self.truncations.load(Ordering::Relaxed) {
             return;
         }
         for synced in &job.segments {
             if let Some(segment) = self.segments.get_mut(&synced.base_offset) {
-                // A segment that was cleaned since is durable, and smaller.
+                // A segment that was cleaned meanwhile is durable, and smaller.
                 let size = synced.size.min(segment.size);
                 segment.synced_size = segment.synced_size.max(Some(size));
                 segment.indexes_synced |= synced.indexes;
@@ -143,14 +145,13 @@ impl Log {
         }
     }
 
-    /// Closes the log for good: everything is written and synced, so that opening it again needs
-    /// no recovery.
+    /// Closes the log: writes and syncs everything, so that reopening it needs no recovery.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn close(&mut self, producers: &[ProducerStateEntry]) -> Result<(), Error> {
         self.dir.online()?;
-        // An epoch that has no record yet is forgotten when the log is opened.
+        // Opening the log drops such epochs anyway, so they need no checkpoint write.
         self.forget_epochs_without_records();
         let is_empty = self.size_in_bytes() == 0;
         let has_indexes = self.active().indexes_synced || self.active().size == 0;
@@ -160,7 +161,7 @@ impl Log {
             return Ok(());
         }
         self.dir.before_write()?;
-        // All is written before anything is synced: the device then has to be waited for less.
+        // Do all writes before the first sync, to spend less time waiting for the device.
         if !has_indexes {
             self.active_mut().finish_indexes()?;
         }
@@ -172,7 +173,7 @@ impl Log {
             job.run()?;
             self.finish_sync(job);
         }
-        assert_eq!(self.synced_end, self.log_end_offset, "a closed log is durable");
+        assert_eq!(self.synced_end, self.log_end_offset, "a closed log must be fully synced");
         Ok(())
     }
 }

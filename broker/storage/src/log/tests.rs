@@ -1,5 +1,5 @@
-//! A log on a real file system: the files, their names and bytes, and the rules of rolling and
-//! retention. What survives crashes is tested with the simulated disk.
+//! Log tests on a real file system: file layout, rolling, retention and reads. Crash recovery is
+//! tested in `simdisk`.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -81,7 +81,7 @@ fn small(segment_bytes: u32) -> LogConfig {
 }
 
 #[test]
-fn a_new_log_is_a_directory_with_the_topic_id_and_nothing_else() {
+fn new_log_has_only_partition_metadata() {
     let fixture = Fixture::new(LogConfig::default());
     assert_eq!(fixture.names(), ["partition.metadata"]);
     let text = format!("version: 0\ntopic_id: {TOPIC_ID}");
@@ -89,7 +89,7 @@ fn a_new_log_is_a_directory_with_the_topic_id_and_nothing_else() {
 }
 
 #[test]
-fn the_log_file_is_the_batches_as_they_were_appended() {
+fn log_file_holds_the_appended_bytes() {
     let mut fixture = Fixture::new(LogConfig::default());
     fixture.append(1000, 10).unwrap();
     fixture.append(2000, 10).unwrap();
@@ -98,7 +98,7 @@ fn the_log_file_is_the_batches_as_they_were_appended() {
 }
 
 #[test]
-fn a_closed_log_has_kafkas_files() {
+fn closed_log_matches_kafka_layout() {
     let mut fixture = Fixture::new(small(600));
     for at in 0..6 {
         fixture.append(1000 + at * 10, 100).unwrap();
@@ -122,11 +122,11 @@ fn a_closed_log_has_kafkas_files() {
             "partition.metadata",
         ]
     );
-    // An entry: the batch's last offset, and where it starts.
+    // Each entry is a batch's last offset and its position.
     let size = u32::try_from(size).unwrap();
     let index = [[0, 0, 0, 3], size.to_be_bytes(), [0, 0, 0, 5], (2 * size).to_be_bytes()];
     assert_eq!(fixture.bytes("00000000000000000000.index"), index.concat());
-    // An entry: the largest timestamp, and the last offset of its batch.
+    // Each entry is the largest timestamp so far and the last offset of its batch.
     let time_index =
         [[0, 0, 0, 0, 0, 0, 3, 0xf3, 0, 0, 0, 3], [0, 0, 0, 0, 0, 0, 3, 0xfd, 0, 0, 0, 5]];
     assert_eq!(fixture.bytes("00000000000000000000.timeindex"), time_index.concat());
@@ -139,18 +139,18 @@ fn a_closed_log_has_kafkas_files() {
 }
 
 #[test]
-fn segments_are_rolled_by_the_time_in_the_records() {
+fn rolls_by_record_timestamps() {
     let config = LogConfig { segment_ms: 1000, ..LogConfig::default() };
     let mut fixture = Fixture::new(config);
     for timestamp in [5000, 5999, 6000, 6003] {
         fixture.append(timestamp, 10).unwrap();
     }
-    // Kafka compares the batches' largest timestamps, here one more than the first record's.
+    // Kafka compares the batches' max timestamps, which here are the first record's plus one.
     assert_eq!(fixture.segments(), [0, 6]);
 }
 
 #[test]
-fn a_segment_whose_index_is_full_is_rolled() {
+fn rolls_when_the_index_is_full() {
     let config = LogConfig { segment_index_bytes: 24, index_interval_bytes: 1, ..small(1 << 20) };
     let mut fixture = Fixture::new(config);
     for at in 0..4 {
@@ -170,18 +170,22 @@ fn retention_deletes_old_segments_below_the_high_watermark() {
     let mut delete = |now, high_watermark| {
         fixture.log.delete_old_segments(Timestamp(now), Offset(high_watermark), Vec::new).unwrap()
     };
-    assert_eq!(delete(1000, 3), 1, "not beyond the high watermark");
-    assert_eq!(delete(200, 12), 1, "not what is young enough");
+    assert_eq!(delete(1000, 3), 1, "limited by the high watermark");
+    assert_eq!(delete(200, 12), 1, "limited by retention.ms");
     assert_eq!(delete(200, 12), 0);
-    assert_eq!(delete(1000, 12), 4, "all of them: there is a new one");
+    assert_eq!(delete(1000, 12), 4, "all segments expire, and a new one is rolled");
     assert_eq!(fixture.segments(), [12]);
     assert_eq!(fixture.log.log_start_offset(), Offset(12));
     let fixture = fixture.reopen(small(300), &mut ());
-    assert_eq!(fixture.log.log_end_offset(), Offset(12), "not forgotten with the records");
+    assert_eq!(
+        fixture.log.log_end_offset(),
+        Offset(12),
+        "the log end offset survives the deletion of all records"
+    );
 }
 
 #[test]
-fn retention_deletes_nothing_from_a_log_that_is_only_compacted() {
+fn retention_skips_compact_only_log() {
     let config = LogConfig {
         compact: true,
         delete: false,
@@ -199,7 +203,7 @@ fn retention_deletes_nothing_from_a_log_that_is_only_compacted() {
 }
 
 #[test]
-fn retention_by_size_keeps_at_least_so_much() {
+fn size_retention_keeps_at_least_retention_bytes() {
     let mut fixture = Fixture::new(LogConfig { retention_ms: None, ..small(300) });
     for at in 0..6 {
         fixture.append(at, 100).unwrap();
@@ -213,18 +217,22 @@ fn retention_by_size_keeps_at_least_so_much() {
 }
 
 #[test]
-fn what_goes_for_its_age_leaves_less_that_is_too_much() {
+fn expired_segments_count_towards_size_retention() {
     let limits = (Some(100), Some(500));
     let config = LogConfig { retention_ms: limits.0, retention_bytes: limits.1, ..small(300) };
     let mut fixture = Fixture::new(config);
     fixture.append(0, 1000).unwrap();
     fixture.append(1000, 100).unwrap();
     let deleted = fixture.log.delete_old_segments(Timestamp(1050), Offset(4), Vec::new).unwrap();
-    assert_eq!((deleted, fixture.segments()), (1, vec![2]), "the second is young and small enough");
+    assert_eq!(
+        (deleted, fixture.segments()),
+        (1, vec![2]),
+        "the second segment is within both limits"
+    );
 }
 
 #[test]
-fn the_log_start_offset_is_advanced_and_its_segments_go() {
+fn advancing_log_start_offset_deletes_earlier_segments() {
     let mut fixture = Fixture::new(LogConfig { retention_ms: None, ..small(300) });
     for at in 0..3 {
         fixture.append(at, 100).unwrap();
@@ -234,14 +242,14 @@ fn the_log_start_offset_is_advanced_and_its_segments_go() {
     assert_eq!(fixture.log.delete_old_segments(Timestamp(0), Offset(6), Vec::new).unwrap(), 1);
     assert_eq!(fixture.segments(), [2, 4]);
     assert_eq!(fixture.log.log_start_offset(), Offset(3));
-    assert!(fixture.log.advance_log_start_offset(Offset(7)).is_err(), "behind the end");
+    assert!(fixture.log.advance_log_start_offset(Offset(7)).is_err(), "above the log end offset");
     fixture.log.log_dir().checkpoint().unwrap();
     let fixture = fixture.reopen(small(300), &mut ());
     assert_eq!(fixture.log.log_start_offset(), Offset(3));
 }
 
 #[test]
-fn reads_obey_their_limits() {
+fn reads_respect_byte_and_offset_limits() {
     let mut fixture = Fixture::new(LogConfig::default());
     for at in 0..3 {
         fixture.append(at, 100).unwrap();
@@ -257,12 +265,12 @@ fn reads_obey_their_limits() {
     assert_eq!(len(1, 2 * size - 1, 6, FirstBatch::Limited), size);
     assert_eq!(len(1, 1, 6, FirstBatch::Limited), 0);
     assert_eq!(len(1, 1, 6, FirstBatch::Whole), size);
-    assert_eq!(len(2, usize::MAX, 4, FirstBatch::Whole), size, "up to");
-    assert_eq!(len(6, usize::MAX, 6, FirstBatch::Whole), 0, "the end");
+    assert_eq!(len(2, usize::MAX, 4, FirstBatch::Whole), size, "limited by up_to");
+    assert_eq!(len(6, usize::MAX, 6, FirstBatch::Whole), 0, "at the log end offset");
 }
 
 #[test]
-fn a_slice_that_was_located_before_a_truncation_reads_nothing() {
+fn slice_located_before_truncation_reads_empty() {
     let mut fixture = Fixture::new(LogConfig::default());
     fixture.append(0, 10).unwrap();
     let slice = fixture.log.locate(Offset(0), 1, Offset(2), FirstBatch::Whole).unwrap();
@@ -272,7 +280,7 @@ fn a_slice_that_was_located_before_a_truncation_reads_nothing() {
 }
 
 #[test]
-fn batches_of_followers_may_have_gaps_between_them() {
+fn follower_appends_may_have_offset_gaps() {
     let mut fixture = Fixture::new(LogConfig { compact: true, ..small(300) });
     let batches = [batch(Offset(5), 1, 10, 10), batch(Offset(20), 2, 20, 10)];
     let headers = batches.each_ref().map(|batch| BatchHeader::parse(batch).unwrap());
@@ -293,10 +301,11 @@ fn batches_of_followers_may_have_gaps_between_them() {
 }
 
 #[test]
-fn a_log_that_is_compacted_no_longer_keeps_its_gaps() {
+fn formerly_compacted_log_keeps_its_gaps() {
     for is_closed in [false, true] {
         let mut fixture = Fixture::new(small(300));
-        // The last of a segment, the first of one, and the last of all if it's known to be that.
+        // Gaps precede a segment's last batch, a segment's first and, after a clean shutdown, the
+        // log's last.
         for base_offset in [5, 20, 30].into_iter().chain([if is_closed { 40 } else { 32 }]) {
             let batch = batch(Offset(base_offset), 1, 10, 30);
             let header = BatchHeader::parse(&batch).unwrap();
@@ -313,7 +322,7 @@ fn a_log_that_is_compacted_no_longer_keeps_its_gaps() {
 }
 
 #[test]
-fn a_log_without_its_indexes_and_epochs_gets_them_again() {
+fn rebuilds_missing_indexes_and_leader_epochs() {
     let mut fixture = Fixture::new(small(600));
     for at in 0..9 {
         fixture.append(1000 + at * 10, 100).unwrap();
@@ -340,7 +349,7 @@ fn a_log_without_its_indexes_and_epochs_gets_them_again() {
 }
 
 #[test]
-fn an_index_is_built_as_far_as_offsets_can_be_true() {
+fn index_rebuild_stops_at_a_corrupt_base_offset() {
     use crate::disk::Disk as _;
     let mut fixture = Fixture::new(small(600));
     for at in 0..6 {
@@ -360,7 +369,7 @@ fn an_index_is_built_as_far_as_offsets_can_be_true() {
 }
 
 #[test]
-fn a_damaged_index_costs_no_records() {
+fn corrupt_index_loses_no_records() {
     const NOW: i64 = 1 << 40;
     let config = LogConfig { retention_ms: Some(1000), ..small(600) };
     let mut fixture = Fixture::new(config.clone());
@@ -370,8 +379,8 @@ fn a_damaged_index_costs_no_records() {
     fixture.log.close(&[]).unwrap();
     fixture.log.log_dir().close(BrokerEpoch(5)).unwrap();
     for (name, from_end, bit) in [
-        ("00000000000000000000.timeindex", 10, 0x01), // Far too old.
-        ("00000000000000000006.timeindex", 12, 0x40), // No later one would ascend.
+        ("00000000000000000000.timeindex", 10, 0x01), // Makes the timestamp far too old.
+        ("00000000000000000006.timeindex", 12, 0x40), // Makes the entry larger than any later one.
         ("00000000000000000006.index", 8, 0x40),
     ] {
         let mut bytes = fixture.bytes(name);
@@ -388,7 +397,7 @@ fn a_damaged_index_costs_no_records() {
 }
 
 #[test]
-fn a_high_watermark_goes_down_with_the_end_of_its_log() {
+fn truncation_lowers_the_checkpointed_high_watermark() {
     let mut fixture = Fixture::new(LogConfig::default());
     for at in 0..3 {
         fixture.append(at, 10).unwrap();
@@ -407,7 +416,7 @@ fn a_high_watermark_goes_down_with_the_end_of_its_log() {
 }
 
 #[test]
-fn a_log_that_nobody_wrote_to_is_closed_without_a_trace() {
+fn closing_an_unmodified_log_writes_nothing() {
     let mut fixture = Fixture::new(LogConfig::default());
     fixture.log.assign_epoch(LeaderEpoch(3), Offset(0));
     fixture.log.close(&[]).unwrap();
@@ -427,7 +436,7 @@ fn a_log_that_nobody_wrote_to_is_closed_without_a_trace() {
 }
 
 #[test]
-fn a_deleted_log_is_renamed_as_in_kafka_and_then_removed() {
+fn deleted_log_is_renamed_then_removed() {
     let mut fixture = Fixture::new(LogConfig::default());
     fixture.append(0, 10).unwrap();
     let dir = Arc::clone(fixture.log.log_dir());
@@ -441,10 +450,10 @@ fn a_deleted_log_is_renamed_as_in_kafka_and_then_removed() {
 }
 
 #[test]
-fn an_emptied_log_knows_its_last_epoch_whoever_leads_since() {
+fn emptied_log_keeps_its_last_epoch() {
     let mut fixture = Fixture::new(LogConfig { retention_ms: Some(1), ..LogConfig::default() });
     fixture.log.assign_epoch(LeaderEpoch(3), Offset(0));
-    assert_eq!(fixture.log.last_epoch(), None, "nobody has written");
+    assert_eq!(fixture.log.last_epoch(), None, "the log has no records");
     fixture.append(0, 10).unwrap();
     let end = fixture.log.log_end_offset();
     fixture.log.delete_old_segments(Timestamp(1000), end, Vec::new).unwrap();

@@ -26,11 +26,11 @@ pub struct TimestampOffset {
     pub timestamp: Timestamp,
     /// The record's offset.
     pub offset: Offset,
-    /// The epoch of the leader that wrote it, where the log knows.
+    /// The record's leader epoch, if its batch has one.
     pub leader_epoch: Option<LeaderEpoch>,
 }
 
-/// A search: prepared under the partition's lock, run outside it.
+/// A timestamp lookup, prepared under the partition lock and run outside it.
 #[derive(Debug)]
 pub struct TimestampSearch {
     target: Target,
@@ -46,20 +46,20 @@ enum Target {
     Max,
 }
 
-/// What a search needs to know of a segment.
+/// A search's view of one segment.
 #[derive(Debug)]
 struct Part {
     base_offset: Offset,
     log: Arc<SegmentFile>,
     size: u64,
-    /// `None`: the time index says.
+    /// `None` if it must be read from the time index.
     max_timestamp: Option<TimeEntry>,
     time_index: IndexView<TimeEntry>,
     offset_index: IndexView<OffsetEntry>,
 }
 
 impl Log {
-    /// Prepares the search for the first record with a timestamp or a later one.
+    /// Prepares a search for the first record whose timestamp is at least `at_or_after`.
     #[must_use]
     pub fn find_timestamp(&self, at_or_after: Timestamp) -> TimestampSearch {
         self.search(Target::AtOrAfter(at_or_after))
@@ -73,7 +73,8 @@ impl Log {
 
     fn search(&self, target: Target) -> TimestampSearch {
         let log_start_offset = self.log_start_offset;
-        // What clients have deleted stays in its files for a while.
+        // Records below the log start offset stay on disk until retention runs, so skip their
+        // segments.
         let first = self.segments.range(..=log_start_offset).next_back();
         let from = first.map_or(log_start_offset, |(base_offset, _)| *base_offset);
         let segments = self.segments.range(from..).map(|(_, segment)| segment);
@@ -83,10 +84,10 @@ impl Log {
 }
 
 impl TimestampSearch {
-    /// Searches, and touches the disk. `None` when no record has such a timestamp.
+    /// Runs the search. Blocks. `None` if no record matches.
     ///
     /// # Errors
-    /// [`Error::Corrupt`], [`Error::Io`] (`NotFound` when retention has deleted a segment since),
+    /// [`Error::Corrupt`], [`Error::Io`] (`NotFound` if retention has deleted a segment meanwhile),
     /// [`Error::LogDirOffline`].
     pub fn run(&self) -> Result<Option<TimestampOffset>, Error> {
         match self.target {
@@ -120,7 +121,7 @@ impl TimestampSearch {
         Ok(None)
     }
 
-    /// The largest timestamp of what isn't deleted of a segment.
+    /// The largest timestamp among a segment's records at or above the log start offset.
     fn max_timestamp(&self, part: &Part) -> Result<Timestamp, Error> {
         let of_all = part.max_timestamp()?;
         if part.base_offset >= self.log_start_offset || self.is_all_left(part, of_all.offset)? {
@@ -139,7 +140,7 @@ impl TimestampSearch {
         Ok(max)
     }
 
-    /// Whether nothing is deleted of the batch that ends with an offset.
+    /// Whether the batch that ends at `last_offset` lies entirely at or above the log start offset.
     fn is_all_left(&self, part: &Part, last_offset: Offset) -> Result<bool, Error> {
         if last_offset < self.log_start_offset {
             return Ok(false);
@@ -178,7 +179,7 @@ impl TimestampSearch {
         Ok(None)
     }
 
-    /// The next batch that isn't deleted, and where it is.
+    /// The next batch that ends at or above the log start offset, and its position.
     fn next_batch(
         &self,
         part: &Part,
@@ -193,7 +194,7 @@ impl TimestampSearch {
                 Step::Batch(..) => {}
                 Step::End => return Ok(None),
                 Step::Broken(error) => return Err(corrupt(&part.log, position, &error)),
-                Step::Blocked => unreachable!("a walk that may touch the disk never blocks"),
+                Step::Blocked => unreachable!("a blocking scan always completes"),
             }
         }
     }
@@ -215,7 +216,7 @@ impl TimestampSearch {
         left.try_fold(Timestamp::default(), |max, found| Ok(max.max(found?.timestamp)))
     }
 
-    /// The records of a batch that aren't deleted.
+    /// The records of a batch at or above the log start offset.
     fn left_in(
         &self,
         header: &BatchHeader,
@@ -254,22 +255,22 @@ impl Part {
         Ok(self.time_index.last()?.unwrap_or(none))
     }
 
-    /// An offset before which no record is as late as a timestamp.
+    /// An offset below which all records are older than `timestamp`.
     fn last_offset_before(&self, timestamp: Timestamp) -> Result<Offset, Error> {
-        // Up to this entry's batch no record is later than the entry's timestamp, and before that
-        // batch none is as late.
+        // The entry's timestamp is the maximum up to its batch, and all earlier batches are
+        // strictly older.
         let entry = self.time_index.floor(|entry| entry.timestamp <= timestamp)?;
         Ok(entry.map_or(self.base_offset, |entry| entry.offset))
     }
 
-    /// A walk that starts at or before the batch with an offset.
+    /// A scan that starts at or before the batch that contains `offset`.
     fn scan_from(&self, offset: Offset) -> Result<Scan, Error> {
         let floor = self.offset_index.floor(|at| at.offset <= offset)?;
         let position = Segment::checked_position(&self.log, self.size, floor)?;
         Ok(Scan::new(&self.log, position, self.size))
     }
 
-    /// A batch, checked to be what was written. It may hold something else than records.
+    /// Reads a batch and verifies its CRC. Its records may still be malformed.
     fn read_batch(
         &self,
         scan: &mut Scan,
@@ -277,7 +278,7 @@ impl Part {
         header: BatchHeader,
     ) -> Result<Bytes, Error> {
         let bytes = scan.validated(position, &header)?;
-        let bytes = bytes.expect("a walk that may touch the disk never blocks");
+        let bytes = bytes.expect("a blocking scan always completes");
         bytes.map_err(|error| corrupt(&self.log, position, &error))
     }
 }

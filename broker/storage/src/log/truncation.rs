@@ -1,10 +1,10 @@
-//! Cutting the log's end off: what a follower does with records that its new leader doesn't have.
+//! Log truncation: a follower removes the records that diverge from its leader's log.
 //!
-//! Everything here is durable when it returns. Otherwise records that were cut off could come back
-//! after a power loss, behind others that were appended in their place.
+//! A truncation is durable when it returns. Otherwise a power loss could bring truncated records
+//! back, after the ones appended in their place.
 //!
-//! A truncation waits for the device many times, so the broker runs it on a working copy of the log,
-//! outside the partition lock, and then puts the copy in the log's place.
+//! A truncation blocks many times, so the broker runs it on a working copy of the log outside the
+//! partition lock, and then swaps the copy in.
 
 use std::sync::{
     Arc,
@@ -19,7 +19,7 @@ use crate::{
     segment::Segment,
 };
 
-/// Tells whether a log was truncated since some moment.
+/// Detects whether a log was truncated after this value was created.
 #[derive(Clone, Debug)]
 pub(crate) struct Truncations {
     count: Arc<AtomicU64>,
@@ -33,10 +33,10 @@ impl Truncations {
 }
 
 impl Log {
-    /// Those from now on.
+    /// Starts watching for truncations.
     pub(super) fn truncations(&self) -> Truncations {
         let count = Arc::clone(&self.truncations);
-        // During a truncation every read is outdated from the start: the count never has this value.
+        // During a truncation every read must be outdated, so use a value that the count never has.
         let then = if self.is_truncating { u64::MAX } else { count.load(Ordering::Acquire) };
         Truncations { count, then }
     }
@@ -54,7 +54,7 @@ impl Log {
         copy
     }
 
-    /// Whether a truncation has begun and is not finished.
+    /// Whether a truncation is in progress.
     #[must_use]
     pub fn is_truncating(&self) -> bool {
         self.is_truncating
@@ -68,15 +68,15 @@ impl Log {
         std::mem::replace(self, copy)
     }
 
-    /// Cuts the log so that it ends at or before `offset`: before the batch that holds it. Returns
-    /// where it ends. An offset behind the end changes nothing.
+    /// Truncates the log before the batch that contains `offset`, and returns the new log end
+    /// offset. An offset at or above the log end offset removes no records.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::Corrupt`], [`Error::LogDirOffline`]. The log must then be opened anew,
-    /// unless it [`Log::can_be_cut_later`].
+    /// [`Error::Io`], [`Error::Corrupt`], [`Error::LogDirOffline`]. The log must then be reopened,
+    /// unless [`Log::can_retry_truncation`] returns true.
     pub fn truncate_to(&mut self, offset: Offset, now: Timestamp) -> Result<Offset, Error> {
         if offset >= self.log_end_offset {
-            // An epoch without records may still contradict the leader's (KAFKA-10706).
+            // An epoch without records may still conflict with the leader's (KAFKA-10706).
             self.epochs.truncate_from_end(self.log_end_offset);
             return Ok(self.log_end_offset);
         }
@@ -90,9 +90,9 @@ impl Log {
 
         self.lower_checkpoints(end, end)?;
         let was_active = self.active().base_offset == base_offset;
-        // From the end, so that what is left after a crash is the beginning of the log.
+        // Remove the newest segments first, so that a crash leaves a prefix of the log.
         while self.active().base_offset > base_offset {
-            let (_, segment) = self.segments.pop_last().expect("a log has a segment");
+            let (_, segment) = self.segments.pop_last().expect("a log has at least one segment");
             self.remove_segment_files(&segment)?;
         }
         let segment = self.active_mut();
@@ -104,8 +104,8 @@ impl Log {
         Ok(end)
     }
 
-    /// Drops all records: the next one gets `offset`. What a follower does whose whole log lies
-    /// outside its leader's.
+    /// Removes all records and restarts the log at `offset`. Used by a follower whose log lies
+    /// entirely outside its leader's range.
     ///
     /// # Errors
     /// As [`Log::truncate_to`].
@@ -116,9 +116,10 @@ impl Log {
     ) -> Result<(), Error> {
         self.lower_checkpoints(Offset(0), offset)?;
         self.empty_first_segment()?;
-        // It's the last to go: what a crash leaves behind it is dropped, and without it would be taken for a log.
+        // Remove the emptied first segment last. While it exists, recovery drops the later
+        // segments; without it, they would look like a valid log.
         while self.segments.len() > 1 {
-            let (_, segment) = self.segments.pop_last().expect("more than one");
+            let (_, segment) = self.segments.pop_last().expect("the log has more than one segment");
             self.remove_segment_files(&segment)?;
         }
         self.sync_names()?;
@@ -140,9 +141,10 @@ impl Log {
         Ok(())
     }
 
-    /// Notes that an emptied log, which knows no epoch any more, is as a leader of this one has it. Whoever leads next
-    /// may have lost that, and have other records before where this log goes on (KAFKA-10706). Where the disk is full,
-    /// the note is written with what comes next.
+    /// Assigns a leader epoch to a fully truncated log whose leader epoch cache is empty. A later
+    /// leader may have different records below this log's start, and the epoch lets the follower
+    /// detect that (KAFKA-10706). If the disk is full, the checkpoint is written with the next
+    /// sync.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
@@ -167,10 +169,11 @@ impl Log {
         Ok(())
     }
 
-    /// Cuts the first segment down to nothing, durably: recovery keeps nothing that is behind a gap.
+    /// Truncates the first segment to zero bytes, durably. Recovery then drops everything after the
+    /// gap.
     fn empty_first_segment(&mut self) -> Result<(), Error> {
         let is_active = self.segments.len() == 1;
-        let mut first = self.segments.first_entry().expect("a log has a segment");
+        let mut first = self.segments.first_entry().expect("a log has at least one segment");
         let base_offset = *first.key();
         if !is_active {
             first.get_mut().activate()?;
@@ -178,14 +181,15 @@ impl Log {
         first.get_mut().cut(0, base_offset)
     }
 
-    /// Whether a truncation that ended with this fault only found the disk full: the log is as it was, and
-    /// can be cut when there is room.
+    /// Whether a failed truncation only ran out of space or file descriptors before it removed
+    /// anything. The log is then intact, and the truncation can be retried.
     #[must_use]
     pub fn can_be_cut_later(&self, fault: &Error) -> bool {
         fault.is_shortage() && !self.is_cut_in_part
     }
 
-    /// Writes all that needs room on the disk, before anything is cut.
+    /// Lowers the checkpoints. These writes need disk space, so they precede the removal of any
+    /// record.
     fn lower_checkpoints(
         &mut self,
         recovery_point: Offset,
@@ -197,7 +201,8 @@ impl Log {
         self.dir.lower_recovery_point(&self.topic_partition, recovery_point)?;
         self.dir.lower_cleaner_offset(&self.topic_partition, recovery_point)?;
         self.dir.lower_log_start_offset(&self.topic_partition, log_start_offset)?;
-        // What the log holds there by the next start is somebody else's, and may not be committed.
+        // Records appended after the truncation may be uncommitted, so the old high watermark must
+        // not cover them after a restart.
         let end = recovery_point.max(log_start_offset);
         self.dir.lower_high_watermark(&self.topic_partition, end)?;
         self.is_cut_in_part = true;

@@ -1,4 +1,4 @@
-//! One checkpoint file of a log directory: an offset per partition, as it is and as it was written.
+//! One offset checkpoint file of a log directory, with its current and its written offsets.
 
 use std::{
     path::{Path, PathBuf},
@@ -18,16 +18,16 @@ use crate::{
 #[derive(Debug)]
 pub(super) struct Checkpoint {
     path: PathBuf,
-    /// Locked for a moment only: appends note their progress here.
+    /// Locked only briefly, since the append path updates it.
     current: Mutex<Offsets>,
-    /// What the file says; none when a write has failed that may have replaced it. Locked while the file is
-    /// written: one writer at a time.
+    /// The file's content; `None` after a failed write that may have replaced the file. Locked
+    /// during a write, which serializes writers.
     written: Mutex<Option<Offsets>>,
 }
 
 impl Checkpoint {
-    /// Reads the file. A file that can't be understood is no reason to stop: every checkpoint
-    /// saves work or narrows a gap, and 0 is right for all of them. The fault is returned too.
+    /// Reads the file. A malformed file is treated as empty, and its parse error is returned as
+    /// well. That is safe because 0 is a valid value in every checkpoint.
     pub(super) fn open(disk: &dyn Disk, path: PathBuf) -> Result<(Self, Option<Error>), Error> {
         let bytes =
             read_file(disk, &path).map_err(|source| Error::Io { path: path.clone(), source })?;
@@ -44,28 +44,29 @@ impl Checkpoint {
         &self.path
     }
 
-    /// What a partition's offset is now.
+    /// The partition's current offset.
     pub(super) fn get(&self, partition: &TopicPartition) -> Option<Offset> {
         lock(&self.current).get(partition).copied()
     }
 
-    /// What the file says of it. Waits for whoever writes the file.
+    /// The partition's offset in the file. Blocks while the file is being written.
     pub(super) fn written(&self, partition: &TopicPartition) -> Option<Offset> {
         self.lock_written().as_ref()?.get(partition).copied()
     }
 
-    /// Notes an offset, to be written some time.
+    /// Sets the offset in memory, for the next write.
     pub(super) fn set(&self, partition: &TopicPartition, offset: Offset) {
         lock(&self.current).insert(partition.clone(), offset);
     }
 
-    /// Writes what has changed.
+    /// Writes the file if an offset has changed.
     pub(super) fn write(&self, disk: &dyn Disk) -> std::io::Result<()> {
         self.write_over(disk, &mut self.lock_written())
     }
 
-    /// Makes sure that the file says no more than `offset`: whatever becomes of what is about to be
-    /// changed, the file must not claim too much of it. Where that fails, nothing is lowered.
+    /// Ensures that the file has at most `offset` for the partition, so that a crash during the
+    /// following truncation cannot leave the checkpoint too high. On failure, the offset is
+    /// unchanged.
     pub(super) fn lower(
         &self,
         disk: &dyn Disk,
@@ -89,7 +90,7 @@ impl Checkpoint {
         lowered
     }
 
-    /// Makes sure that the file says something of a partition.
+    /// Ensures that the file has an entry for the partition.
     pub(super) fn mention(
         &self,
         disk: &dyn Disk,
@@ -103,7 +104,7 @@ impl Checkpoint {
         self.write_over(disk, &mut written)
     }
 
-    /// Makes sure that the file says nothing of a partition.
+    /// Ensures that the file has no entry for the partition.
     pub(super) fn forget(
         &self,
         disk: &dyn Disk,
@@ -117,7 +118,7 @@ impl Checkpoint {
         Ok(())
     }
 
-    /// Forgets a partition. The file does when it's written the next time.
+    /// Removes the partition's entry in memory, for the next write.
     pub(super) fn forget_soon(&self, partition: &TopicPartition) {
         lock(&self.current).remove(partition);
     }
@@ -137,7 +138,7 @@ impl Checkpoint {
             replace_file(disk, &self.path, offset_checkpoint::format(&current).as_bytes());
         match &replaced {
             Ok(()) => *written = Some(current),
-            // Without room for a new file the old one stays.
+            // Out of space: the old file is intact.
             Err(error) if lacks_space(error) => {}
             Err(_) => *written = None,
         }
@@ -145,7 +146,7 @@ impl Checkpoint {
     }
 }
 
-/// Each map is changed by single calls: a panic elsewhere leaves nothing half done.
+/// Ignores poisoning: each update is a single call, so a panic cannot leave a map inconsistent.
 fn lock<T>(offsets: &Mutex<T>) -> MutexGuard<'_, T> {
     offsets.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -8,7 +8,7 @@ fn partition(topic: &str, partition: i32) -> TopicPartition {
 }
 
 #[test]
-fn the_name_of_a_directory_is_the_partitions() {
+fn parses_partition_directory_names() {
     assert_eq!(parse_log_name("orders-0"), Some(partition("orders", 0)));
     assert_eq!(parse_log_name("a-b.c_d-12"), Some(partition("a-b.c_d", 12)));
     assert_eq!(parse_log_name("__cluster_metadata-0"), None);
@@ -18,14 +18,14 @@ fn the_name_of_a_directory_is_the_partitions() {
 }
 
 #[test]
-fn the_name_of_a_deleted_log_fits_in_a_directory() {
+fn deleted_log_name_fits_the_length_limit() {
     let name = unique_name(&partition(&"t".repeat(249), 123), Uuid([1; 16]), DELETED);
     assert_eq!(name.len(), NAME_LEN_MAX);
     assert!(name.ends_with(&format!("t-123.{}-delete", "01".repeat(16))));
 }
 
 #[test]
-fn a_directory_has_one_user_at_a_time() {
+fn second_open_fails_on_the_lock() {
     let root = tempfile::tempdir().unwrap();
     let dir = LogDir::open(Arc::new(OsDisk), root.path()).unwrap();
     let second = LogDir::open(Arc::new(OsDisk), root.path());
@@ -35,7 +35,7 @@ fn a_directory_has_one_user_at_a_time() {
 }
 
 #[test]
-fn the_clean_shutdown_marker_goes_with_the_first_change() {
+fn first_write_removes_the_clean_shutdown_marker() {
     let root = tempfile::tempdir().unwrap();
     let marker = root.path().join(clean_shutdown::FILE_NAME);
     let open = || LogDir::open(Arc::new(OsDisk), root.path()).unwrap();
@@ -56,7 +56,7 @@ fn the_clean_shutdown_marker_goes_with_the_first_change() {
 }
 
 #[test]
-fn a_damaged_checkpoint_is_told_and_taken_for_empty() {
+fn damaged_checkpoint_is_reported_and_treated_as_empty() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join(HIGH_WATERMARKS);
     replace_file(&OsDisk, &path, b"0\n7\ngarbage").unwrap();
@@ -69,12 +69,12 @@ fn a_damaged_checkpoint_is_told_and_taken_for_empty() {
 }
 
 #[test]
-fn leftovers_of_a_deletion_are_removed_once_the_directory_is_ours() {
+fn deletion_leftovers_are_removed_only_after_format() {
     let root = tempfile::tempdir().unwrap();
     let left = root.path().join(unique_name(&partition("t", 0), Uuid([1; 16]), DELETED));
     OsDisk.create_dir_all(&left).unwrap();
     drop(LogDir::open(Arc::new(OsDisk), root.path()).unwrap());
-    assert!(left.exists(), "it may be anybody's");
+    assert!(left.exists(), "an unformatted directory is not cleaned up");
 
     let meta = MetaProperties { cluster_id: "c".into(), node_id: BrokerId(1), directory_id: None };
     meta.write(&OsDisk, root.path()).unwrap();

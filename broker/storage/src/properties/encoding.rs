@@ -1,13 +1,13 @@
-//! The text of a properties file, whichever encoding its editor chose.
+//! Character encoding detection for properties files.
 
 /// Decodes UTF-8, ISO-8859-1 (in which Kafka reads these files), or UTF-16 in either byte order.
 ///
-/// The first two are told apart line by line, since an editor may add UTF-8 to an ISO-8859-1 file.
-/// A byte order mark stays in the text; [`parse`](super::parse) skips it.
+/// The first two are detected per line, since an editor may add UTF-8 to an ISO-8859-1 file. A byte
+/// order mark stays in the text; [`parse`](super::parse) skips it.
 #[must_use]
 pub fn decode(bytes: &[u8]) -> String {
     match bytes {
-        // Without a byte order mark, the zero half of the first character gives UTF-16 away.
+        // Without a byte order mark, the zero byte of the first character identifies UTF-16.
         [0xff, 0xfe, ..] | [1..=0xff, 0, ..] => utf16(bytes, u16::from_le_bytes),
         [0xfe, 0xff, ..] | [0, 1..=0xff, ..] => utf16(bytes, u16::from_be_bytes),
         _ => bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')).map(line).collect(),
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn a_latin1_comment_does_not_garble_a_utf8_value() {
+    fn latin1_comment_does_not_garble_a_utf8_value() {
         assert_eq!(decode(b"# \xe4\nrack=Z\xc3\xbcrich"), "# ä\nrack=Zürich");
     }
 }

@@ -34,7 +34,7 @@ impl InUse {
         Some(Self { slot: Arc::clone(slot), descriptor })
     }
 
-    /// Makes sure that closing the file hides no write-back error from its next sync.
+    /// Ensures that the next sync still reports write-back errors after the descriptor is closed.
     pub(super) fn preserve_write_errors(&self) {
         if let Ok(pin) = self.descriptor.pin() {
             self.slot.state().pin = Some(pin);
@@ -47,8 +47,8 @@ impl InUse {
     }
 
     fn sync(&self) -> io::Result<()> {
-        // A write that ends from here on marks the file dirty again. The open descriptor replaces
-        // the pin.
+        // A write that completes after this point marks the file dirty again. The open descriptor
+        // makes the pin unnecessary.
         let _pin = {
             let mut state = self.slot.state();
             state.is_dirty = false;
@@ -64,7 +64,7 @@ impl Drop for InUse {
     }
 }
 
-/// The descriptor of a file that is open.
+/// Borrows the file's descriptor; `None` if it was evicted.
 fn try_acquire(slot: &Arc<Slot>) -> Option<InUse> {
     let mut state = slot.state();
     state.is_referenced = true;
@@ -95,7 +95,7 @@ impl CachedDisk {
                     return Ok(file);
                 }
                 Err(_) if is_renamed() => {}
-                // A rename or removal in progress has opened the file itself.
+                // A concurrent rename or removal may have opened the file meanwhile.
                 Err(error) => return try_acquire(slot).ok_or(error),
             }
         }

@@ -12,13 +12,14 @@ use std::{
 use super::{CachedDisk, file::InUse};
 use crate::disk::{File, Pin};
 
-/// One file that a caller holds, open or not.
+/// The cache entry of one file handle, with or without an open descriptor.
 #[derive(Debug)]
 pub(super) struct Slot {
     id: u64,
     pub(super) writable: bool,
     state: Mutex<SlotState>,
-    /// Exclusive for a sync before eviction, which takes the error that a concurrent sync needs.
+    /// Held exclusively by a sync before eviction, which could otherwise consume the write-back
+    /// error that a concurrent sync must report.
     pub(super) syncing: RwLock<()>,
 }
 
@@ -35,10 +36,11 @@ pub(super) struct SlotState {
     pub(super) is_referenced: bool,
     /// Whether the file has unsynced changes.
     pub(super) is_dirty: bool,
-    /// The last write lacked space: the truncation that undoes it must not need a new descriptor.
+    /// The last write ran out of space. The descriptor stays open for the truncation that undoes
+    /// it.
     pub(super) awaits_undo: bool,
     pub(super) pin: Option<Box<dyn Pin>>,
-    /// The failure of a sync before eviction.
+    /// The error of a failed sync before eviction.
     pub(super) sync_error: Option<String>,
 }
 
@@ -69,9 +71,9 @@ pub(super) struct Table {
     counter: u64,
     /// Paths sort by component, so the files of a directory are adjacent.
     names: BTreeMap<(Arc<Path>, u64), Arc<Slot>>,
-    /// The open files that have a name, in the order of second-chance eviction.
+    /// The open files that are still linked, in second-chance eviction order.
     queue: BTreeMap<u64, Arc<Slot>>,
-    /// The number of open files that have no name.
+    /// The number of open files that are unlinked.
     unlinked: usize,
     changes: BTreeMap<u64, NameChange>,
 }
@@ -89,7 +91,8 @@ impl Table {
         slot
     }
 
-    /// Forgets a file. Returns its descriptor and pin.
+    /// Removes a file from the table. Returns its descriptor and pin, to be dropped outside the
+    /// lock.
     pub(super) fn unregister(&mut self, slot: &Slot) -> impl Sized + use<> {
         let mut state = slot.state();
         self.dequeue(&mut state);
@@ -161,14 +164,14 @@ impl Table {
         }
     }
 
-    /// The files of exactly this name.
+    /// The files whose path is exactly `path`.
     pub(super) fn slots_at(&self, path: &Path) -> Vec<Arc<Slot>> {
         let path = Arc::<Path>::from(path);
         let named = self.names.range((Arc::clone(&path), 0)..=(path, u64::MAX));
         named.map(|(_, slot)| Arc::clone(slot)).collect()
     }
 
-    /// Announces that `target` is about to be removed, or replaced by `source`.
+    /// Registers that `target` is about to be removed, or replaced by `source`.
     pub(super) fn begin_change(&mut self, source: Option<&Path>, target: &Path) -> u64 {
         let id = self.next();
         self.changes
@@ -178,7 +181,8 @@ impl Table {
 
     /// Updates the names of the files that a change affected. Returns descriptors to close.
     pub(super) fn end_change(&mut self, id: u64, has_happened: bool) -> Vec<Arc<dyn File>> {
-        let NameChange { source, target } = self.changes.remove(&id).expect("the change has begun");
+        let NameChange { source, target } =
+            self.changes.remove(&id).expect("`begin_change` registered the id");
         let mut closed = Vec::new();
         if !has_happened {
             return closed;

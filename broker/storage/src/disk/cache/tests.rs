@@ -16,7 +16,7 @@ use crate::disk::{OsDisk, Pin};
 #[derive(Debug, Default)]
 struct Probe {
     open: AtomicUsize,
-    /// The descriptor limit; 0 is none.
+    /// The descriptor limit; 0 is unlimited.
     limit: AtomicUsize,
     syncs: AtomicUsize,
     refuses_pins: AtomicBool,
@@ -108,7 +108,7 @@ impl Fixture {
         file
     }
 
-    /// Creates files that hold their own index.
+    /// Creates `count` files, each with its index as name and content.
     fn create_many(&self, count: usize) -> Vec<Arc<dyn File>> {
         (0..count).map(|index| self.create(&index.to_string(), &index.to_string())).collect()
     }
@@ -160,7 +160,7 @@ fn evicted_file_follows_renames_of_itself_and_its_directory() {
 }
 
 #[test]
-fn removed_files_keep_their_bytes_up_to_the_limit_and_never_get_others() {
+fn unlinked_files_stay_readable_up_to_the_limit() {
     let fixture = Fixture::new(2);
     let files = fixture.create_many(CachedDisk::UNLINKED_MAX + 5);
     for index in 0..files.len() {
@@ -225,7 +225,7 @@ fn emfile_closes_cached_descriptors() {
 }
 
 #[test]
-fn readers_never_see_the_file_that_replaces_theirs() {
+fn open_handle_never_reads_a_replacement_file() {
     let fixture = Fixture::new(1);
     let (is_done, path) = (AtomicBool::new(false), fixture.path("a"));
     fixture.create("a", "0");
