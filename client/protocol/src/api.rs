@@ -1,7 +1,7 @@
-//! The messages: one file per API, each with its version history.
+//! Kafka's request and response messages: one module per API, each with its version history.
 //!
-//! Names are Kafka's, in Rust's spelling. Fields that a version lacks keep their default when it is
-//! read, and are left out when it is written.
+//! Names are Kafka's, in Rust casing. A field that a version lacks is skipped on encode, and has
+//! its default after decode.
 
 pub mod allocate_producer_ids;
 pub mod alter_configs;

@@ -1,8 +1,8 @@
-//! The numbers of the APIs.
+//! API keys.
 
 macro_rules! api_keys {
     ($($(#[$meta:meta])* $name:ident = $key:literal),* $(,)?) => {
-        /// What a request asks for.
+        /// The key that identifies a request's API.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
         #[allow(missing_docs)]
@@ -11,7 +11,7 @@ macro_rules! api_keys {
         }
 
         impl ApiKey {
-            /// Every key that this build describes, ascending.
+            /// All keys that this build defines, in ascending order.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
 
             /// Kafka's name of the API.
@@ -76,22 +76,24 @@ api_keys! {
     ConsumerGroupHeartbeat = 68,
     ConsumerGroupDescribe = 69,
     AssignReplicasToDirs = 73,
-    /// Ours, controller listener only: a raft leader's entries.
+    /// Ottla's extension, controller listener only: Raft AppendEntries.
     RaftAppend = 10_000,
-    /// Ours, controller listener only: a raft candidate's request for a vote, or for a pre-vote.
+    /// Ottla's extension, controller listener only: Raft RequestVote, or a pre-vote.
     RaftVote = 10_001,
-    /// Ours, controller listener only: a snapshot of the metadata, for a raft follower.
+    /// Ottla's extension, controller listener only: Raft InstallSnapshot.
     RaftSnapshot = 10_002,
-    /// Ours, controller listener only: committed metadata records after an index, or a snapshot.
+    /// Ottla's extension, controller listener only: fetches committed metadata records after an
+    /// index, or a snapshot.
     MetadataPoll = 10_003,
-    /// Ours, controller listener only: which voter a controller is, before its quorum has begun.
+    /// Ottla's extension, controller listener only: returns a controller's voter identity during
+    /// quorum bootstrap.
     VoterIdentity = 10_004,
-    /// Ours, on every listener: what happened to the cluster.
+    /// Ottla's extension, on every listener: returns the cluster's event history.
     ClusterEvents = 10_005,
 }
 
 impl ApiKey {
-    /// Whether the API is one of ours, which Kafka doesn't have.
+    /// Whether the API is an Ottla extension, which Apache Kafka does not have.
     #[must_use]
     pub fn is_ours(self) -> bool {
         self >= Self::RaftAppend

@@ -1,10 +1,10 @@
-//! Planted bugs: a switch beside each rule that others got wrong, for the simulator to throw.
+//! Planted bugs: switches that let the simulator break one correctness rule at a time.
 //!
-//! `if bug!(TruncateToHighWatermark) { .. }` asks whether one is armed. It's a constant `false` except in the
-//! simulator's own build, so that production contains neither the switches nor what is behind
-//! them. What each bug does, who had it and what catches it is told where the simulator is.
+//! `if bug!(TruncateToHighWatermark) { .. }` tests whether a bug is armed. Outside the simulation
+//! build it is a constant `false`, so production binaries contain neither the switches nor the
+//! buggy code. The `sim` crate documents each bug's history and the check that catches it.
 
-/// Asks whether a planted bug is armed: `bug!(TruncateToHighWatermark)`.
+/// Tests whether a planted bug is armed: `bug!(TruncateToHighWatermark)`.
 #[macro_export]
 macro_rules! bug {
     ($name:ident) => {
@@ -14,14 +14,14 @@ macro_rules! bug {
 
 macro_rules! bugs {
     ($( $(#[$doc:meta])* $name:ident, )+) => {
-        /// A bug that can be planted, by its number in the collection.
+        /// A planted bug that the simulator can arm.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Bug {
             $( $(#[$doc])* $name, )+
         }
 
         impl Bug {
-            /// All of them.
+            /// All planted bugs.
             pub const ALL: &[Self] = &[$( Self::$name, )+];
         }
     };
@@ -120,7 +120,7 @@ bugs! {
 
 #[cfg(not(museum))]
 impl Bug {
-    /// Whether it's armed: never.
+    /// Whether the bug is armed: always false outside the simulation build.
     #[inline(always)]
     #[must_use]
     pub const fn is_armed(self) -> bool {
@@ -134,14 +134,14 @@ mod armed {
 
     use super::Bug;
 
-    // A run of the simulator has a thread of its own.
+    // Each simulation run has its own thread.
     thread_local! {
         static ARMED: Cell<Option<Bug>> = const { Cell::new(None) };
         static MET: Cell<u64> = const { Cell::new(0) };
     }
 
     impl Bug {
-        /// Whether it's armed on this thread.
+        /// Whether the bug is armed on this thread. Counts a hit if it is.
         #[must_use]
         pub fn is_armed(self) -> bool {
             let is_armed = ARMED.get() == Some(self);
@@ -151,13 +151,13 @@ mod armed {
             is_armed
         }
 
-        /// Arms a bug on this thread, or none.
+        /// Arms a bug on this thread, or disarms with `None`. Resets the hit count.
         pub fn arm(bug: Option<Self>) {
             ARMED.set(bug);
             MET.set(0);
         }
 
-        /// How often the armed bug was asked for. One that nobody meets, nobody can notice.
+        /// How often the armed bug's switch was reached. A run with no hits cannot detect the bug.
         #[must_use]
         pub fn times_met() -> u64 {
             MET.get()
@@ -170,7 +170,7 @@ mod tests {
     use super::Bug;
 
     #[test]
-    fn outside_of_the_simulation_no_bug_is_armed() {
+    fn no_bug_is_armed_outside_simulation() {
         const { assert!(!Bug::TruncateToHighWatermark.is_armed()) };
         assert!(!Bug::ALL.iter().any(|bug| bug.is_armed()) && !crate::bug!(AckBeforeReplication));
     }

@@ -1,10 +1,10 @@
-//! What the members of a classic group of consumers say to each other. It travels within JoinGroup
-//! and SyncGroup, whose `protocol_type` is then `consumer`; the coordinator passes it on.
+//! The consumer protocol of classic groups: the subscriptions and assignments embedded in JoinGroup
+//! and SyncGroup when `protocol_type` is `consumer`. The coordinator relays them between members.
 //!
 //! | version | change |
 //! |---|---|
-//! | 1 | a member says what it owns, so that it can keep it (KIP-429) |
-//! | 2 | the generation that it owns it of |
+//! | 1 | owned partitions, for cooperative rebalancing (KIP-429) |
+//! | 2 | the generation of the owned partitions |
 //! | 3 | racks (KIP-881) |
 
 use bytes::Bytes;
@@ -14,10 +14,10 @@ use crate::{GenerationId, PartitionIndex, TopicName};
 crate::versioned! {
     versions 0..=3, append-only, flexible never;
 
-    /// What a member wants to read: the `metadata` of JoinGroup.
+    /// A member's subscription: the `metadata` of JoinGroup.
     message ConsumerProtocolSubscription {
         topics: Vec<TopicName> { 0.. },
-        /// What the member's assignor adds.
+        /// Opaque data from the member's assignor.
         user_data: Option<Bytes> { 0.. },
         owned_partitions: Vec<TopicPartitions> { 1.. },
         generation_id: GenerationId { 2.. },
@@ -33,10 +33,10 @@ crate::versioned! {
 crate::versioned! {
     versions 0..=3, append-only, flexible never;
 
-    /// What a member is to read: the `assignment` of SyncGroup.
+    /// A member's assignment: the `assignment` of SyncGroup.
     message ConsumerProtocolAssignment {
         assigned_partitions: Vec<TopicPartitions> { 0.. },
-        /// What the leader's assignor adds.
+        /// Opaque data from the leader's assignor.
         user_data: Option<Bytes> { 0.. },
     }
 }

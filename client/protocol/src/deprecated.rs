@@ -11,7 +11,7 @@ macro_rules! bug_codes {
                 pub const $code: Self = Self::$name;
             )+
 
-            /// The code that identified the bug before it had a name, such as `R4`. Command lines
+            /// The code that identified the bug before it had a name. Command lines
             /// accept it as an alias.
             #[must_use]
             pub const fn code(self) -> Option<&'static str> {

@@ -1,13 +1,13 @@
-//! Kafka's errors, by number.
+//! Kafka's error codes.
 //!
-//! An error here is an *answer*: the client's business. What goes wrong inside a node is a fault
-//! with its own type, and becomes one of these only where a request is answered.
+//! An error code is part of a response. Failures inside a node have their own error types, and are
+//! mapped to a code only when a response is built.
 
 use crate::{Context, DecodeError, Reader, Sink, Wire};
 
 macro_rules! error_codes {
     ($($name:ident = $code:literal $($retriable:ident)?,)*) => {
-        /// What a response says of one thing that was asked.
+        /// The error code of a response, or of one item in it.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
         #[allow(missing_docs)]
         pub enum ErrorCode {
@@ -15,12 +15,12 @@ macro_rules! error_codes {
             #[default]
             None,
             $( $name, )*
-            /// A code that this build has no name for.
+            /// A code that this build does not know.
             Other(i16),
         }
 
         impl ErrorCode {
-            /// Every code that has a name, but for none at all.
+            /// All known codes except `None`.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
 
             /// The number on the wire.
@@ -33,7 +33,7 @@ macro_rules! error_codes {
                 }
             }
 
-            /// Whether asking the same again may help.
+            /// Whether a retry of the same request may succeed.
             #[must_use]
             pub fn is_retriable(self) -> bool {
                 match self {
@@ -42,7 +42,7 @@ macro_rules! error_codes {
                 }
             }
 
-            /// The name in Rust's spelling.
+            /// The variant's name.
             fn name(self) -> &'static str {
                 match self {
                     Self::None => "None",
@@ -204,14 +204,14 @@ error_codes! {
 }
 
 impl ErrorCode {
-    /// Whether this is no error.
+    /// Whether this is [`ErrorCode::None`].
     #[must_use]
     pub fn is_none(self) -> bool {
         self == Self::None
     }
 }
 
-/// Prints as Kafka spells it: `NOT_LEADER_OR_FOLLOWER`.
+/// Formats as Kafka's constant name: `NOT_LEADER_OR_FOLLOWER`.
 impl std::fmt::Display for ErrorCode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         if let Self::Other(code) = self {
@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_prints_as_kafka_spells_it() {
+    fn displays_kafka_constant_names() {
         for (error, name) in [
             (ErrorCode::None, "NONE"),
             (ErrorCode::NotLeaderOrFollower, "NOT_LEADER_OR_FOLLOWER"),
@@ -255,14 +255,14 @@ mod tests {
     }
 
     #[test]
-    fn every_number_comes_back() {
+    fn every_code_round_trips() {
         for code in i16::MIN..=i16::MAX {
             assert_eq!(ErrorCode::from(code).code(), code);
         }
     }
 
     #[test]
-    fn the_table_ascends_without_gaps() {
+    fn codes_ascend_without_gaps() {
         let codes: Vec<_> = ErrorCode::ALL.iter().map(|error| error.code()).collect();
         let expected: Vec<_> = std::iter::once(-1).chain(1..=133).collect();
         assert_eq!(codes, expected);

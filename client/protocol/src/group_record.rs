@@ -1,8 +1,8 @@
-//! What the records of `__consumer_offsets` say: committed offsets and groups, in Kafka's own keys
-//! and values. The latest record of a key holds; a null value deletes it.
+//! The records of `__consumer_offsets`: committed offsets and group metadata, in Kafka's key and
+//! value formats. The latest record of a key wins, and a null value is a tombstone.
 //!
-//! One file for each pair of key and value. A key begins with its type, in sixteen bits, a value
-//! with its version.
+//! Each record type has one module. A key starts with its 16-bit type, and a value with its
+//! version.
 
 mod consumer_group_current_member_assignment;
 mod consumer_group_member_metadata;
@@ -28,14 +28,14 @@ use crate::{DecodeError, Reader, Timestamp, Versioned};
 
 macro_rules! group_records {
     ($($(#[$meta:meta])* $name:ident($key:ident, $value:ident),)*) => {
-        /// A record: its key, and its value unless it's deleted.
+        /// A record's key and value; `None` is a tombstone.
         #[derive(Clone, Debug, PartialEq)]
         pub enum GroupRecord {
             $( $(#[$meta])* $name($key, Option<$value>), )*
         }
 
         impl GroupRecord {
-            /// The record's key and value, at the versions that Kafka 4.2 writes.
+            /// Encodes the key and value at the versions that Kafka 4.2 writes.
             #[must_use]
             pub fn to_bytes(&self) -> (Bytes, Option<Bytes>) {
                 let version = self.value_version();
@@ -47,11 +47,11 @@ macro_rules! group_records {
                 }
             }
 
-            /// Reads a record's key and value.
+            /// Decodes a record's key and value.
             ///
             /// # Errors
-            /// [`DecodeError::UnknownType`] for a key of another type, which newer brokers may have
-            /// written; or bytes that are no encoding of a record.
+            /// [`DecodeError::UnknownType`] for a key type that a newer broker may have written, or
+            /// another error for malformed bytes.
             pub fn from_bytes(key: Bytes, value: Option<Bytes>) -> Result<Self, DecodeError> {
                 let record_type = i16::from_be_bytes(Reader::new(key.clone()).array()?);
                 $(
@@ -67,38 +67,38 @@ macro_rules! group_records {
 }
 
 group_records! {
-    /// How far a group has read a partition.
+    /// A group's committed offset for one partition.
     OffsetCommit(OffsetCommitKey, OffsetCommitValue),
-    /// A classic group.
+    /// A classic group's metadata and members.
     GroupMetadata(GroupMetadataKey, GroupMetadataValue),
-    /// A consumer group.
+    /// A consumer group's epoch.
     ConsumerGroupMetadata(ConsumerGroupMetadataKey, ConsumerGroupMetadataValue),
-    /// The topics of a consumer group, before Kafka 4.1.
+    /// A consumer group's subscribed topic metadata, written before Kafka 4.1.
     ConsumerGroupPartitionMetadata(
         ConsumerGroupPartitionMetadataKey,
         ConsumerGroupPartitionMetadataValue
     ),
-    /// A member of a consumer group.
+    /// A consumer group member's metadata and subscription.
     ConsumerGroupMemberMetadata(
         ConsumerGroupMemberMetadataKey,
         ConsumerGroupMemberMetadataValue
     ),
-    /// Which epoch of a consumer group its target assignment is for.
+    /// The group epoch of a consumer group's target assignment.
     ConsumerGroupTargetAssignmentMetadata(
         ConsumerGroupTargetAssignmentMetadataKey,
         ConsumerGroupTargetAssignmentMetadataValue
     ),
-    /// What a member is to own.
+    /// A member's target assignment.
     ConsumerGroupTargetAssignmentMember(
         ConsumerGroupTargetAssignmentMemberKey,
         ConsumerGroupTargetAssignmentMemberValue
     ),
-    /// What a member owns.
+    /// A member's current assignment.
     ConsumerGroupCurrentMemberAssignment(
         ConsumerGroupCurrentMemberAssignmentKey,
         ConsumerGroupCurrentMemberAssignmentValue
     ),
-    /// The topics that a regular expression stands for.
+    /// The topics that match a subscribed regular expression.
     ConsumerGroupRegularExpression(
         ConsumerGroupRegularExpressionKey,
         ConsumerGroupRegularExpressionValue
@@ -108,7 +108,7 @@ group_records! {
 impl GroupRecord {
     fn value_version(&self) -> i16 {
         match self {
-            // Only version 1 has a time to expire at.
+            // Only version 1 has `expire_timestamp`.
             Self::OffsetCommit(_, Some(value)) if value.expire_timestamp != Timestamp(-1) => 1,
             Self::OffsetCommit(..) => 4,
             Self::GroupMetadata(..) => 3,

@@ -1,23 +1,23 @@
-//! What stands before the body of every request and response.
+//! Request and response headers.
 //!
-//! Two quirks: the client id of a request is a classic nullable string even in flexible headers,
-//! and the response to ApiVersions has the oldest header at every version, because a client reads
-//! it before it knows what the broker speaks (KIP-511).
+//! Two quirks: a request's client id is a non-compact nullable string even in flexible headers, and
+//! the ApiVersions response always has a version 0 header, because the client reads it before it
+//! knows the broker's versions (KIP-511).
 
 use crate::{
     ApiKey, Context, CorrelationId, DecodeError, Message, Reader, Sink, Wire, notation::Tags,
 };
 
-/// Stands before a request's body.
+/// The header of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// The API's number: may be one that this build doesn't know.
+    /// The raw API key, which this build may not know.
     pub api_key: i16,
-    /// The version that header and body are written at.
+    /// The API version of the header and the body.
     pub api_version: i16,
-    /// Comes back in the response.
+    /// Echoed in the response.
     pub correlation_id: CorrelationId,
-    /// What the client calls itself.
+    /// The client's `client.id`.
     pub client_id: Option<String>,
 }
 
@@ -35,11 +35,11 @@ impl RequestHeader {
         }
     }
 
-    /// Reads the header up to the client id. [`RequestHeader::finish`] reads the rest, once it's
-    /// known whether this API is flexible at this version.
+    /// Reads the header up to the client id. [`RequestHeader::finish`] reads the rest, once the
+    /// caller knows whether this API version is flexible.
     ///
     /// # Errors
-    /// Bytes that are no header.
+    /// A malformed header.
     pub fn read(from: &mut Reader) -> Result<Self, DecodeError> {
         Ok(Self {
             api_key: Wire::decode(from, CLASSIC)?,
@@ -49,11 +49,10 @@ impl RequestHeader {
         })
     }
 
-    /// Reads what follows the client id where the API is flexible at this version: tagged fields,
-    /// all of them skipped.
+    /// Skips the header's tagged fields, if this API version is flexible.
     ///
     /// # Errors
-    /// Bytes that are no tagged fields.
+    /// Malformed tagged fields.
     pub fn finish(&self, from: &mut Reader, flexible: bool) -> Result<(), DecodeError> {
         if flexible {
             skip_tags(from)?;
@@ -62,10 +61,10 @@ impl RequestHeader {
     }
 }
 
-/// Stands before a response's body.
+/// The header of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResponseHeader {
-    /// The request's.
+    /// The correlation id of the request.
     pub correlation_id: CorrelationId,
 }
 
@@ -81,7 +80,7 @@ impl ResponseHeader {
     /// Reads the header of a response of type `M` at a version.
     ///
     /// # Errors
-    /// Bytes that are no header.
+    /// A malformed header.
     pub fn read<M: Message>(from: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         let correlation_id = Wire::decode(from, CLASSIC)?;
         if Self::is_flexible::<M>(version) {
@@ -108,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_may_call_itself_what_is_no_utf8() {
+    fn client_id_may_be_invalid_utf8() {
         let read = |client_id: &[u8]| {
             let bytes = [&[0, 18, 0, 0, 0, 0, 0, 1], client_id].concat();
             RequestHeader::read(&mut Reader::new(Bytes::from(bytes)))

@@ -1,10 +1,10 @@
-//! Kafka's nouns as types: mixing an offset with a count, or two kinds of epoch, doesn't compile.
+//! Newtypes for Kafka's ids, offsets and epochs, so that mixing them up is a compile error.
 
 use std::{fmt, sync::Arc};
 
 use crate::{Context, DecodeError, Reader, Sink, Wire};
 
-/// A number with a name of its own, and its place on the wire.
+/// Declares integer newtypes, each with a default and a wire encoding.
 macro_rules! numbers {
     ($($(#[$meta:meta])* $name:ident($inner:ty) = $default:expr;)*) => {$(
         $(#[$meta])*
@@ -48,39 +48,40 @@ macro_rules! numbers {
 }
 
 numbers! {
-    /// A record's place in a partition. -1 where there is none.
+    /// A record's position in a partition. -1 = none.
     Offset(i64) = 0;
-    /// How often a partition's leader changed. -1 = not known.
+    /// A partition's leader epoch, incremented on each leader change. -1 = unknown.
     LeaderEpoch(i32) = -1;
-    /// How often a partition's state changed at the controller.
+    /// A partition's state version, incremented by the controller on each change.
     PartitionEpoch(i32) = 0;
     /// A partition's number within its topic.
     PartitionIndex(i32) = 0;
     /// A node's `node.id`. -1 = none.
     BrokerId(i32) = -1;
-    /// A broker's registration: grows with every one.
+    /// The epoch of a broker's registration. It increases with each registration.
     BrokerEpoch(i64) = -1;
-    /// An idempotent or transactional producer. -1 = none.
+    /// The id of an idempotent or transactional producer. -1 = none.
     ProducerId(i64) = -1;
-    /// A producer's incarnation. -1 = none.
+    /// The epoch of a producer id, used to fence older instances. -1 = none.
     ProducerEpoch(i16) = -1;
-    /// A record's number within (producer id, epoch, partition); wraps from 2^31 - 1 to 0. -1 = none.
+    /// A record's sequence number per producer id, epoch and partition; wraps from 2^31 - 1 to 0.
+    /// -1 = none.
     Sequence(i32) = -1;
-    /// Milliseconds since 1970 by somebody's wall clock. -1 = none.
+    /// Wall-clock milliseconds since the Unix epoch. -1 = none.
     Timestamp(i64) = -1;
-    /// A classic group's rebalances, counted. -1 = none.
+    /// A classic group's generation, incremented by each rebalance. -1 = none.
     GenerationId(i32) = -1;
-    /// A consumer group's changes that ask for another assignment, counted (KIP-848).
+    /// A consumer group's epoch, incremented by each change that needs a new assignment (KIP-848).
     GroupEpoch(i32) = 0;
-    /// The group epoch whose assignment a member has reached (KIP-848). 0 = it joins, -1 = it
-    /// leaves, -2 = it leaves and its instance comes back.
+    /// The group epoch that a member has reconciled to (KIP-848). In a heartbeat, 0 = join, -1 =
+    /// leave, -2 = a static member leaves temporarily.
     MemberEpoch(i32) = 0;
     /// Pairs a response with its request.
     CorrelationId(i32) = 0;
 }
 
 impl Offset {
-    /// The offset `count` records further on.
+    /// This offset plus `count`.
     #[must_use]
     pub fn plus(self, count: i64) -> Self {
         Self(self.0 + count)
@@ -88,16 +89,16 @@ impl Offset {
 }
 
 impl Sequence {
-    /// The sequence `count` records further on; after 2^31 - 1 comes 0.
+    /// This sequence plus `count`, wrapping from 2^31 - 1 to 0.
     #[must_use]
     pub fn plus(self, count: i32) -> Self {
         const MODULUS: i64 = 1 << 31;
         let sum = (i64::from(self.0) + i64::from(count)).rem_euclid(MODULUS);
-        Self(i32::try_from(sum).expect("below the modulus"))
+        Self(i32::try_from(sum).expect("the sum is reduced modulo 2^31"))
     }
 }
 
-/// Sixteen bytes that name one thing for ever: a topic, a log directory, a broker's incarnation.
+/// A 16-byte unique id of a topic, a log directory or a broker incarnation.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Uuid(pub [u8; 16]);
 
@@ -105,13 +106,13 @@ impl Uuid {
     /// All zero bytes: no id.
     pub const ZERO: Self = Self([0; 16]);
 
-    /// As a log directory's id: where a replica is said to be whose log is lost (KIP-858).
+    /// The reserved directory id of a replica whose log is lost (KIP-858).
     pub const LOST: Self = Self([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 
-    /// An id from sixteen random bytes, marked as a version 4 uuid. Like Kafka's, it never prints
-    /// with a leading dash, which command lines would take for an option.
+    /// Creates a version 4 UUID from sixteen random bytes. As in Kafka, its text form never starts
+    /// with a dash, which a command line would parse as an option.
     ///
-    /// Returns `None` for bytes whose print would; draw again.
+    /// Returns `None` if it would; the caller then retries with new bytes.
     #[must_use]
     pub fn from_random(mut bytes: [u8; 16]) -> Option<Self> {
         bytes[6] = (bytes[6] & 0x0f) | 0x40;
@@ -123,7 +124,7 @@ impl Uuid {
 
 const BASE64_URL: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/// Prints as Kafka prints it: 22 characters of URL-safe base64 without padding.
+/// Formats as in Kafka: 22 characters of URL-safe base64 without padding.
 impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = String::with_capacity(22);
@@ -151,7 +152,7 @@ impl std::str::FromStr for Uuid {
     type Err = DecodeError;
 
     fn from_str(text: &str) -> Result<Self, DecodeError> {
-        const ERROR: DecodeError = DecodeError::Invalid("an id has 22 characters of base64url");
+        const ERROR: DecodeError = DecodeError::Invalid("an id must be 22 characters of base64url");
         let mut bits = 0_u128;
         let mut digits = 0;
         for byte in text.trim_end_matches('=').bytes() {
@@ -175,12 +176,12 @@ impl Wire for Uuid {
     }
 }
 
-/// A topic's id (KIP-516): another one each time a topic of the same name is created.
+/// A topic's id (KIP-516). A recreated topic gets a new one.
 pub type TopicId = Uuid;
 /// A log directory's id (KIP-858).
 pub type DirectoryId = Uuid;
 
-/// A text with a name of its own, cheap to clone, and its place on the wire.
+/// Declares string newtypes that are cheap to clone, each with a wire encoding.
 macro_rules! names {
     ($($(#[$meta:meta])* $name:ident;)*) => {$(
         $(#[$meta])*
@@ -188,7 +189,7 @@ macro_rules! names {
         pub struct $name(Arc<str>);
 
         impl $name {
-            /// The name as text.
+            /// The name as a string slice.
             #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0
@@ -243,27 +244,27 @@ macro_rules! names {
 }
 
 names! {
-    /// A topic's name. Any text: whether it's a valid name is the controller's business.
+    /// A topic's name. It is not validated here; the controller does that.
     TopicName;
-    /// A group's name: what consumers configure as `group.id`.
+    /// A group's `group.id`.
     GroupId;
-    /// A member of a group, for as long as its process runs. Empty = none yet.
+    /// A group member's id, valid for the lifetime of its process. Empty = not assigned yet.
     MemberId;
-    /// A static member, which keeps its place in the group over restarts (KIP-345): what consumers
-    /// configure as `group.instance.id`.
+    /// A static member's `group.instance.id`, which preserves its membership across restarts
+    /// (KIP-345).
     GroupInstanceId;
 }
 
-/// A partition, by name.
+/// A topic name and a partition index.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct TopicPartition {
     /// The topic.
     pub topic: TopicName,
-    /// The partition's number.
+    /// The partition index.
     pub partition: PartitionIndex,
 }
 
-/// Prints as Kafka names the directory of the log: `topic-partition`.
+/// Formats as `topic-partition`, which is also the name of the log's directory.
 impl fmt::Display for TopicPartition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.topic, self.partition)

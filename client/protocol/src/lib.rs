@@ -33,7 +33,7 @@ pub use reader::{DecodeError, Reader};
 pub use sink::{Chunks, Sink};
 pub use wire::{Context, Wire};
 
-/// What the notation's macros call in other crates. Not for others.
+/// Support for this crate's exported macros. Not public API.
 #[doc(hidden)]
 pub mod __private {
     pub use crate::notation::{Tags, assert_ascending, decode_option, encode_option};

@@ -1,9 +1,10 @@
-//! How many in-sync replicas a partition needs: one function, for controller and broker alike.
+//! The effective minimum ISR, shared by the controller and the broker.
 
-/// The replicas that must be in sync before a partition's high watermark may move: the configured
-/// `min.insync.replicas`, but no more than the partition has, and at least the leader.
+/// The ISR size that a partition needs to advance its high watermark: `min.insync.replicas`, capped
+/// at the replication factor, and at least 1.
 ///
-/// A topic of fewer replicas than configured would otherwise never make anything visible (KIP-966).
+/// Without the cap, a topic with fewer replicas than `min.insync.replicas` could never commit a
+/// record (KIP-966).
 #[must_use]
 pub fn effective_min_insync_replicas(
     min_insync_replicas: usize,

@@ -1,12 +1,12 @@
-//! The notation that every message is declared in, and the traits that it implements.
+//! The macros that declare messages, and the traits that they implement.
 //!
 //! ```text
 //! api! {
 //!     key ListOffsets, versions 1..=11, flexible 6..;
 //!
-//!     /// What the API asks.
+//!     /// Looks up offsets.
 //!     request ListOffsetsRequest {
-//!         /// The broker that follows, or -1 for a consumer.
+//!         /// The follower's broker id, or -1 for a consumer.
 //!         replica_id: BrokerId { 1.. },
 //!         isolation_level: i8 { 2.. },
 //!         topics: Vec<ListOffsetsTopic> { 1.. },
@@ -19,23 +19,25 @@
 //! }
 //! ```
 //!
-//! The first line says which versions the messages have; `advertised 0..=13` after them, that a node
-//! advertises other ones than it answers; and the first flexible version (KIP-482), or `never`.
+//! The first line gives the supported versions; optionally `advertised 0..=13`, if the node
+//! advertises a different range; and the first flexible version (KIP-482), or `never`.
 //!
-//! Braces after a field's type say: the versions that have it (`1..`, `4..=7`), then in this order
-//! and each optional: `null 2..`, an option may be null from that version on (without it, in all),
-//! and until then a `None` is written as an empty value; `tag 0`, the field is a tagged one,
-//! written where it isn't its default; `default x`, its value where it is absent (without it, the
-//! type's own default).
+//! The braces after a field's type give the versions that have the field (`1..`, `4..=7`), then
+//! these optional attributes, in this order:
 //!
-//! A field that a version lacks is not written, whatever its value: whether a request makes sense
-//! at a version is for its sender to know.
+//! - `null 2..`: the versions in which an `Option` is nullable (by default, all). In earlier ones,
+//!   `None` is written as an empty value.
+//! - `tag 0`: a tagged field, written only if it differs from its default.
+//! - `default x`: the value if the field is absent (by default, the type's `Default`).
 //!
-//! What of Kafka's travels or rests within other bytes is declared with `versioned!` (see
+//! A field that a version lacks is not written, whatever its value. The sender must choose a
+//! version that can express its request.
+//!
+//! Kafka messages that are embedded in other bytes are declared with `versioned!` (see
 //! [`Versioned`]).
 //!
-//! What of ours outlives a process is declared with `stored!`: always flexible, with a type number
-//! in place of an API key (see [`Stored`]).
+//! Ottla's own persistent records are declared with `stored!`. They are always flexible, and have a
+//! type number instead of an API key (see [`Stored`]).
 
 use bytes::Bytes;
 
@@ -45,7 +47,7 @@ use crate::{ApiKey, Context, DecodeError, Reader, Sink, Wire};
 pub trait Message: Wire + Clone + PartialEq + std::fmt::Debug + Default {
     /// Kafka's name of the message.
     const NAME: &'static str;
-    /// The API it belongs to.
+    /// The message's API key.
     const KEY: ApiKey;
     /// The versions that this build reads and writes.
     const VERSIONS: std::ops::RangeInclusive<i16>;
@@ -54,7 +56,7 @@ pub trait Message: Wire + Clone + PartialEq + std::fmt::Debug + Default {
     /// The first flexible version (KIP-482); `i16::MAX` = none.
     const FLEXIBLE_FROM: i16;
 
-    /// How its fields are written at a version.
+    /// The encoding context for a version.
     fn context(version: i16) -> Context {
         Context { version, flexible: version >= Self::FLEXIBLE_FROM }
     }
@@ -68,8 +70,7 @@ pub trait Message: Wire + Clone + PartialEq + std::fmt::Debug + Default {
     /// Reads the message at a version.
     ///
     /// # Errors
-    /// A version that isn't one of [`Message::VERSIONS`], or bytes that don't start with an encoding
-    /// of the message.
+    /// A version outside [`Message::VERSIONS`], or a malformed message.
     fn read(from: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !Self::VERSIONS.contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
@@ -78,36 +79,37 @@ pub trait Message: Wire + Clone + PartialEq + std::fmt::Debug + Default {
     }
 }
 
-/// A request, and what answers it.
+/// A request, linked to its response type.
 pub trait Request: Message {
-    /// Its response: of the same API key and versions.
+    /// The response, which has the same API key and versions.
     type Response: Message;
 }
 
-/// A message of Kafka's within other bytes, such as a record's value: its version stands in front of
-/// its fields, in sixteen bits.
+/// A Kafka message that is embedded in other bytes, such as a record value. Its fields are prefixed
+/// with a 16-bit version.
 pub trait Versioned: Wire {
     /// The versions that this build reads and writes.
     const VERSIONS: std::ops::RangeInclusive<i16>;
     /// The first flexible version (KIP-482); `i16::MAX` = none.
     const FLEXIBLE_FROM: i16;
-    /// Whether later versions do no more than append fields. Then they are read as the latest one
-    /// that this build knows.
+    /// Whether later versions only append fields. If so, they are decoded as the latest known
+    /// version.
     const APPEND_ONLY: bool;
 
-    /// Version and fields. The version must be one of [`Versioned::VERSIONS`].
+    /// Encodes the version and the fields. The version must be one of [`Versioned::VERSIONS`].
     fn to_bytes(&self, version: i16) -> Bytes {
-        assert!(Self::VERSIONS.contains(&version), "there is no version {version}");
+        assert!(Self::VERSIONS.contains(&version), "unsupported version {version}");
         let mut out = bytes::BytesMut::new();
         out.put(&version.to_be_bytes());
         self.encode(&mut out, Context { version, flexible: version >= Self::FLEXIBLE_FROM });
         out.freeze()
     }
 
-    /// Reads what [`Versioned::to_bytes`] wrote, to the last byte unless it's append-only.
+    /// Decodes the output of [`Versioned::to_bytes`]. Trailing bytes are an error unless the
+    /// message is append-only.
     ///
     /// # Errors
-    /// An unknown version, or bytes that are no encoding of it.
+    /// An unsupported version, or malformed bytes.
     fn from_bytes(bytes: Bytes) -> Result<Self, DecodeError> {
         let mut from = Reader::new(bytes);
         let written = i16::from_be_bytes(from.array()?);
@@ -124,12 +126,12 @@ pub trait Versioned: Wire {
     }
 }
 
-/// A record of ours that outlives the process that wrote it: a type, a version, fields, and tagged
-/// fields that an older version skips.
+/// A persistent record in Ottla's own format. Older readers skip tagged fields that they do not
+/// know.
 ///
-/// Bytes: the type as an unsigned varint, the version as an unsigned varint, the fields.
+/// The encoding is the type and the version, both unsigned varints, then the fields.
 pub trait Stored: Wire {
-    /// The type's number within its family: never used again for anything else.
+    /// The record's type number within its family. A number is never reused.
     const TYPE: u32;
     /// The versions that this build reads and writes.
     const VERSIONS: std::ops::RangeInclusive<i16>;
@@ -138,21 +140,21 @@ pub trait Stored: Wire {
     fn store(&self, version: i16, out: &mut impl Sink) {
         assert!(Self::VERSIONS.contains(&version), "type {} has no version {version}", Self::TYPE);
         out.put_uvarint(Self::TYPE);
-        out.put_uvarint(u32::try_from(version).expect("versions start at 0"));
+        out.put_uvarint(u32::try_from(version).expect("versions are not negative"));
         self.encode(out, Context { version, flexible: true });
     }
 
-    /// [`Stored::store`] at the latest version, into bytes of its own.
+    /// Encodes the record at the latest version, into a new buffer.
     fn to_bytes(&self) -> Bytes {
         let mut out = bytes::BytesMut::new();
         self.store(*Self::VERSIONS.end(), &mut out);
         out.freeze()
     }
 
-    /// Reads what [`Stored::store`] wrote, to the last byte.
+    /// Decodes the output of [`Stored::store`]. Trailing bytes are an error.
     ///
     /// # Errors
-    /// Another type, an unknown version, or bytes that are no encoding of it.
+    /// A different type, an unknown version, or malformed bytes.
     fn from_bytes(bytes: Bytes) -> Result<Self, DecodeError> {
         let mut from = Reader::new(bytes);
         let record_type = from.uvarint()?;
@@ -166,10 +168,10 @@ pub trait Stored: Wire {
         }
     }
 
-    /// Reads version and fields, after the type.
+    /// Decodes the version and the fields, after the caller has read the type.
     ///
     /// # Errors
-    /// An unknown version, or bytes that are no encoding of it.
+    /// An unknown version, or malformed bytes.
     fn load(from: &mut Reader) -> Result<Self, DecodeError> {
         let version = i16::try_from(from.uvarint()?).unwrap_or(i16::MAX);
         if !Self::VERSIONS.contains(&version) {
@@ -179,7 +181,7 @@ pub trait Stored: Wire {
     }
 }
 
-/// Declares an API: its request, its response, and the structs they are made of.
+/// Declares an API: its request, its response and their nested structs.
 #[macro_export]
 macro_rules! api {
     (
@@ -217,21 +219,21 @@ macro_rules! api {
     (@flexible never) => { i16::MAX };
     (@flexible $from:tt) => { $from };
     (@pair request $request:ident $($rest:tt)*) => {
-        $crate::api! { @answer $request $($rest)* }
+        $crate::api! { @link_response $request $($rest)* }
     };
-    (@answer $request:ident struct $name:ident $($rest:tt)*) => {
-        $crate::api! { @answer $request $($rest)* }
+    (@link_response $request:ident struct $name:ident $($rest:tt)*) => {
+        $crate::api! { @link_response $request $($rest)* }
     };
-    (@answer $request:ident response $response:ident $($rest:tt)*) => {
+    (@link_response $request:ident response $response:ident $($rest:tt)*) => {
         impl $crate::Request for $request {
             type Response = $response;
         }
     };
 }
 
-/// Declares a message with its version in front, and the structs it is made of:
-/// `versions 0..=3, flexible never; message Name { fields } struct Other { fields }`, with
-/// `append-only` after the versions where that holds.
+/// Declares a version-prefixed message and its nested structs: `versions 0..=3, flexible never;
+/// message Name { fields } struct Other { fields }`. Add `append-only` after the versions to set
+/// [`Versioned::APPEND_ONLY`].
 #[macro_export]
 macro_rules! versioned {
     (versions $versions:expr, append-only, flexible $flexible:tt $(..)?; $($structs:tt)*) => {
@@ -257,7 +259,7 @@ macro_rules! versioned {
     };
 }
 
-/// Declares records of ours that outlive a process: `type 7, versions 0..=1; Name { fields }`.
+/// Declares persistent records in Ottla's own format: `type 7, versions 0..=1; Name { fields }`.
 #[macro_export]
 macro_rules! stored {
     ($(
@@ -273,7 +275,7 @@ macro_rules! stored {
     )*};
 }
 
-/// Declares one struct of the notation, with its default and its place on the wire.
+/// Declares one struct with its `Default` and [`Wire`] implementations.
 #[macro_export]
 macro_rules! wire_struct {
     (
@@ -411,7 +413,8 @@ macro_rules! wire_struct {
     };
 }
 
-/// In this crate's own tests every struct can also be generated; elsewhere this is nothing.
+/// Expands to nothing. This crate's tests replace it with a macro that implements a value
+/// generator.
 #[cfg(not(test))]
 #[doc(hidden)]
 #[macro_export]
@@ -419,19 +422,19 @@ macro_rules! generate_struct {
     ($($ignored:tt)*) => {};
 }
 
-/// Fields are written in the order of their declaration, and tagged ones must ascend.
+/// Asserts that tags ascend, since fields are written in declaration order.
 pub const fn assert_ascending(tags: &[u32]) {
     let mut next = 1;
     while next < tags.len() {
         assert!(
             tags[next - 1] < tags[next],
-            "tagged fields are declared in the order of their tags"
+            "tagged fields must be declared in ascending tag order"
         );
         next += 1;
     }
 }
 
-/// Writes an option at a version that may not have nulls: there a `None` is an empty value.
+/// Encodes an option. In a version where it is not nullable, `None` is written as an empty value.
 pub fn encode_option<T: Wire + Default>(
     value: &Option<T>,
     nullable: bool,
@@ -444,10 +447,10 @@ pub fn encode_option<T: Wire + Default>(
     }
 }
 
-/// Reads an option at a version that may not have nulls.
+/// Decodes an option that is nullable only in some versions.
 ///
 /// # Errors
-/// A null where there may be none, or bytes that are no encoding of a value.
+/// A null in a version where it is not nullable, or malformed bytes.
 pub fn decode_option<T: Wire>(
     nullable: bool,
     from: &mut Reader,
@@ -456,7 +459,7 @@ pub fn decode_option<T: Wire>(
     if nullable { Wire::decode(from, cx) } else { T::decode(from, cx).map(Some) }
 }
 
-/// The tagged fields at a struct's end (KIP-482): known ones are decoded, others skipped.
+/// An iterator over the tagged fields at the end of a struct (KIP-482).
 #[derive(Debug)]
 pub struct Tags {
     left: u32,
@@ -467,15 +470,15 @@ impl Tags {
     /// Reads the number of tagged fields.
     ///
     /// # Errors
-    /// Bytes that are no varint.
+    /// A malformed varint.
     pub fn start(from: &mut Reader) -> Result<Self, DecodeError> {
         Ok(Self { left: from.uvarint()?, last: None })
     }
 
-    /// The next tag, and a reader that ends where its field does.
+    /// The next tag, and a reader limited to its field.
     ///
     /// # Errors
-    /// A field that reaches past the end, or tags that don't ascend.
+    /// A truncated field, or tags that do not ascend.
     pub fn next(&mut self, from: &mut Reader) -> Result<Option<(u32, Reader)>, DecodeError> {
         let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
         self.left = left;

@@ -1,8 +1,8 @@
-//! The primitive types of the protocol, each with its place on the wire.
+//! The wire encoding of the protocol's primitive types.
 //!
-//! Decoding is bounded: an array's length is believed only as far as bytes are left for its
-//! elements, memory is reserved at first for no more than [`RESERVE_FACTOR`] times those bytes, and
-//! more of it only as elements prove themselves.
+//! Decoding is bounded. An array's length may not exceed the remaining bytes. Its initial
+//! allocation is at most [`RESERVE_FACTOR`] times those bytes, and grows only as elements are
+//! decoded.
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -10,15 +10,15 @@ use bytes::Bytes;
 
 use crate::{Context, DecodeError, Reader, Sink, Wire};
 
-/// An array reserves at most this many bytes of memory for each byte that is left to decode: enough
-/// for what honest clients send. From there it grows by a quarter whenever it's full, so that it
-/// and its predecessor take little more than twice its elements.
+/// An array initially reserves at most this many bytes per remaining input byte, which is enough
+/// for normal requests. It then grows by a quarter at a time, so that the old and new allocations
+/// together take little more than twice the size of its elements.
 const RESERVE_FACTOR: usize = 4;
 
-/// Decoding any bytes as any message of this crate never allocates more than this many times their
-/// length (and a constant for the frame's reference count). The worst are empty strings, a byte
-/// each on the wire, in an array that moves to a larger place, within an array that claims more
-/// elements than it has.
+/// Decoding any input as any message of this crate allocates at most this many bytes per input
+/// byte, plus a constant for the frame's reference count. The worst case is an array of empty
+/// strings, one byte each on the wire, that is being reallocated inside an array that overstates
+/// its length.
 pub const DECODED_BYTES_PER_BYTE_MAX: usize = 2 * size_of::<String>() + RESERVE_FACTOR;
 
 macro_rules! integers {
@@ -47,12 +47,12 @@ impl Wire for bool {
     }
 }
 
-/// How a length is written before a value of that kind.
+/// The encoding of a length prefix.
 #[derive(Clone, Copy)]
 enum Length {
-    /// Sixteen bits, -1 for null; a varint of the length plus one where flexible.
+    /// An `i16`, with -1 for null. Flexible versions use a varint of the length plus one.
     Short,
-    /// Thirty-two bits, -1 for null; a varint of the length plus one where flexible.
+    /// An `i32`, with -1 for null. Flexible versions use a varint of the length plus one.
     Long,
 }
 
@@ -65,7 +65,7 @@ impl Length {
         match self {
             Self::Short => {
                 let length = length.map_or(-1, |length| {
-                    i16::try_from(length).expect("a classic string is cut at 32 KiB")
+                    i16::try_from(length).expect("strings are truncated to fit an i16 length")
                 });
                 out.put(&length.to_be_bytes());
             }
@@ -94,7 +94,8 @@ impl Length {
     }
 }
 
-/// A value whose null is a length: the plain forms follow from the nullable ones.
+/// Implements `encode` and `decode` through the nullable methods, for types whose length prefix
+/// encodes null.
 macro_rules! plain_from_nullable {
     () => {
         fn encode(&self, out: &mut impl Sink, cx: Context) {
@@ -107,25 +108,26 @@ macro_rules! plain_from_nullable {
     };
 }
 
-/// The longest text, in bytes, whichever way its length is written.
+/// The maximum string length in bytes, in both classic and flexible versions.
 const TEXT_BYTES_MAX: usize = i16::MAX.unsigned_abs() as usize;
 
-/// Appends text. What is too long (an error's message that quotes a request) is cut.
+/// Encodes a string. One that is too long, such as an error message that quotes a request, is
+/// truncated.
 fn put_text(text: Option<&str>, out: &mut impl Sink, cx: Context) {
     let text = text.map(|text| &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]);
     Length::Short.encode(text.map(str::len), out, cx);
     out.put(text.unwrap_or_default().as_bytes());
 }
 
-/// Takes text. As in Kafka, whatever isn't UTF-8 is replaced: some clients send a group's name or an offset's metadata
-/// as their user wrote it.
+/// Decodes a string. As in Kafka, invalid UTF-8 is replaced, since some clients send group ids or
+/// offset metadata in the user's encoding.
 fn take_text(from: &mut Reader, cx: Context) -> Result<Option<Cow<'_, str>>, DecodeError> {
     let Some(length) = Length::Short.decode(from, cx)? else { return Ok(None) };
     if length > TEXT_BYTES_MAX {
         return Err(DecodeError::TextTooLong(length));
     }
     let text = String::from_utf8_lossy(from.take(length)?);
-    // Each byte may have become three, and what's longer couldn't be written again.
+    // A replacement character takes three bytes, so the result may be too long to encode again.
     if text.len() > TEXT_BYTES_MAX {
         return Err(DecodeError::TextTooLong(text.len()));
     }
@@ -152,7 +154,7 @@ impl Wire for Arc<str> {
     }
 
     fn decode_nullable(from: &mut Reader, cx: Context) -> Result<Option<Self>, DecodeError> {
-        // An empty one needs no memory, unless it's made from text.
+        // `Arc::default` avoids the allocation that `Arc::from` makes even for an empty string.
         Ok(take_text(from, cx)?.map(|text| match &*text {
             "" => Self::default(),
             text => Self::from(text),
@@ -160,7 +162,7 @@ impl Wire for Arc<str> {
     }
 }
 
-/// Bytes share the memory of the frame they were decoded from, and are encoded without a copy.
+/// Decoded bytes share the frame's memory, and are encoded without a copy.
 impl Wire for Bytes {
     plain_from_nullable!();
 
@@ -188,7 +190,7 @@ impl<T: Wire> Wire for Vec<T> {
 
     fn decode_nullable(from: &mut Reader, cx: Context) -> Result<Option<Self>, DecodeError> {
         let Some(length) = Length::Long.decode(from, cx)? else { return Ok(None) };
-        // Every element takes at least one byte, so a length beyond that is a lie.
+        // Every element takes at least one byte, so a larger length is invalid.
         if length > from.remaining() {
             return Err(DecodeError::Truncated { needed: length, left: from.remaining() });
         }
@@ -211,7 +213,7 @@ impl<T: Wire> Wire for Vec<T> {
     }
 }
 
-/// An option is null where its version allows one; the notation checks that it does.
+/// `None` is encoded as null. The message macros check that the version allows it.
 impl<T: Wire> Wire for Option<T> {
     fn encode(&self, out: &mut impl Sink, cx: Context) {
         T::encode_nullable(self.as_ref(), out, cx);
@@ -234,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_null_is_not_an_empty_value() {
+    fn null_differs_from_empty() {
         assert_eq!(decode(&[0xff, 0xff], CLASSIC), Ok(None::<String>));
         assert_eq!(decode(&[0, 0], CLASSIC), Ok(Some(String::new())));
         assert_eq!(decode(&[0], FLEXIBLE), Ok(None::<Vec<i32>>));
@@ -244,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_negative_length_is_refused() {
+    fn negative_length_is_rejected() {
         let minus_two = (-2_i32).to_be_bytes();
         assert_eq!(decode::<Bytes>(&minus_two, CLASSIC), Err(DecodeError::NegativeLength(-2)));
         assert_eq!(decode::<Vec<i8>>(&minus_two, CLASSIC), Err(DecodeError::NegativeLength(-2)));
@@ -252,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_utf8_is_replaced_within_a_string() {
+    fn invalid_utf8_is_replaced() {
         assert_eq!(decode(b"\0\x04B\xfcro", CLASSIC), Ok("B\u{fffd}ro".to_owned()));
         assert_eq!(decode(&[2, 0xc3], FLEXIBLE), Ok(Arc::<str>::from("\u{fffd}")));
         let long = [&[0x40, 0][..], &[0xff; 0x4000]].concat();
@@ -260,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_classic_string_is_cut_at_32_kib_between_characters() {
+    fn long_string_is_truncated_at_a_char_boundary() {
         let long = format!("x{}", "ß".repeat(20_000));
         let mut written = Vec::new();
         long.encode(&mut written, CLASSIC);
@@ -275,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn any_byte_but_zero_is_true() {
+    fn any_nonzero_byte_is_true() {
         assert_eq!(
             [0, 1, 2, 0xff].map(|byte| decode(&[byte], CLASSIC)),
             [false, true, true, true].map(Ok)
@@ -283,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_are_counted_in_all_arrays_together() {
+    fn element_limit_spans_nested_arrays() {
         let bytes = Bytes::from_static(&[3, 2, 7, 2, 8]);
         let decode = |elements_max| {
             let mut from = Reader::with_elements_max(bytes.clone(), elements_max);
@@ -294,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn an_array_of_nothing_is_refused() {
+    fn array_of_zero_byte_elements_is_rejected() {
         crate::wire_struct! { Empty {} }
         assert_eq!(
             decode::<Vec<Empty>>(&[0, 0, 0, 2, 9, 9], CLASSIC),

@@ -1,25 +1,25 @@
-//! What outlives a broker of what it knows about one producer.
+//! The persistent state of one producer in a partition.
 
 use crate::{Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
-/// One producer's last batch in a partition, with the fields of Kafka's `.snapshot` files. The
-/// replica decides by it, the log stores it.
+/// A producer's last batch in a partition, with the fields of Kafka's `.snapshot` files. The
+/// replica validates sequences with it, and the log stores it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerStateEntry {
-    /// The producer.
+    /// The producer id.
     pub producer_id: ProducerId,
-    /// Its epoch.
+    /// The producer's current epoch.
     pub producer_epoch: ProducerEpoch,
-    /// The last record's sequence; -1 when no batch of this epoch is left.
+    /// The last record's sequence; -1 if no batch of this epoch remains.
     pub last_sequence: Sequence,
-    /// The last record's offset; -1 when no batch of this epoch is left.
+    /// The last record's offset; -1 if no batch of this epoch remains.
     pub last_offset: Offset,
-    /// From the first record of the last batch to its last.
+    /// The last batch's last offset minus its base offset.
     pub offset_delta: i32,
-    /// The latest timestamp of the last batch.
+    /// The last batch's max timestamp.
     pub timestamp: Timestamp,
-    /// The epoch of the transaction coordinator that wrote the last marker; -1 = none did.
+    /// The epoch of the transaction coordinator that wrote the last marker; -1 = no marker.
     pub coordinator_epoch: i32,
-    /// Where the open transaction starts.
+    /// The first offset of the producer's open transaction.
     pub current_txn_first_offset: Option<Offset>,
 }

@@ -1,62 +1,62 @@
-//! Reads untrusted bytes: every step is checked against what is left, and nothing here panics.
+//! A bounds-checked reader for untrusted bytes. It never panics.
 
 use bytes::Bytes;
 
-/// Why bytes are no encoding of what was expected.
+/// The reason why decoding failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// A length reaches past the end.
-    #[error("{needed} bytes needed, {left} left")]
+    /// The input ends before a field does.
+    #[error("truncated input: {needed} bytes needed, {left} left")]
     Truncated {
-        /// Bytes that the field claims.
+        /// The number of bytes that the field needs.
         needed: usize,
-        /// Bytes that there are.
+        /// The number of bytes remaining.
         left: usize,
     },
-    /// A length below zero that isn't a null.
+    /// A negative length other than -1, which means null.
     #[error("negative length {0}")]
     NegativeLength(i32),
-    /// A null where this version has none.
-    #[error("null in a field that has none at this version")]
+    /// A null in a field that is not nullable at this version.
+    #[error("null in a field that is not nullable at this version")]
     UnexpectedNull,
-    /// A varint of more bytes, or more bits, than its type has.
+    /// A varint that overflows its type.
     #[error("varint too long")]
     VarintTooLong,
     /// A string of more than 32767 bytes.
-    #[error("string of {0} bytes")]
+    #[error("string of {0} bytes exceeds the limit of 32767")]
     TextTooLong(usize),
-    /// An array whose elements take no bytes: a length would be all there is to it.
-    #[error("array of {0} elements without bytes")]
+    /// An array whose elements take no bytes, so that the input does not bound its length.
+    #[error("array of {0} zero-byte elements")]
     EmptyElements(usize),
-    /// More elements, in all arrays together, than the reader may decode.
-    #[error("too many elements: an array of {0} more")]
+    /// The arrays together have more elements than the reader's limit.
+    #[error("too many elements: an array of {0} exceeds the limit")]
     TooManyElements(usize),
-    /// Tagged fields out of order, or twice the same.
+    /// Tagged fields are out of order, or a tag is repeated.
     #[error("tag {0} is out of order")]
     TagOrder(u32),
-    /// A message at a version that this build doesn't read.
+    /// A message version that this build does not support.
     #[error("unsupported version {0}")]
     UnsupportedVersion(i16),
-    /// A stored record of a type that this version doesn't know.
+    /// A stored record of an unknown type.
     #[error("unknown record type {0}")]
     UnknownType(u32),
-    /// A stored record of a version that this version doesn't know.
+    /// A stored record of an unknown version.
     #[error("record type {record_type} has unknown version {version}")]
     UnknownVersion {
         /// The record's type.
         record_type: u32,
-        /// Its version.
+        /// The record's version.
         version: i16,
     },
     /// Bytes after the end of a stored record.
-    #[error("{0} bytes after the end")]
+    #[error("{0} trailing bytes")]
     TrailingBytes(usize),
-    /// A value that no encoder writes, such as an unknown enumeration.
+    /// An invalid value, such as an unknown enum variant.
     #[error("invalid value: {0}")]
     Invalid(&'static str),
 }
 
-/// A position in shared bytes. Slices taken from it share the memory of the frame.
+/// A cursor over shared bytes. Slices taken from it share the frame's memory.
 #[derive(Clone, Debug)]
 pub struct Reader {
     bytes: Bytes,
@@ -65,38 +65,38 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Starts at the first byte.
+    /// Creates a reader with no element limit.
     pub fn new(bytes: Bytes) -> Self {
         Self::with_elements_max(bytes, usize::MAX)
     }
 
-    /// One that decodes no more than so many elements, in all arrays together. Each may take a byte, and many times as
-    /// much memory in whatever is made of it.
+    /// Creates a reader that decodes at most `elements_max` array elements in total. An element may
+    /// take one byte on the wire, and many times that in the memory needed to process it.
     pub fn with_elements_max(bytes: Bytes, elements_max: usize) -> Self {
         Self { bytes, at: 0, elements_left: elements_max }
     }
 
-    /// One for the next bytes, which counts elements on from here.
+    /// A reader over the next `length` bytes, which inherits the remaining element limit.
     ///
     /// # Errors
-    /// [`DecodeError::Truncated`] when fewer are left.
+    /// [`DecodeError::Truncated`] if fewer bytes remain.
     pub fn part(&mut self, length: usize) -> Result<Self, DecodeError> {
         Ok(Self::with_elements_max(self.share(length)?, self.elements_left))
     }
 
-    /// An array of so many elements comes next.
+    /// Counts an array of `length` elements against the element limit.
     pub(crate) fn begin_array(&mut self, length: usize) -> Result<(), DecodeError> {
         let left = self.elements_left.checked_sub(length);
         self.elements_left = left.ok_or(DecodeError::TooManyElements(length))?;
         Ok(())
     }
 
-    /// How many bytes were read so far.
+    /// The number of bytes read so far.
     pub fn position(&self) -> usize {
         self.at
     }
 
-    /// How many bytes are left.
+    /// The number of bytes remaining.
     pub fn remaining(&self) -> usize {
         self.bytes.len() - self.at
     }
@@ -104,7 +104,7 @@ impl Reader {
     /// The next `length` bytes, borrowed.
     ///
     /// # Errors
-    /// [`DecodeError::Truncated`] when fewer are left.
+    /// [`DecodeError::Truncated`] if fewer bytes remain.
     pub fn take(&mut self, length: usize) -> Result<&[u8], DecodeError> {
         let start = self.advance(length)?;
         Ok(&self.bytes[start..self.at])
@@ -113,7 +113,7 @@ impl Reader {
     /// The next `length` bytes, sharing the memory of the frame.
     ///
     /// # Errors
-    /// [`DecodeError::Truncated`] when fewer are left.
+    /// [`DecodeError::Truncated`] if fewer bytes remain.
     pub fn share(&mut self, length: usize) -> Result<Bytes, DecodeError> {
         let start = self.advance(length)?;
         Ok(self.bytes.slice(start..self.at))
@@ -122,7 +122,7 @@ impl Reader {
     /// The next `N` bytes.
     ///
     /// # Errors
-    /// [`DecodeError::Truncated`] when fewer are left.
+    /// [`DecodeError::Truncated`] if fewer bytes remain.
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let mut array = [0; N];
         array.copy_from_slice(self.take(N)?);
@@ -132,7 +132,7 @@ impl Reader {
     /// One signed byte.
     ///
     /// # Errors
-    /// [`DecodeError::Truncated`] at the end.
+    /// [`DecodeError::Truncated`] at the end of the input.
     pub fn i8(&mut self) -> Result<i8, DecodeError> {
         Ok(i8::from_be_bytes(self.array()?))
     }
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_varint_is_as_long_as_its_value_needs() {
+    fn varint_uses_minimal_length() {
         for (value, bytes) in [
             (0, &[0][..]),
             (127, &[0x7f]),
@@ -192,25 +192,25 @@ mod tests {
     }
 
     #[test]
-    fn a_varint_may_have_leading_zeros() {
+    fn varint_may_be_zero_padded() {
         assert_eq!(uvarint(&[0x81, 0x80, 0x00, 7]), Ok((1, 1)));
     }
 
     #[test]
-    fn a_varint_beyond_32_bits_or_five_bytes_is_refused() {
+    fn overlong_varint_is_rejected() {
         assert_eq!(uvarint(&[0xff, 0xff, 0xff, 0xff, 0x10]), Err(DecodeError::VarintTooLong));
         assert_eq!(uvarint(&[0x80, 0x80, 0x80, 0x80, 0x80, 0]), Err(DecodeError::VarintTooLong));
     }
 
     #[test]
-    fn a_varint_that_ends_early_is_refused() {
+    fn truncated_varint_is_rejected() {
         for bytes in [&[][..], &[0x80], &[0xff, 0xff]] {
             assert_eq!(uvarint(bytes), Err(DecodeError::Truncated { needed: 1, left: 0 }));
         }
     }
 
     #[test]
-    fn what_is_shared_is_not_copied() {
+    fn share_does_not_copy() {
         let frame = Bytes::from(vec![1, 2, 3, 4]);
         let mut reader = Reader::new(frame.clone());
         reader.take(1).unwrap();

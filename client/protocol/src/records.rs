@@ -1,11 +1,11 @@
-//! Record batches of magic 2: what producers send, logs store and consumers get.
+//! Record batches in format v2 (magic 2), as produced, stored and fetched.
 //!
-//! A batch is a header of [`HEADER_SIZE`] bytes and its records, compressed or not. Bytes pass
-//! through a broker unchanged: it checks the header ([`BatchHeader`], [`validate`]) and the records
-//! ([`RecordStream`]), and patches the base offset and the leader epoch, which lie outside the
-//! checksum. A consumer decodes the records in memory ([`Batch`], [`Records`]).
+//! A batch is a header of [`HEADER_SIZE`] bytes followed by its records, which may be compressed.
+//! The broker does not re-encode it: it validates the header ([`BatchHeader`], [`validate`]) and
+//! the records ([`RecordStream`]), and patches the base offset and the leader epoch, which the CRC
+//! does not cover. A consumer decodes the records in memory ([`Batch`], [`Records`]).
 //!
-//! The older formats, magic 0 and 1, are not here: Kafka 4 neither accepts nor converts them
+//! The older formats, magic 0 and 1, are not supported: Kafka 4 neither accepts nor converts them
 //! (KIP-724, KIP-896).
 
 mod batch;

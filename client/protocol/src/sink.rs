@@ -1,18 +1,18 @@
-//! Where encoders write: a counter, or a list of chunks that a socket can send with one `writev`.
+//! Output targets for encoders: a buffer, a byte counter, or a list of chunks for one `writev`.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// What an encoder writes into.
+/// The output of an encoder.
 pub trait Sink {
     /// Appends bytes by copying them.
     fn put(&mut self, bytes: &[u8]);
 
-    /// Appends bytes that are already shared, without copying them where the sink can.
+    /// Appends shared bytes, without a copy if the sink supports that.
     fn put_shared(&mut self, bytes: &Bytes) {
         self.put(bytes);
     }
 
-    /// Appends an unsigned varint: seven bits a byte, lowest first.
+    /// Appends an unsigned varint: seven bits per byte, least significant first.
     fn put_uvarint(&mut self, mut value: u32) {
         let mut buffer = [0; 5];
         let mut length = 0;
@@ -41,7 +41,7 @@ impl Sink for Vec<u8> {
     }
 }
 
-/// Counts, and keeps nothing.
+/// A sink that only counts bytes.
 #[derive(Debug, Default)]
 pub(crate) struct Counter(usize);
 
@@ -57,8 +57,8 @@ impl Sink for Counter {
     }
 }
 
-/// Encoded bytes as a list of chunks, so that records travel from the page cache's read buffer to
-/// the socket without a copy between them.
+/// Encoded bytes as a list of chunks, so that records go from the read buffer to the socket without
+/// a copy.
 #[derive(Debug, Default)]
 pub struct Chunks {
     done: Vec<Bytes>,
@@ -69,7 +69,7 @@ pub struct Chunks {
 const SHARED_BYTES_MIN: usize = 512;
 
 impl Chunks {
-    /// The chunks in order, none of them empty.
+    /// Returns the chunks in order. None is empty.
     pub fn finish(mut self) -> Vec<Bytes> {
         self.cut();
         self.done
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shared_bytes_are_sent_from_where_they_are_once_they_are_long() {
+    fn long_shared_bytes_are_not_copied() {
         let (short, long) = (Bytes::from(vec![1; 511]), Bytes::from(vec![2; 512]));
         let mut chunks = Chunks::default();
         chunks.put(b"head");
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_written_is_no_chunk() {
+    fn empty_output_has_no_chunks() {
         let mut chunks = Chunks::default();
         assert!(chunks.is_empty());
         chunks.put_shared(&Bytes::new());

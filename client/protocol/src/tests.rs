@@ -1,4 +1,5 @@
-//! What holds for every message: it agrees with another implementation, and decoding it is bounded.
+//! Properties of every message: it matches an independent implementation, and its decoding is
+//! bounded.
 
 mod bounded_decode;
 mod consumer_protocol;

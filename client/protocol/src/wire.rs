@@ -1,9 +1,8 @@
-//! How one value is written at one version: the trait that every field type implements.
+//! The encoding trait that every field type implements.
 //!
-//! A message is a list of fields; what a field looks like depends on the version of the message and
-//! on whether that version is flexible (KIP-482), and on nothing else. Both travel in a [`Context`].
-//! There is no size function to keep in step with the encoder: a size is what the encoder writes
-//! into a [`Sink`] that only counts.
+//! A field's encoding depends only on the message version and on whether that version is flexible
+//! (KIP-482); a [`Context`] carries both. There is no separate size function to keep consistent
+//! with the encoder: sizes are computed by encoding into a counting [`Sink`].
 
 use crate::{DecodeError, Reader, Sink, sink::Counter};
 
@@ -16,11 +15,11 @@ pub struct Context {
     pub flexible: bool,
 }
 
-/// A value with a place on the wire.
+/// A value with a wire encoding.
 ///
-/// `encode` and `decode` are each other's inverse at every version. The three methods on options
-/// exist because a null is spelt differently by each kind of type: length -1 in a string, 0 in a
-/// compact one, a leading byte of -1 before a struct.
+/// `encode` and `decode` are inverses at every version. The nullable methods exist because each
+/// kind of type encodes null differently: length -1 for a string, 0 for a compact one, and a
+/// leading byte of -1 for a struct.
 pub trait Wire: Sized {
     /// Appends the value.
     fn encode(&self, out: &mut impl Sink, cx: Context);
@@ -28,10 +27,10 @@ pub trait Wire: Sized {
     /// Reads the value.
     ///
     /// # Errors
-    /// Any bytes that are no encoding of a value; the reader's position is then unspecified.
+    /// Malformed input. The reader's position is then unspecified.
     fn decode(from: &mut Reader, cx: Context) -> Result<Self, DecodeError>;
 
-    /// Appends a value that may be null. Types that can't be null on the wire write a byte first.
+    /// Appends a nullable value. The default, used by structs, writes a presence byte first.
     fn encode_nullable(value: Option<&Self>, out: &mut impl Sink, cx: Context) {
         match value {
             None => out.put(&[0xff]),
@@ -42,7 +41,7 @@ pub trait Wire: Sized {
         }
     }
 
-    /// Reads a value that may be null.
+    /// Reads a nullable value.
     ///
     /// # Errors
     /// As [`Wire::decode`].

@@ -1,7 +1,7 @@
-//! Decodes any bytes as any message at any version, and as record batches: it must not panic, and
-//! what it read must come back when it's written and read again.
+//! Decodes arbitrary bytes as a message at every version, or as record batches. Decoding must not
+//! panic, and a decoded message must round-trip.
 //!
-//! The first byte says what the others are taken for.
+//! The first byte selects the type to decode.
 
 #![no_main]
 

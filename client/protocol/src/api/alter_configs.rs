@@ -1,9 +1,9 @@
-//! AlterConfigs (key 33): the whole configuration of a resource. Whoever wants to change one value alone uses
-//! [`incremental_alter_configs`](super::incremental_alter_configs).
+//! AlterConfigs (key 33): replaces the whole configuration of a resource. To change individual
+//! values, use [`incremental_alter_configs`](super::incremental_alter_configs).
 //!
 //! | version | change |
 //! |---|---|
-//! | 1 | a throttled response is sent before the wait, not after |
+//! | 1 | the response is sent before throttling (KIP-219) |
 //! | 2 | flexible |
 
 use super::incremental_alter_configs::AlterConfigsResourceResponse;
@@ -11,15 +11,15 @@ use super::incremental_alter_configs::AlterConfigsResourceResponse;
 crate::api! {
     key AlterConfigs, versions 0..=2, flexible 2..;
 
-    /// Gives each of some resources a configuration: what isn't named goes back to its default.
+    /// Sets the configuration of each resource. Keys that are omitted revert to their defaults.
     request AlterConfigsRequest {
         resources: Vec<AlterConfigsResource> { 0.. },
-        /// Checks everything, changes nothing.
+        /// Validates the request without applying it.
         validate_only: bool { 0.. },
     }
 
     struct AlterConfigsResource {
-        /// As in [`describe_configs`](super::describe_configs).
+        /// A `RESOURCE_*` constant of [`describe_configs`](super::describe_configs).
         resource_type: i8 { 0.. },
         resource_name: String { 0.. },
         configs: Vec<AlterableConfig> { 0.. },

@@ -1,9 +1,9 @@
-//! AlterPartition (key 56): a partition's leader asks the controller to change who is in sync
-//! (KIP-497). What the controller answers is the state that holds.
+//! AlterPartition (key 56): a partition leader proposes an ISR change to the controller (KIP-497).
+//! The response carries the committed partition state.
 //!
 //! | version | change |
 //! |---|---|
-//! | 0, 1 | topics by name: gone in Kafka 4.0 |
+//! | 0, 1 | topics by name; removed in Kafka 4.0 |
 //! | 2 | topics by id |
 //! | 3 | the broker epochs of the in-sync replicas (KIP-903) |
 
@@ -14,7 +14,7 @@ use crate::{
 crate::api! {
     key AlterPartition, versions 2..=3, flexible 0..;
 
-    /// Who the leader wants in sync.
+    /// The proposed ISR of each partition.
     request AlterPartitionRequest {
         broker_id: BrokerId { 0.. },
         broker_epoch: BrokerEpoch { 0.. },
@@ -28,23 +28,23 @@ crate::api! {
 
     struct AlterPartitionPartition {
         partition_index: PartitionIndex { 0.. },
-        /// The epoch that the sender leads in.
+        /// The sender's leader epoch.
         leader_epoch: LeaderEpoch { 0.. },
         new_isr: Vec<BrokerId> { 0..=2 },
         new_isr_with_epochs: Vec<BrokerState> { 3.. },
-        /// 1 = the leader was elected uncleanly and hasn't recovered; 0 = as usual (KIP-704).
+        /// 1 = recovering after an unclean election; 0 = recovered (KIP-704).
         leader_recovery_state: i8 { 1.. },
-        /// That of the state which the request would change.
+        /// The partition epoch on which the proposal is based.
         partition_epoch: PartitionEpoch { 0.. },
     }
 
     struct BrokerState {
         broker_id: BrokerId { 3.. },
-        /// The registration that the leader has seen fetching; -1 = don't check.
+        /// The broker epoch in the replica's fetch requests; -1 skips the check.
         broker_epoch: BrokerEpoch { 3.. },
     }
 
-    /// What holds now, or why nothing was changed.
+    /// The committed state of each partition, or an error.
     response AlterPartitionResponse {
         throttle_time_ms: i32 { 0.. },
         error_code: ErrorCode { 0.. },

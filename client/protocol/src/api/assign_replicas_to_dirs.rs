@@ -1,16 +1,16 @@
-//! AssignReplicasToDirs (key 73): a broker tells the controller in which of its log directories its
-//! replicas are (KIP-858).
+//! AssignReplicasToDirs (key 73): a broker reports the log directory of each of its replicas to the
+//! controller (KIP-858).
 //!
 //! | version | change |
 //! |---|---|
-//! | 0 | the first |
+//! | 0 | initial version |
 
 use crate::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, PartitionIndex, TopicId};
 
 crate::api! {
     key AssignReplicasToDirs, versions 0..=0, flexible 0..;
 
-    /// Where replicas are.
+    /// The broker's replicas, grouped by log directory.
     request AssignReplicasToDirsRequest {
         broker_id: BrokerId { 0.. },
         broker_epoch: BrokerEpoch { 0.. },

@@ -1,31 +1,31 @@
-//! BrokerRegistration (key 62): a broker that starts makes itself known to the controller, which
-//! answers with the broker's epoch (KIP-631). Until it catches up the broker is fenced.
+//! BrokerRegistration (key 62): a starting broker registers with the controller and receives its
+//! broker epoch (KIP-631). The broker stays fenced until it has caught up with the metadata.
 //!
 //! | version | change |
 //! |---|---|
 //! | 1 | migration from ZooKeeper: always false here |
 //! | 2 | log directories (KIP-858) |
-//! | 3 | the epoch before a clean shutdown (KIP-966) |
-//! | 4 | a feature's lowest version may be 0 (KAFKA-17011) |
+//! | 3 | the previous broker epoch, after a clean shutdown (KIP-966) |
+//! | 4 | a feature's minimum version may be 0 (KAFKA-17011) |
 
 use crate::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, Uuid};
 
 crate::api! {
     key BrokerRegistration, versions 0..=4, flexible 0..;
 
-    /// A broker's birth.
+    /// Registers one incarnation of a broker.
     request BrokerRegistrationRequest {
         broker_id: BrokerId { 0.. },
         cluster_id: String { 0.. },
-        /// Another one each time the process starts.
+        /// A new id for each start of the process.
         incarnation_id: Uuid { 0.. },
         listeners: Vec<Listener> { 0.. },
         features: Vec<Feature> { 0.. },
         rack: Option<String> { 0.. },
         is_migrating_zk_broker: bool { 1.. },
-        /// Those that work.
+        /// The online log directories.
         log_dirs: Vec<DirectoryId> { 2.. },
-        /// -1 = the broker didn't shut down cleanly.
+        /// -1 = the broker did not shut down cleanly.
         previous_broker_epoch: BrokerEpoch { 3.. },
     }
 
@@ -43,7 +43,7 @@ crate::api! {
         max_supported_version: i16 { 0.. },
     }
 
-    /// The broker's epoch, or why it can't join.
+    /// The new broker epoch, or an error.
     response BrokerRegistrationResponse {
         throttle_time_ms: i32 { 0.. },
         error_code: ErrorCode { 0.. },

@@ -1,27 +1,27 @@
-//! ConsumerGroupDescribe (key 69): consumer groups and their members (KIP-848). For the other kind
-//! see [`describe_groups`](super::describe_groups).
+//! ConsumerGroupDescribe (key 69): describes consumer groups and their members (KIP-848). For
+//! classic groups, see [`describe_groups`](super::describe_groups).
 //!
 //! | version | change |
 //! |---|---|
-//! | 0 | the first |
-//! | 1 | which protocol each member speaks (KIP-1099) |
+//! | 0 | initial version |
+//! | 1 | member types (KIP-1099) |
 
 use crate::{
     ErrorCode, GroupEpoch, GroupId, GroupInstanceId, MemberEpoch, MemberId, PartitionIndex,
     TopicId, TopicName,
 };
 
-/// A `member_type`: not said.
+/// A `member_type`: unknown.
 pub const MEMBER_UNKNOWN: i8 = -1;
-/// A `member_type`: speaks the classic protocol.
+/// A `member_type`: uses the classic protocol.
 pub const MEMBER_CLASSIC: i8 = 0;
-/// A `member_type`: speaks the consumer protocol.
+/// A `member_type`: uses the consumer protocol.
 pub const MEMBER_CONSUMER: i8 = 1;
 
 crate::api! {
     key ConsumerGroupDescribe, versions 0..=1, flexible 0..;
 
-    /// Asks for each of some groups.
+    /// The groups to describe.
     request ConsumerGroupDescribeRequest {
         group_ids: Vec<GroupId> { 0.. },
         include_authorized_operations: bool { 0.. },
@@ -44,7 +44,7 @@ crate::api! {
         assignment_epoch: GroupEpoch { 0.. },
         assignor_name: String { 0.. },
         members: Vec<Member> { 0.. },
-        /// One bit for each operation; the smallest number = not asked.
+        /// A bit set of ACL operations; `i32::MIN` = not requested.
         authorized_operations: i32 { 0.., default i32::MIN },
     }
 
@@ -57,11 +57,11 @@ crate::api! {
         client_host: String { 0.. },
         subscribed_topic_names: Vec<TopicName> { 0.. },
         subscribed_topic_regex: Option<String> { 0.. },
-        /// What the member owns.
+        /// The member's current assignment.
         assignment: Assignment { 0.. },
-        /// What it is to own.
+        /// The assignment that the member is reconciling towards.
         target_assignment: Assignment { 0.. },
-        /// One of the constants above.
+        /// A `MEMBER_*` constant.
         member_type: i8 { 1.., default MEMBER_UNKNOWN },
     }
 

@@ -1,10 +1,10 @@
-//! ConsumerGroupHeartbeat (key 68): all that a member of a consumer group says to its coordinator,
-//! and what the coordinator assigns to it (KIP-848).
+//! ConsumerGroupHeartbeat (key 68): a consumer group member reports its subscription and owned
+//! partitions to the coordinator, and receives its assignment (KIP-848).
 //!
 //! | version | change |
 //! |---|---|
-//! | 0 | the first |
-//! | 1 | regular expressions to subscribe by; the member makes its own id (KIP-1082) |
+//! | 0 | initial version |
+//! | 1 | regex subscriptions; client-generated member ids (KIP-1082) |
 
 use crate::{
     ErrorCode, GroupId, GroupInstanceId, MemberEpoch, MemberId, PartitionIndex, TopicId, TopicName,
@@ -13,22 +13,23 @@ use crate::{
 crate::api! {
     key ConsumerGroupHeartbeat, versions 0..=1, flexible 0..;
 
-    /// Joins, stays or leaves, by the epoch. What is null hasn't changed since the last heartbeat.
+    /// Joins, heartbeats or leaves, depending on `member_epoch`. A null field is unchanged since
+    /// the last heartbeat.
     request ConsumerGroupHeartbeatRequest {
         group_id: GroupId { 0.. },
-        /// Empty = a new member of version 0, which wants an id.
+        /// In version 0, a new member sends an empty id and the coordinator generates one.
         member_id: MemberId { 0.. },
         member_epoch: MemberEpoch { 0.. },
         instance_id: Option<GroupInstanceId> { 0.. },
         rack_id: Option<String> { 0.. },
-        /// How long the member may take to give up partitions; -1 = not changed.
+        /// The time that the member has to revoke partitions; -1 = unchanged.
         rebalance_timeout_ms: i32 { 0.., default -1 },
         subscribed_topic_names: Option<Vec<TopicName>> { 0.. },
-        /// In RE2's notation.
+        /// In RE2 syntax.
         subscribed_topic_regex: Option<String> { 1.. },
-        /// `uniform` or `range`; null = the coordinator's choice.
+        /// `uniform` or `range`; null = the coordinator chooses.
         server_assignor: Option<String> { 0.. },
-        /// What the member owns.
+        /// The partitions that the member owns.
         topic_partitions: Option<Vec<TopicPartitions>> { 0.. },
     }
 
@@ -37,7 +38,7 @@ crate::api! {
         partitions: Vec<PartitionIndex> { 0.. },
     }
 
-    /// What the member is to own.
+    /// The member's epoch and assignment.
     response ConsumerGroupHeartbeatResponse {
         throttle_time_ms: i32 { 0.. },
         error_code: ErrorCode { 0.. },
@@ -46,7 +47,7 @@ crate::api! {
         member_id: Option<MemberId> { 0.. },
         member_epoch: MemberEpoch { 0.. },
         heartbeat_interval_ms: i32 { 0.. },
-        /// Null = not changed.
+        /// Null = unchanged.
         assignment: Option<Assignment> { 0.. },
     }
 

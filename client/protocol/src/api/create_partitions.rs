@@ -1,27 +1,27 @@
-//! CreatePartitions (key 37): more partitions for topics that exist.
+//! CreatePartitions (key 37): adds partitions to existing topics.
 //!
 //! | version | change |
 //! |---|---|
-//! | 1 | a throttled response is sent before the wait, not after |
+//! | 1 | the response is sent before throttling (KIP-219) |
 //! | 2 | flexible |
-//! | 3 | THROTTLING_QUOTA_EXCEEDED may be answered (KIP-599) |
+//! | 3 | may return THROTTLING_QUOTA_EXCEEDED (KIP-599) |
 
 use crate::{BrokerId, ErrorCode, TopicName};
 
 crate::api! {
     key CreatePartitions, versions 0..=3, flexible 2..;
 
-    /// Says how many partitions each of some topics shall have.
+    /// The new partition count of each topic.
     request CreatePartitionsRequest {
         topics: Vec<CreatePartitionsTopic> { 0.. },
         timeout_ms: i32 { 0.. },
-        /// Checks everything, creates nothing.
+        /// Validates the request without applying it.
         validate_only: bool { 0.. },
     }
 
     struct CreatePartitionsTopic {
         name: TopicName { 0.. },
-        /// All of them, the present ones included.
+        /// The total number of partitions, including the existing ones.
         count: i32 { 0.. },
         /// One for each new partition; null = the controller places the replicas.
         assignments: Option<Vec<CreatePartitionsAssignment>> { 0.. },

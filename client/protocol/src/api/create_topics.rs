@@ -3,10 +3,10 @@
 //! | version | change |
 //! |---|---|
 //! | 2 | throttle time |
-//! | 3 | a throttled response is sent before the wait, not after |
-//! | 4 | the broker's defaults for partitions and replication, as -1 (KIP-464) |
+//! | 3 | the response is sent before throttling (KIP-219) |
+//! | 4 | -1 selects the default partition count or replication factor (KIP-464) |
 //! | 5 | flexible; the response has the topic's configs (KIP-525) |
-//! | 6 | THROTTLING_QUOTA_EXCEEDED may be answered (KIP-599) |
+//! | 6 | may return THROTTLING_QUOTA_EXCEEDED (KIP-599) |
 //! | 7 | the response has the topic's id (KIP-516) |
 
 use crate::{BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName};
@@ -14,19 +14,19 @@ use crate::{BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName};
 crate::api! {
     key CreateTopics, versions 2..=7, flexible 5..;
 
-    /// Creates each of the topics, or answers why not.
+    /// The topics to create.
     request CreateTopicsRequest {
         topics: Vec<CreatableTopic> { 2.. },
         timeout_ms: i32 { 2.., default 60_000 },
-        /// Checks everything, creates nothing.
+        /// Validates the request without applying it.
         validate_only: bool { 2.. },
     }
 
     struct CreatableTopic {
         name: TopicName { 2.. },
-        /// -1 = the broker's default (from version 4), or `assignments` says it.
+        /// -1 = the broker's default (from version 4), or given by `assignments`.
         num_partitions: i32 { 2.. },
-        /// -1 = the broker's default (from version 4), or `assignments` says it.
+        /// -1 = the broker's default (from version 4), or given by `assignments`.
         replication_factor: i16 { 2.. },
         /// Empty = the controller places the replicas.
         assignments: Vec<CreatableReplicaAssignment> { 2.. },
@@ -55,7 +55,7 @@ crate::api! {
         topic_id: TopicId { 7.. },
         error_code: ErrorCode { 2.. },
         error_message: Option<String> { 2.. },
-        /// Why `configs` is null, where the topic was created all the same.
+        /// The reason why `configs` is null although the topic was created.
         topic_config_error_code: ErrorCode { 5.., tag 0 },
         num_partitions: i32 { 5.., default -1 },
         replication_factor: i16 { 5.., default -1_i16 },
@@ -64,10 +64,10 @@ crate::api! {
 
     struct CreatableTopicConfigs {
         name: String { 5.. },
-        /// Null where it is sensitive.
+        /// Null if the config is sensitive.
         value: Option<String> { 5.. },
         read_only: bool { 5.. },
-        /// As in [`describe_configs`](super::describe_configs).
+        /// A `SOURCE_*` constant of [`describe_configs`](super::describe_configs).
         config_source: i8 { 5.., default -1 },
         is_sensitive: bool { 5.. },
     }

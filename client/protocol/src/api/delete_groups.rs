@@ -2,7 +2,7 @@
 //!
 //! | version | change |
 //! |---|---|
-//! | 1 | a throttled response is sent before the wait, not after |
+//! | 1 | the response is sent before throttling (KIP-219) |
 //! | 2 | flexible |
 
 use crate::{ErrorCode, GroupId};
@@ -10,7 +10,7 @@ use crate::{ErrorCode, GroupId};
 crate::api! {
     key DeleteGroups, versions 0..=2, flexible 2..;
 
-    /// Deletes each of the groups with its offsets, or answers why not: one with members stays.
+    /// Deletes groups and their committed offsets. A group that has members is not deleted.
     request DeleteGroupsRequest {
         groups_names: Vec<GroupId> { 0.. },
     }

@@ -1,19 +1,19 @@
-//! DeleteRecords (key 21): partitions begin later than they did (KIP-107).
+//! DeleteRecords (key 21): advances the log start offset of partitions (KIP-107).
 //!
 //! | version | change |
 //! |---|---|
-//! | 1 | a throttled response is sent before the wait, not after |
+//! | 1 | the response is sent before throttling (KIP-219) |
 //! | 2 | flexible |
 
 use crate::{ErrorCode, Offset, PartitionIndex, TopicName};
 
-/// An offset: all that is committed.
+/// As an `offset`: deletes all records below the high watermark.
 pub const HIGH_WATERMARK: Offset = Offset(-1);
 
 crate::api! {
     key DeleteRecords, versions 0..=2, flexible 2..;
 
-    /// Deletes the records before an offset of each partition.
+    /// Deletes the records below an offset in each partition.
     request DeleteRecordsRequest {
         topics: Vec<DeleteRecordsTopic> { 0.. },
         timeout_ms: i32 { 0.. },
@@ -26,7 +26,7 @@ crate::api! {
 
     struct DeleteRecordsPartition {
         partition_index: PartitionIndex { 0.. },
-        /// The first that stays.
+        /// The new log start offset.
         offset: Offset { 0.. },
     }
 
@@ -43,7 +43,7 @@ crate::api! {
 
     struct DeleteRecordsPartitionResult {
         partition_index: PartitionIndex { 0.. },
-        /// Where every replica in service begins, or a later offset. -1 = not known.
+        /// The lowest log start offset among the live replicas; -1 = unknown.
         low_watermark: Offset { 0.. },
         error_code: ErrorCode { 0.. },
     }

@@ -3,10 +3,10 @@
 //! | version | change |
 //! |---|---|
 //! | 1 | throttle time |
-//! | 2 | a throttled response is sent before the wait, not after |
-//! | 3 | TOPIC_DELETION_DISABLED may be answered |
+//! | 2 | the response is sent before throttling (KIP-219) |
+//! | 3 | may return TOPIC_DELETION_DISABLED |
 //! | 4 | flexible |
-//! | 5 | error messages; THROTTLING_QUOTA_EXCEEDED may be answered (KIP-599) |
+//! | 5 | error messages; may return THROTTLING_QUOTA_EXCEEDED (KIP-599) |
 //! | 6 | topics by name or by id (KIP-516) |
 
 use crate::{ErrorCode, TopicId, TopicName};
@@ -14,7 +14,7 @@ use crate::{ErrorCode, TopicId, TopicName};
 crate::api! {
     key DeleteTopics, versions 1..=6, flexible 4..;
 
-    /// Deletes each of the topics, or answers why not.
+    /// The topics to delete.
     request DeleteTopicsRequest {
         topics: Vec<DeleteTopicState> { 6.. },
         topic_names: Vec<TopicName> { 1..=5 },
@@ -22,7 +22,7 @@ crate::api! {
     }
 
     struct DeleteTopicState {
-        /// Null where the id is given.
+        /// Null if `topic_id` is given.
         name: Option<TopicName> { 6.. },
         topic_id: TopicId { 6.. },
     }
@@ -34,7 +34,7 @@ crate::api! {
     }
 
     struct DeletableTopicResult {
-        /// Null where the id isn't known, or where its topic is none of the client's business.
+        /// Null if the topic id is unknown, or the client may not describe the topic.
         name: Option<TopicName> { 1.., null 6.. },
         topic_id: TopicId { 6.. },
         error_code: ErrorCode { 1.. },

@@ -1,9 +1,9 @@
-//! DescribeConfigs (key 32): a resource's configuration, and where each value comes from.
+//! DescribeConfigs (key 32): the configuration of resources, with the source of each value.
 //!
 //! | version | change |
 //! |---|---|
 //! | 1 | sources and synonyms (KIP-226) |
-//! | 2 | a throttled response is sent before the wait, not after |
+//! | 2 | the response is sent before throttling (KIP-219) |
 //! | 3 | types and documentation (KIP-569) |
 //! | 4 | flexible |
 
@@ -11,26 +11,26 @@ use crate::ErrorCode;
 
 /// A `resource_type`: a topic, by name.
 pub const RESOURCE_TOPIC: i8 = 2;
-/// A `resource_type`: a broker, by id; an empty name = what applies to all.
+/// A `resource_type`: a broker, by id. An empty name selects the cluster-wide defaults.
 pub const RESOURCE_BROKER: i8 = 4;
 /// A `resource_type`: a broker's log levels, by id.
 pub const RESOURCE_BROKER_LOGGER: i8 = 8;
 
-/// A `config_source`: set for the topic.
+/// A `config_source`: a topic override.
 pub const SOURCE_TOPIC: i8 = 1;
-/// A `config_source`: set for this broker while it ran.
+/// A `config_source`: a dynamic config of this broker.
 pub const SOURCE_DYNAMIC_BROKER: i8 = 2;
-/// A `config_source`: set for all brokers while they ran.
+/// A `config_source`: a dynamic default for all brokers.
 pub const SOURCE_DYNAMIC_DEFAULT_BROKER: i8 = 3;
 /// A `config_source`: the broker's configuration file.
 pub const SOURCE_STATIC_BROKER: i8 = 4;
-/// A `config_source`: nobody set it.
+/// A `config_source`: the built-in default.
 pub const SOURCE_DEFAULT: i8 = 5;
 
 crate::api! {
     key DescribeConfigs, versions 1..=4, flexible 4..;
 
-    /// Asks for the configuration of each of some resources.
+    /// The resources to describe.
     request DescribeConfigsRequest {
         resources: Vec<DescribeConfigsResource> { 1.. },
         include_synonyms: bool { 1.. },
@@ -38,10 +38,10 @@ crate::api! {
     }
 
     struct DescribeConfigsResource {
-        /// One of the constants above.
+        /// A `RESOURCE_*` constant.
         resource_type: i8 { 1.. },
         resource_name: String { 1.. },
-        /// Null = all.
+        /// Null = all keys.
         configuration_keys: Option<Vec<String>> { 1.. },
     }
 
@@ -61,16 +61,16 @@ crate::api! {
 
     struct DescribeConfigsResourceResult {
         name: String { 1.. },
-        /// Null where it is sensitive.
+        /// Null if the config is sensitive.
         value: Option<String> { 1.. },
         read_only: bool { 1.. },
-        /// One of the constants above.
+        /// A `SOURCE_*` constant.
         config_source: i8 { 1.., default -1 },
         is_sensitive: bool { 1.. },
-        /// Where the value comes from, and what would apply without it: the strongest first.
+        /// The value at each source that sets it, in order of precedence.
         synonyms: Vec<DescribeConfigsSynonym> { 1.. },
-        /// 1 boolean, 2 string, 3 int, 4 short, 5 long, 6 double, 7 list, 8 class, 9 password;
-        /// 0 = not said.
+        /// 1 boolean, 2 string, 3 int, 4 short, 5 long, 6 double, 7 list, 8 class, 9 password; 0 =
+        /// unknown.
         config_type: i8 { 3.. },
         documentation: Option<String> { 3.. },
     }

@@ -1,19 +1,20 @@
-//! DescribeLogDirs (key 35): which logs are in which directory of a broker, and how large they are (KIP-113).
+//! DescribeLogDirs (key 35): a broker's log directories, with the replicas in each and their sizes
+//! (KIP-113).
 //!
 //! | version | change |
 //! |---|---|
 //! | 2 | flexible |
-//! | 3 | an error for the whole request |
-//! | 4 | how large the volume is, and how much of it is free (KIP-827) |
+//! | 3 | a top-level error code |
+//! | 4 | total and usable bytes of the volume (KIP-827) |
 
 use crate::{ErrorCode, PartitionIndex, TopicName};
 
 crate::api! {
     key DescribeLogDirs, versions 1..=4, flexible 2..;
 
-    /// Asks a broker for the logs of some partitions, or of all.
+    /// The partitions to describe.
     request DescribeLogDirsRequest {
-        /// Null = all.
+        /// Null = all partitions.
         topics: Option<Vec<DescribableLogDirTopic>> { 1.. },
     }
 
@@ -33,7 +34,7 @@ crate::api! {
         error_code: ErrorCode { 1.. },
         log_dir: String { 1.. },
         topics: Vec<DescribeLogDirsTopic> { 1.. },
-        /// Of the whole volume; -1 = not known.
+        /// The size of the volume; -1 = unknown.
         total_bytes: i64 { 4.., default -1 },
         usable_bytes: i64 { 4.., default -1 },
         /// Ottla's extension: free space is below `ottla.log.dir.free.bytes.min`, so produce requests are refused.
@@ -47,11 +48,11 @@ crate::api! {
 
     struct DescribeLogDirsPartition {
         partition_index: PartitionIndex { 1.. },
-        /// In bytes.
+        /// The size of the log, in bytes.
         partition_size: i64 { 1.. },
-        /// How many committed records the log lacks.
+        /// The distance from the log end offset up to the high watermark, or 0.
         offset_lag: i64 { 1.. },
-        /// Whether it's on its way into this directory.
+        /// Whether this is a future replica that is being moved to this directory.
         is_future_key: bool { 1.. },
     }
 }

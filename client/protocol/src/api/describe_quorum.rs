@@ -1,22 +1,22 @@
-//! DescribeQuorum (key 55): the controllers' quorum, as its leader sees it (KIP-595). The quorum's
-//! log goes by the name of a partition.
+//! DescribeQuorum (key 55): the state of the controller quorum, as seen by its leader (KIP-595).
+//! The metadata log is addressed as a topic partition.
 //!
 //! | version | change |
 //! |---|---|
-//! | 1 | when each replica fetched, and when it had everything (KIP-836) |
-//! | 2 | directory ids, error messages, and where the nodes listen (KIP-853) |
+//! | 1 | last fetch and last caught-up timestamps (KIP-836) |
+//! | 2 | directory ids, error messages, node endpoints (KIP-853) |
 
 use crate::{
     BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName,
 };
 
-/// The topic that the quorum's log goes by; its only partition is 0.
+/// The topic name of the metadata log. Its only partition is 0.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 
 crate::api! {
     key DescribeQuorum, versions 0..=2, flexible 0..;
 
-    /// Asks for the one partition there is.
+    /// Names partition 0 of [`METADATA_TOPIC`].
     request DescribeQuorumRequest {
         topics: Vec<DescribeQuorumTopic> { 0.. },
     }
@@ -30,7 +30,7 @@ crate::api! {
         partition_index: PartitionIndex { 0.. },
     }
 
-    /// The quorum.
+    /// The quorum's leader, voters and observers.
     response DescribeQuorumResponse {
         error_code: ErrorCode { 0.. },
         error_message: Option<String> { 2.. },
@@ -57,12 +57,12 @@ crate::api! {
     struct QuorumReplica {
         replica_id: BrokerId { 0.. },
         replica_directory_id: DirectoryId { 2.. },
-        /// -1 = not known.
+        /// -1 = unknown.
         log_end_offset: Offset { 0.. },
-        /// By the leader's clock. -1 = not known, and for the leader itself.
+        /// By the leader's clock; -1 if unknown, and for the leader itself.
         last_fetch_timestamp: Timestamp { 1.. },
-        /// By the leader's clock: when it had everything that the leader had. -1 = not known; for
-        /// the leader itself, now.
+        /// When the replica last reached the leader's log end, by the leader's clock; -1 = unknown.
+        /// For the leader itself, the current time.
         last_caught_up_timestamp: Timestamp { 1.. },
     }
 

@@ -1,26 +1,25 @@
-//! ElectLeaders (key 43): an operator asks for elections.
+//! ElectLeaders (key 43): triggers preferred or unclean leader elections.
 //!
 //! | version | change |
 //! |---|---|
-//! | 1 | unclean elections (KIP-460), and an error for the whole response |
+//! | 1 | unclean elections (KIP-460); a top-level error code |
 //! | 2 | flexible |
 
 use crate::{ErrorCode, PartitionIndex, TopicName};
 
-/// An `election_type`: the first replica of each partition shall lead it.
+/// An `election_type`: elects each partition's preferred (first) replica.
 pub const ELECTION_PREFERRED: i8 = 0;
-/// An `election_type`: some live replica shall lead each partition that has no leader, and records
-/// may be lost.
+/// An `election_type`: elects any live replica of each leaderless partition. Records may be lost.
 pub const ELECTION_UNCLEAN: i8 = 1;
 
 crate::api! {
     key ElectLeaders, versions 0..=2, flexible 2..;
 
-    /// Which partitions shall have an election.
+    /// The partitions to elect leaders for.
     request ElectLeadersRequest {
-        /// One of the constants above.
+        /// An `ELECTION_*` constant.
         election_type: i8 { 1.. },
-        /// Null = all.
+        /// Null = all partitions.
         topic_partitions: Option<Vec<ElectLeadersTopic>> { 0.. },
         timeout_ms: i32 { 0.., default 60_000 },
     }

@@ -3,19 +3,19 @@
 //! | version | change |
 //! |---|---|
 //! | 4 | isolation levels, aborted transactions; batches of magic 2 |
-//! | 5 | where the log starts, both ways |
-//! | 6 | KAFKA_STORAGE_ERROR may be answered |
+//! | 5 | the log start offset, in request and response |
+//! | 6 | may return KAFKA_STORAGE_ERROR |
 //! | 7 | fetch sessions (KIP-227) |
-//! | 9 | the epoch that the reader believes in, against fenced leaders (KIP-320) |
+//! | 9 | the fetcher's current leader epoch, for fencing (KIP-320) |
 //! | 10 | zstd (KIP-110) |
-//! | 11 | racks, and a closer replica to read from (KIP-392) |
+//! | 11 | rack ids and preferred read replicas (KIP-392) |
 //! | 12 | flexible; truncation by epoch within Fetch (KIP-595) |
 //! | 13 | topics by id (KIP-516) |
-//! | 14 | OFFSET_MOVED_TO_TIERED_STORAGE may be answered (KIP-405) |
-//! | 15 | a follower names its broker epoch (KIP-903) |
-//! | 16 | the response names the new leaders' endpoints (KIP-951) |
+//! | 14 | may return OFFSET_MOVED_TO_TIERED_STORAGE (KIP-405) |
+//! | 15 | the follower's broker epoch (KIP-903) |
+//! | 16 | the new leaders' endpoints in the response (KIP-951) |
 //! | 17 | the follower's log directory (KIP-853) |
-//! | 18 | the high watermark that the follower knows (KIP-1166) |
+//! | 18 | the follower's high watermark (KIP-1166) |
 
 use bytes::Bytes;
 
@@ -27,10 +27,10 @@ use crate::{
 crate::api! {
     key Fetch, versions 4..=18, flexible 12..;
 
-    /// Asks for records from an offset on. A follower's fetch offset is also its acknowledgement
-    /// of everything before it.
+    /// Requests records from an offset in each partition. A follower's fetch offset also
+    /// acknowledges all earlier records.
     request FetchRequest {
-        /// Checked where it is given.
+        /// Validated if present.
         cluster_id: Option<String> { 12.., tag 0 },
         /// -1 = a consumer.
         replica_id: BrokerId { 4..=14 },
@@ -38,18 +38,18 @@ crate::api! {
         /// How long to wait for `min_bytes`, in milliseconds.
         max_wait_ms: i32 { 4.. },
         min_bytes: i32 { 4.. },
-        /// Of the whole response. The first batch of the first partition that has any is sent
-        /// even where it is larger (KIP-74).
+        /// The limit for the whole response. The first batch of the first non-empty partition is
+        /// returned even if it is larger (KIP-74).
         max_bytes: i32 { 4.., default i32::MAX },
         /// 0 = up to the high watermark, 1 = up to the last stable offset.
         isolation_level: i8 { 4.. },
-        /// 0 = none yet.
+        /// The fetch session id; 0 = no session.
         session_id: i32 { 7.. },
-        /// 0 = open a session, -1 = none wanted, or the next number of the session.
+        /// 0 = create a session, -1 = fetch without a session; otherwise the session's next epoch.
         session_epoch: i32 { 7.., default -1 },
-        /// In a session: what changed.
+        /// In an incremental fetch, only the partitions that were added or changed.
         topics: Vec<FetchTopic> { 4.. },
-        /// Partitions that leave the session.
+        /// Partitions to remove from the session.
         forgotten_topics_data: Vec<ForgottenTopic> { 7.. },
         /// The consumer's rack.
         rack_id: String { 11.. },
@@ -65,7 +65,7 @@ crate::api! {
         offset: Offset { 15.. },
     }
 
-    /// The follower that asks.
+    /// The identity of the fetching follower.
     struct ReplicaState {
         /// -1 = a consumer.
         replica_id: BrokerId { 15.. },
@@ -80,16 +80,16 @@ crate::api! {
 
     struct FetchPartition {
         partition: PartitionIndex { 4.. },
-        /// -1 = don't check.
+        /// -1 skips the leader epoch check.
         current_leader_epoch: LeaderEpoch { 9.. },
         fetch_offset: Offset { 4.. },
-        /// Of the last record that the reader has; -1 = don't check.
+        /// The leader epoch of the fetcher's last record; -1 skips the divergence check.
         last_fetched_epoch: LeaderEpoch { 12.. },
-        /// The follower's own, -1 from consumers.
+        /// The follower's log start offset; -1 from consumers.
         log_start_offset: Offset { 5.., default -1 },
         partition_max_bytes: i32 { 4.. },
         replica_directory_id: DirectoryId { 17.., tag 0 },
-        /// The one that the follower knows: -1 = none, the largest number = it doesn't say.
+        /// The follower's high watermark; -1 = unknown, `i64::MAX` = not reported.
         high_watermark: Offset { 18.., tag 1, default i64::MAX },
     }
 
@@ -99,15 +99,15 @@ crate::api! {
         partitions: Vec<PartitionIndex> { 7.. },
     }
 
-    /// Records, and how far they may be read.
+    /// The records and offsets of each partition.
     response FetchResponse {
         throttle_time_ms: i32 { 4.. },
         error_code: ErrorCode { 7.. },
         /// 0 = no session.
         session_id: i32 { 7.. },
-        /// In a session: what changed.
+        /// In an incremental fetch, only the partitions that have changed.
         responses: Vec<FetchableTopicResponse> { 4.. },
-        /// The leaders that the partitions name.
+        /// The endpoints of the brokers in `current_leader`.
         node_endpoints: Vec<NodeEndpoint> { 16.., tag 0 },
     }
 
@@ -123,17 +123,17 @@ crate::api! {
         high_watermark: Offset { 4.. },
         last_stable_offset: Offset { 4.., default -1 },
         log_start_offset: Offset { 5.., default -1 },
-        /// Set where the reader's log diverged: up to where to truncate.
+        /// Set if the fetcher's log diverges: the epoch and offset to truncate to.
         diverging_epoch: EpochEndOffset { 12.., tag 0 },
-        /// Given with NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH.
+        /// Set with NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH.
         current_leader: LeaderIdAndEpoch { 12.., tag 1 },
-        /// Only in Kafka's own quorum.
+        /// Used only by Apache Kafka's KRaft quorum.
         snapshot_id: SnapshotId { 12.., tag 2 },
-        /// Whose records to skip when reading committed ones, by first offset.
+        /// The transactions that a `read_committed` consumer must skip, by first offset.
         aborted_transactions: Option<Vec<AbortedTransaction>> { 4.. },
-        /// -1 = this one.
+        /// The replica that the consumer should fetch from; -1 = this broker.
         preferred_read_replica: BrokerId { 11.. },
-        /// Whole record batches, as they are in the log.
+        /// Whole record batches, as stored in the log.
         records: Option<Bytes> { 4.. },
     }
 

@@ -1,12 +1,12 @@
-//! FindCoordinator (key 10): the broker that keeps a group or a transactional id.
+//! FindCoordinator (key 10): locates the coordinator of a group or a transactional id.
 //!
 //! | version | change |
 //! |---|---|
-//! | 1 | kinds of keys; throttle time; error messages |
-//! | 2 | a throttled response is sent before the wait, not after |
+//! | 1 | key types; throttle time; error messages |
+//! | 2 | the response is sent before throttling (KIP-219) |
 //! | 3 | flexible |
-//! | 4 | several keys at once (KIP-699) |
-//! | 5 | TRANSACTION_ABORTABLE may be answered (KIP-890) |
+//! | 4 | batched keys (KIP-699) |
+//! | 5 | may return TRANSACTION_ABORTABLE (KIP-890) |
 //! | 6 | share groups (KIP-932) |
 
 use crate::{BrokerId, ErrorCode};
@@ -21,10 +21,10 @@ pub const KEY_SHARE: i8 = 2;
 crate::api! {
     key FindCoordinator, versions 0..=6, flexible 3..;
 
-    /// Asks for the coordinator of each of some keys, all of one kind.
+    /// The keys to look up, all of one type.
     request FindCoordinatorRequest {
         key: String { 0..=3 },
-        /// One of the constants above.
+        /// A `KEY_*` constant.
         key_type: i8 { 1.. },
         coordinator_keys: Vec<String> { 4.. },
     }

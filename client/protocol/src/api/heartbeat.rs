@@ -1,9 +1,9 @@
-//! Heartbeat (key 12): a member of a classic group is alive, and hears whether the group rebalances.
+//! Heartbeat (key 12): keeps a classic group member's session alive, and signals rebalances.
 //!
 //! | version | change |
 //! |---|---|
 //! | 1 | throttle time |
-//! | 2 | a throttled response is sent before the wait, not after |
+//! | 2 | the response is sent before throttling (KIP-219) |
 //! | 3 | static members (KIP-345) |
 //! | 4 | flexible |
 
@@ -12,7 +12,7 @@ use crate::{ErrorCode, GenerationId, GroupId, GroupInstanceId, MemberId};
 crate::api! {
     key Heartbeat, versions 0..=4, flexible 4..;
 
-    /// Begins the member's session timeout anew.
+    /// Resets the member's session timeout.
     request HeartbeatRequest {
         group_id: GroupId { 0.. },
         generation_id: GenerationId { 0.. },
@@ -20,7 +20,7 @@ crate::api! {
         group_instance_id: Option<GroupInstanceId> { 3.. },
     }
 
-    /// REBALANCE_IN_PROGRESS asks the member to join again.
+    /// REBALANCE_IN_PROGRESS means that the member must rejoin.
     response HeartbeatResponse {
         throttle_time_ms: i32 { 1.. },
         error_code: ErrorCode { 0.. },

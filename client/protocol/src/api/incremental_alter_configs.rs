@@ -1,5 +1,5 @@
-//! IncrementalAlterConfigs (key 44): changes some values of a resource's configuration and leaves
-//! the others (KIP-339).
+//! IncrementalAlterConfigs (key 44): changes individual configs of a resource, and leaves the rest
+//! unchanged (KIP-339).
 //!
 //! | version | change |
 //! |---|---|
@@ -7,27 +7,27 @@
 
 use crate::ErrorCode;
 
-/// A `config_operation`: the value is the new one.
+/// A `config_operation`: sets the value.
 pub const SET: i8 = 0;
-/// A `config_operation`: back to the default.
+/// A `config_operation`: reverts to the default.
 pub const DELETE: i8 = 1;
-/// A `config_operation`: the value's elements join a list.
+/// A `config_operation`: adds elements to a list value.
 pub const APPEND: i8 = 2;
-/// A `config_operation`: the value's elements leave a list.
+/// A `config_operation`: removes elements from a list value.
 pub const SUBTRACT: i8 = 3;
 
 crate::api! {
     key IncrementalAlterConfigs, versions 0..=1, flexible 1..;
 
-    /// Changes each of some resources: all of its changes, or none.
+    /// The changes to apply. Those of one resource are atomic.
     request IncrementalAlterConfigsRequest {
         resources: Vec<AlterConfigsResource> { 0.. },
-        /// Checks everything, changes nothing.
+        /// Validates the request without applying it.
         validate_only: bool { 0.. },
     }
 
     struct AlterConfigsResource {
-        /// As in [`describe_configs`](super::describe_configs).
+        /// A `RESOURCE_*` constant of [`describe_configs`](super::describe_configs).
         resource_type: i8 { 0.. },
         resource_name: String { 0.. },
         configs: Vec<AlterableConfig> { 0.. },
@@ -35,7 +35,7 @@ crate::api! {
 
     struct AlterableConfig {
         name: String { 0.. },
-        /// One of the constants above.
+        /// [`SET`], [`DELETE`], [`APPEND`] or [`SUBTRACT`].
         config_operation: i8 { 0.. },
         value: Option<String> { 0.. },
     }

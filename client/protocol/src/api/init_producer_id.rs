@@ -2,11 +2,11 @@
 //!
 //! | version | change |
 //! |---|---|
-//! | 1 | a throttled response is sent before the wait, not after |
+//! | 1 | the response is sent before throttling (KIP-219) |
 //! | 2 | flexible |
-//! | 3 | a producer that lost its way asks for the next epoch of the id it has (KIP-360) |
-//! | 4 | PRODUCER_FENCED may be answered |
-//! | 5 | TRANSACTION_ABORTABLE may be answered (KIP-890) |
+//! | 3 | a producer can bump the epoch of its existing id (KIP-360) |
+//! | 4 | may return PRODUCER_FENCED |
+//! | 5 | may return TRANSACTION_ABORTABLE (KIP-890) |
 
 use crate::{ErrorCode, ProducerEpoch, ProducerId};
 
@@ -17,15 +17,15 @@ crate::api! {
     request InitProducerIdRequest {
         /// Null = idempotent only.
         transactional_id: Option<String> { 0.. },
-        /// After this long a transaction is aborted, in milliseconds.
+        /// The time after which an open transaction is aborted.
         transaction_timeout_ms: i32 { 0.. },
-        /// The one it has, or -1.
+        /// The producer's current id, or -1.
         producer_id: ProducerId { 3.. },
-        /// The one it has, or -1.
+        /// The producer's current epoch, or -1.
         producer_epoch: ProducerEpoch { 3.. },
     }
 
-    /// Who the producer is from now on.
+    /// The assigned producer id and epoch.
     response InitProducerIdResponse {
         throttle_time_ms: i32 { 0.. },
         error_code: ErrorCode { 0.. },

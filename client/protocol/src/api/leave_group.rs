@@ -1,19 +1,19 @@
-//! LeaveGroup (key 13): members leave a classic group without waiting for their session to end.
+//! LeaveGroup (key 13): removes members from a classic group before their sessions expire.
 //!
 //! | version | change |
 //! |---|---|
 //! | 1 | throttle time |
-//! | 2 | a throttled response is sent before the wait, not after |
-//! | 3 | several members at once, also static ones, by whoever administers them (KIP-345) |
+//! | 2 | the response is sent before throttling (KIP-219) |
+//! | 3 | batched members, so that an admin client can remove static ones (KIP-345) |
 //! | 4 | flexible |
-//! | 5 | why the member leaves (KIP-800) |
+//! | 5 | the reason for leaving (KIP-800) |
 
 use crate::{ErrorCode, GroupId, GroupInstanceId, MemberId};
 
 crate::api! {
     key LeaveGroup, versions 0..=5, flexible 4..;
 
-    /// Removes one member, or from version 3 on each of several.
+    /// Removes one member, or several from version 3 on.
     request LeaveGroupRequest {
         group_id: GroupId { 0.. },
         member_id: MemberId { 0..=2 },
@@ -21,10 +21,10 @@ crate::api! {
     }
 
     struct MemberIdentity {
-        /// May be empty where the instance is named.
+        /// May be empty if `group_instance_id` is given.
         member_id: MemberId { 3.. },
         group_instance_id: Option<GroupInstanceId> { 3.. },
-        /// For the coordinator's log.
+        /// The reason for leaving, for the coordinator's log.
         reason: Option<String> { 5.. },
     }
 

@@ -3,10 +3,10 @@
 //! | version | change |
 //! |---|---|
 //! | 1 | throttle time |
-//! | 2 | a throttled response is sent before the wait, not after |
+//! | 2 | the response is sent before throttling (KIP-219) |
 //! | 3 | flexible |
-//! | 4 | states, also to choose by (KIP-518) |
-//! | 5 | types, also to choose by (KIP-848) |
+//! | 4 | group states, and a filter on them (KIP-518) |
+//! | 5 | group types, and a filter on them (KIP-848) |
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use crate::{ErrorCode, GroupId};
 crate::api! {
     key ListGroups, versions 0..=5, flexible 3..;
 
-    /// Asks one broker: a client that wants all groups asks every broker.
+    /// Lists the groups of one broker. To list all groups, a client queries every broker.
     request ListGroupsRequest {
-        /// Empty = all.
+        /// Empty = all states.
         states_filter: Vec<String> { 4.. },
-        /// Empty = all.
+        /// Empty = all types.
         types_filter: Vec<String> { 5.. },
     }
 
@@ -30,13 +30,14 @@ crate::api! {
         groups: Vec<ListedGroup> { 0.. },
     }
 
-    /// Thousands of groups share a few words, and take three bytes each where they are empty.
+    /// The strings are `Arc<str>`: thousands of groups share a few values, and empty ones, which
+    /// take only a byte on the wire, then allocate nothing.
     struct ListedGroup {
         group_id: GroupId { 0.. },
-        /// What the group is for: `consumer`, `connect`, ..
+        /// The kind of group, such as `consumer` or `connect`.
         protocol_type: Arc<str> { 0.. },
         group_state: Arc<str> { 4.. },
-        /// `classic`, `consumer`, ..
+        /// The group type, such as `classic` or `consumer`.
         group_type: Arc<str> { 5.. },
     }
 }

@@ -1,45 +1,46 @@
-//! ListOffsets (key 2): the first offset at or after a time, and the log's ends.
+//! ListOffsets (key 2): looks up the first offset at or after a timestamp, or the start or end of a
+//! log.
 //!
 //! | version | change |
 //! |---|---|
-//! | 1 | one offset a partition, with its timestamp |
+//! | 1 | one offset per partition, with its timestamp |
 //! | 2 | isolation levels; throttle time |
-//! | 3 | a throttled response is sent before the wait, not after |
-//! | 4 | leader epochs, both ways (KIP-320) |
-//! | 5 | OFFSET_NOT_AVAILABLE may be answered |
+//! | 3 | the response is sent before throttling (KIP-219) |
+//! | 4 | leader epochs, in request and response (KIP-320) |
+//! | 5 | may return OFFSET_NOT_AVAILABLE |
 //! | 6 | flexible |
 //! | 7 | [`MAX_TIMESTAMP`] (KIP-734) |
 //! | 8 | [`EARLIEST_LOCAL`] (KIP-405) |
 //! | 9 | [`LATEST_TIERED`] (KIP-1005) |
-//! | 10 | a timeout, for what lies in remote storage (KIP-1075) |
+//! | 10 | a timeout for remote storage lookups (KIP-1075) |
 //! | 11 | [`EARLIEST_PENDING_UPLOAD`] (KIP-1023) |
 
 use crate::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName};
 
-/// Asks for the end: the high watermark, or the last stable offset.
+/// Selects the high watermark, or the last stable offset.
 pub const LATEST: Timestamp = Timestamp(-1);
-/// Asks for the log's start.
+/// Selects the log start offset.
 pub const EARLIEST: Timestamp = Timestamp(-2);
-/// Asks for the record with the largest timestamp.
+/// Selects the record with the largest timestamp.
 pub const MAX_TIMESTAMP: Timestamp = Timestamp(-3);
-/// Asks for the first offset on the broker's own disk.
+/// Selects the first offset on the broker's local disk.
 pub const EARLIEST_LOCAL: Timestamp = Timestamp(-4);
-/// Asks for the last offset in remote storage.
+/// Selects the last offset in remote storage.
 pub const LATEST_TIERED: Timestamp = Timestamp(-5);
-/// Asks for the first offset that isn't in remote storage yet.
+/// Selects the first offset that is not yet in remote storage.
 pub const EARLIEST_PENDING_UPLOAD: Timestamp = Timestamp(-6);
 
 crate::api! {
     key ListOffsets, versions 1..=11, flexible 6..;
 
-    /// Asks for one offset of each of some partitions.
+    /// Looks up one offset in each partition.
     request ListOffsetsRequest {
         /// -1 = a consumer.
         replica_id: BrokerId { 1.. },
         /// 0 = up to the high watermark, 1 = up to the last stable offset.
         isolation_level: i8 { 2.. },
         topics: Vec<ListOffsetsTopic> { 1.. },
-        /// How long remote storage may take, in milliseconds.
+        /// The timeout for remote storage lookups.
         timeout_ms: i32 { 10.. },
     }
 
@@ -50,13 +51,13 @@ crate::api! {
 
     struct ListOffsetsPartition {
         partition_index: PartitionIndex { 1.. },
-        /// -1 = don't check.
+        /// -1 skips the leader epoch check.
         current_leader_epoch: LeaderEpoch { 4.. },
-        /// A time, or one of the constants above.
+        /// A timestamp, or a sentinel such as [`LATEST`].
         timestamp: Timestamp { 1.. },
     }
 
-    /// The offsets that were asked for.
+    /// The offset found in each partition.
     response ListOffsetsResponse {
         throttle_time_ms: i32 { 2.. },
         topics: Vec<ListOffsetsTopicResponse> { 1.. },
@@ -70,11 +71,11 @@ crate::api! {
     struct ListOffsetsPartitionResponse {
         partition_index: PartitionIndex { 1.. },
         error_code: ErrorCode { 1.. },
-        /// The record's, -1 where there is none or where an end was asked for.
+        /// The record's timestamp; -1 if no record matches, or the start or end was requested.
         timestamp: Timestamp { 1.. },
-        /// -1 = no such record.
+        /// -1 = no record matches.
         offset: Offset { 1.., default -1 },
-        /// Of the record, or of the log's end.
+        /// The leader epoch at `offset`.
         leader_epoch: LeaderEpoch { 4.. },
     }
 }

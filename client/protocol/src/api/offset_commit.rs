@@ -1,11 +1,11 @@
-//! OffsetCommit (key 8): how far a group has read.
+//! OffsetCommit (key 8): commits a group's consumer offsets.
 //!
 //! | version | change |
 //! |---|---|
 //! | 3 | throttle time |
-//! | 4 | a throttled response is sent before the wait, not after |
-//! | 5 | how long to keep offsets is the broker's to configure (KIP-211) |
-//! | 6 | the leader epoch of what was read last (KIP-320) |
+//! | 4 | the response is sent before throttling (KIP-219) |
+//! | 5 | no retention time; the broker's config applies (KIP-211) |
+//! | 6 | the leader epoch of the last consumed record (KIP-320) |
 //! | 7 | static members (KIP-345) |
 //! | 8 | flexible |
 //! | 9 | members of consumer groups; STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND (KIP-848) |
@@ -19,15 +19,15 @@ use crate::{
 crate::api! {
     key OffsetCommit, versions 2..=10, flexible 8..;
 
-    /// Commits offsets, as a member or, where the group has none, as anybody.
+    /// Commits offsets as a group member. Any client may commit for a group that has no members.
     request OffsetCommitRequest {
         group_id: GroupId { 2.. },
-        /// A classic group's `GenerationId` or a consumer group's `MemberEpoch`; -1 = no member.
+        /// A classic group's `GenerationId` or a consumer group's `MemberEpoch`; -1 = not a member.
         generation_id_or_member_epoch: i32 { 2.., default -1 },
-        /// Empty = no member.
+        /// Empty = not a member.
         member_id: MemberId { 2.. },
         group_instance_id: Option<GroupInstanceId> { 7.. },
-        /// -1 = as configured.
+        /// -1 = the broker's configured retention.
         retention_time_ms: i64 { 2..=4, default -1 },
         topics: Vec<OffsetCommitRequestTopic> { 2.. },
     }
@@ -40,11 +40,11 @@ crate::api! {
 
     struct OffsetCommitRequestPartition {
         partition_index: PartitionIndex { 2.. },
-        /// The next one to read.
+        /// The offset of the next record to consume.
         committed_offset: Offset { 2.. },
-        /// Of the last record that was read; -1 = not known.
+        /// The leader epoch of the last consumed record; -1 = unknown.
         committed_leader_epoch: LeaderEpoch { 6.. },
-        /// Whatever the client wants to find again.
+        /// Opaque client data, returned by OffsetFetch.
         committed_metadata: Option<String> { 2.. },
     }
 

@@ -1,15 +1,16 @@
-//! OffsetDelete (key 47): forgets committed offsets of topics that no member of the group reads.
+//! OffsetDelete (key 47): deletes a group's committed offsets for topics that no member subscribes
+//! to.
 //!
 //! | version | change |
 //! |---|---|
-//! | 0 | the first (KIP-496) |
+//! | 0 | initial version (KIP-496) |
 
 use crate::{ErrorCode, GroupId, PartitionIndex, TopicName};
 
 crate::api! {
     key OffsetDelete, versions 0..=0, flexible never;
 
-    /// Deletes the offset of each of the partitions, or answers why not.
+    /// The partitions whose committed offsets to delete.
     request OffsetDeleteRequest {
         group_id: GroupId { 0.. },
         topics: Vec<OffsetDeleteRequestTopic> { 0.. },
@@ -26,7 +27,7 @@ crate::api! {
 
     /// One result for each partition.
     response OffsetDeleteResponse {
-        /// Of the group as a whole; there are no topics then.
+        /// A group-level error. If it is set, `topics` is empty.
         error_code: ErrorCode { 0.. },
         throttle_time_ms: i32 { 0.. },
         topics: Vec<OffsetDeleteResponseTopic> { 0.. },

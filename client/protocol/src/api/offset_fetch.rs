@@ -1,14 +1,14 @@
-//! OffsetFetch (key 9): how far groups have read.
+//! OffsetFetch (key 9): reads the committed offsets of groups.
 //!
 //! | version | change |
 //! |---|---|
-//! | 2 | null for all topics; an error of the group as a whole |
+//! | 2 | null for all topics; a group-level error code |
 //! | 3 | throttle time |
-//! | 4 | a throttled response is sent before the wait, not after |
-//! | 5 | the leader epoch of what was read last (KIP-320) |
+//! | 4 | the response is sent before throttling (KIP-219) |
+//! | 5 | the leader epoch of the last consumed record (KIP-320) |
 //! | 6 | flexible |
-//! | 7 | UNSTABLE_OFFSET_COMMIT where a transaction is open, if wanted (KIP-447) |
-//! | 8 | several groups at once (KIP-709) |
+//! | 7 | `require_stable` and UNSTABLE_OFFSET_COMMIT (KIP-447) |
+//! | 8 | batched groups (KIP-709) |
 //! | 9 | members of consumer groups; STALE_MEMBER_EPOCH and UNKNOWN_MEMBER_ID (KIP-848) |
 //! | 10 | topics by id (KIP-848) |
 
@@ -20,23 +20,24 @@ use crate::{
 crate::api! {
     key OffsetFetch, versions 1..=10, flexible 6..;
 
-    /// Asks for the committed offsets of one group, or from version 8 on of several.
+    /// Requests the committed offsets of one group, or of several from version 8 on.
     request OffsetFetchRequest {
         group_id: GroupId { 1..=7 },
-        /// Null = all that the group has.
+        /// Null = all topics with committed offsets.
         topics: Option<Vec<OffsetFetchRequestTopic>> { 1..=7, null 2.. },
         groups: Vec<OffsetFetchRequestGroup> { 8.. },
-        /// Refuse to answer for a partition while a transaction commits an offset of it.
+        /// Fails a partition with UNSTABLE_OFFSET_COMMIT while a transactional commit for it is
+        /// pending.
         require_stable: bool { 7.. },
     }
 
     struct OffsetFetchRequestGroup {
         group_id: GroupId { 8.. },
-        /// Null = no member of a consumer group.
+        /// Null = not a member of a consumer group.
         member_id: Option<MemberId> { 9.. },
-        /// -1 = no member of a consumer group.
+        /// -1 = not a member of a consumer group.
         member_epoch: MemberEpoch { 9.., default -1 },
-        /// Null = all that the group has.
+        /// Null = all topics with committed offsets.
         topics: Option<Vec<OffsetFetchRequestTopic>> { 8.. },
     }
 
@@ -46,7 +47,7 @@ crate::api! {
         partition_indexes: Vec<PartitionIndex> { 1.. },
     }
 
-    /// The offsets of one group, or from version 8 on of several.
+    /// The committed offsets of one group, or of several from version 8 on.
     response OffsetFetchResponse {
         throttle_time_ms: i32 { 3.. },
         topics: Vec<OffsetFetchResponseTopic> { 1..=7 },
@@ -68,7 +69,7 @@ crate::api! {
 
     struct OffsetFetchResponsePartition {
         partition_index: PartitionIndex { 1.. },
-        /// -1 = none, which is no error.
+        /// -1 = no committed offset, which is not an error.
         committed_offset: Offset { 1.. },
         committed_leader_epoch: LeaderEpoch { 5.. },
         metadata: Option<String> { 1.. },

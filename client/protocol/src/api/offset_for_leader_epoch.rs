@@ -1,10 +1,10 @@
-//! OffsetForLeaderEpoch (key 23): where an epoch ended, so that a log or a position can be cut back
-//! to what both sides have (KIP-101, KIP-279, KIP-320).
+//! OffsetForLeaderEpoch (key 23): the end offset of a leader epoch. Followers use it to truncate
+//! their logs, and consumers to validate their positions (KIP-101, KIP-279, KIP-320).
 //!
 //! | version | change |
 //! |---|---|
-//! | 2 | the epoch that the reader believes in, against fenced leaders; throttle time |
-//! | 3 | the replica that asks; consumers may ask |
+//! | 2 | the sender's current leader epoch, for fencing; throttle time |
+//! | 3 | the replica id, so that consumers can use the API |
 //! | 4 | flexible |
 
 use crate::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicName};
@@ -12,9 +12,10 @@ use crate::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicName}
 crate::api! {
     key OffsetForLeaderEpoch, versions 2..=4, flexible 4..;
 
-    /// Asks for the end of one epoch of each of some partitions.
+    /// Requests the end offset of one epoch in each partition.
     request OffsetForLeaderEpochRequest {
-        /// -1 = a consumer, -2 = somebody who may see beyond the high watermark.
+        /// -1 = a consumer, -2 = a debugging client, which may see offsets above the high
+        /// watermark.
         replica_id: BrokerId { 3.., default -2 },
         topics: Vec<OffsetForLeaderTopic> { 2.. },
     }
@@ -26,13 +27,13 @@ crate::api! {
 
     struct OffsetForLeaderPartition {
         partition: PartitionIndex { 2.. },
-        /// -1 = don't check.
+        /// -1 skips the leader epoch check.
         current_leader_epoch: LeaderEpoch { 2.. },
-        /// The epoch that is asked about.
+        /// The epoch to look up.
         leader_epoch: LeaderEpoch { 2.. },
     }
 
-    /// The ends that were asked for.
+    /// The epoch end offset of each partition.
     response OffsetForLeaderEpochResponse {
         throttle_time_ms: i32 { 2.. },
         topics: Vec<OffsetForLeaderTopicResult> { 2.. },
@@ -46,7 +47,7 @@ crate::api! {
     struct EpochEndOffset {
         error_code: ErrorCode { 2.. },
         partition: PartitionIndex { 2.. },
-        /// The largest epoch up to the one asked about that the log has; -1 = none.
+        /// The log's largest epoch up to the requested one; -1 = none.
         leader_epoch: LeaderEpoch { 2.. },
         /// The offset after that epoch's last record; -1 = none.
         end_offset: Offset { 2.., default -1 },

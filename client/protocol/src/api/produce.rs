@@ -4,20 +4,20 @@
 //! |---|---|
 //! | 0 to 2 | advertised, never served: see below |
 //! | 3 | transactional ids; batches of magic 2 |
-//! | 4 | KAFKA_STORAGE_ERROR may be answered |
-//! | 5 | the response tells where the log starts |
+//! | 4 | may return KAFKA_STORAGE_ERROR |
+//! | 5 | the log start offset in the response |
 //! | 7 | zstd (KIP-110) |
-//! | 8 | the response names the records that spoilt a batch (KIP-467) |
+//! | 8 | per-record errors in the response (KIP-467) |
 //! | 9 | flexible |
-//! | 10 | the response names the new leader (KIP-951) |
-//! | 11 | TRANSACTION_ABORTABLE may be answered (KIP-890) |
+//! | 10 | the new leader in the response (KIP-951) |
+//! | 11 | may return TRANSACTION_ABORTABLE (KIP-890) |
 //! | 12 | producing adds the partition to the transaction (KIP-890) |
 //! | 13 | topics by id (KIP-516) |
 //!
-//! Older versions of librdkafka stop compressing when version 0 isn't advertised (KAFKA-18659). So
-//! brokers advertise it, as Kafka does, and refuse what comes at 0 to 2.
+//! Older versions of librdkafka disable compression if version 0 is not advertised (KAFKA-18659).
+//! So the broker advertises it, as Kafka does, and rejects requests at versions 0 to 2.
 //!
-//! With `acks` 0 there is no response at all.
+//! With `acks` 0 there is no response.
 
 use bytes::Bytes;
 
@@ -28,13 +28,13 @@ use crate::{
 crate::api! {
     key Produce, versions 3..=13, advertised 0..=13, flexible 9..;
 
-    /// Appends at most one batch to each of some partitions.
+    /// Appends at most one batch to each partition.
     request ProduceRequest {
-        /// Null = no transaction.
+        /// Null = not transactional.
         transactional_id: Option<String> { 3.. },
-        /// 0 = answer nothing, 1 = the leader's log, -1 = every in-sync replica's.
+        /// 0 = no response, 1 = wait for the leader's append, -1 = wait for the whole ISR.
         acks: i16 { 3.. },
-        /// How long the in-sync replicas may take, in milliseconds.
+        /// How long to wait for replication to the ISR.
         timeout_ms: i32 { 3.. },
         topic_data: Vec<TopicProduceData> { 3.. },
     }
@@ -47,15 +47,15 @@ crate::api! {
 
     struct PartitionProduceData {
         index: PartitionIndex { 3.. },
-        /// Record batches, as they go to the log.
+        /// Record batches, in the log's format.
         records: Option<Bytes> { 3.. },
     }
 
-    /// Where the batches went.
+    /// The result of the append to each partition.
     response ProduceResponse {
         responses: Vec<TopicProduceResponse> { 3.. },
         throttle_time_ms: i32 { 3.. },
-        /// The leaders that the partitions name.
+        /// The endpoints of the brokers in `current_leader`.
         node_endpoints: Vec<NodeEndpoint> { 10.., tag 0 },
     }
 
@@ -68,20 +68,20 @@ crate::api! {
     struct PartitionProduceResponse {
         index: PartitionIndex { 3.. },
         error_code: ErrorCode { 3.. },
-        /// The first record's, -1 on errors.
+        /// The offset of the first record; -1 on errors.
         base_offset: Offset { 3.. },
-        /// -1 where records keep the time that the producer gave them.
+        /// -1 unless the topic uses LogAppendTime.
         log_append_time_ms: Timestamp { 3.. },
         log_start_offset: Offset { 5.., default -1 },
         record_errors: Vec<BatchIndexAndErrorMessage> { 8.. },
         error_message: Option<String> { 8.. },
-        /// Given with NOT_LEADER_OR_FOLLOWER.
+        /// Set with NOT_LEADER_OR_FOLLOWER.
         current_leader: LeaderIdAndEpoch { 10.., tag 0 },
     }
 
-    /// A record that spoilt its batch.
+    /// A record that caused its batch to be rejected.
     struct BatchIndexAndErrorMessage {
-        /// Counts from the batch's first record.
+        /// The record's index in the batch.
         batch_index: i32 { 8.. },
         batch_index_error_message: Option<String> { 8.. },
     }

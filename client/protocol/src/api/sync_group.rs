@@ -1,13 +1,13 @@
-//! SyncGroup (key 14): the leader of a classic group hands in the assignment, every member gets its
-//! part.
+//! SyncGroup (key 14): the leader of a classic group submits the assignment, and each member
+//! receives its own.
 //!
 //! | version | change |
 //! |---|---|
 //! | 1 | throttle time |
-//! | 2 | a throttled response is sent before the wait, not after |
+//! | 2 | the response is sent before throttling (KIP-219) |
 //! | 3 | static members (KIP-345) |
 //! | 4 | flexible |
-//! | 5 | both sides name the protocol, so that they notice when they differ (KIP-559) |
+//! | 5 | protocol type and name in request and response, to detect a mismatch (KIP-559) |
 
 use bytes::Bytes;
 
@@ -16,17 +16,17 @@ use crate::{ErrorCode, GenerationId, GroupId, GroupInstanceId, MemberId};
 crate::api! {
     key SyncGroup, versions 0..=5, flexible 4..;
 
-    /// Answered when the leader's has come.
+    /// The coordinator responds once the leader's SyncGroup has arrived.
     request SyncGroupRequest {
         group_id: GroupId { 0.. },
         generation_id: GenerationId { 0.. },
         member_id: MemberId { 0.. },
         group_instance_id: Option<GroupInstanceId> { 3.. },
-        /// Null = don't check.
+        /// Null skips the check.
         protocol_type: Option<String> { 5.. },
-        /// Null = don't check.
+        /// Null skips the check.
         protocol_name: Option<String> { 5.. },
-        /// Of all members from the leader, none from the others.
+        /// The assignments of all members from the leader; empty from the followers.
         assignments: Vec<SyncGroupRequestAssignment> { 0.. },
     }
 
@@ -35,7 +35,7 @@ crate::api! {
         assignment: Bytes { 0.. },
     }
 
-    /// What the leader assigned to the member.
+    /// The member's assignment.
     response SyncGroupResponse {
         throttle_time_ms: i32 { 1.. },
         error_code: ErrorCode { 0.. },

@@ -1,16 +1,16 @@
-//! UnregisterBroker (key 64): a broker is gone for good (KIP-631).
+//! UnregisterBroker (key 64): permanently removes a broker's registration (KIP-631).
 
 use crate::{BrokerId, ErrorCode};
 
 crate::api! {
     key UnregisterBroker, versions 0..=0, flexible 0..;
 
-    /// Forgets a broker. Its id stays in the lists of replicas.
+    /// The broker to unregister. Its id stays in the replica assignments.
     request UnregisterBrokerRequest {
         broker_id: BrokerId { 0.. },
     }
 
-    /// Whether it was known.
+    /// The result; an error if the broker is not registered.
     response UnregisterBrokerResponse {
         throttle_time_ms: i32 { 0.. },
         error_code: ErrorCode { 0.. },

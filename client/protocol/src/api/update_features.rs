@@ -1,18 +1,17 @@
-//! UpdateFeatures (key 57): an operator raises or lowers the level of a finalised feature (KIP-584,
-//! KIP-778).
+//! UpdateFeatures (key 57): raises or lowers finalized feature levels (KIP-584, KIP-778).
 //!
 //! | version | change |
 //! |---|---|
-//! | 1 | the kind of change in place of a flag for downgrades, and dry runs |
-//! | 2 | one error for all, no results by feature: either all change, or none (KIP-1022) |
+//! | 1 | `upgrade_type` replaces `allow_downgrade`; dry runs |
+//! | 2 | updates are atomic, with one error code and no per-feature results (KIP-1022) |
 
 use crate::ErrorCode;
 
-/// An `upgrade_type`: only to a higher level.
+/// An `upgrade_type`: allows upgrades only.
 pub const UPGRADE: i8 = 1;
-/// An `upgrade_type`: also to a lower level, where nothing is lost by it.
+/// An `upgrade_type`: also allows downgrades that lose no metadata.
 pub const SAFE_DOWNGRADE: i8 = 2;
-/// An `upgrade_type`: also to a lower level that can't express all that is there.
+/// An `upgrade_type`: also allows downgrades that lose metadata.
 pub const UNSAFE_DOWNGRADE: i8 = 3;
 
 crate::api! {
@@ -22,16 +21,16 @@ crate::api! {
     request UpdateFeaturesRequest {
         timeout_ms: i32 { 0.., default 60_000 },
         feature_updates: Vec<FeatureUpdate> { 0.. },
-        /// Checks everything, changes nothing.
+        /// Validates the request without applying it.
         validate_only: bool { 1.. },
     }
 
     struct FeatureUpdate {
         feature: String { 0.. },
-        /// Below 1 = the feature is no longer finalised.
+        /// A level below 1 removes the finalized feature.
         max_version_level: i16 { 0.. },
         allow_downgrade: bool { 0..=0 },
-        /// One of the constants above.
+        /// [`UPGRADE`], [`SAFE_DOWNGRADE`] or [`UNSAFE_DOWNGRADE`].
         upgrade_type: i8 { 1.., default UPGRADE },
     }
 

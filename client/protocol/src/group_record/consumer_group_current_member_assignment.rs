@@ -1,12 +1,12 @@
-//! Type 8: what a member of a consumer group owns (KIP-848).
+//! Type 8: a consumer group member's current assignment (KIP-848).
 
 use crate::{GroupId, MemberEpoch, MemberId, PartitionIndex, TopicId};
 
 /// A `state`: the member has the assignment of its epoch.
 pub const MEMBER_STABLE: i8 = 0;
-/// A `state`: the member has yet to give up partitions.
+/// A `state`: the member must still revoke partitions.
 pub const MEMBER_UNREVOKED_PARTITIONS: i8 = 1;
-/// A `state`: others have yet to give up partitions for the member.
+/// A `state`: the member waits for other members to release partitions.
 pub const MEMBER_UNRELEASED_PARTITIONS: i8 = 2;
 
 crate::versioned! {
@@ -23,9 +23,9 @@ crate::versioned! {
 
     message ConsumerGroupCurrentMemberAssignmentValue {
         member_epoch: MemberEpoch { 0.. },
-        /// A member that missed the response with its new epoch comes back with this one.
+        /// Accepted from a member that missed the response with its new epoch.
         previous_member_epoch: MemberEpoch { 0.. },
-        /// One of the constants above.
+        /// A `MEMBER_*` constant.
         state: i8 { 0.. },
         assigned_partitions: Vec<TopicPartitions> { 0.. },
         partitions_pending_revocation: Vec<TopicPartitions> { 0.. },

@@ -1,4 +1,4 @@
-//! Type 5: a member of a consumer group, and what it wants to read (KIP-848).
+//! Type 5: a consumer group member's metadata and subscription (KIP-848).
 
 use bytes::Bytes;
 
@@ -22,16 +22,16 @@ crate::versioned! {
         client_id: String { 0.. },
         client_host: String { 0.. },
         subscribed_topic_names: Vec<TopicName> { 0.. },
-        /// In RE2's notation.
+        /// In RE2 syntax.
         subscribed_topic_regex: Option<String> { 0.. },
         rebalance_timeout_ms: i32 { 0.., default -1 },
-        /// Null = the coordinator's choice.
+        /// Null = the coordinator chooses.
         server_assignor: Option<String> { 0.. },
-        /// Null = the member speaks the consumer protocol.
+        /// Null = the member uses the consumer protocol.
         classic_member_metadata: Option<ClassicMemberMetadata> { 0.., tag 0 },
     }
 
-    /// What a member that speaks the classic protocol joined with.
+    /// The JoinGroup parameters of a member that uses the classic protocol.
     struct ClassicMemberMetadata {
         session_timeout_ms: i32 { 0.. },
         supported_protocols: Vec<ClassicProtocol> { 0.. },

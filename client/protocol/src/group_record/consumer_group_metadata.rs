@@ -1,4 +1,4 @@
-//! Type 3: a consumer group (KIP-848).
+//! Type 3: a consumer group's epoch (KIP-848).
 
 use crate::{GroupEpoch, GroupId};
 
@@ -15,7 +15,8 @@ crate::versioned! {
 
     message ConsumerGroupMetadataValue {
         epoch: GroupEpoch { 0.. },
-        /// Of all topics that the group reads: it changes with their partitions (KIP-1101).
+        /// A hash of the subscribed topics' metadata, which changes with their partitions
+        /// (KIP-1101).
         metadata_hash: i64 { 0.., tag 0 },
     }
 }

@@ -1,5 +1,5 @@
-//! Type 4: the topics that a consumer group reads. A hash replaced it in Kafka 4.1 (KIP-1101); since
-//! then it is only read, and deleted.
+//! Type 4: the metadata of a consumer group's subscribed topics. Kafka 4.1 replaced it with a hash
+//! (KIP-1101), so it is only read and deleted.
 
 use crate::{GroupId, PartitionIndex, TopicId, TopicName};
 

@@ -1,5 +1,5 @@
-//! Type 16: the topics that a regular expression stands for, which members of a consumer group
-//! subscribed by (KIP-848).
+//! Type 16: the topics that match a regular expression in a consumer group's subscriptions
+//! (KIP-848).
 
 use crate::{GroupId, Timestamp, TopicName};
 
@@ -17,9 +17,9 @@ crate::versioned! {
 
     message ConsumerGroupRegularExpressionValue {
         topics: Vec<TopicName> { 0.. },
-        /// Of the metadata that the topics were found in.
+        /// The version of the metadata image that the expression was resolved against.
         version: i64 { 0.. },
-        /// When they were found.
+        /// When the expression was resolved.
         timestamp: Timestamp { 0.. },
     }
 }

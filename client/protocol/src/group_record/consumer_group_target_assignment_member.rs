@@ -1,4 +1,4 @@
-//! Type 7: what a member of a consumer group is to own (KIP-848).
+//! Type 7: a consumer group member's target assignment (KIP-848).
 
 use super::TopicPartitions;
 use crate::{GroupId, MemberId};

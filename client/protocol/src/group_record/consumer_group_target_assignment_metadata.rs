@@ -1,4 +1,4 @@
-//! Type 6: which epoch of a consumer group its target assignment is for (KIP-848).
+//! Type 6: the group epoch of a consumer group's target assignment (KIP-848).
 
 use crate::{GroupEpoch, GroupId};
 

@@ -3,7 +3,7 @@
 //! | version | change |
 //! |---|---|
 //! | 1 | rebalance timeouts |
-//! | 2 | since when the group is in its state (KIP-211) |
+//! | 2 | the timestamp of the last state change (KIP-211) |
 //! | 3 | static members (KIP-345) |
 //! | 4 | flexible; read, but not written yet (KIP-915) |
 
@@ -23,7 +23,7 @@ crate::versioned! {
     versions 0..=4, flexible 4..;
 
     message GroupMetadataValue {
-        /// Empty where nobody ever joined.
+        /// Empty if no member has ever joined.
         protocol_type: String { 0.. },
         generation: GenerationId { 0.. },
         /// Null = no members.
@@ -43,7 +43,7 @@ crate::versioned! {
         rebalance_timeout: i32 { 1.. },
         /// In milliseconds.
         session_timeout: i32 { 0.. },
-        /// What the member joined with for the group's protocol.
+        /// The member's JoinGroup metadata for the selected protocol.
         subscription: Bytes { 0.. },
         assignment: Bytes { 0.. },
     }

@@ -1,10 +1,10 @@
-//! Types 0 and 1: how far a group has read a partition.
+//! Types 0 and 1: a group's committed offset for one partition.
 //!
 //! | version | change |
 //! |---|---|
-//! | 1 | a time to expire at, for clients that ask for one |
-//! | 2 | none any more: offsets expire as the broker is configured (KIP-211) |
-//! | 3 | the leader epoch of what was read last (KIP-320) |
+//! | 1 | an expiry timestamp, for clients that request a retention time |
+//! | 2 | no expiry timestamp; the broker's config applies (KIP-211) |
+//! | 3 | the leader epoch of the last consumed record (KIP-320) |
 //! | 4 | flexible; the topic's id |
 
 use crate::{GroupId, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
@@ -23,15 +23,15 @@ crate::versioned! {
     versions 0..=4, flexible 4..;
 
     message OffsetCommitValue {
-        /// The next one to read.
+        /// The offset of the next record to consume.
         offset: Offset { 0.. },
         leader_epoch: LeaderEpoch { 3.. },
-        /// Whatever the client wants to find again.
+        /// Opaque client data, returned by OffsetFetch.
         metadata: String { 0.. },
         commit_timestamp: Timestamp { 0.. },
-        /// -1 = as configured.
+        /// -1 = the broker's configured retention.
         expire_timestamp: Timestamp { 1..=1 },
-        /// Zero = not known.
+        /// Zero = unknown.
         topic_id: TopicId { 4.., tag 0 },
     }
 }

@@ -1,4 +1,4 @@
-//! Every record against bytes written by hand, field by field, from Kafka's descriptions.
+//! Checks each record type against bytes spelled out field by field from Kafka's schemas.
 
 use super::*;
 use crate::{
@@ -8,7 +8,7 @@ use crate::{
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 
-/// Checks a record both ways, and its tombstone.
+/// Checks encoding and decoding of a record and of its tombstone.
 fn check<V: Clone>(
     record: impl Fn(Option<V>) -> GroupRecord,
     value: V,
@@ -27,11 +27,11 @@ fn orders_0_and_2() -> Vec<TopicPartitions> {
     vec![TopicPartitions { topic_id: TOPIC_ID, partitions, assignment_epochs: None }]
 }
 
-/// One topic, its id, two partitions, no tags.
+/// The encoding of `orders_0_and_2`: one topic, its id, two partitions, no tags.
 const ORDERS_0_AND_2: &[&[u8]] = &[b"\x02", &TOPIC_ID.0, b"\x03\0\0\0\0\0\0\0\x02", b"\0"];
 
 #[test]
-fn a_committed_offset_is_written_at_version_4() {
+fn offset_commit_is_written_at_version_4() {
     let key =
         OffsetCommitKey { group: "g".into(), topic: "orders".into(), partition: PartitionIndex(3) };
     check(
@@ -58,7 +58,7 @@ fn a_committed_offset_is_written_at_version_4() {
 }
 
 #[test]
-fn an_offset_that_expires_is_written_at_version_1() {
+fn expiring_offset_commit_is_written_at_version_1() {
     check(
         |value| GroupRecord::OffsetCommit(OffsetCommitKey::default(), value),
         OffsetCommitValue {
@@ -80,7 +80,7 @@ fn an_offset_that_expires_is_written_at_version_1() {
 }
 
 #[test]
-fn a_classic_group_is_written_at_version_3() {
+fn classic_group_is_written_at_version_3() {
     let member = MemberMetadata {
         member_id: "a".into(),
         group_instance_id: Some("i".into()),
@@ -123,7 +123,7 @@ fn a_classic_group_is_written_at_version_3() {
 }
 
 #[test]
-fn a_consumer_group_has_kafkas_bytes() {
+fn consumer_group_metadata_matches_kafka() {
     let key = ConsumerGroupMetadataKey { group_id: "g".into() };
     check(
         |value| GroupRecord::ConsumerGroupMetadata(key.clone(), value),
@@ -135,7 +135,7 @@ fn a_consumer_group_has_kafkas_bytes() {
 }
 
 #[test]
-fn the_topics_of_a_consumer_group_have_kafkas_bytes() {
+fn partition_metadata_matches_kafka() {
     let key = ConsumerGroupPartitionMetadataKey { group_id: "g".into() };
     let racks = vec!["r".to_owned()];
     check(
@@ -164,7 +164,7 @@ fn the_topics_of_a_consumer_group_have_kafkas_bytes() {
 }
 
 #[test]
-fn a_member_of_a_consumer_group_has_kafkas_bytes() {
+fn member_metadata_matches_kafka() {
     let key = ConsumerGroupMemberMetadataKey { group_id: "g".into(), member_id: "a".into() };
     let protocol = ClassicProtocol { name: "range".to_owned(), metadata: Bytes::from_static(b"s") };
     check(
@@ -206,7 +206,7 @@ fn a_member_of_a_consumer_group_has_kafkas_bytes() {
 }
 
 #[test]
-fn the_epoch_of_a_target_assignment_has_kafkas_bytes() {
+fn target_assignment_metadata_matches_kafka() {
     let key = ConsumerGroupTargetAssignmentMetadataKey { group_id: "g".into() };
     check(
         |value| GroupRecord::ConsumerGroupTargetAssignmentMetadata(key.clone(), value),
@@ -217,7 +217,7 @@ fn the_epoch_of_a_target_assignment_has_kafkas_bytes() {
 }
 
 #[test]
-fn a_target_assignment_has_kafkas_bytes() {
+fn target_assignment_matches_kafka() {
     let key =
         ConsumerGroupTargetAssignmentMemberKey { group_id: "g".into(), member_id: "a".into() };
     check(
@@ -229,7 +229,7 @@ fn a_target_assignment_has_kafkas_bytes() {
 }
 
 #[test]
-fn a_current_assignment_has_kafkas_bytes() {
+fn current_assignment_matches_kafka() {
     let key =
         ConsumerGroupCurrentMemberAssignmentKey { group_id: "g".into(), member_id: "a".into() };
     check(
@@ -285,7 +285,7 @@ fn assignment_epochs_are_a_tagged_field_of_each_topic() {
 }
 
 #[test]
-fn a_regular_expression_has_kafkas_bytes() {
+fn regular_expression_matches_kafka() {
     let key = ConsumerGroupRegularExpressionKey {
         group_id: "g".into(),
         regular_expression: "o.*".to_owned(),
@@ -303,14 +303,14 @@ fn a_regular_expression_has_kafkas_bytes() {
 }
 
 #[test]
-fn an_offset_of_the_oldest_type_is_read_like_any_other() {
+fn offset_key_of_type_0_is_rewritten_as_type_1() {
     let key = Bytes::from_static(b"\0\0\0\x01g\0\x06orders\0\0\0\x03");
     let (written, _) = GroupRecord::from_bytes(key.clone(), None).unwrap().to_bytes();
     assert_eq!((&written[..2], &written[2..]), (&b"\0\x01"[..], &key[2..]));
 }
 
 #[test]
-fn a_type_that_is_not_known_is_named() {
+fn unknown_record_type_is_reported() {
     for (key, unknown) in [(&b"\0\x09\0\x01g"[..], 9), (b"\xff\xff", 0xffff)] {
         let read = GroupRecord::from_bytes(Bytes::from_static(key), None);
         assert_eq!(read, Err(DecodeError::UnknownType(unknown)));
@@ -318,7 +318,7 @@ fn a_type_that_is_not_known_is_named() {
 }
 
 #[test]
-fn older_versions_come_back_and_newer_ones_are_refused() {
+fn older_versions_round_trip_and_newer_are_rejected() {
     fn versions_of<V: Versioned + Generate + PartialEq + std::fmt::Debug>() {
         for version in V::VERSIONS {
             let value = V::generate(&mut Choices::most(), version);

@@ -1,10 +1,10 @@
-//! How ids print, parse and count.
+//! Formatting, parsing and arithmetic of ids.
 
 use proptest::prelude::*;
 
 use super::*;
 
-/// Ids as Kafka prints them.
+/// UUIDs and their text form in Kafka.
 const KNOWN: &[(u128, &str)] = &[
     (0, "AAAAAAAAAAAAAAAAAAAAAA"),
     (1, "AAAAAAAAAAAAAAAAAAAAAQ"),
@@ -14,7 +14,7 @@ const KNOWN: &[(u128, &str)] = &[
 ];
 
 #[test]
-fn an_id_prints_as_kafka_prints_it() {
+fn uuid_text_matches_kafka() {
     for (bits, text) in KNOWN {
         let id = Uuid(bits.to_be_bytes());
         assert_eq!(id.to_string(), *text);
@@ -24,7 +24,7 @@ fn an_id_prints_as_kafka_prints_it() {
 }
 
 #[test]
-fn what_is_no_id_does_not_parse() {
+fn malformed_uuid_is_rejected() {
     let twenty_three = "A".repeat(23);
     for text in ["", "A", "AAAAAAAAAAAAAAAAAAAAA", &twenty_three, "AAAAAAAAAAAAAAAAAAAAA+", "ß"] {
         assert!(text.parse::<Uuid>().is_err(), "{text}");
@@ -33,7 +33,7 @@ fn what_is_no_id_does_not_parse() {
 }
 
 #[test]
-fn a_random_id_is_of_version_4_and_never_looks_like_an_option() {
+fn random_uuid_is_version_4_without_leading_dash() {
     assert_eq!(Uuid::from_random([0xf8; 16]), None);
     assert_eq!(Uuid::from_random([0xfb; 16]), None);
     let id = Uuid::from_random([0xff; 16]).unwrap();
@@ -41,7 +41,7 @@ fn a_random_id_is_of_version_4_and_never_looks_like_an_option() {
 }
 
 #[test]
-fn a_sequence_wraps_to_zero() {
+fn sequence_wraps_to_zero() {
     let last = Sequence(i32::MAX);
     assert_eq!(last.plus(0), last);
     assert_eq!(last.plus(1), Sequence(0));
@@ -51,7 +51,7 @@ fn a_sequence_wraps_to_zero() {
 }
 
 #[test]
-fn a_partition_prints_as_its_directory_is_named() {
+fn topic_partition_displays_as_directory_name() {
     let partition = TopicPartition { topic: "a-b".into(), partition: PartitionIndex(7) };
     assert_eq!(partition.to_string(), "a-b-7");
     assert_eq!(format!("{:?}", partition.partition), "PartitionIndex(7)");
@@ -59,13 +59,13 @@ fn a_partition_prints_as_its_directory_is_named() {
 
 proptest! {
     #[test]
-    fn an_id_comes_back_from_its_text(bytes: [u8; 16]) {
+    fn uuid_round_trips_through_text(bytes: [u8; 16]) {
         let id = Uuid(bytes);
         prop_assert_eq!(id.to_string().parse(), Ok(id));
     }
 
     #[test]
-    fn no_text_panics_the_parser(text: String) {
+    fn uuid_parser_never_panics(text: String) {
         let _ = text.parse::<Uuid>();
     }
 }

@@ -1,4 +1,4 @@
-//! A batch whose records can be read: decompressed, where they were compressed.
+//! A batch with its records decompressed in memory.
 
 use bytes::Bytes;
 
@@ -14,20 +14,20 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Checks that bytes are exactly one batch, and decompresses its records to at most `limit`
-    /// bytes. Records that aren't compressed share the memory of the batch.
+    /// Validates that the bytes are exactly one batch, and decompresses its records to at most
+    /// `limit` bytes. Uncompressed records share the batch's memory.
     ///
     /// # Errors
-    /// What [`validate`] and [`decompress`] find.
+    /// The errors of [`validate`] and [`decompress`].
     pub fn decode(batch: &Bytes, limit: usize) -> Result<Self, BatchError> {
         let header = validate(batch)?;
         Self::decode_validated(header, batch, limit)
     }
 
-    /// The same, for a batch that has been validated already.
+    /// Like [`Batch::decode`], for a batch that is already validated.
     ///
     /// # Errors
-    /// What [`decompress`] finds.
+    /// The errors of [`decompress`].
     ///
     /// # Panics
     /// If the bytes are shorter than a header.
@@ -39,14 +39,14 @@ impl Batch {
         let stored = batch.slice(HEADER_SIZE..);
         let records = match header.attributes.compression()? {
             Compression::None => stored,
-            // Compaction may leave nothing but the header, whatever codec it names.
+            // A batch that compaction emptied has no payload, even if it names a codec.
             _ if header.record_count == 0 => Bytes::new(),
             compression => Bytes::from(decompress(compression, &stored, limit)?),
         };
         Ok(Self { header, records })
     }
 
-    /// The header.
+    /// The batch header.
     #[must_use]
     pub fn header(&self) -> &BatchHeader {
         &self.header
@@ -67,7 +67,7 @@ impl Batch {
     /// The records, owned, sharing the memory of this batch.
     ///
     /// # Errors
-    /// Bytes that are no records: the iterator's last item.
+    /// A malformed record yields an error, which ends the iteration.
     pub fn owned_records(&self) -> impl Iterator<Item = Result<Record, BatchError>> {
         self.records().map(|record| record.map(|r| Record::share(&self.header, &self.records, &r)))
     }

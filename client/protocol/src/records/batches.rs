@@ -1,25 +1,25 @@
-//! The batches that stand one after another in a buffer: a fetch response, a piece of a segment.
+//! Iteration over consecutive batches in a buffer, such as a fetch response or part of a segment.
 
 use crate::records::{BatchError, BatchHeader, HEADER_SIZE};
 
 /// Iterates over concatenated batches: each one's header and all of its bytes.
 ///
-/// A last batch that is cut short ends the iteration without an error: a broker may cut a fetch
-/// response at any byte, and the rest comes with the next one. After an error there is nothing
-/// more, for no one knows where the next batch starts. Checksums are not looked at.
+/// A truncated last batch ends the iteration without an error, because a broker may end a fetch
+/// response at any byte. An error also ends it, since the start of the next batch is then unknown.
+/// CRCs are not verified.
 #[derive(Clone, Debug)]
 pub struct Batches<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Batches<'a> {
-    /// Starts at the first byte, which must be a batch's first.
+    /// Creates an iterator over `bytes`, which must start at a batch boundary.
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 
-    /// What wasn't iterated over yet; at the end the beginning of a batch that was cut short.
+    /// The bytes not yet consumed. After the iteration, this is the truncated last batch, if any.
     #[must_use]
     pub fn rest(&self) -> &'a [u8] {
         self.rest

@@ -12,7 +12,8 @@ use crate::{
     },
 };
 
-/// What a batch's header says besides its records. The default is what a plain producer sends.
+/// The header fields that do not depend on the records. The default suits a non-idempotent
+/// producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct BatchOptions {
     /// The codec.
@@ -23,25 +24,24 @@ pub struct BatchOptions {
     pub base_offset: Offset,
     /// The leader's epoch; -1 from a producer.
     pub partition_leader_epoch: LeaderEpoch,
-    /// The time of appending, where it is the timestamp of all records.
+    /// The broker's append time, if the batch uses LogAppendTime.
     pub log_append_time: Option<Timestamp>,
-    /// The idempotent producer.
+    /// The producer id; -1 for a non-idempotent producer.
     pub producer_id: ProducerId,
-    /// Its epoch.
+    /// The producer epoch.
     pub producer_epoch: ProducerEpoch,
     /// The first record's sequence.
     pub base_sequence: Sequence,
     /// Whether the records belong to a transaction.
     pub transactional: bool,
-    /// Whether the records are the brokers' own.
+    /// Whether this is a control batch.
     pub control: bool,
 }
 
-/// Collects records, encoded one by one, and closes them into a batch. The offsets are the base
-/// offset's successors, without gaps.
+/// Encodes records one at a time, and finishes them into a batch with consecutive offsets.
 #[derive(Clone, Debug, Default)]
 pub struct BatchBuilder {
-    /// The records, behind room for the header. Empty without records.
+    /// Space for the header, followed by the records. Empty until the first append.
     batch: Vec<u8>,
     record_count: i32,
     base_timestamp: Timestamp,
@@ -49,13 +49,13 @@ pub struct BatchBuilder {
 }
 
 impl BatchBuilder {
-    /// An empty one.
+    /// Creates an empty builder.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// An empty one that has memory for a batch of so many bytes, uncompressed.
+    /// Creates an empty builder with capacity for an uncompressed batch of `bytes` bytes.
     #[must_use]
     pub fn with_capacity(bytes: usize) -> Self {
         Self { batch: Vec::with_capacity(bytes), ..Self::default() }
@@ -79,7 +79,7 @@ impl BatchBuilder {
         self.batch.len().max(HEADER_SIZE)
     }
 
-    /// The most that one more record can add to [`BatchBuilder::size_in_bytes`].
+    /// An upper bound on how much one record adds to [`BatchBuilder::size_in_bytes`].
     #[must_use]
     pub fn size_in_bytes_max(
         key: Option<&[u8]>,
@@ -95,10 +95,10 @@ impl BatchBuilder {
         (5 + 1 + 10 + 5) + (5 + 5 + 5) + blocks + headers
     }
 
-    /// Appends a record. Its offset is the batch's base offset plus the number of records before.
+    /// Appends a record at the next offset.
     ///
     /// # Panics
-    /// If the batch gets beyond 2 GiB, which no broker takes: look at the sizes first.
+    /// If the batch exceeds 2 GiB, which no broker accepts. Check the sizes first.
     pub fn append(
         &mut self,
         timestamp: Timestamp,
@@ -137,17 +137,17 @@ impl BatchBuilder {
             put_block(out, Some(key.as_bytes()));
             put_block(out, value.as_deref());
         }
-        assert_eq!(out.len() - start, size, "a record has the size that stands before it");
+        assert_eq!(out.len() - start, size, "the record's length prefix must match its size");
         self.record_count += 1;
     }
 
-    /// Closes the batch.
+    /// Compresses the records and writes the header.
     ///
     /// # Panics
     /// If there are no records.
     #[must_use]
     pub fn finish(self, options: &BatchOptions) -> Bytes {
-        assert!(!self.is_empty(), "a batch has records");
+        assert!(!self.is_empty(), "a batch must have at least one record");
         let mut batch = match options.compression {
             Compression::None => self.batch,
             codec => {

@@ -1,5 +1,5 @@
-//! What compaction makes of a batch: fewer records, and everything else as it was. Offsets, producer
-//! and codec stay, so that nobody has to notice.
+//! In-memory compaction of a batch: removes records, and preserves offsets, producer fields and
+//! codec.
 
 use bytes::Bytes;
 
@@ -11,13 +11,13 @@ use crate::{
 };
 
 impl Batch {
-    /// This batch with only some of its records, which are given in their order. Without any, the
-    /// header alone is left: it still tells of the offsets and of the producer's sequence.
+    /// This batch with only the `retained` records, which must be in order. With none, only the
+    /// header remains, which still records the offset range and the producer's sequence.
     ///
-    /// With a delete horizon, that is what the base timestamp says (KIP-534).
+    /// A delete horizon is stored as the base timestamp (KIP-534).
     ///
     /// # Panics
-    /// If the batch gets beyond 2 GiB: it was below that, and re-encoded it's hardly larger.
+    /// If the re-encoded batch exceeds 2 GiB. It is at most slightly larger than the original.
     #[must_use]
     pub fn compacted(
         &self,
@@ -37,7 +37,7 @@ impl Batch {
         }
         let codec = match retained {
             [] => Compression::None,
-            _ => header.attributes.compression().expect("it was decompressed"),
+            _ => header.attributes.compression().expect("the codec was validated by decompression"),
         };
         if codec != Compression::None {
             records = compress(codec, None, &records);
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_of_a_batch_is_as_it_was() {
+    fn compaction_preserves_retained_records_and_header() {
         for compression in Compression::ALL {
             for log_append_time in [None, Some(Timestamp(500))] {
                 for delete_horizon in [None, Some(Timestamp(1_000_000))] {
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_without_records_is_its_header() {
+    fn emptied_batch_is_only_a_header() {
         let batch = batch(Compression::Zstd, None);
         let compacted = batch.compacted(&[], Some(Timestamp(9)));
         assert_eq!(compacted.len(), HEADER_SIZE);
@@ -124,6 +124,10 @@ mod tests {
         assert_eq!(header.delete_horizon(), None);
         assert_eq!((header.base_timestamp, header.max_timestamp), (Timestamp(-1), Timestamp(104)));
         assert_eq!((header.last_offset(), header.last_sequence()), (Offset(14), Sequence(34)));
-        assert_eq!(compacted.compacted(&[], None), batch.compacted(&[], None), "and stays so");
+        assert_eq!(
+            compacted.compacted(&[], None),
+            batch.compacted(&[], None),
+            "compaction is idempotent"
+        );
     }
 }

@@ -1,7 +1,7 @@
-//! The codecs of record batches, one file each.
+//! The compression codecs of record batches, one module each.
 //!
-//! Decompression never yields more than it is allowed to, however small its input: it stops there
-//! with [`BatchError::TooLarge`].
+//! Decompression stops with [`BatchError::TooLarge`] at the caller's output limit, however small
+//! the input is.
 
 mod decoder;
 mod encoder;
@@ -18,12 +18,12 @@ use crate::records::BatchError;
 /// How the records of a batch are compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum Compression {
-    /// Not at all.
+    /// Uncompressed.
     #[default]
     None,
     /// Gzip.
     Gzip,
-    /// Snappy, plain or in the frames of Java's library.
+    /// Snappy, raw or in snappy-java's (xerial) framing.
     Snappy,
     /// LZ4 frames.
     Lz4,
@@ -32,10 +32,10 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// All of them, by id.
+    /// All codecs, in id order.
     pub const ALL: [Self; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
 
-    /// Its number in a batch's attributes.
+    /// The codec's id in a batch's attributes.
     #[must_use]
     pub fn id(self) -> u8 {
         match self {
@@ -47,13 +47,13 @@ impl Compression {
         }
     }
 
-    /// The codec of a number in a batch's attributes.
+    /// The codec with this id, if any.
     #[must_use]
     pub fn from_id(id: u8) -> Option<Self> {
         Self::ALL.get(usize::from(id)).copied()
     }
 
-    /// Its name in configurations.
+    /// The codec's name in `compression.type`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -65,13 +65,13 @@ impl Compression {
         }
     }
 
-    /// The codec of a name in configurations.
+    /// The codec with this name, if any.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|compression| compression.name() == name)
     }
 
-    /// The most memory that a streaming pass over so many compressed bytes takes, in bytes.
+    /// The maximum memory, in bytes, needed to stream-decompress `compressed` bytes.
     #[must_use]
     pub fn decoder_bytes_max(self, compressed: usize) -> usize {
         match self {
@@ -84,7 +84,7 @@ impl Compression {
         }
     }
 
-    /// The most memory that streaming compression takes besides its output, in bytes.
+    /// The maximum memory, in bytes, that streaming compression needs besides its output.
     #[must_use]
     pub fn encoder_bytes_max(self, level: Option<i32>) -> usize {
         let tables = if self == Self::Zstd { zstd::encoder_bytes_max(level) } else { 1 << 20 };
@@ -98,8 +98,8 @@ impl std::fmt::Display for Compression {
     }
 }
 
-/// Compresses the bytes of records. The level is the codec's own scale (KIP-390) and `None` is
-/// Kafka's default; Snappy and LZ4 have but one here.
+/// Compresses encoded records. The level is codec-specific (KIP-390), and `None` is Kafka's
+/// default. Snappy and LZ4 ignore it.
 #[must_use]
 pub fn compress(compression: Compression, level: Option<i32>, records: &[u8]) -> Vec<u8> {
     match compression {
@@ -109,10 +109,10 @@ pub fn compress(compression: Compression, level: Option<i32>, records: &[u8]) ->
         Compression::Lz4 => lz4::compress(records),
         Compression::Zstd => zstd::compress(records, level),
     }
-    .expect("a write to memory succeeds")
+    .expect("writing to memory cannot fail")
 }
 
-/// Decompresses the bytes of records to at most `limit` bytes.
+/// Decompresses encoded records to at most `limit` bytes.
 ///
 /// # Errors
 /// [`BatchError::Decompression`], [`BatchError::TooLarge`].

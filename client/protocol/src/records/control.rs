@@ -1,7 +1,7 @@
-//! Control records: what brokers write into a log for each other. A batch of them holds one, and
-//! consumers see nothing of it but a gap in the offsets.
+//! Control records, such as transaction markers. Brokers write them, one per batch, and
+//! applications see only a gap in the offsets.
 //!
-//! The key is a version and a type, the value a message of that type.
+//! The key is a version and a type. The value is a message of that type.
 
 use bytes::{Buf, Bytes};
 
@@ -18,14 +18,14 @@ const KEY_VERSION: i16 = 0;
 const MARKER_VERSION: i16 = 0;
 const LEADER_CHANGE_VERSION: i16 = 1;
 
-/// What a control record says.
+/// A decoded control record.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ControlRecord {
     /// A producer's transaction ended in this partition.
     EndTransaction(EndTransactionMarker),
-    /// A raft quorum whose log this is has a new leader (KIP-595).
+    /// A new leader was elected for a KRaft log (KIP-595).
     LeaderChange(LeaderChange),
-    /// Something else, by its type: to be skipped.
+    /// A control record of another type, which readers skip.
     Other(i16),
 }
 
@@ -39,23 +39,23 @@ pub struct EndTransactionMarker {
 }
 
 crate::wire_struct! {
-    /// A raft quorum has a new leader (KIP-595).
+    /// A KRaft leader change (KIP-595).
     LeaderChange {
         /// The new leader.
         leader_id: BrokerId { 0.. },
-        /// Who may vote.
+        /// The quorum's voters.
         voters: Vec<Voter> { 0.. },
-        /// Who voted for the leader.
+        /// The voters that voted for the leader.
         granting_voters: Vec<Voter> { 0.. },
     }
 }
 
 crate::wire_struct! {
-    /// A voter of a raft quorum.
+    /// A voter of a KRaft quorum.
     Voter {
-        /// The node.
+        /// The voter's node id.
         voter_id: BrokerId { 0.. },
-        /// Its directory (KIP-853).
+        /// The voter's directory id (KIP-853).
         voter_directory_id: DirectoryId { 1.. },
     }
 }
@@ -65,10 +65,11 @@ fn leader_change_context(version: i16) -> Context {
 }
 
 impl ControlRecord {
-    /// A batch that holds this record. Of the options, `control` is set and compression unset.
+    /// Builds a batch with this record. Overrides `options` to set `control` and disable
+    /// compression.
     ///
     /// # Panics
-    /// For [`ControlRecord::Other`], of which nothing is known but the type.
+    /// For [`ControlRecord::Other`], which has no value to encode.
     #[must_use]
     pub fn to_batch(&self, timestamp: Timestamp, options: BatchOptions) -> Bytes {
         let mut value = Vec::new();
@@ -91,7 +92,7 @@ impl ControlRecord {
         builder.finish(&BatchOptions { control: true, compression: Compression::None, ..options })
     }
 
-    /// The record of a control batch; `None` if compaction left none.
+    /// Decodes the record of a control batch; `None` if compaction emptied the batch.
     ///
     /// # Errors
     /// [`BatchError::Record`].
@@ -109,7 +110,7 @@ impl ControlRecord {
     fn read(mut key: Bytes, mut value: Bytes) -> Result<Self, BatchError> {
         const KEY: BatchError = BatchError::Record("a control record's key is malformed");
         const VALUE: BatchError = BatchError::Record("a control record's value is malformed");
-        // Later versions may append fields; the ones that are known stay where they are.
+        // Ignore the version: later versions only append fields.
         let _version = key.try_get_i16().map_err(|_| KEY)?;
         let record_type = key.try_get_i16().map_err(|_| KEY)?;
         match record_type {

@@ -2,13 +2,13 @@
 
 use crc_fast::{CrcAlgorithm, Digest};
 
-/// The checksum of bytes that are in one piece.
+/// The CRC-32C of a slice.
 #[must_use]
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
 }
 
-/// The checksum of bytes that arrive piece by piece.
+/// An incremental CRC-32C.
 #[derive(Clone, Copy)]
 pub struct Crc32c(Digest);
 
@@ -19,12 +19,12 @@ impl Default for Crc32c {
 }
 
 impl Crc32c {
-    /// Takes the next piece.
+    /// Adds bytes to the checksum.
     pub fn update(&mut self, bytes: &[u8]) {
         self.0.update(bytes);
     }
 
-    /// The checksum of all pieces so far.
+    /// The checksum of all bytes added so far.
     #[must_use]
     pub fn value(&self) -> u32 {
         u32::try_from(self.0.finalize()).expect("a CRC-32 has 32 bits")

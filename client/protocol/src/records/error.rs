@@ -1,95 +1,97 @@
-//! What can be wrong with a record batch, and how a broker answers a producer that sent it.
+//! Record batch errors, and their error codes in a produce response.
 
 use crate::{ErrorCode, Offset, records::Compression};
 
-/// Why bytes are no valid record batch.
+/// The reason why a record batch is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
-    /// Fewer bytes than a header, or than the header's length says.
-    #[error("a batch of {needed} bytes, of which there are {left}")]
+    /// The input is shorter than a header, or than the header's batch length.
+    #[error("truncated batch: {needed} bytes needed, {left} available")]
     Truncated {
-        /// Bytes that the batch takes.
+        /// The number of bytes needed.
         needed: usize,
-        /// Bytes that there are.
+        /// The number of bytes available.
         left: usize,
     },
-    /// A length that leaves no room for a header.
+    /// A batch length too small for a header.
     #[error("batch length {0} is shorter than a header")]
     Length(i32),
     /// A format other than magic 2.
     #[error("magic {0} is not supported")]
     Magic(i8),
-    /// Bytes after the end of what must be one batch.
-    #[error("{0} bytes after the batch")]
+    /// Extra bytes where exactly one batch is expected.
+    #[error("{0} trailing bytes after the batch")]
     TrailingBytes(usize),
-    /// The bytes aren't those that the checksum was computed from.
-    #[error("checksum {stored:#010x} is stored, {computed:#010x} computed")]
+    /// The CRC does not match the batch's content.
+    #[error("checksum mismatch: stored {stored:#010x}, computed {computed:#010x}")]
     Crc {
-        /// In the header.
+        /// The CRC in the header.
         stored: u32,
-        /// Of the bytes.
+        /// The CRC of the content.
         computed: u32,
     },
-    /// Offsets below zero, beyond 2^63 - 1, or that end before they start.
-    #[error("offsets start at {base_offset} and end {last_offset_delta} later")]
+    /// The offset range is negative, reversed, or overflows 2^63 - 1.
+    #[error(
+        "invalid offset range: base offset {base_offset}, last offset delta {last_offset_delta}"
+    )]
     OffsetRange {
-        /// The first.
+        /// The header's base offset.
         base_offset: Offset,
-        /// From the first to the last.
+        /// The header's last offset delta.
         last_offset_delta: i32,
     },
-    /// A number of records that the range of offsets can't hold, or from a producer, doesn't equal.
-    #[error("{record_count} records in {offsets} offsets")]
+    /// The record count exceeds the offset range or, in a produced batch, differs from it.
+    #[error("record count {record_count} does not match the range of {offsets} offsets")]
     RecordCount {
-        /// Records by the header.
+        /// The header's record count.
         record_count: i32,
-        /// Offsets from the first to the last.
+        /// The number of offsets in the batch's range.
         offsets: i64,
     },
     /// A producer's batch must start at offset 0.
-    #[error("a producer's batch starts at offset {0}")]
+    #[error("a produced batch must have base offset 0, not {0}")]
     BaseOffset(Offset),
-    /// Control batches are the brokers' own.
+    /// A producer sent a control batch, which only brokers may write.
     #[error("a producer may not write control records")]
     Control,
     /// A producer id without a sequence.
-    #[error("a producer id with sequence {0}")]
+    #[error("a batch with a producer id has the invalid sequence {0}")]
     Sequence(i32),
-    /// The time of appending is the broker's to set.
+    /// A producer set LogAppendTime, which only brokers may do.
     #[error("a producer may not set the timestamp type LogAppendTime")]
     LogAppendTime,
-    /// A codec that Kafka doesn't have.
+    /// An unknown compression codec id.
     #[error("unknown compression type {0}")]
     UnknownCompression(u8),
-    /// Bytes that the codec can't read.
+    /// The codec failed to decompress the records.
     #[error("{compression} can't be decompressed: {reason}")]
     Decompression {
         /// The codec.
         compression: Compression,
-        /// What the codec says.
+        /// The codec's error message.
         reason: String,
     },
-    /// Records that decompress to more than was allowed.
+    /// The decompressed records exceed the limit.
     #[error("records decompress to more than {limit} bytes")]
     TooLarge {
-        /// What was allowed, in bytes.
+        /// The limit, in bytes.
         limit: usize,
     },
-    /// Bytes that are no record.
+    /// A malformed record.
     #[error("malformed record: {0}")]
     Record(&'static str),
 }
 
 impl BatchError {
-    /// The answer to a producer that sent such a batch: Kafka 4's.
+    /// The error code that Kafka 4 returns to the producer of such a batch.
     ///
-    /// Kafka takes what can't be told apart from a torn message (length, magic, checksum) for
-    /// CORRUPT_MESSAGE, which clients retry, and what was sent as it was meant for INVALID_RECORD,
-    /// which they don't. Magic 0 and 1 are well known and therefore the latter; a batch cut short
-    /// is no batch at all, and a request must have one.
+    /// Errors that may be damage in transit (length, magic, CRC) map to CORRUPT_MESSAGE, which
+    /// clients retry. Errors in a batch that arrived intact map to INVALID_RECORD, which they do
+    /// not retry. That includes magic 0 and 1, which are known formats, and a truncated batch,
+    /// which counts as a request without a batch.
     ///
-    /// Two answers are better than Kafka's, which is UNKNOWN_SERVER_ERROR: those to an unknown
-    /// codec and to bytes that their codec can't read. A limit on decompressed bytes is ours.
+    /// Kafka returns UNKNOWN_SERVER_ERROR for an unknown codec and for a decompression failure;
+    /// Ottla returns specific codes. The limit on decompressed bytes is also Ottla's own.
     #[must_use]
     pub fn error_code(&self) -> ErrorCode {
         match self {

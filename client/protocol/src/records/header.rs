@@ -1,9 +1,9 @@
-//! The header of a batch: a parsed copy of its 61 bytes, and changes to them in place.
+//! The 61-byte batch header: parsing, and in-place updates.
 //!
 //! ```text
-//!  0  base offset             i64   outside the checksum: the broker's to set
+//!  0  base offset             i64   outside the CRC; set by the broker
 //!  8  batch length            i32   bytes that follow this field
-//! 12  partition leader epoch  i32   outside the checksum: the broker's to set
+//! 12  partition leader epoch  i32   outside the CRC; set by the broker
 //! 16  magic                   i8    2
 //! 17  CRC-32C                 u32   of everything that follows
 //! 21  attributes              i16
@@ -23,7 +23,7 @@ use crate::{
 
 /// The size of a header, in bytes.
 pub const HEADER_SIZE: usize = 61;
-/// The bytes up to and with the length: what a batch takes beyond its length.
+/// The size of the base offset and length fields, which the batch length does not count.
 pub const LOG_OVERHEAD: usize = 12;
 
 const BASE_OFFSET: usize = 0;
@@ -41,16 +41,16 @@ const BASE_SEQUENCE: usize = 53;
 const RECORD_COUNT: usize = 57;
 const _: () = assert!(RECORD_COUNT + size_of::<i32>() == HEADER_SIZE);
 
-/// The format of these batches.
+/// The magic byte of format v2.
 const MAGIC_2: i8 = 2;
 
-/// Who set a record's timestamp.
+/// The source of a batch's timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum TimestampType {
-    /// The producer, each record its own.
+    /// The producer sets each record's timestamp.
     #[default]
     CreateTime,
-    /// The broker, one for the whole batch: the header's max timestamp.
+    /// The broker sets one timestamp for all records: the header's max timestamp.
     LogAppendTime,
 }
 
@@ -74,7 +74,7 @@ impl Attributes {
         Compression::from_id(id).ok_or(BatchError::UnknownCompression(id))
     }
 
-    /// Who set the timestamps.
+    /// The timestamp type.
     #[must_use]
     pub fn timestamp_type(self) -> TimestampType {
         if self.has(Self::LOG_APPEND_TIME) {
@@ -90,44 +90,44 @@ impl Attributes {
         self.has(Self::TRANSACTIONAL)
     }
 
-    /// Whether the records are the brokers' own: markers that no consumer gets to see.
+    /// Whether this is a control batch, whose records are not delivered to applications.
     #[must_use]
     pub fn is_control(self) -> bool {
         self.has(Self::CONTROL)
     }
 
-    /// Whether the base timestamp is the time from which on a compaction may drop tombstones
-    /// (KIP-534).
+    /// Whether the base timestamp is a delete horizon, after which the cleaner may drop the batch's
+    /// tombstones (KIP-534).
     #[must_use]
     pub fn has_delete_horizon(self) -> bool {
         self.has(Self::DELETE_HORIZON)
     }
 
-    /// The same flags with another codec.
+    /// Sets the compression codec.
     #[must_use]
     pub fn with_compression(self, compression: Compression) -> Self {
         Self(self.0 & !Self::COMPRESSION | i16::from(compression.id()))
     }
 
-    /// The same flags with another timestamp type.
+    /// Sets the timestamp type.
     #[must_use]
     pub fn with_timestamp_type(self, timestamp_type: TimestampType) -> Self {
         self.with(Self::LOG_APPEND_TIME, timestamp_type == TimestampType::LogAppendTime)
     }
 
-    /// The same flags, with a base timestamp that is a delete horizon, or not.
+    /// Sets or clears the delete horizon flag.
     #[must_use]
     pub fn with_delete_horizon(self, delete_horizon: bool) -> Self {
         self.with(Self::DELETE_HORIZON, delete_horizon)
     }
 
-    /// The same flags, transactional or not.
+    /// Sets or clears the transactional flag.
     #[must_use]
     pub fn with_transactional(self, transactional: bool) -> Self {
         self.with(Self::TRANSACTIONAL, transactional)
     }
 
-    /// The same flags, control or not.
+    /// Sets or clears the control flag.
     #[must_use]
     pub fn with_control(self, control: bool) -> Self {
         self.with(Self::CONTROL, control)
@@ -142,10 +142,10 @@ impl Attributes {
     }
 }
 
-/// A copy of a batch's header.
+/// A parsed batch header.
 ///
-/// One that [`BatchHeader::parse`] returned has offsets from 0 to 2^63 - 1 in ascending order and
-/// no more records than offsets; the checksum is [`crate::records::validate`]'s business.
+/// [`BatchHeader::parse`] guarantees an ascending offset range within 0 to 2^63 - 1, and no more
+/// records than offsets. [`crate::records::validate`] also verifies the CRC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
     /// The first record's offset.
@@ -156,26 +156,26 @@ pub struct BatchHeader {
     pub partition_leader_epoch: LeaderEpoch,
     /// The checksum of everything from the attributes on.
     pub crc: u32,
-    /// The flags.
+    /// The codec, timestamp type and flags.
     pub attributes: Attributes,
-    /// From the first offset to the last, compacted away or not.
+    /// The last offset minus the base offset. Compaction does not change it.
     pub last_offset_delta: i32,
-    /// What the records' timestamps count from.
+    /// The base of the records' timestamp deltas.
     pub base_timestamp: Timestamp,
-    /// The latest of the records' timestamps, or the time of appending.
+    /// The largest record timestamp, or the append time under LogAppendTime.
     pub max_timestamp: Timestamp,
-    /// The idempotent producer, or -1.
+    /// The producer id, or -1.
     pub producer_id: ProducerId,
-    /// Its epoch, or -1.
+    /// The producer epoch, or -1.
     pub producer_epoch: ProducerEpoch,
     /// The first record's sequence, or -1.
     pub base_sequence: Sequence,
-    /// How many records there are. Zero in a batch of which compaction left only the header.
+    /// The number of records; zero in a batch that compaction has emptied.
     pub record_count: i32,
 }
 
 impl BatchHeader {
-    /// Reads the header that bytes start with. The records may be missing.
+    /// Parses the header at the start of `bytes`. The records need not be present.
     ///
     /// # Errors
     /// [`BatchError::Truncated`], [`BatchError::Length`], [`BatchError::Magic`],
@@ -186,7 +186,7 @@ impl BatchHeader {
         Ok(header)
     }
 
-    /// Reads the header and checks no more than that it is one: length and magic.
+    /// Parses the header, and checks only the length and the magic.
     pub(super) fn parse_frame(bytes: &[u8]) -> Result<Self, BatchError> {
         if bytes.len() < HEADER_SIZE {
             return Err(BatchError::Truncated { needed: HEADER_SIZE, left: bytes.len() });
@@ -208,7 +208,7 @@ impl BatchHeader {
             base_sequence: Sequence(i32::from_be_bytes(field(bytes, BASE_SEQUENCE))),
             record_count: i32::from_be_bytes(field(bytes, RECORD_COUNT)),
         };
-        // The magic comes first: the older formats have shorter headers.
+        // Check the magic first: the older formats have shorter headers.
         let magic = i8::from_be_bytes(field(bytes, MAGIC));
         if magic != MAGIC_2 {
             return Err(BatchError::Magic(magic));
@@ -219,7 +219,8 @@ impl BatchHeader {
         Ok(header)
     }
 
-    /// Whether offsets and counts can be true. Afterwards no method here overflows.
+    /// Validates the offset range and the record count, after which no method of the header
+    /// overflows.
     pub(super) fn check_range(&self) -> Result<(), BatchError> {
         let Self { base_offset, last_offset_delta, record_count, .. } = *self;
         let next_offset = base_offset.0.checked_add(i64::from(last_offset_delta) + 1);
@@ -256,13 +257,13 @@ impl BatchHeader {
         LOG_OVERHEAD + usize::try_from(self.batch_length).expect("a parsed length is positive")
     }
 
-    /// The last record's offset, compacted away or not.
+    /// The batch's last offset, even if compaction removed that record.
     #[must_use]
     pub fn last_offset(&self) -> Offset {
         self.base_offset.plus(i64::from(self.last_offset_delta))
     }
 
-    /// The offset after the last.
+    /// The last offset plus one.
     #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.last_offset().plus(1)
@@ -274,7 +275,7 @@ impl BatchHeader {
         self.producer_id != ProducerId::default()
     }
 
-    /// The last record's sequence, or -1 where there is none.
+    /// The last record's sequence, or -1 if the batch has none.
     #[must_use]
     pub fn last_sequence(&self) -> Sequence {
         if self.base_sequence == Sequence::default() {
@@ -283,8 +284,8 @@ impl BatchHeader {
         self.base_sequence.plus(self.last_offset_delta)
     }
 
-    /// From when on a compaction may drop the tombstones of this batch; `None` before one has seen
-    /// them (KIP-534).
+    /// The time after which the cleaner may drop this batch's tombstones; `None` until the cleaner
+    /// has set it (KIP-534).
     #[must_use]
     pub fn delete_horizon(&self) -> Option<Timestamp> {
         self.attributes.has_delete_horizon().then_some(self.base_timestamp)
@@ -294,7 +295,7 @@ impl BatchHeader {
     #[must_use]
     pub fn timestamp(&self, delta: i64) -> Timestamp {
         match self.attributes.timestamp_type() {
-            // A hostile delta may wrap, as it does in Kafka; nothing rests on the value.
+            // A malicious delta may wrap, as in Kafka. No invariant depends on the value.
             TimestampType::CreateTime => Timestamp(self.base_timestamp.0.wrapping_add(delta)),
             TimestampType::LogAppendTime => self.max_timestamp,
         }
@@ -302,7 +303,7 @@ impl BatchHeader {
 }
 
 fn field<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
-    bytes[at..at + N].try_into().expect("the header is there as a whole")
+    bytes[at..at + N].try_into().expect("the caller checked the header's length")
 }
 
 fn set<const N: usize>(batch: &mut [u8], at: usize, value: [u8; N]) {
@@ -319,14 +320,14 @@ pub fn set_partition_leader_epoch(batch: &mut [u8], leader_epoch: LeaderEpoch) {
     set(batch, PARTITION_LEADER_EPOCH, leader_epoch.0.to_be_bytes());
 }
 
-/// Makes the time of appending the timestamp of all records of a batch, in place, and computes the
-/// checksum anew. The bytes must be one whole batch.
+/// Sets LogAppendTime and the append time in place, and recomputes the CRC. `batch` must be one
+/// whole batch.
 pub fn set_log_append_time(batch: &mut [u8], now: Timestamp) {
     set_max_timestamp(batch, TimestampType::LogAppendTime, now);
 }
 
-/// Changes timestamp type and max timestamp of a batch in place, and where that changes anything,
-/// computes the checksum anew. The bytes must be one whole batch.
+/// Sets the timestamp type and the max timestamp in place, and recomputes the CRC if either
+/// changed. `batch` must be one whole batch.
 pub fn set_max_timestamp(batch: &mut [u8], timestamp_type: TimestampType, max: Timestamp) {
     let attributes = Attributes(i16::from_be_bytes(field(batch, ATTRIBUTES)));
     let changed = attributes.with_timestamp_type(timestamp_type);
@@ -343,7 +344,7 @@ pub(super) fn computed_crc(batch: &[u8]) -> u32 {
     crc32c(&batch[ATTRIBUTES..])
 }
 
-/// Stores the checksum of a whole batch.
+/// Recomputes and stores the CRC of a whole batch.
 pub(super) fn update_crc(batch: &mut [u8]) {
     set(batch, CRC, computed_crc(batch).to_be_bytes());
 }

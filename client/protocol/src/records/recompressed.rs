@@ -1,13 +1,12 @@
-//! A batch as another codec stores it. Its records' bytes stay as they are: only what is around them
-//! changes.
+//! In-memory recompression of a batch. The encoded records are unchanged.
 
 use crate::records::{Batch, BatchHeader, Compression, compress, rewrite::assemble};
 
 impl Batch {
-    /// This batch, compressed with that codec. `None` is the codec's default level.
+    /// This batch, compressed with `compression`. A level of `None` is the codec's default.
     ///
     /// # Panics
-    /// If the batch gets beyond 2 GiB: no limit of a decompressed batch is as high.
+    /// If the batch exceeds 2 GiB, which the decompression limits prevent.
     #[must_use]
     pub fn recompressed(&self, compression: Compression, level: Option<i32>) -> Vec<u8> {
         let header = self.header();

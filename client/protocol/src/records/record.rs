@@ -1,4 +1,4 @@
-//! One record, borrowed from its batch or owned, and the iterator over those of a batch.
+//! Owned and borrowed records, and the iterator over a batch's records.
 //!
 //! ```text
 //! record  length varint, attributes i8, timestamp delta varlong, offset delta varint,
@@ -19,8 +19,9 @@ use crate::{
     },
 };
 
-pub(super) const NEGATIVE_LENGTH: BatchError = BatchError::Record("its length is negative");
-pub(super) const UNUSED_BYTES: BatchError = BatchError::Record("it is longer than its fields");
+pub(super) const NEGATIVE_LENGTH: BatchError = BatchError::Record("the record length is negative");
+pub(super) const UNUSED_BYTES: BatchError =
+    BatchError::Record("the record is longer than its fields");
 pub(super) const NULL_HEADER_KEY: BatchError = BatchError::Record("a header has no key");
 pub(super) const NEGATIVE_HEADER_COUNT: BatchError =
     BatchError::Record("the number of headers is negative");
@@ -28,18 +29,18 @@ pub(super) const NEGATIVE_HEADER_COUNT: BatchError =
 /// A header of a record: its key and its value, which may be null.
 pub type RecordHeader = (String, Option<Bytes>);
 
-/// A record as a client has it: with an offset and a timestamp of its own.
+/// An owned record, with an absolute offset and timestamp.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Its place in the partition.
+    /// The record's offset in its partition.
     pub offset: Offset,
-    /// When it was created, or appended: as the batch's timestamp type has it.
+    /// The create time or the log append time, depending on the batch's timestamp type.
     pub timestamp: Timestamp,
-    /// What partitioning and compaction go by.
+    /// The key, used for partitioning and compaction.
     pub key: Option<Bytes>,
-    /// The content. Null in a compacted topic deletes what had the same key.
+    /// The value. In a compacted topic, `None` is a tombstone for the key.
     pub value: Option<Bytes>,
-    /// In the order in which they were written; a key may occur twice.
+    /// The headers, in order. Keys may repeat.
     pub headers: Vec<RecordHeader>,
 }
 
@@ -60,14 +61,14 @@ impl Record {
     }
 }
 
-/// A record as it stands in its batch.
+/// A record that borrows from its batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordRef<'a> {
-    /// Flags, of which Kafka has none so far.
+    /// Unused by Kafka so far.
     pub attributes: u8,
-    /// From the batch's base timestamp, in milliseconds.
+    /// Milliseconds relative to the batch's base timestamp.
     pub timestamp_delta: i64,
-    /// From the batch's base offset.
+    /// Relative to the batch's base offset.
     pub offset_delta: i32,
     /// The key, if any.
     pub key: Option<&'a [u8]>,
@@ -77,13 +78,13 @@ pub struct RecordRef<'a> {
 }
 
 impl<'a> RecordRef<'a> {
-    /// The headers in their order.
+    /// The record's headers, in order.
     #[must_use]
     pub fn headers(&self) -> HeaderRefs<'a> {
         self.headers
     }
 
-    /// Appends the record's bytes, with another timestamp delta.
+    /// Encodes the record with a new timestamp delta.
     pub(super) fn put(&self, timestamp_delta: i64, out: &mut Vec<u8>) {
         let size = 1
             + varlong_size(timestamp_delta)
@@ -102,7 +103,7 @@ impl<'a> RecordRef<'a> {
         out.extend_from_slice(self.headers.bytes);
     }
 
-    /// Takes a record off the front.
+    /// Parses one record and advances `from`.
     #[inline]
     fn take(from: &mut &'a [u8]) -> Result<Self, BatchError> {
         Self::parse(take_block(from)?.ok_or(NEGATIVE_LENGTH)?)
@@ -126,15 +127,15 @@ impl<'a> RecordRef<'a> {
     }
 }
 
-/// Takes a length and as many bytes off the front; `None` for a null, which in Kafka is any
-/// negative length.
+/// Parses a length-prefixed byte string and advances `from`. As in Kafka, any negative length is
+/// null.
 #[inline]
 fn take_block<'a>(from: &mut &'a [u8]) -> Result<Option<&'a [u8]>, BatchError> {
     let Ok(length) = usize::try_from(take_varint(from)?) else { return Ok(None) };
     take_bytes(from, length).map(Some)
 }
 
-/// The headers of a record: keys, which ought to be UTF-8 but are anybody's, and values.
+/// An iterator over a record's headers. Keys should be UTF-8, but are not validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeaderRefs<'a> {
     left: i32,
@@ -142,7 +143,7 @@ pub struct HeaderRefs<'a> {
 }
 
 impl<'a> HeaderRefs<'a> {
-    /// Takes headers off the front, having read each of them once.
+    /// Validates the headers and advances `from`.
     #[inline]
     fn take(from: &mut &'a [u8]) -> Result<Self, BatchError> {
         let count = take_varint(from)?;
@@ -150,7 +151,7 @@ impl<'a> HeaderRefs<'a> {
             return Err(NEGATIVE_HEADER_COUNT);
         }
         let start = *from;
-        // A header takes at least two bytes, so that a hostile count ends with the bytes.
+        // A header takes at least two bytes, so the input bounds this loop even for a huge count.
         for _ in 0..count {
             take_header(from)?;
         }
@@ -168,7 +169,7 @@ impl<'a> Iterator for HeaderRefs<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         self.left = self.left.checked_sub(1).filter(|left| *left >= 0)?;
-        Some(take_header(&mut self.bytes).expect("read once before"))
+        Some(take_header(&mut self.bytes).expect("the headers were validated by `take`"))
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
@@ -177,10 +178,10 @@ impl<'a> Iterator for HeaderRefs<'a> {
     }
 }
 
-/// Iterates over the records of one batch, given their bytes: without the header, decompressed.
+/// Iterates over the decompressed records of one batch, without its header.
 ///
-/// Yields as many as the header says, or one error and then nothing more; bytes that are left over
-/// after the last one are an error too. Allocates nothing.
+/// Yields `record_count` records, or stops after the first error. Bytes after the last record are
+/// an error too. Does not allocate.
 #[derive(Clone, Debug)]
 pub struct Records<'a> {
     rest: &'a [u8],
@@ -188,13 +189,13 @@ pub struct Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    /// Starts at the first byte.
+    /// Creates an iterator over `record_count` records.
     #[must_use]
     pub fn new(records: &'a [u8], record_count: i32) -> Self {
         Self { rest: records, left: record_count.max(0) }
     }
 
-    /// The bytes that weren't iterated over yet.
+    /// The bytes not yet consumed.
     #[must_use]
     pub fn rest(&self) -> &'a [u8] {
         self.rest
@@ -215,7 +216,7 @@ impl<'a> Iterator for Records<'a> {
             if self.rest.is_empty() {
                 return None;
             }
-            return self.fail(BatchError::Record("there are more bytes than records"));
+            return self.fail(BatchError::Record("trailing bytes after the last record"));
         }
         self.left -= 1;
         match RecordRef::take(&mut self.rest) {

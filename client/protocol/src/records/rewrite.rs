@@ -13,7 +13,7 @@ use crate::{
     },
 };
 
-/// The most that can follow the header of a batch.
+/// The maximum size of a batch's records.
 const RECORDS_BYTES_MAX: usize = i32::MAX as usize - HEADER_SIZE;
 
 /// The batch with its records compressed by another codec. `None` is the codec's default level.
@@ -34,7 +34,7 @@ pub fn recompress(
     Ok(assemble(&BatchHeader { attributes, ..*header }, &encoder.finish()?))
 }
 
-/// The records of one batch that compaction retains, at one bit a record.
+/// The records of one batch that compaction retains, as a bit set.
 #[derive(Clone, Debug, Default)]
 pub struct Retained {
     bits: Vec<u64>,
@@ -45,7 +45,7 @@ pub struct Retained {
 }
 
 impl Retained {
-    /// Notes the decision on the batch's next record.
+    /// Records the decision for the batch's next record.
     pub fn push(&mut self, record: &RecordInfo, is_retained: bool) {
         self.bits.resize(self.seen / 64 + 1, 0);
         if is_retained {
@@ -69,8 +69,9 @@ impl Retained {
         self.count == self.seen
     }
 
-    /// The batch with only the retained records; offsets, producer and codec stay. Without any,
-    /// the header alone is left. A delete horizon becomes the base timestamp (KIP-534).
+    /// The batch with only the retained records; offsets, producer fields and codec are preserved.
+    /// With no records, only the header remains. A delete horizon is stored as the base timestamp
+    /// (KIP-534).
     ///
     /// # Errors
     /// The batch is not the one whose records were pushed, or the result exceeds 2 GiB.
@@ -132,7 +133,7 @@ impl Retained {
     }
 }
 
-/// A batch of a header and records as stored, with its length and checksum computed.
+/// Joins a header and its encoded records into a batch, and computes the length and the CRC.
 pub(super) fn assemble(header: &BatchHeader, records: &[u8]) -> Vec<u8> {
     let mut batch = Vec::with_capacity(HEADER_SIZE + records.len());
     let batch_length = length(HEADER_SIZE - LOG_OVERHEAD + records.len());

@@ -15,34 +15,34 @@ use crate::{
     },
 };
 
-/// The most that the records of a produced batch may decompress to: 2 GiB, which is also the most
-/// that a batch can hold uncompressed.
+/// The decompressed size limit for a produced batch: 2 GiB, the same as for an uncompressed batch.
 pub const DECOMPRESSED_BYTES_MAX: usize = i32::MAX as usize;
 
 /// The error for a record beyond [`RecordStream::with_record_bytes_max`].
-pub const RECORD_TOO_LARGE: BatchError = BatchError::Record("it exceeds the maximum record size");
+pub const RECORD_TOO_LARGE: BatchError =
+    BatchError::Record("the record exceeds the maximum record size");
 
-/// The most bytes that a varlong takes.
+/// The maximum encoded size of a varlong.
 const VARLONG_BYTES_MAX: usize = 10;
 
 /// A record without its key, value and headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RecordInfo {
-    /// Its offset, which lies in the batch's range and after the previous record's.
+    /// The record's offset, which is within the batch's range and above the previous record's.
     pub offset: Offset,
-    /// Its timestamp, by the batch's timestamp type.
+    /// The record's timestamp, according to the batch's timestamp type.
     pub timestamp: Timestamp,
-    /// Whether its key is not null.
+    /// Whether the key is not null.
     pub has_key: bool,
-    /// Whether its value is not null.
+    /// Whether the value is not null.
     pub has_value: bool,
 }
 
 /// Iterates over the records of one batch.
 ///
-/// Yields as many as the header says, or one error and then nothing more. Bytes after the last
-/// record are an error too, so a batch is valid only once the iterator has ended.
+/// Yields as many records as the header counts, or stops after the first error. Bytes after the
+/// last record are an error too, so a batch is valid only once the iterator has ended.
 pub struct RecordStream<'a> {
     header: BatchHeader,
     decoder: Decoder<'a>,
@@ -54,7 +54,7 @@ pub struct RecordStream<'a> {
     key: Option<Vec<u8>>,
 }
 
-/// The fields of a record that a [`RecordInfo`] is made from.
+/// The raw fields from which a [`RecordInfo`] is built.
 struct Parsed {
     timestamp_delta: i64,
     offset_delta: i32,
@@ -125,7 +125,7 @@ impl<'a> RecordStream<'a> {
         };
         let Parsed { timestamp_delta, offset_delta, has_key, has_value } = parsed;
         if offset_delta <= self.last_offset_delta || offset_delta > self.header.last_offset_delta {
-            return Err(BatchError::Record("offsets don't count up from the base offset"));
+            return Err(BatchError::Record("record offsets do not ascend from the base offset"));
         }
         self.last_offset_delta = offset_delta;
         let offset = self.header.base_offset.plus(offset_delta.into());
@@ -193,7 +193,7 @@ impl Iterator for RecordStream<'_> {
             // Reading to the end also verifies the codec's trailer.
             return match self.decoder.peek() {
                 Ok([]) => None,
-                Ok(_) => Some(Err(BatchError::Record("there are more bytes than records"))),
+                Ok(_) => Some(Err(BatchError::Record("trailing bytes after the last record"))),
                 Err(error) => Some(Err(error)),
             };
         }
@@ -219,7 +219,7 @@ pub(super) fn open<'a>(
 ) -> Result<Decoder<'a>, BatchError> {
     let records = batch.get(HEADER_SIZE..).ok_or(TRUNCATED)?;
     let compression = header.attributes.compression()?;
-    // Compaction may leave nothing but the header, whatever codec it names.
+    // A batch that compaction emptied has no payload, even if it names a codec.
     if header.record_count == 0 && compression != Compression::None {
         return Ok(Decoder::Plain(&[]));
     }
@@ -287,7 +287,7 @@ impl<'d, 'a> Body<'d, 'a> {
         Ok(bytes)
     }
 
-    /// Reads a length and as many bytes, into `kept` if given. Returns false for a null.
+    /// Reads a length-prefixed byte string, into `kept` if given. Returns false for a null.
     fn block(&mut self, mut kept: Option<&mut Vec<u8>>) -> Result<bool, BatchError> {
         let Ok(length) = usize::try_from(self.varint()?) else { return Ok(false) };
         self.copy(length, |piece| {

@@ -1,4 +1,4 @@
-//! Round trips through every codec, the independent encoder and decoder, and hostile bytes.
+//! Record batch round trips through every codec, and helpers for the test modules below.
 
 use bytes::{Bytes, BytesMut};
 use proptest::{collection::vec, option, prelude::*};
@@ -12,10 +12,10 @@ mod hostile;
 mod oracle;
 mod streaming;
 
-/// Enough for every batch that these tests make.
+/// A decompression limit that fits every batch in these tests.
 const LIMIT: usize = 1 << 20;
 
-/// What a test appends.
+/// A record to append in a test.
 #[derive(Clone, Debug)]
 struct Input {
     timestamp: i64,
@@ -33,7 +33,7 @@ impl Input {
         self.headers.iter().map(|(k, v)| (k.clone(), v.clone().map(Bytes::from))).collect()
     }
 
-    /// The record that it must come back as.
+    /// The record that this input must decode to.
     fn at(&self, offset: i64, timestamp: i64) -> Record {
         Record {
             offset: Offset(offset),
@@ -61,7 +61,7 @@ fn build(inputs: &[Input], options: &BatchOptions) -> Bytes {
 }
 
 #[test]
-fn memory_taken_ahead_changes_nothing_of_a_batch() {
+fn with_capacity_builds_the_same_batch() {
     for options in
         Compression::ALL.map(|compression| BatchOptions { compression, ..Default::default() })
     {
@@ -97,7 +97,7 @@ fn compression() -> impl Strategy<Value = Compression> {
 
 proptest! {
     #[test]
-    fn records_come_back_as_they_were_appended(
+    fn records_round_trip(
         inputs in inputs(), compression in compression(), base_offset in 0_i64..1 << 60,
     ) {
         let options = BatchOptions {
@@ -121,7 +121,7 @@ proptest! {
         prop_assert!(header.attributes.is_transactional() && !header.attributes.is_control());
         let max = inputs.iter().map(|input| input.timestamp).max().unwrap();
         prop_assert_eq!(header.max_timestamp, Timestamp(max));
-        // After the greatest sequence comes 0.
+        // The sequence wraps from `i32::MAX` to 0.
         let last_sequence = if count == 1 { i64::from(i32::MAX) } else { count - 2 };
         prop_assert_eq!(i64::from(header.last_sequence().0), last_sequence);
 
@@ -154,7 +154,7 @@ proptest! {
     }
 
     #[test]
-    fn the_time_of_appending_becomes_that_of_all_records(
+    fn log_append_time_applies_to_all_records(
         inputs in inputs(), compression in compression(), now in 0_i64..1 << 50,
     ) {
         let batch = build(&inputs, &BatchOptions { compression, ..BatchOptions::default() });
@@ -169,7 +169,7 @@ proptest! {
     }
 
     #[test]
-    fn a_batch_may_be_cut_short_only_at_the_end(
+    fn iteration_stops_at_a_truncated_last_batch(
         counts in vec(1_usize..4, 1..5), cut in 0_usize..200,
     ) {
         let mut stream = BytesMut::new();
@@ -188,7 +188,7 @@ proptest! {
     }
 
     #[test]
-    fn a_checksum_is_the_same_in_one_piece_or_in_many(
+    fn incremental_crc_matches_one_shot(
         pieces in vec(vec(any::<u8>(), 0..300), 0..10),
     ) {
         let mut crc = Crc32c::default();
@@ -200,12 +200,12 @@ proptest! {
 }
 
 #[test]
-fn the_checksum_is_castagnolis() {
+fn crc_is_castagnoli() {
     assert_eq!(crc32c(b"123456789"), 0xe306_9283);
 }
 
 #[test]
-fn snappy_is_read_plain_and_in_frames() {
+fn snappy_decodes_raw_and_framed() {
     let records = b"the quick brown fox jumps over the lazy dog".repeat(3000);
     let plain = snap::raw::Encoder::new().compress_vec(&records).unwrap();
     let framed = compress(Compression::Snappy, None, &records);
@@ -216,7 +216,7 @@ fn snappy_is_read_plain_and_in_frames() {
 }
 
 #[test]
-fn every_level_of_a_codec_is_read_back() {
+fn every_compression_level_round_trips() {
     let records = b"the quick brown fox jumps over the lazy dog".repeat(300);
     for (compression, levels) in [(Compression::Gzip, -1..=9), (Compression::Zstd, -7..=22)] {
         for level in levels {
@@ -227,7 +227,7 @@ fn every_level_of_a_codec_is_read_back() {
 }
 
 #[test]
-fn a_codec_has_one_id_and_one_name() {
+fn codec_id_and_name_round_trip() {
     for compression in Compression::ALL {
         assert_eq!(Compression::from_id(compression.id()), Some(compression));
         assert_eq!(Compression::from_name(compression.name()), Some(compression));
@@ -237,7 +237,7 @@ fn a_codec_has_one_id_and_one_name() {
 }
 
 #[test]
-fn a_batch_that_compaction_emptied_has_no_records() {
+fn emptied_batch_decodes_to_no_records() {
     let batch = build(
         &[Input::of_value(b"x")],
         &BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() },
@@ -253,7 +253,7 @@ fn a_batch_that_compaction_emptied_has_no_records() {
 }
 
 #[test]
-fn a_control_record_comes_back_from_its_batch() {
+fn control_record_round_trips() {
     let voter = Voter { voter_id: BrokerId(1), voter_directory_id: Uuid([7; 16]) };
     let change = LeaderChange {
         leader_id: BrokerId(1),
@@ -276,7 +276,7 @@ fn a_control_record_comes_back_from_its_batch() {
 }
 
 #[test]
-fn a_commit_marker_has_kafkas_bytes() {
+fn commit_marker_matches_kafka() {
     let marker = EndTransactionMarker { committed: true, coordinator_epoch: 0x0102_0304 };
     let batch = ControlRecord::EndTransaction(marker)
         .to_batch(Timestamp(5), BatchOptions { transactional: true, ..BatchOptions::default() });

@@ -1,16 +1,16 @@
-//! Is this a batch? From the cheapest check to the dearest: frame, checksum, ranges, records.
+//! Batch validation: framing, CRC, offset range and records.
 
 use crate::{
     Offset, Sequence, Timestamp,
     records::{BatchError, BatchHeader, Records, TimestampType, header::computed_crc},
 };
 
-/// Checks that bytes are exactly one batch: its length, magic, checksum, offsets and counts.
-/// The records stay unread, compressed or not.
+/// Validates that the bytes are exactly one batch: its length, magic, CRC, offset range and record
+/// count. The records are not decoded.
 ///
 /// # Errors
-/// The first check that fails. The checksum comes before the ranges, so that a torn batch is
-/// called torn and not wrong.
+/// The first check that fails. The CRC is checked before the ranges, so that a torn batch is
+/// reported as corrupt and not as invalid.
 pub fn validate(batch: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse_frame(batch)?;
     let size = header.size_in_bytes();
@@ -28,12 +28,11 @@ pub fn validate(batch: &[u8]) -> Result<BatchHeader, BatchError> {
     Ok(header)
 }
 
-/// Checks that bytes are exactly one batch, and one that a producer may send: it starts at offset
-/// 0, has a record for every offset, is no control batch, names a codec that Kafka has, and with a
-/// producer id, a sequence.
+/// Like [`validate`], with the rules for a produced batch: base offset 0, one record per offset,
+/// not a control batch, no LogAppendTime, a known codec, and a sequence if it has a producer id.
 ///
 /// # Errors
-/// The first check that fails; [`BatchError::error_code`] is the answer.
+/// The first check that fails. [`BatchError::error_code`] gives the code for the response.
 pub fn validate_produced(batch: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = validate(batch)?;
     let BatchHeader { record_count, base_offset, base_sequence, attributes, .. } = header;
@@ -57,21 +56,21 @@ pub fn validate_produced(batch: &[u8]) -> Result<BatchHeader, BatchError> {
     Ok(header)
 }
 
-/// What a walk over the records of a batch finds out.
+/// The result of [`check_records`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordsSummary {
-    /// The latest timestamp; -1 where no record has one.
+    /// The largest timestamp; -1 if no record has one.
     pub max_timestamp: Timestamp,
-    /// The earliest timestamp, of records that have one; -1 where none has.
+    /// The smallest timestamp among the records that have one; otherwise -1.
     pub min_timestamp: Timestamp,
-    /// The offset delta of the first record without a key: a compacted topic refuses it.
+    /// The offset delta of the first record without a key, which a compacted topic rejects.
     pub first_without_key: Option<i32>,
 }
 
-/// Walks over the records of a produced batch: they fill the bytes exactly, there are as many as
-/// the header says, and their offsets count up from 0. Allocates nothing.
+/// Validates the records of a produced batch: they fill the payload exactly, match the header's
+/// count, and have consecutive offset deltas from 0. Does not allocate.
 ///
-/// The bytes are the records without the header, decompressed.
+/// `records` is the decompressed payload, without the header.
 ///
 /// # Errors
 /// [`BatchError::Record`].
@@ -82,7 +81,7 @@ pub fn check_records(header: &BatchHeader, records: &[u8]) -> Result<RecordsSumm
     for (expected, record) in (0..).zip(Records::new(records, header.record_count)) {
         let record = record?;
         if record.offset_delta != expected {
-            return Err(BatchError::Record("offsets don't count up from the base offset"));
+            return Err(BatchError::Record("record offsets do not ascend from the base offset"));
         }
         if record.key.is_none() {
             summary.first_without_key.get_or_insert(record.offset_delta);

@@ -1,15 +1,14 @@
-//! The variable-length integers inside records: seven bits a byte, lowest first, signed numbers
-//! folded so that small ones of either sign are short ("zigzag").
+//! The zigzag varints inside records: seven bits per byte, least significant first.
 
 use crate::records::BatchError;
 
-pub(super) const TRUNCATED: BatchError = BatchError::Record("it ends too early");
+pub(super) const TRUNCATED: BatchError = BatchError::Record("the record is truncated");
 const TOO_LONG: BatchError = BatchError::Record("a varint is too long");
 
-/// Takes a number of 32 bits off the front.
+/// Decodes a 32-bit varint and advances `from`.
 #[inline]
 pub(super) fn take_varint(from: &mut &[u8]) -> Result<i32, BatchError> {
-    // Most numbers in records are small: one byte, or two.
+    // Fast path: most varints in records take one or two bytes.
     match **from {
         [byte @ ..0x80, ref rest @ ..] => {
             *from = rest;
@@ -27,7 +26,7 @@ fn take_long_varint(from: &mut &[u8]) -> Result<i32, BatchError> {
     let mut folded = 0_u32;
     for shift in (0..35).step_by(7) {
         let byte = take_byte(from)?;
-        // Kafka drops the bits of a fifth byte that don't fit; so do we.
+        // As in Kafka, the excess bits of a fifth byte are dropped.
         folded |= u32::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
             return Ok(unfold(folded));
@@ -40,7 +39,7 @@ fn unfold(folded: u32) -> i32 {
     (folded >> 1).cast_signed() ^ -(folded & 1).cast_signed()
 }
 
-/// Takes a number of 64 bits off the front.
+/// Decodes a 64-bit varint and advances `from`.
 #[inline]
 pub(super) fn take_varlong(from: &mut &[u8]) -> Result<i64, BatchError> {
     if let [byte @ ..0x80, ref rest @ ..] = **from {
@@ -62,7 +61,7 @@ fn take_long_varlong(from: &mut &[u8]) -> Result<i64, BatchError> {
     Err(TOO_LONG)
 }
 
-/// Takes one byte off the front.
+/// Reads one byte and advances `from`.
 #[inline]
 pub(super) fn take_byte(from: &mut &[u8]) -> Result<u8, BatchError> {
     let (byte, rest) = from.split_first().ok_or(TRUNCATED)?;
@@ -70,7 +69,7 @@ pub(super) fn take_byte(from: &mut &[u8]) -> Result<u8, BatchError> {
     Ok(*byte)
 }
 
-/// Takes some bytes off the front.
+/// Reads `length` bytes and advances `from`.
 #[inline]
 pub(super) fn take_bytes<'a>(from: &mut &'a [u8], length: usize) -> Result<&'a [u8], BatchError> {
     let (bytes, rest) = from.split_at_checked(length).ok_or(TRUNCATED)?;
@@ -78,12 +77,12 @@ pub(super) fn take_bytes<'a>(from: &mut &'a [u8], length: usize) -> Result<&'a [
     Ok(bytes)
 }
 
-/// Appends a number of 32 bits; it's the same as one of 64.
+/// Appends a 32-bit varint. Its encoding equals that of the same 64-bit value.
 pub(super) fn put_varint(out: &mut Vec<u8>, value: i32) {
     put_varlong(out, i64::from(value));
 }
 
-/// Appends a number of 64 bits.
+/// Appends a 64-bit varint.
 pub(super) fn put_varlong(out: &mut Vec<u8>, value: i64) {
     let mut folded = fold(value);
     while folded > 0x7f {
@@ -93,7 +92,7 @@ pub(super) fn put_varlong(out: &mut Vec<u8>, value: i64) {
     out.push(folded.to_le_bytes()[0]);
 }
 
-/// How many bytes [`put_varlong`] appends.
+/// The number of bytes that [`put_varlong`] appends.
 pub(super) fn varlong_size(value: i64) -> usize {
     let bits = u64::BITS - fold(value).leading_zeros();
     (bits.max(1)).div_ceil(7) as usize

@@ -1,9 +1,9 @@
-//! No bytes can panic the decoder, or make it allocate more than a small multiple of their length.
+//! No input makes the decoder panic, or allocate more than a small multiple of the input's length.
 //!
-//! The test binary's allocator counts what each thread holds, so that the peak of one call can be
-//! told while other tests run.
+//! The test binary's allocator counts per thread, so that the peak of one call can be measured
+//! while other tests run.
 
-#![allow(unsafe_code)] // An allocator can only be written with it.
+#![allow(unsafe_code)] // `GlobalAlloc` is an unsafe trait.
 
 use std::{
     alloc::{GlobalAlloc, Layout, System},
@@ -27,7 +27,7 @@ use crate::{
     api::describe_configs::DescribeConfigsRequest,
 };
 
-/// What decoding may allocate whatever the length: the frame's own reference count and the like.
+/// The fixed allocation allowance, for overhead such as the frame's reference count.
 const DECODED_BYTES_BASE: usize = 256;
 
 struct Counting;
@@ -40,25 +40,25 @@ thread_local! {
     static PEAK: Cell<isize> = const { Cell::new(0) };
 }
 
-// SAFETY: passes every call on to the system's allocator unchanged. The thread-locals need no
-// memory and have no destructor. `realloc` is the provided one, which holds both blocks at once.
+// SAFETY: every call is forwarded unchanged to the system allocator. The thread-locals do not
+// allocate and have no destructor. `realloc` is the default one, which holds both blocks at once.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let held = HELD.get() + layout.size().cast_signed();
         HELD.set(held);
         PEAK.set(PEAK.get().max(held));
-        // SAFETY: the caller's promises are the system allocator's conditions.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc::alloc`.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         HELD.set(HELD.get() - layout.size().cast_signed());
-        // SAFETY: as above; every block came from the system's allocator.
+        // SAFETY: every block was allocated by the system allocator with this layout.
         unsafe { System.dealloc(pointer, layout) }
     }
 }
 
-/// The most bytes that this thread allocated during a call, beyond what it held before.
+/// Runs `call`, and returns its result and this thread's peak additional allocation.
 fn peak_of<R>(call: impl FnOnce() -> R) -> (R, usize) {
     let before = HELD.get();
     PEAK.set(before);
@@ -66,7 +66,7 @@ fn peak_of<R>(call: impl FnOnce() -> R) -> (R, usize) {
     (result, usize::try_from(PEAK.get() - before).unwrap())
 }
 
-/// Decodes, and checks the peak.
+/// Decodes a message, and asserts that the peak allocation is within the bound.
 fn decode<M: Message>(bytes: &[u8], version: i16) -> Result<M, DecodeError> {
     let frame = Bytes::copy_from_slice(bytes);
     let (result, peak) = peak_of(|| M::read(&mut Reader::new(frame), version));
@@ -86,7 +86,7 @@ fn encoded<M: Message + Generate>(mut choices: Choices, version: i16) -> Vec<u8>
     bytes
 }
 
-/// Lengths that no frame can hold: 2^31 - 1 and -2 as an int32, as an int16, and as varints.
+/// Invalid lengths: maximal, negative and overlong values as an int32, an int16 or a varint.
 const HOSTILE: &[&[u8]] = &[
     &[0x7f, 0xff, 0xff, 0xff],
     &[0xff, 0xff, 0xff, 0xfe],
@@ -97,10 +97,10 @@ const HOSTILE: &[&[u8]] = &[
 ];
 
 #[test]
-fn the_worst_case_is_empty_strings_within_arrays_that_lie() {
+fn worst_case_is_empty_strings_in_overstated_arrays() {
     let mut worst = 0;
     for count in 1_u16..1500 {
-        // One resource of many, with so many keys.
+        // The request declares many resources, and has only one, with `count` empty keys.
         let mut bytes = vec![0xff, 0x01, 2, 1];
         bytes.put_uvarint(u32::from(count) + 1);
         bytes.extend(vec![1; usize::from(count)]);
@@ -110,10 +110,13 @@ fn the_worst_case_is_empty_strings_within_arrays_that_lie() {
         worst = worst.max(peak_of(read).1 / bytes.len());
     }
     let close = DECODED_BYTES_PER_BYTE_MAX * 9 / 10..=DECODED_BYTES_PER_BYTE_MAX;
-    assert!(close.contains(&worst), "the constant may be smaller: {worst}");
+    assert!(
+        close.contains(&worst),
+        "DECODED_BYTES_PER_BYTE_MAX is not tight: the worst case is {worst}"
+    );
 }
 
-/// A visitor from one check of a message at a version.
+/// Declares tests that run one check on every message at every version.
 macro_rules! visitors {
     ($($name:ident: |$version:ident| $body:block)*) => {$(
         #[test]
@@ -134,7 +137,7 @@ macro_rules! visitors {
 }
 
 visitors! {
-    every_truncation_is_refused: |version| {
+    every_truncation_is_rejected: |version| {
         let bytes = encoded::<M>(Choices::most(), version);
         for end in 0..bytes.len() {
             assert!(decode::<M>(&bytes[..end], version).is_err(), "{} v{version}", M::NAME);
@@ -145,7 +148,7 @@ visitors! {
         let bytes = encoded::<M>(Choices::most(), version);
         for at in 0..bytes.len() {
             for hostile in HOSTILE {
-                // In place of as many bytes, and in place of a varint of one byte.
+                // Replace either a field of the same width, or a one-byte varint.
                 for replaced in [hostile.len(), 1] {
                     let rest = bytes.get(at + replaced..).unwrap_or_default();
                     let _ = decode::<M>(&[&bytes[..at], hostile, rest].concat(), version);

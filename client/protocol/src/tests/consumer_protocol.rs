@@ -1,4 +1,4 @@
-//! What consumers say to each other is what the oracle says, and what later ones say is understood.
+//! The consumer protocol matches the oracle, and tolerates later versions.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::{messages as theirs, protocol as their};
@@ -13,7 +13,8 @@ use crate::{
     consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription},
 };
 
-/// Checks one value at each version: from us to them, from them to us, and what it's called.
+/// Checks one value at each version: the oracle decodes it, re-encodes the same bytes, and has the
+/// same field names.
 fn agree<Ours, Theirs>(choices: impl Fn() -> Choices)
 where
     Ours: Versioned + Generate + PartialEq + std::fmt::Debug,
@@ -37,21 +38,21 @@ where
 
 proptest! {
     #[test]
-    fn the_consumer_protocol_agrees_with_the_oracle(bytes in vec(any::<u8>(), 0..300)) {
+    fn consumer_protocol_matches_the_oracle(bytes in vec(any::<u8>(), 0..300)) {
         let choices = || Choices::drawn(bytes.clone());
         agree::<ConsumerProtocolSubscription, theirs::ConsumerProtocolSubscription>(choices);
         agree::<ConsumerProtocolAssignment, theirs::ConsumerProtocolAssignment>(choices);
     }
 
     #[test]
-    fn no_bytes_panic(bytes in vec(any::<u8>(), 0..100)) {
+    fn arbitrary_bytes_never_panic(bytes in vec(any::<u8>(), 0..100)) {
         let _ = ConsumerProtocolSubscription::from_bytes(bytes.clone().into());
         let _ = ConsumerProtocolAssignment::from_bytes(bytes.into());
     }
 }
 
 #[test]
-fn a_later_version_is_read_as_the_latest_known_one() {
+fn later_version_is_read_as_the_latest_known() {
     let subscription = ConsumerProtocolSubscription::generate(&mut Choices::most(), 3);
     let mut bytes = subscription.to_bytes(3).to_vec();
     bytes[..2].copy_from_slice(&[0, 4]);
@@ -60,7 +61,7 @@ fn a_later_version_is_read_as_the_latest_known_one() {
 }
 
 #[test]
-fn a_version_below_zero_is_refused() {
+fn negative_version_is_rejected() {
     let bytes = Bytes::from_static(&[0xff; 100]);
     let read = ConsumerProtocolSubscription::from_bytes(bytes);
     assert_eq!(read, Err(DecodeError::UnsupportedVersion(-1)));

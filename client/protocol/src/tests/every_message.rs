@@ -1,11 +1,12 @@
-//! The list of all messages, each with its twin in the oracle: the `kafka-protocol` crate.
+//! The list of all messages, each paired with its counterpart in the oracle, the `kafka-protocol`
+//! crate.
 
 use kafka_protocol::{messages as theirs, protocol as their};
 
 use super::generate::Generate;
 use crate::{ApiKey, DecodeError, Message, Reader, api::*};
 
-/// What a test does with each message.
+/// A check to run on each message type.
 pub(super) trait Visitor {
     fn visit<Ours, Theirs>(&mut self)
     where
@@ -15,7 +16,7 @@ pub(super) trait Visitor {
 
 macro_rules! every_message {
     ($($file:ident: $request:ident, $response:ident;)*) => {
-        /// Shows a visitor every request and every response.
+        /// Calls the visitor for every request and response type.
         pub(super) fn visit_every_message(visitor: &mut impl Visitor) {
             $(
                 visitor.visit::<$file::$request, theirs::$request>();
@@ -76,7 +77,7 @@ every_message! {
 }
 
 #[test]
-fn a_version_that_is_not_described_is_refused() {
+fn unsupported_version_is_rejected() {
     let frame = bytes::Bytes::from_static(&[0; 100]);
     for version in [i16::MIN, 0, 2, 14, i16::MAX] {
         let read = produce::ProduceRequest::read(&mut Reader::new(frame.clone()), version);
@@ -87,7 +88,7 @@ fn a_version_that_is_not_described_is_refused() {
 }
 
 #[test]
-fn the_list_holds_every_api_of_kafkas() {
+fn list_covers_every_kafka_api_key() {
     let listed: Vec<_> = VISITED.iter().map(|(key, ..)| *key).collect();
     let kafkas: Vec<_> = ApiKey::ALL.iter().copied().filter(|key| !key.is_ours()).collect();
     assert_eq!(listed, kafkas);

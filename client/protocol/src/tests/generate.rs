@@ -1,5 +1,5 @@
-//! Generates any value of the notation: of a version, with the nulls that the version allows, and
-//! with the defaults in the fields that it lacks. So what is read back must equal what was written.
+//! Generates values of any message type for a given version. Nulls appear only where the version
+//! allows them, and absent fields keep their defaults, so every value must round-trip.
 
 use std::sync::Arc;
 
@@ -16,13 +16,13 @@ pub(crate) trait Generate {
     fn generate(choices: &mut Choices, version: i16) -> Self;
 }
 
-/// Where the generator's decisions come from.
+/// The source of the generator's decisions.
 #[derive(Debug)]
 pub(crate) struct Choices {
     mode: Mode,
-    /// Decisions made so far.
+    /// The number of decisions so far.
     made: usize,
-    /// How many arrays the present value is within.
+    /// The array nesting depth of the current value.
     depth: usize,
 }
 
@@ -40,18 +40,19 @@ impl Choices {
         Self::new(Mode::Least)
     }
 
-    /// No nulls, two elements in every array, every field with another value than its neighbour's
-    /// and than its default.
+    /// No nulls, two elements in every array, and field values that differ from their neighbours
+    /// and their defaults.
     pub(crate) fn most() -> Self {
         Self::new(Mode::Most)
     }
 
-    /// The least elements, but many of them, in the arrays within `depth` others.
+    /// Minimal values, with `length` elements in the arrays at nesting level `depth`.
     pub(crate) fn wide(depth: usize, length: usize) -> Self {
         Self::new(Mode::Wide { depth, length })
     }
 
-    /// By random bytes; when they run out, the least. So fewer and smaller bytes are simpler values.
+    /// Decisions taken from random bytes, and minimal once those run out. Shrinking the bytes
+    /// shrinks the value.
     pub(crate) fn drawn(bytes: Vec<u8>) -> Self {
         Self::new(Mode::Drawn(bytes))
     }
@@ -69,7 +70,7 @@ impl Choices {
         }
     }
 
-    /// One of `count` possibilities, 0 the simplest.
+    /// Picks one of `count` alternatives; 0 is the simplest.
     fn pick(&mut self, count: u8) -> u8 {
         match self.byte() {
             u8::MAX => count - 1,
@@ -88,7 +89,7 @@ impl Choices {
         }
     }
 
-    /// A number that fits `bits` bits, two's complement.
+    /// A signed number that fits in `bits` bits.
     fn number(&mut self, bits: u32) -> i64 {
         let unused = 64 - bits;
         if let Mode::Most = self.mode {
@@ -116,7 +117,7 @@ impl Choices {
     }
 }
 
-/// An option of a field that may be null only where `nullable`.
+/// Generates an option that can be `None` only if `nullable`.
 pub(crate) fn option<T: Generate>(
     choices: &mut Choices,
     nullable: bool,
@@ -129,7 +130,8 @@ pub(crate) fn option<T: Generate>(
     }
 }
 
-/// Called by the notation for every struct, with the fields' names, types, versions and nulls.
+/// Implements `Generate`. `wire_struct!` calls it with each field's name, type, versions and
+/// nullability.
 #[macro_export]
 macro_rules! generate_struct {
     ($name:ident {$(

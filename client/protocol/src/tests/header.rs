@@ -1,4 +1,4 @@
-//! Headers agree with the oracle's, at every version of every API.
+//! Headers match the oracle's, at every version of every API.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::{messages as theirs, protocol as their};
@@ -73,12 +73,12 @@ fn responses_agree<M: Message>(header_version: i16, version: i16) {
 }
 
 #[test]
-fn every_header_agrees_with_the_oracle() {
+fn every_header_matches_the_oracle() {
     visit_every_message(&mut Headers);
 }
 
 #[test]
-fn the_response_to_api_versions_has_no_tags_in_its_header() {
+fn api_versions_response_header_has_no_tags() {
     let header = ResponseHeader { correlation_id: CorrelationId(1) };
     let (mut quirk, mut rule) = (Vec::new(), Vec::new());
     header.write::<ApiVersionsResponse>(4, &mut quirk);
@@ -88,7 +88,7 @@ fn the_response_to_api_versions_has_no_tags_in_its_header() {
 }
 
 #[test]
-fn tags_in_a_header_are_skipped() {
+fn header_tags_are_skipped() {
     // Key 3, version 13, correlation id 7, no client id, one tag (5) of two bytes, and a body.
     let bytes = [0, 3, 0, 13, 0, 0, 0, 7, 0xff, 0xff, 1, 5, 2, 9, 9, 42];
     let mut reader = Reader::new(Bytes::copy_from_slice(&bytes));

@@ -1,5 +1,5 @@
-//! The oracle is the `kafka-protocol` crate, written from Kafka's own descriptions. Every message,
-//! at every version that it knows, must be the same bytes there and here, under the same names.
+//! The oracle is the `kafka-protocol` crate, which is generated from Kafka's schemas. At every
+//! version that it supports, each message must have the same bytes and field names as ours.
 
 use std::any::type_name;
 
@@ -20,11 +20,11 @@ use crate::{
     api::{list_offsets::*, offset_commit::*, offset_fetch::*},
 };
 
-/// Random values of each message at each version, beyond the ones with everything and nothing.
+/// The number of random values per message and version, in addition to the minimal and full ones.
 const CASES: u32 = 24;
 
 struct Agree {
-    /// Messages at versions that the oracle doesn't know yet.
+    /// The message versions that the oracle does not support yet.
     unknown: Vec<(&'static str, i16)>,
 }
 
@@ -56,7 +56,8 @@ impl Visitor for Agree {
     }
 }
 
-/// Checks one value: from us to them, from them to us, and what it's called.
+/// Checks one value: the oracle decodes it, re-encodes the same bytes, and has the same field
+/// names.
 fn agree<Ours, Theirs>(mut choices: Choices, version: i16)
 where
     Ours: Message + Generate,
@@ -67,37 +68,37 @@ where
     let mut chunks = Chunks::default();
     ours.write(version, &mut chunks);
     let bytes = Bytes::from(chunks.finish().concat());
-    assert_eq!(bytes.len(), ours.size(Ours::context(version)), "{name}: the size");
+    assert_eq!(bytes.len(), ours.size(Ours::context(version)), "{name}: encoded size");
 
     let mut left = bytes.clone();
     let theirs = Theirs::decode(&mut left, version)
-        .unwrap_or_else(|error| panic!("{name}: they can't read {ours:?}: {error}"));
-    assert_eq!(left.len(), 0, "{name}: what they leave of {ours:?}");
+        .unwrap_or_else(|error| panic!("{name}: the oracle cannot decode {ours:?}: {error}"));
+    assert_eq!(left.len(), 0, "{name}: the oracle left trailing bytes of {ours:?}");
     let mut names = field_names(&ours);
     if Ours::KEY == ApiKey::OffsetFetch && version <= 7 {
-        // Theirs has a struct of its own for the topics of a single group, without ids.
+        // The oracle has a separate struct, without topic ids, for the single-group versions.
         names.retain(|name| name != "topic_id");
     }
-    // The oracle passes Ottla's own tagged fields on unread.
+    // The oracle preserves Ottla's own tagged fields as unknown tags.
     names.retain(|name| !OWN_TAGGED_FIELDS.contains(&name.as_str()));
-    // This one has fields of its own, and is the last of its message.
+    // `stalled_partitions` is the last field of its message, so drop it with its nested fields.
     if let Some(at) = names.iter().position(|name| name == "stalled_partitions") {
         names.truncate(at);
     }
-    assert_eq!(field_names(&theirs), names, "{name}: the fields");
+    assert_eq!(field_names(&theirs), names, "{name}: field names");
 
     let mut again = BytesMut::new();
     theirs.encode(&mut again, version).unwrap();
-    assert_eq!(again, bytes, "{name}: what they write of {theirs:?}");
+    assert_eq!(again, bytes, "{name}: the oracle's encoding of {theirs:?}");
     let mut reader = Reader::new(again.freeze());
-    assert_eq!(Ours::read(&mut reader, version), Ok(ours), "{name}: what we read");
-    assert_eq!(reader.remaining(), 0, "{name}: what we leave");
+    assert_eq!(Ours::read(&mut reader, version), Ok(ours), "{name}: decoded value");
+    assert_eq!(reader.remaining(), 0, "{name}: trailing bytes");
 }
 
-/// The names of all fields as they are printed. With the bytes equal, equal names in equal order
-/// show that no two fields of one type have changed places.
+/// The field names in a value's `Debug` output. If the bytes are equal, equal names in the same
+/// order show that no two fields of one type are swapped.
 ///
-/// Whether a null is allowed at a version is not among what the oracle knows.
+/// The oracle does not record in which versions a field is nullable.
 pub(super) fn field_names(value: &impl std::fmt::Debug) -> Vec<String> {
     format!("{value:#?}")
         .lines()
@@ -111,8 +112,8 @@ pub(super) fn field_names(value: &impl std::fmt::Debug) -> Vec<String> {
 /// Tagged fields that Kafka does not define.
 const OWN_TAGGED_FIELDS: &[&str] = &["full_log_dirs", "is_full", "catch_up", "is_stale"];
 
-/// Fields that only the oracle has: what it skipped, and those of InitProducerId 6 (KIP-939), which
-/// Kafka 4.2 doesn't advertise.
+/// Fields that only the oracle has: its unknown tags, and those of InitProducerId v6 (KIP-939),
+/// which Kafka 4.2 does not advertise.
 const FIELDS_UNKNOWN: &[&str] = &[
     "unknown_tagged_fields",
     "keep_prepared_txn",
@@ -121,11 +122,11 @@ const FIELDS_UNKNOWN: &[&str] = &[
 ];
 
 #[test]
-fn every_message_agrees_with_the_oracle_byte_for_byte() {
+fn every_message_matches_the_oracle_byte_for_byte() {
     let mut agree = Agree { unknown: Vec::new() };
     visit_every_message(&mut agree);
     let unknown = [
-        // Another sentinel, and no field (KIP-1023).
+        // Adds a sentinel timestamp, but no field (KIP-1023).
         ("ListOffsetsRequest", 11),
         ("ListOffsetsResponse", 11),
         // Topics by id.
@@ -148,7 +149,7 @@ fn list_offsets_11_is_written_as_10() {
     same::<ListOffsetsResponse>();
 }
 
-/// With a topic id in place of the name, and nothing else, version 10 is version 9.
+/// Version 10 equals version 9, except that a topic id replaces the name.
 #[test]
 fn offset_commit_and_offset_fetch_10_name_topics_by_id() {
     fn same<M: Message>(by_name: &M, by_id: &M) {

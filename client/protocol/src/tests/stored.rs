@@ -1,4 +1,4 @@
-//! What of ours outlives a process comes back, and what can't be read is refused.
+//! Stored records round-trip, and malformed ones are rejected.
 
 use bytes::{Bytes, BytesMut};
 use proptest::{collection::vec, prelude::*};
@@ -7,7 +7,7 @@ use super::generate::{Choices, Generate};
 use crate::{BrokerId, DecodeError, Offset, PartitionIndex, Reader, Stored, TopicName, Wire};
 
 crate::stored! {
-    /// A record with one of each.
+    /// A record with one field of each kind.
     type 300, versions 0..=2;
     Sample {
         topic: TopicName { 0.. },
@@ -19,7 +19,7 @@ crate::stored! {
         racks: Vec<String> { 1.., tag 3 },
     }
 
-    /// Another one, older.
+    /// A record of a different type.
     type 301, versions 1..=1;
     Other {
         topic: TopicName { 0.. },
@@ -33,7 +33,7 @@ crate::wire_struct! {
     }
 }
 
-/// What version 3 of the sample might look like: a tag more.
+/// The sample as a newer build might declare it, with an additional tagged field.
 mod newer {
     use crate::{BrokerId, Offset, PartitionIndex, TopicName};
 
@@ -57,7 +57,7 @@ fn sample() -> Sample {
 
 proptest! {
     #[test]
-    fn a_stored_record_comes_back(bytes in vec(any::<u8>(), 0..300), version in 0_i16..=2) {
+    fn stored_record_round_trips(bytes in vec(any::<u8>(), 0..300), version in 0_i16..=2) {
         let record = Sample::generate(&mut Choices::drawn(bytes), version);
         let mut out = BytesMut::new();
         record.store(version, &mut out);
@@ -65,7 +65,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_panic(bytes in vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_never_panic(bytes in vec(any::<u8>(), 0..300)) {
         let mut stored = vec![0xac, 0x02, 2];
         stored.extend(bytes);
         let _ = Sample::from_bytes(stored.into());
@@ -73,19 +73,19 @@ proptest! {
 }
 
 #[test]
-fn a_record_is_type_version_fields_tags() {
+fn encoding_is_type_version_fields_tags() {
     let record = Other { topic: "t".into() };
     assert_eq!(record.to_bytes(), [0xad, 0x02, 1, 2, b't', 0].as_slice());
 }
 
 #[test]
-fn another_type_is_refused() {
+fn wrong_type_is_rejected() {
     let error = Other::from_bytes(sample().to_bytes());
     assert_eq!(error, Err(DecodeError::UnknownType(300)));
 }
 
 #[test]
-fn an_unknown_version_is_refused() {
+fn unknown_version_is_rejected() {
     for version in [0, 2, 0x7fff, 0x8000, u32::MAX] {
         let mut bytes = BytesMut::new();
         crate::Sink::put_uvarint(&mut bytes, 301);
@@ -100,14 +100,14 @@ fn an_unknown_version_is_refused() {
 }
 
 #[test]
-fn bytes_after_the_end_are_refused() {
+fn trailing_bytes_are_rejected() {
     let mut bytes = BytesMut::from(&sample().to_bytes()[..]);
     bytes.extend_from_slice(b"??");
     assert_eq!(Sample::from_bytes(bytes.freeze()), Err(DecodeError::TrailingBytes(2)));
 }
 
 #[test]
-fn every_truncation_is_refused() {
+fn every_truncation_is_rejected() {
     let bytes = Sample::generate(&mut Choices::most(), 2).to_bytes();
     for end in 0..bytes.len() {
         assert!(Sample::from_bytes(bytes.slice(..end)).is_err(), "{end} of {} bytes", bytes.len());
@@ -115,7 +115,7 @@ fn every_truncation_is_refused() {
 }
 
 #[test]
-fn a_tag_of_a_newer_version_is_skipped() {
+fn unknown_tag_is_skipped() {
     let newer = newer::Sample {
         topic: "orders".into(),
         comment: Some("c".to_owned()),
@@ -130,7 +130,7 @@ fn a_tag_of_a_newer_version_is_skipped() {
 }
 
 #[test]
-fn tags_are_written_in_order_and_only_where_set() {
+fn tags_are_written_in_order_and_only_if_set() {
     let mut record = sample();
     let untagged = record.to_bytes();
     assert_eq!(untagged.last(), Some(&0));
@@ -142,7 +142,7 @@ fn tags_are_written_in_order_and_only_where_set() {
 }
 
 #[test]
-fn tags_out_of_order_are_refused() {
+fn unordered_tags_are_rejected() {
     for (tags, error) in
         [([2, 5, 0, 5, 0], DecodeError::TagOrder(5)), ([2, 5, 0, 4, 0], DecodeError::TagOrder(4))]
     {
@@ -153,7 +153,7 @@ fn tags_out_of_order_are_refused() {
 }
 
 #[test]
-fn a_null_is_refused_before_its_version_and_never_written_there() {
+fn null_is_neither_written_nor_accepted_before_its_version() {
     let mut record = sample();
     record.comment = None;
     let mut bytes = BytesMut::new();
@@ -170,7 +170,7 @@ fn a_null_is_refused_before_its_version_and_never_written_there() {
 }
 
 #[test]
-fn a_struct_may_be_null() {
+fn struct_may_be_null() {
     let cx = crate::Context { version: 2, flexible: true };
     for nested in [None, Some(Nested { id: BrokerId(3), note: Some("n".to_owned()) })] {
         let mut bytes = BytesMut::new();

@@ -8,7 +8,7 @@ use std::{
 use super::{Compression, gzip, lz4, snappy, zstd};
 use crate::records::BatchError;
 
-/// The chunk size of codecs that have no blocks of their own to decode at once.
+/// The chunk size for codecs that do not decode in blocks.
 const CHUNK_BYTES: usize = 16 << 10;
 
 /// The error of a codec whose next block would exceed the limit that it was given.
@@ -22,18 +22,18 @@ pub(super) trait Codec {
     fn next_chunk(&mut self, buffer: &mut Vec<u8>, limit: usize) -> io::Result<usize>;
 }
 
-/// [`Codec::next_chunk`] for a library's reader.
+/// Implements [`Codec::next_chunk`] on top of an [`io::Read`].
 pub(super) fn read_chunk(source: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<usize> {
     buffer.resize(CHUNK_BYTES, 0);
     source.read(buffer)
 }
 
-/// Where compressed bytes come from, which decides the formats that are read.
+/// The source of compressed bytes, which determines the accepted formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::records) enum Origin {
-    /// A produce request: only what Kafka's Java client can read.
+    /// A produce request: only formats that Kafka's Java client can read.
     Producer,
-    /// A log, which may hold batches that were never validated: also linked LZ4 blocks.
+    /// A log, which may hold unvalidated batches: linked LZ4 blocks are accepted too.
     Log,
 }
 
@@ -46,7 +46,7 @@ pub(in crate::records) enum Decoder<'a> {
 /// The current chunk of a compressed stream, and the codec that decodes the next.
 pub(in crate::records) struct Chunks<'a> {
     compression: Compression,
-    /// `None` after the end, so that nothing behind an end mark is ever decoded.
+    /// `None` after the end, so that bytes after an end mark are never decoded.
     codec: Option<Box<dyn Codec + 'a>>,
     buffer: Vec<u8>,
     unread: Range<usize>,

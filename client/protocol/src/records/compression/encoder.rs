@@ -5,8 +5,8 @@ use std::io::{self, Write};
 use super::{Compression, compress, gzip, lz4, snappy, zstd};
 use crate::records::BatchError;
 
-/// Input is compressed in pieces of this size. Less is compressed in one call, which lets the
-/// codec size its tables to fit.
+/// Input is compressed in pieces of this size. A smaller input is compressed in one call, which
+/// lets the codec size its tables to fit.
 pub(super) const PIECE_BYTES: usize = 1 << 20;
 
 /// Compresses into memory, up to a limit.
@@ -41,7 +41,7 @@ impl Encoder {
         while let Some((fits, rest)) = bytes.split_at_checked(PIECE_BYTES - self.pending.len()) {
             self.pending.extend_from_slice(fits);
             bytes = rest;
-            let size = self.compress_pending().expect("a write to memory succeeds");
+            let size = self.compress_pending().expect("writing to memory cannot fail");
             self.check(size)?;
         }
         self.pending.extend_from_slice(bytes);
@@ -51,7 +51,7 @@ impl Encoder {
     pub(in crate::records) fn finish(mut self) -> Result<Vec<u8>, BatchError> {
         let compressed = match self.stream.take() {
             None => compress(self.compression, self.level, &self.pending),
-            Some(stream) => stream.finish(&self.pending).expect("a write to memory succeeds"),
+            Some(stream) => stream.finish(&self.pending).expect("writing to memory cannot fail"),
         };
         self.check(compressed.len())?;
         Ok(compressed)

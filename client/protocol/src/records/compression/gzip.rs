@@ -1,7 +1,7 @@
 //! Gzip (RFC 1952), through flate2.
 //!
-//! Streams are read as Java's `GZIPInputStream` reads them: members in a row are one stream, bytes
-//! after a member that start no other are ignored, and so are the reserved flags of a header.
+//! Decoding follows Java's `GZIPInputStream`: concatenated members form one stream, and trailing
+//! bytes that do not start a member are ignored, as are the header's reserved flags.
 
 use std::io::{self, Chain, Cursor, Read, Write};
 
@@ -12,7 +12,7 @@ use super::decoder::{Codec, read_chunk};
 /// The flags of a member's header that RFC 1952 defines.
 const DEFINED_FLAGS: u8 = 0x1f;
 
-/// A member's fixed header and trailer: no member fits in so few bytes.
+/// The size of a member's fixed header and trailer. Every member is larger.
 const FRAMING_BYTES: usize = 18;
 
 /// A decoder of one member: its first bytes with the reserved flags cleared, then the rest.

@@ -1,8 +1,8 @@
 //! LZ4 frames, with lz4_flex's block codec.
 //!
-//! Frames are read as Kafka's `Lz4BlockInputStream` reads them, which differs from the LZ4
-//! specification both ways: blocks must be independent, the content's size and checksum are not
-//! verified, and bytes after the first frame are ignored.
+//! Decoding follows Kafka's `Lz4BlockInputStream`, which is both stricter and laxer than the LZ4
+//! specification: blocks must be independent, the content size and checksum are not verified, and
+//! bytes after the first frame are ignored.
 
 use std::io::{self, Write};
 
@@ -24,13 +24,13 @@ const BLOCK_CHECKSUMS: u8 = 1 << 4;
 const CONTENT_SIZE: u8 = 1 << 3;
 const CONTENT_CHECKSUM: u8 = 1 << 2;
 
-/// Set in the size of a block that is not compressed.
+/// Set in the size field of an uncompressed block.
 const STORED: u32 = 1 << 31;
 
-/// No block grows by more than this: each further byte of a match length adds 255.
+/// The maximum expansion ratio of a block: each extra match length byte adds at most 255 bytes.
 const GROWTH_MAX: usize = 255;
 
-/// The largest block that a frame may declare, and so the most that a decoder holds.
+/// The largest block size that a frame may declare, which bounds the decoder's memory.
 pub(super) const BLOCK_BYTES_MAX: usize = 4 << 20;
 
 pub(super) fn compress(records: &[u8]) -> io::Result<Vec<u8>> {
@@ -59,7 +59,7 @@ impl Codec for FrameDecoder<&[u8]> {
     }
 }
 
-/// A frame, from its next block on.
+/// A cursor over the remaining blocks of a frame.
 struct Frame<'a> {
     rest: &'a [u8],
     flags: u8,

@@ -1,8 +1,8 @@
-//! Snappy, in the two ways in which clients send it.
+//! Snappy, in the two formats that clients send.
 //!
-//! Java's library puts blocks into frames of its own: a magic, two versions, then each block after
-//! its length. librdkafka and others send one plain block. Both are read; frames are written, as
-//! Java's consumers expect them and all others understand them.
+//! snappy-java uses xerial framing: a magic, two versions, then length-prefixed blocks. librdkafka
+//! and other clients send one raw block. Both are decoded. The encoder writes the framed format,
+//! which Java consumers expect and all other clients accept.
 
 use std::{io, mem};
 
@@ -10,13 +10,13 @@ use snap::raw::{Decoder, Encoder, decompress_len};
 
 use super::decoder::{Codec, OVER_LIMIT};
 
-/// What a framed stream starts with; no plain block does, for its first bytes are a length.
+/// The start of a framed stream. No valid raw block starts with these bytes.
 const MAGIC: [u8; 8] = *b"\x82SNAPPY\0";
-/// The version, and the oldest one that can read it.
+/// The format version and the minimum compatible version.
 const VERSIONS: [u8; 8] = [0, 0, 0, 1, 0, 0, 0, 1];
-/// No block grows by more than this: the densest element makes 64 bytes of 3.
+/// The maximum expansion ratio of a block: the densest element decodes 3 bytes to 64.
 pub(super) const GROWTH_MAX: usize = 22;
-/// How much of the input goes into one block.
+/// The uncompressed size of one block.
 const BLOCK_SIZE: usize = 32 * 1024;
 
 pub(super) fn compress(records: &[u8]) -> io::Result<Vec<u8>> {
@@ -33,7 +33,7 @@ pub(super) fn append_blocks(records: &[u8], out: &mut Vec<u8>) -> io::Result<()>
     let mut encoder = Encoder::new();
     for chunk in records.chunks(BLOCK_SIZE) {
         let block = encoder.compress_vec(chunk).map_err(io::Error::other)?;
-        let length = u32::try_from(block.len()).expect("a block is a little larger than its input");
+        let length = u32::try_from(block.len()).expect("a compressed block fits a u32 length");
         out.extend_from_slice(&length.to_be_bytes());
         out.extend_from_slice(&block);
     }
@@ -58,8 +58,8 @@ struct Blocks<'a> {
 }
 
 impl<'a> Blocks<'a> {
-    /// As in Java's `SnappyInputStream`, another stream may follow, and a partial length or stream
-    /// header is the end.
+    /// As in Java's `SnappyInputStream`, streams may be concatenated, and a partial length or
+    /// stream header ends the input.
     fn next_block(&mut self) -> io::Result<Option<&'a [u8]>> {
         if !self.is_framed {
             return Ok(Some(mem::take(&mut self.rest)).filter(|block| !block.is_empty()));

@@ -1,4 +1,4 @@
-//! Zstandard, through the zstd crate. Frames in a row are one stream.
+//! Zstandard, through the zstd crate. Concatenated frames form one stream.
 
 use std::io;
 
@@ -6,14 +6,14 @@ use ::zstd::{Decoder, Encoder};
 
 use super::decoder::{Codec, read_chunk};
 
-/// Kafka's `compression.zstd.level`.
+/// Kafka's default `compression.zstd.level`.
 const LEVEL_DEFAULT: i32 = 3;
 
 /// The largest window, 128 MiB: the library's default, and therefore Kafka's limit. The decoder
 /// allocates the window that a frame declares, but touches only as much as it decodes.
 const WINDOW_LOG_MAX: u32 = 27;
 
-/// The most that a decoder holds: its window, its tables and a few blocks.
+/// The maximum memory of a decoder: its window, its tables and a few blocks.
 pub(super) const DECODER_BYTES_MAX: usize = (1 << WINDOW_LOG_MAX) + (1 << 20);
 
 pub(super) fn compress(records: &[u8], level: Option<i32>) -> io::Result<Vec<u8>> {
@@ -24,7 +24,7 @@ pub(super) fn encoder(level: Option<i32>) -> io::Result<Encoder<'static, Vec<u8>
     Encoder::new(Vec::new(), level.unwrap_or(LEVEL_DEFAULT))
 }
 
-/// The most that an encoder's window and tables take, rounded up from the library's parameters.
+/// The maximum memory of an encoder's window and tables, rounded up from the library's parameters.
 pub(super) fn encoder_bytes_max(level: Option<i32>) -> usize {
     match level.unwrap_or(LEVEL_DEFAULT) {
         ..=8 => 16 << 20,

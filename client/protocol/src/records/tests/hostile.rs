@@ -1,8 +1,8 @@
-//! Bytes that no honest client sends: found out, never a panic, never more memory than allowed.
+//! Malformed and malicious batches: they are rejected, with no panic and within the memory limits.
 
 use super::*;
 
-/// A valid batch whose header was changed, with a checksum that fits.
+/// A batch with a modified header and a matching CRC.
 fn with_header(change: impl FnOnce(&mut BatchHeader)) -> Vec<u8> {
     let batch = build(&[Input::of_value(b"x"), Input::of_value(b"y")], &BatchOptions::default());
     let mut header = BatchHeader::parse(&batch).unwrap();
@@ -14,7 +14,7 @@ fn with_header(change: impl FnOnce(&mut BatchHeader)) -> Vec<u8> {
     changed
 }
 
-/// A valid batch with these bytes for its records.
+/// A batch with a valid header and CRC, and `records` as its payload.
 pub(super) fn with_records(record_count: i32, compression: Compression, records: &[u8]) -> Bytes {
     let length = i32::try_from(HEADER_SIZE - LOG_OVERHEAD + records.len()).unwrap();
     let mut batch = with_header(|header| {
@@ -29,7 +29,7 @@ pub(super) fn with_records(record_count: i32, compression: Compression, records:
     Bytes::from(batch)
 }
 
-/// Everything that reads a batch reads it; whatever comes out, nothing panics.
+/// Passes the bytes to every batch reader, to check that none panics.
 fn read(bytes: &Bytes) {
     let _ = BatchHeader::parse(bytes);
     let _ = validate_produced(bytes);
@@ -46,12 +46,12 @@ fn read(bytes: &Bytes) {
 
 proptest! {
     #[test]
-    fn arbitrary_bytes_are_read_without_a_panic(bytes in vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_never_panic(bytes in vec(any::<u8>(), 0..300)) {
         read(&Bytes::from(bytes));
     }
 
     #[test]
-    fn a_header_before_arbitrary_bytes_is_read_without_a_panic(
+    fn arbitrary_payload_never_panics(
         records in vec(any::<u8>(), 0..300), compression in compression(), count in 0..1000,
     ) {
         let batch = with_records(count, compression, &records);
@@ -60,7 +60,7 @@ proptest! {
     }
 
     #[test]
-    fn a_damaged_batch_is_read_without_a_panic(
+    fn damaged_batch_never_panics(
         inputs in inputs(), compression in compression(), damage in vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
     ) {
         let options = BatchOptions { compression, ..BatchOptions::default() };
@@ -73,12 +73,12 @@ proptest! {
     }
 
     #[test]
-    fn a_flipped_bit_under_the_checksum_is_found(
+    fn crc_detects_a_flipped_bit(
         inputs in inputs(), compression in compression(), at: prop::sample::Index, bit in 0..8,
     ) {
         let options = BatchOptions { compression, ..BatchOptions::default() };
         let mut batch = build(&inputs, &options).to_vec();
-        // The checksum itself, and all that it covers.
+        // Flip a bit in the CRC, or in the bytes that it covers.
         let index = 17 + at.index(batch.len() - 17);
         batch[index] ^= 1_u8 << bit;
         let error = validate(&batch).unwrap_err();
@@ -88,7 +88,7 @@ proptest! {
     }
 
     #[test]
-    fn the_decompressed_size_is_bounded(
+    fn decompressed_size_is_bounded(
         compression in compression(), size in 0_usize..100_000, limit in 0_usize..100_000,
     ) {
         let records = vec![b'a'; size];
@@ -99,7 +99,7 @@ proptest! {
 }
 
 #[test]
-fn a_bomb_is_refused() {
+fn decompression_bomb_is_rejected() {
     let bomb = vec![0; 64 << 20];
     for compression in Compression::ALL {
         let compressed = compress(compression, None, &bomb);
@@ -109,19 +109,19 @@ fn a_bomb_is_refused() {
 }
 
 #[test]
-fn a_length_that_snappy_only_claims_is_refused() {
-    // A plain block of 4 GiB - 1, by its first bytes.
+fn overstated_snappy_length_is_rejected() {
+    // A raw block that declares 4 GiB - 1.
     let claimed = [0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0];
     let refused = decompress(Compression::Snappy, &claimed, LIMIT);
     assert_eq!(refused, Err(BatchError::TooLarge { limit: LIMIT }));
-    // One of 60,000: not too many, and more than a few bytes can hold.
+    // A block that declares 60,000 bytes: within the limit, but more than its input can encode.
     let claimed = [0xe0, 0xd4, 0x03, 0, 0, 0];
     let refused = decompress(Compression::Snappy, &claimed, LIMIT);
     assert!(matches!(refused, Err(BatchError::Decompression { .. })), "{refused:?}");
 }
 
 #[test]
-fn a_header_is_checked_as_kafka_checks_it() {
+fn header_errors_map_to_error_codes() {
     type Change = fn(&mut BatchHeader);
     let cases: [(Change, ErrorCode); 12] = [
         (|header| header.batch_length = 48, ErrorCode::CorruptMessage),
@@ -145,7 +145,7 @@ fn a_header_is_checked_as_kafka_checks_it() {
 }
 
 #[test]
-fn the_time_of_appending_is_not_for_producers_to_set() {
+fn producer_may_not_set_log_append_time() {
     let batch = with_header(|header| {
         header.attributes = header.attributes.with_timestamp_type(TimestampType::LogAppendTime);
     });
@@ -154,7 +154,7 @@ fn the_time_of_appending_is_not_for_producers_to_set() {
 }
 
 #[test]
-fn the_older_formats_are_refused_and_unknown_ones_are_corrupt() {
+fn old_magic_is_invalid_and_unknown_magic_is_corrupt() {
     for (magic, expected) in [
         (0, ErrorCode::InvalidRecord),
         (1, ErrorCode::InvalidRecord),
@@ -168,7 +168,7 @@ fn the_older_formats_are_refused_and_unknown_ones_are_corrupt() {
 }
 
 #[test]
-fn a_broken_length_ends_the_iteration_with_an_error() {
+fn invalid_length_ends_iteration_with_an_error() {
     let mut bytes = with_header(|_| ());
     bytes.extend(with_header(|header| header.batch_length = 7));
     bytes.extend(with_header(|_| ()));
@@ -177,7 +177,7 @@ fn a_broken_length_ends_the_iteration_with_an_error() {
 }
 
 #[test]
-fn records_that_do_not_fill_the_batch_are_refused() {
+fn records_must_match_the_batch_exactly() {
     let whole = build(&[Input::of_value(b"x")], &BatchOptions::default()).slice(HEADER_SIZE..);
     let too_long = [&whole[..], b"\0"].concat();
     let twice = [&whole[..], &whole[..]].concat();
@@ -186,7 +186,7 @@ fn records_that_do_not_fill_the_batch_are_refused() {
         (1, &whole[..whole.len() - 1]),
         (1, &too_long),
         (2, &whole),
-        // The second record's offset is the first one's.
+        // Both records have the same offset.
         (2, &twice),
         // A length of -1, and one of 2^31 - 1.
         (1, b"\x01"),
@@ -201,10 +201,10 @@ fn records_that_do_not_fill_the_batch_are_refused() {
 }
 
 #[test]
-fn a_hostile_number_of_headers_costs_no_memory() {
+fn huge_header_count_is_rejected() {
     // Attributes, deltas, null key, null value, 2^31 - 1 headers.
     let record = b"\x14\0\0\0\x01\x01\xfe\xff\xff\xff\x0f";
     let batch = with_records(1, Compression::None, record);
     let error = Batch::decode(&batch, LIMIT).unwrap().owned_records().next().unwrap();
-    assert_eq!(error, Err(BatchError::Record("it ends too early")));
+    assert_eq!(error, Err(BatchError::Record("the record is truncated")));
 }

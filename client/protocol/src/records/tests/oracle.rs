@@ -1,4 +1,4 @@
-//! Agreement with the `kafka-protocol` crate, an encoder and decoder that others wrote.
+//! Differential tests against the `kafka-protocol` crate, an independent encoder and decoder.
 
 use kafka_protocol::{indexmap::IndexMap, protocol::StrBytes, records as theirs};
 
@@ -14,11 +14,11 @@ fn their_compression(compression: Compression) -> theirs::Compression {
     }
 }
 
-/// Their records keep headers in a map, so that a key can occur but once.
+/// The oracle stores headers in a map, so header keys must be distinct.
 fn inputs_with_distinct_headers() -> impl Strategy<Value = Vec<Input>> {
     inputs().prop_map(|mut inputs| {
         for input in &mut inputs {
-            // Their encoder subtracts timestamps and doesn't expect to overflow.
+            // The oracle's encoder subtracts timestamps without handling overflow.
             input.timestamp = input.timestamp.clamp(0, 1 << 50);
             input.headers.sort();
             input.headers.dedup_by(|a, b| a.0 == b.0);
@@ -62,7 +62,7 @@ fn options(compression: Compression) -> BatchOptions {
 
 proptest! {
     #[test]
-    fn they_read_what_we_write(
+    fn oracle_decodes_our_batches(
         inputs in inputs_with_distinct_headers(), compression in compression(),
     ) {
         let mut batch = build(&inputs, &options(compression));
@@ -73,7 +73,7 @@ proptest! {
     }
 
     #[test]
-    fn we_read_what_they_write(
+    fn we_decode_oracle_batches(
         inputs in inputs_with_distinct_headers(), compression in compression(),
     ) {
         let records: Vec<_> =
@@ -91,7 +91,8 @@ proptest! {
         let expected: Vec<_> =
             (0..).zip(&inputs).map(|(offset, input)| input.at(offset, input.timestamp)).collect();
         prop_assert_eq!(decode(&batch), expected);
-        // They count from the earliest timestamp, we and Java's client from the first.
+        // The oracle's base timestamp is the earliest one. Ours, like the Java client's, is the
+        // first.
         let earliest = inputs.iter().map(|input| input.timestamp).min().unwrap();
         if compression == Compression::None && inputs[0].timestamp == earliest {
             prop_assert_eq!(build(&inputs, &options(compression)), batch);

@@ -1,4 +1,5 @@
-//! The streaming reader and rewriter: against Kafka's verdicts, and against the in-memory ones.
+//! Checks the streaming reader and rewriter against Kafka's behaviour and the in-memory
+//! implementations.
 
 use twox_hash::XxHash32;
 
@@ -19,7 +20,8 @@ fn two_records() -> Bytes {
     build(&inputs, &BatchOptions::default()).slice(HEADER_SIZE..)
 }
 
-/// Each case has the verdict of an Apache Kafka 4.4 broker. An accepted batch must be readable.
+/// Each case states whether an Apache Kafka 4.4 broker accepts it. An accepted batch must also
+/// decode.
 fn assert_verdicts(compression: Compression, cases: &[(&str, bool, &[&[u8]])]) {
     for (name, is_accepted, parts) in cases {
         let batch = with_records(2, compression, &parts.concat());
@@ -37,7 +39,7 @@ fn assert_verdicts(compression: Compression, cases: &[(&str, bool, &[&[u8]])]) {
 }
 
 #[test]
-fn gzip_is_accepted_as_kafka_accepts_it() {
+fn gzip_acceptance_matches_kafka() {
     let gzip = |bytes: &[u8]| compress(Compression::Gzip, None, bytes);
     let records = two_records();
     let (whole, empty) = (gzip(&records), gzip(&[]));
@@ -70,7 +72,7 @@ fn xerial_block(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn snappy_is_accepted_as_kafka_accepts_it() {
+fn snappy_acceptance_matches_kafka() {
     let records = two_records();
     let (whole, empty) = (xerial_block(&records), xerial_block(&[]));
     let (first, second) = (xerial_block(&records[..7]), xerial_block(&records[7..]));
@@ -102,7 +104,7 @@ fn lz4_stored(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn lz4_is_accepted_as_kafka_accepts_it() {
+fn lz4_acceptance_matches_kafka() {
     let records = two_records();
     let (block, end) = (lz4_stored(&records), &[0; 4]);
     let (first, second) = (lz4_stored(&records[..7]), lz4_stored(&records[7..]));
@@ -133,7 +135,7 @@ fn lz4_is_accepted_as_kafka_accepts_it() {
 }
 
 #[test]
-fn linked_lz4_blocks_in_a_log_are_read() {
+fn stored_batches_may_have_linked_lz4_blocks() {
     let frame = [lz4_header(&[0x40, 0x40]), lz4_stored(&two_records()), vec![0; 4]].concat();
     let batch = with_records(2, Compression::Lz4, &frame);
     let stream = RecordStream::stored(&validate(&batch).unwrap(), &batch).unwrap();
@@ -142,7 +144,7 @@ fn linked_lz4_blocks_in_a_log_are_read() {
 }
 
 #[test]
-fn zstd_is_accepted_as_kafka_accepts_it() {
+fn zstd_acceptance_matches_kafka() {
     let frame = |window_log: u8, is_last: bool, bytes: &[u8]| {
         let block = (u32::try_from(bytes.len()).unwrap() << 3 | u32::from(is_last)).to_le_bytes();
         [&b"\x28\xb5\x2f\xfd\0"[..], &[(window_log - 10) << 3], &block[..3], bytes].concat()
@@ -165,7 +167,7 @@ fn zstd_is_accepted_as_kafka_accepts_it() {
 }
 
 #[test]
-fn any_negative_length_is_a_null_as_in_kafka() {
+fn any_negative_length_is_null() {
     let batch = with_records(1, Compression::None, b"\x0c\0\0\0\x03\x05\0");
     let (record, _) = scan(&batch, LIMIT).unwrap().remove(0);
     assert!(!record.has_key && !record.has_value);
@@ -190,9 +192,9 @@ fn records_larger_than_a_chunk_are_streamed_within_the_limits() {
 }
 
 proptest! {
-    /// Chunk boundaries fall anywhere, in valid records and in damaged ones.
+    /// Chunk boundaries may fall anywhere, in valid records and in damaged ones.
     #[test]
-    fn the_verdict_does_not_depend_on_chunks(
+    fn result_is_independent_of_chunk_boundaries(
         inputs in inputs(),
         chunk in 1_usize..40,
         damage in vec((any::<prop::sample::Index>(), any::<u8>()), 0..3),
