@@ -1,17 +1,17 @@
-//! The names in one directory: as processes see them, and as the device holds them.
+//! The entries of one directory: the current view that processes see, and the durable one.
 
 use std::collections::BTreeMap;
 
 use crate::{rng::Rng, tree::InodeId};
 
-/// A directory's two images, and the changes between them.
+/// A directory's current and durable entries, and the unsynced changes between them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Directory {
     current: BTreeMap<String, InodeId>,
     durable: BTreeMap<String, InodeId>,
-    /// Each a set of names that change together.
+    /// Unsynced changes. Each is a set of entries that change atomically.
     pending: Vec<Vec<(String, Option<InodeId>)>>,
-    /// Whether there are changes between the images that are pending no more.
+    /// Whether a failed sync dropped changes from `pending` that are not durable.
     has_lost_changes: bool,
 }
 
@@ -20,7 +20,7 @@ impl Directory {
         self.current.get(name).copied()
     }
 
-    /// What a name would stand for if the power failed now.
+    /// The durable entry for `name`.
     pub(crate) fn get_durable(&self, name: &str) -> Option<InodeId> {
         self.durable.get(name).copied()
     }
@@ -29,7 +29,7 @@ impl Directory {
         self.current.iter().map(|(name, inode)| (name, *inode))
     }
 
-    /// All inodes that processes see, or may see after a power loss.
+    /// All inodes that are linked now, or could be after a power loss.
     pub(crate) fn reachable(&self) -> impl Iterator<Item = InodeId> {
         let pending = self.pending.iter().flatten().filter_map(|(_, inode)| *inode);
         self.current.values().chain(self.durable.values()).copied().chain(pending)
@@ -43,7 +43,7 @@ impl Directory {
         self.change(vec![(name.to_owned(), None)]);
     }
 
-    /// Moves an inode from one name to another, atomically.
+    /// Renames an entry atomically.
     pub(crate) fn rename(&mut self, from: &str, to: &str, inode: InodeId) {
         self.change(vec![(from.to_owned(), None), (to.to_owned(), Some(inode))]);
     }
@@ -62,13 +62,13 @@ impl Directory {
         }
     }
 
-    /// A failed sync: these changes won't be durable before another one succeeds.
+    /// Models a failed sync: the pending changes are not durable until a later sync succeeds.
     pub(crate) fn lose_pending(&mut self) {
         self.pending.clear();
         self.has_lost_changes = true;
     }
 
-    /// Power is lost: of the changes that were not synced, the first few or just any survive.
+    /// Models a power loss: a random prefix or a random subset of the unsynced changes survives.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng) {
         let pending = std::mem::take(&mut self.pending);
         if rng.percent(50) {

@@ -1,4 +1,4 @@
-//! The disk: the state that survives crashes, and the handles that don't.
+//! The simulated disk: state that survives crashes, and per-process handles that do not.
 
 use std::{
     collections::BTreeSet,
@@ -16,22 +16,22 @@ use crate::{
     tree::{InodeId, Tree},
 };
 
-/// What fits on a disk of which nobody said anything else.
+/// The default capacity, which is effectively unlimited.
 const CAPACITY_BYTES: u64 = 1 << 40;
 
-/// How a machine stops without a goodbye.
+/// The kind of an unclean stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
-    /// The process dies. What it wrote is in the kernel's memory, and stays.
+    /// The process dies. Its unsynced writes stay in the page cache.
     Process,
-    /// The power goes. Of what was not synced, the dice decide what survives.
+    /// The machine loses power. The seed decides which unsynced changes survive.
     Power,
 }
 
-/// A handle on a simulated disk, as a process of the machine has it.
+/// One process's handle to a simulated disk.
 ///
-/// A crash ends all handles, and all that was opened through them: every call fails from then on.
-/// [`SimDisk::reopen`] gives the next process its own.
+/// A crash invalidates all handles and the files opened through them, so that every later call
+/// fails. [`SimDisk::reopen`] returns a handle for the next process.
 #[derive(Clone)]
 pub struct SimDisk {
     state: Arc<Mutex<State>>,
@@ -45,13 +45,13 @@ struct State {
     faults: Faults,
     locks: BTreeSet<PathBuf>,
     capacity_bytes: u64,
-    /// Which process may use the disk. Odd numbers are nobody's: the machine is down.
+    /// The process that may use the disk. An odd number means that the machine is down.
     incarnation: u64,
     changes: u64,
 }
 
 impl SimDisk {
-    /// An empty disk; the seed decides what power losses take.
+    /// Creates an empty disk. The seed decides the effects of power losses.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let state = State {
@@ -66,7 +66,7 @@ impl SimDisk {
         Self { state: Arc::new(Mutex::new(state)), incarnation: 0 }
     }
 
-    /// Stops the machine. Faults that were ordered and did not happen yet are off.
+    /// Crashes the machine, and cancels the injected faults that have not fired yet.
     pub fn crash(&self, crash: Crash) {
         let mut state = self.lock_state();
         let State { tree, rng, .. } = &mut *state;
@@ -79,7 +79,7 @@ impl SimDisk {
         state.tree.collect_garbage();
     }
 
-    /// Starts the machine again, if it is down: a handle for its next process.
+    /// Restarts the machine if it is down, and returns a handle for its current process.
     #[must_use]
     pub fn reopen(&self) -> Self {
         let mut state = self.lock_state();
@@ -93,60 +93,60 @@ impl SimDisk {
         self.lock_state().incarnation % 2 == 1
     }
 
-    /// How many changes there were so far: everything but reading.
+    /// The number of mutating calls so far: every call except reads.
     #[must_use]
     pub fn changes(&self) -> u64 {
         self.lock_state().changes
     }
 
-    /// Lets the machine die in the middle of a change, `changes` whole ones from now. Whether the
-    /// power goes too is for the [`SimDisk::crash`] to say that must follow.
+    /// Crashes the machine during a mutating call, after `changes` more have completed. The caller
+    /// must then call [`SimDisk::crash`], which decides whether power is lost too.
     pub fn crash_after(&self, changes: u64) {
         self.lock_state().faults.crash_after(changes);
     }
 
-    /// Lets one call of a kind fail with an I/O error, the one after `calls` more. A failed sync
-    /// loses what it was to sync, as on Linux.
+    /// Fails one call of this kind with `EIO`, after `calls` more have succeeded. As on Linux, a
+    /// failed sync loses the unsynced data.
     pub fn fail_after(&self, call: Call, calls: u64) {
         self.lock_state().faults.fail(call, calls, device_error);
     }
 
-    /// The same for lack of space, which some file systems notice only when they sync.
+    /// Like [`SimDisk::fail_after`], with `ENOSPC`, which some file systems report only on sync.
     pub fn lack_space_after(&self, call: Call, calls: u64) {
         self.lock_state().faults.fail(call, calls, || ErrorKind::StorageFull.into());
     }
 
-    /// Whether a call has failed since the disk was last mended.
+    /// Whether an injected error has fired since the last crash or [`SimDisk::clear_faults`].
     #[must_use]
     pub fn has_failed(&self) -> bool {
         self.lock_state().faults.have_struck
     }
 
-    /// Lets nothing happen that was ordered and did not happen yet, and gives the disk its usual size.
+    /// Cancels the injected faults that have not fired yet, and restores the default capacity.
     pub fn mend(&self) {
         let mut state = self.lock_state();
         state.faults = Faults::default();
         state.capacity_bytes = CAPACITY_BYTES;
     }
 
-    /// Fills the disk, but for so many bytes.
+    /// Shrinks the capacity so that only `bytes` are free.
     pub fn leave_room(&self, bytes: u64) {
         let mut state = self.lock_state();
         state.tree.collect_garbage();
         state.capacity_bytes = state.tree.used_bytes() + bytes;
     }
 
-    /// There is room for everything again.
+    /// Restores the default capacity.
     pub fn make_room(&self) {
         self.lock_state().capacity_bytes = CAPACITY_BYTES;
     }
 
-    /// Lets memory forget the content of all files, so that it is read from the device.
+    /// Marks all files as not cached, so that their next read would block.
     pub fn evict(&self) {
         self.lock_state().tree.evict();
     }
 
-    /// Damages one bit of a file on the device.
+    /// Flips one bit of a file on the device.
     ///
     /// # Errors
     /// `NotFound`.
@@ -157,8 +157,8 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Damages the last byte of what is written to a file next, on the way to the device and in
-    /// memory.
+    /// Corrupts the last byte of the next write to a file, both in the page cache and on the
+    /// device.
     ///
     /// # Errors
     /// `NotFound`.
@@ -169,8 +169,8 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Shows the names in a directory, in their order, to somebody who looks on: no fault comes of it, and
-    /// none is used up.
+    /// Passes a directory's sorted entry names to an observer. This neither triggers nor consumes
+    /// an injected fault.
     pub fn look_at_names<T>(
         &self,
         dir: &Path,
@@ -181,7 +181,8 @@ impl SimDisk {
         Some(look(&mut directory.names().map(|(name, _)| name.as_str())))
     }
 
-    /// Shows a file in the same way, as a process would read it.
+    /// A file's current content, for an observer. This neither triggers nor consumes an injected
+    /// fault.
     #[must_use]
     pub fn look_at(&self, path: &Path) -> Option<Vec<u8>> {
         let state = self.lock_state();
@@ -189,7 +190,7 @@ impl SimDisk {
         Some(image.bytes().to_vec())
     }
 
-    /// What is certain to be left of a file if the power fails now. None if its name isn't.
+    /// A file's synced content; `None` if its directory entry is not durable.
     #[must_use]
     pub fn durable(&self, path: &Path) -> Option<Vec<u8>> {
         let state = self.lock_state();
@@ -198,17 +199,17 @@ impl SimDisk {
     }
 
     fn lock_state(&self) -> MutexGuard<'_, State> {
-        // A panic in a test's own code says nothing about the disk.
+        // Ignore poisoning: a panic in test code leaves the disk's state valid.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The state, for a process that is alive.
+    /// Locks the state. Fails if this handle's process has crashed.
     fn alive(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = self.lock_state();
         if state.incarnation == self.incarnation { Ok(state) } else { Err(machine_is_down()) }
     }
 
-    /// The state, for a call that nothing but luck may stop.
+    /// Locks the state for a call, and applies any injected fault.
     fn begin(&self, call: Call) -> io::Result<MutexGuard<'_, State>> {
         let mut state = self.alive()?;
         state.begin(call)?;
@@ -231,8 +232,7 @@ impl State {
         }
     }
 
-    /// How much may still be written. To count takes a while, and a disk gets full only if somebody made it
-    /// small.
+    /// The free space. Counting is slow, so it is skipped unless the capacity was limited.
     fn free_bytes(&mut self) -> u64 {
         if self.capacity_bytes == CAPACITY_BYTES {
             return CAPACITY_BYTES;
@@ -241,7 +241,7 @@ impl State {
         self.capacity_bytes.saturating_sub(self.tree.used_bytes())
     }
 
-    /// Writes what fits, or what the machine got done before it died.
+    /// Writes the bytes, or only a prefix if the disk fills up or the call fails or crashes.
     fn write(&mut self, id: InodeId, bytes: &[u8], position: u64) -> io::Result<()> {
         let position = usize::try_from(position).map_err(io::Error::other)?;
         let result = self.begin(Call::Write);
@@ -255,7 +255,7 @@ impl State {
             }
             Ok(()) => (bytes.len() as u64, Ok(())),
         };
-        let written = usize::try_from(written).expect("no more than there is");
+        let written = usize::try_from(written).expect("the count is at most the buffer's length");
         if written > 0 {
             self.tree.file_mut(id)?.write(&bytes[..written], position);
         }
@@ -288,7 +288,8 @@ impl Disk for SimDisk {
         let (parent, from) = state.tree.parent(from)?;
         let (parent_to, to) = state.tree.parent(to)?;
         if parent != parent_to {
-            // Nobody needs it, and what survives a power loss would be hard to say.
+            // Cross-directory renames are unsupported: nothing uses them, and their crash semantics
+            // are hard to model.
             return Err(ErrorKind::CrossesDevices.into());
         }
         state.tree.directory_mut(parent)?.rename(from, to, inode);
@@ -450,7 +451,7 @@ impl File for SimFile {
     }
 }
 
-/// The simulated disk never forgets an inode's state, so a pin has nothing to hold.
+/// The simulated disk never drops an inode's state, so a pin has nothing to hold.
 #[derive(Debug)]
 struct SimPin;
 
@@ -463,7 +464,7 @@ fn read(image: &[u8], buffer: &mut [u8], position: u64) -> usize {
     len
 }
 
-/// A lock that its process holds.
+/// A file lock held by one process.
 #[derive(Debug)]
 struct SimLock {
     disk: SimDisk,
@@ -474,7 +475,7 @@ impl Lock for SimLock {}
 
 impl Drop for SimLock {
     fn drop(&mut self) {
-        // After a crash the lock is gone, and maybe another process has it.
+        // A crash releases the lock, and a later process may hold it by now.
         if let Ok(mut state) = self.disk.alive() {
             state.locks.remove(&self.path);
         }

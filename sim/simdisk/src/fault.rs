@@ -1,40 +1,40 @@
-//! What can be made to go wrong with a disk that has power.
+//! Fault injection: scheduled I/O errors and crashes.
 
 use std::io::{self, ErrorKind};
 
-/// A kind of call.
+/// The kind of disk call that a fault applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Call {
-    /// Reading bytes of a file.
+    /// Reading a file, or listing a directory.
     Read,
-    /// Writing bytes of a file, or cutting it.
+    /// Writing or truncating a file.
     Write,
     /// Syncing a file or a directory.
     Sync,
-    /// Creating, renaming or removing a name.
+    /// Creating, renaming or removing a directory entry.
     Name,
 }
 
-/// Makes the error that a call ends with.
+/// Creates the error of a failed call.
 pub(crate) type Failure = fn() -> io::Error;
 
-/// What is going to happen.
+/// The faults that are scheduled.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Faults {
-    /// Calls that will fail once: how many of their kind come before, and how they fail.
+    /// One-shot errors: the kind of call, the number of calls to skip, and the error.
     errors: Vec<(Call, u64, Failure)>,
-    /// How many more changes there are until the machine dies.
+    /// The number of mutating calls until the machine crashes.
     crash_after: Option<u64>,
-    /// Whether a call has failed.
+    /// Whether an injected error has fired.
     pub(crate) have_struck: bool,
 }
 
-/// How a call ends that is not to succeed.
+/// The outcome of a call after fault injection.
 pub(crate) enum Verdict {
     Succeed,
-    /// With an I/O error.
+    /// The call returns this error.
     Fail(io::Error),
-    /// Never: the machine dies in the middle of it.
+    /// The machine crashes during the call.
     Die,
 }
 
@@ -47,7 +47,7 @@ impl Faults {
         self.crash_after = Some(changes);
     }
 
-    /// Decides about a call.
+    /// Counts a call against the scheduled faults, and returns its outcome.
     pub(crate) fn judge(&mut self, call: Call) -> Verdict {
         if call != Call::Read
             && let Some(left) = &mut self.crash_after
@@ -75,13 +75,13 @@ impl Faults {
     }
 }
 
-/// What Linux calls EIO.
+/// Linux's `EIO`.
 pub(crate) fn device_error() -> io::Error {
     const EIO: i32 = 5;
     io::Error::from_raw_os_error(EIO)
 }
 
-/// What a dead machine's process would get, if there still were one.
+/// The error of every call through a handle whose process has crashed.
 pub(crate) fn machine_is_down() -> io::Error {
     io::Error::new(ErrorKind::BrokenPipe, "the machine is down")
 }

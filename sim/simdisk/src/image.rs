@@ -1,19 +1,19 @@
-//! The bytes of one file: as processes see them, and as the device holds them.
+//! The content of one file: the current view that processes see, and the durable one.
 
 use crate::rng::Rng;
 
-/// What a device writes as a whole or not at all, in bytes.
+/// The unit of atomic writes, in bytes.
 const SECTOR: usize = 512;
 
-/// A file's two images, and the changes between them.
+/// A file's current and durable content, and the unsynced changes between them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Image {
     current: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<Change>,
-    /// Whether memory holds the bytes. They are read from the device otherwise.
+    /// Whether the file is in the page cache.
     pub(crate) is_resident: bool,
-    /// Whether the next write is going to be damaged.
+    /// Whether to corrupt the next write.
     damages_next_write: bool,
 }
 
@@ -37,7 +37,7 @@ impl Image {
         &self.current
     }
 
-    /// What is certain to survive a power loss, if nothing else does.
+    /// The synced content.
     pub(crate) fn durable(&self) -> &[u8] {
         &self.durable
     }
@@ -69,14 +69,14 @@ impl Image {
         }
     }
 
-    /// What Linux does when a sync fails: the pages are called clean. Processes go on seeing them,
-    /// and no later sync writes them.
+    /// Models a failed sync on Linux: the dirty pages are marked clean. Processes still see them,
+    /// but no later sync writes them.
     pub(crate) fn lose_pending(&mut self) {
         self.pending.clear();
     }
 
-    /// Memory forgets what it takes for written. Where a sync has lost that, the file is as long as before, and has
-    /// what the device holds.
+    /// Drops the clean pages from the page cache. Data lost by a failed sync reverts to the
+    /// device's content, and the file keeps its length.
     pub(crate) fn evict(&mut self) {
         let len = self.current.len();
         self.current.clone_from(&self.durable);
@@ -89,7 +89,7 @@ impl Image {
         self.is_resident = false;
     }
 
-    /// Damages one bit on the device, and lets memory forget the file, so that it is read.
+    /// Flips one bit on the device, and marks the file as not cached.
     pub(crate) fn flip_bit(&mut self, bit: usize) {
         for image in [&mut self.current, &mut self.durable] {
             if let Some(byte) = image.get_mut(bit / 8) {
@@ -99,14 +99,14 @@ impl Image {
         self.is_resident = false;
     }
 
-    /// Power is lost: of what was not synced the dice decide what the device got.
+    /// Models a power loss: `rng` decides which unsynced changes reached the device.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng) {
         let pending = std::mem::take(&mut self.pending);
         match rng.below(5) {
             0 => {}
             1 => pending.into_iter().for_each(|change| self.keep(change, rng, 100)),
             2 => {
-                // A device that writes in order got so far, and tore the last write.
+                // In-order writes: a prefix survives, and its last write is torn.
                 let count = rng.below(pending.len() as u64 + 1);
                 for (index, change) in (0..count).zip(pending) {
                     let percent = if index + 1 == count { 50 } else { 100 };
@@ -119,19 +119,19 @@ impl Image {
                 pending.into_iter().for_each(|change| self.keep(change, rng, percent));
             }
         }
-        // The new length may have got there without the bytes.
+        // The new file length may be durable without its data.
         let missing = self.current.len().saturating_sub(self.durable.len());
         if missing > 0 && rng.percent(25) {
             let extra = 1 + rng.below(missing as u64);
-            let extra = usize::try_from(extra).expect("no more than what is missing");
+            let extra = usize::try_from(extra).expect("the count is at most `missing`");
             self.durable.resize(self.durable.len() + extra, 0);
         }
         self.current.clone_from(&self.durable);
         self.is_resident = false;
     }
 
-    /// The cache was being written back, in no order, and most of it got there. It knows sectors and no writes: what is
-    /// missing begins wherever a sector does, mostly in the middle of a write.
+    /// Models an interrupted, unordered write-back in which most sectors reached the device. Holes
+    /// start at sector boundaries, which usually fall inside a write.
     fn write_back(&mut self, changes: Vec<Change>, rng: &mut Rng) {
         let mut cached = self.durable.clone();
         for change in changes {
@@ -146,7 +146,7 @@ impl Image {
         }
     }
 
-    /// Lets a change reach the device, each of its sectors with a probability.
+    /// Applies a change to the device. Each sector persists with a probability of `percent`.
     fn keep(&mut self, change: Change, rng: &mut Rng, percent: u64) {
         match change {
             Change::Truncate(len) => {
@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cache_that_was_being_written_back_leaves_holes_of_whole_sectors_across_writes() {
+    fn interrupted_write_back_leaves_whole_sector_holes() {
         const WRITE: usize = 100;
         let mut holes = 0;
         for seed in 0..20 {
@@ -197,7 +197,7 @@ mod tests {
             image.write_back(pending, &mut Rng::new(seed));
 
             assert_eq!(image.durable.len(), image.current.len());
-            assert_eq!(image.durable[..SECTOR], [1; SECTOR], "what was synced stays");
+            assert_eq!(image.durable[..SECTOR], [1; SECTOR], "synced data must survive");
             for sector in image.durable[SECTOR..].chunks(SECTOR) {
                 assert!(sector.iter().all(|byte| *byte == sector[0]), "a sector is torn");
                 holes += usize::from(sector[0] == 0);

@@ -1,4 +1,4 @@
-//! The files and directories of a disk.
+//! The inode table and directory tree of a simulated disk.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,7 +9,7 @@ use std::{
 
 use crate::{directory::Directory, image::Image, rng::Rng};
 
-/// Names a file or directory, whatever it is called.
+/// Identifies a file or directory independently of its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct InodeId(u64);
 
@@ -17,7 +17,7 @@ const ROOT: InodeId = InodeId(0);
 
 #[derive(Debug)]
 enum Inode {
-    /// The counter's owners are the open handles, and this.
+    /// The `Arc` counts the open handles, plus one for the inode itself.
     File(Image, Arc<()>),
     Directory(Directory),
 }
@@ -27,7 +27,7 @@ enum Inode {
 pub(crate) struct Tree {
     inodes: BTreeMap<InodeId, Inode>,
     last: InodeId,
-    /// How many inodes the last collection of garbage left.
+    /// The number of inodes after the last garbage collection.
     collected: usize,
 }
 
@@ -47,7 +47,7 @@ impl Tree {
         Ok(at)
     }
 
-    /// What would be found under a path if the power failed now.
+    /// Resolves a path through durable directory entries only.
     pub(crate) fn find_durable(&self, path: &Path) -> io::Result<InodeId> {
         let mut at = ROOT;
         for name in names(path)? {
@@ -56,7 +56,7 @@ impl Tree {
         Ok(at)
     }
 
-    /// The directory that a path's last name is in, and that name.
+    /// Returns a path's parent directory and its last component.
     pub(crate) fn parent<'a>(&self, path: &'a Path) -> io::Result<(InodeId, &'a str)> {
         let mut names = names(path)?;
         let name = names.pop().ok_or(ErrorKind::InvalidInput)?;
@@ -107,7 +107,7 @@ impl Tree {
         self.create(parent, name, Inode::File(Image::default(), Arc::default()))
     }
 
-    /// Creates what is missing of a directory's path. Returns whether anything was.
+    /// Creates a directory and its missing parents. Returns whether it created any.
     pub(crate) fn create_directories(&mut self, path: &Path) -> io::Result<bool> {
         let mut at = ROOT;
         let mut created = false;
@@ -132,7 +132,7 @@ impl Tree {
         Ok(id)
     }
 
-    /// Removes the names of a directory's content, deepest first, each a change of its own.
+    /// Removes a directory's content depth-first, with one change per entry.
     pub(crate) fn remove_content(&mut self, id: InodeId) -> io::Result<()> {
         let content: Vec<(String, InodeId)> =
             self.directory(id)?.names().map(|(name, id)| (name.clone(), id)).collect();
@@ -145,7 +145,7 @@ impl Tree {
         Ok(())
     }
 
-    /// The bytes of all files.
+    /// The total size of all files.
     pub(crate) fn used_bytes(&self) -> u64 {
         let files = self.inodes.values().map(|inode| match inode {
             Inode::File(image, _) => image.bytes().len() as u64,
@@ -163,7 +163,7 @@ impl Tree {
         }
     }
 
-    /// Lets memory forget all files: they are read from the device.
+    /// Marks all files as not cached.
     pub(crate) fn evict(&mut self) {
         for inode in self.inodes.values_mut() {
             if let Inode::File(image, _) = inode {
@@ -172,14 +172,14 @@ impl Tree {
         }
     }
 
-    /// Collects garbage if most of what is there may be some. Until then it takes memory, and nothing else.
+    /// Collects garbage once the inode count has doubled. Until then, garbage only costs memory.
     pub(crate) fn collect_much_garbage(&mut self) {
         if self.inodes.len() > 2 * self.collected {
             self.collect_garbage();
         }
     }
 
-    /// Forgets inodes that have no name and can't get one back, and that nobody has open.
+    /// Drops the inodes that are not open, not linked, and cannot be relinked by a power loss.
     pub(crate) fn collect_garbage(&mut self) {
         let mut reachable = BTreeSet::from([ROOT]);
         let mut found = vec![ROOT];

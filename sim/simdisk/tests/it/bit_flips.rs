@@ -1,4 +1,4 @@
-//! A bit that the device lost is found, wherever it is, and never handed out.
+//! Bit flips on the device are detected wherever they occur, and corrupt data is never served.
 
 use std::{ops::Range, path::PathBuf};
 
@@ -8,14 +8,14 @@ use storage::{Error, FirstBatch, Log, LogConfig};
 
 use crate::model::{DIR, Model, append, config, open_log, read};
 
-/// As many as fill more than one segment.
+/// Enough batches to fill more than one segment.
 const BATCHES: usize = 20;
 
 fn log_file(base_offset: Offset) -> PathBuf {
     PathBuf::from(DIR).join("orders-0").join(format!("{:020}.log", base_offset.0))
 }
 
-/// A closed log of a few segments.
+/// Writes and cleanly closes a log. Returns its model and its segments' base offsets.
 fn written(disk: &SimDisk, appends: usize) -> (Model, Vec<Offset>) {
     let mut rng = Rng::new(7);
     let mut model = Model { epoch: LeaderEpoch(3), ..Model::default() };
@@ -29,7 +29,8 @@ fn written(disk: &SimDisk, appends: usize) -> (Model, Vec<Offset>) {
     (model, segments)
 }
 
-/// Every read returns what was written, or an error. Returns whether there was any error.
+/// Asserts that every read returns the written bytes or `Error::Corrupt`. Returns whether any read
+/// found corruption.
 fn serves_nothing_false(log: &Log, model: &Model, segment: Range<Offset>) -> bool {
     let end = log.log_end_offset();
     let mut found = false;
@@ -48,7 +49,10 @@ fn serves_nothing_false(log: &Log, model: &Model, segment: Range<Offset>) -> boo
                             assert_eq!(bytes[at..at + batch.len()], batch[..], "batch {base}");
                             at += batch.len();
                         }
-                        assert!(at > 0 && at == bytes.len(), "nothing at {offset}");
+                        assert!(
+                            at > 0 && at == bytes.len(),
+                            "empty or misaligned read at offset {offset}"
+                        );
                     }
                 }
             }
@@ -58,13 +62,13 @@ fn serves_nothing_false(log: &Log, model: &Model, segment: Range<Offset>) -> boo
 }
 
 #[test]
-fn a_flipped_bit_in_a_batch_is_never_served() {
+fn flipped_bit_in_a_batch_is_never_served() {
     let disk = SimDisk::new(1);
     let (model, segments) = written(&disk, 60);
     assert!(segments.len() > 3);
     disk.crash(Crash::Power);
     let disk = disk.reopen();
-    // Once from a segment in the middle and once from the last, with every bit of a few batches.
+    // Corrupt the first batches of a middle segment, and of the last segment.
     for (index, segment) in [(1, segments[1]), (2, *segments.last().unwrap())] {
         let (log, _) = open_log(&disk, config()).unwrap();
         let path = log_file(segment);
@@ -74,7 +78,7 @@ fn a_flipped_bit_in_a_batch_is_never_served() {
         let bytes: usize = batches.iter().map(|(_, batch)| batch.len()).sum();
         let mut rng = Rng::new(index);
         for bit in 0..bytes * 8 {
-            // All bits of headers' beginnings, and some of the rest.
+            // Flip every header bit, and a sample of the others.
             let in_batch = batches.iter().scan(0, |start, (_, batch)| {
                 let at = *start;
                 *start += batch.len();
@@ -86,15 +90,18 @@ fn a_flipped_bit_in_a_batch_is_never_served() {
             }
             disk.flip_bit(&path, bit).unwrap();
             disk.evict();
-            assert!(serves_nothing_false(&log, &model, segment..end), "bit {bit} was not found");
+            assert!(
+                serves_nothing_false(&log, &model, segment..end),
+                "the flip of bit {bit} was not detected"
+            );
             disk.flip_bit(&path, bit).unwrap();
         }
         assert!(!serves_nothing_false(&log, &model, Offset(0)..model.end()));
     }
 }
 
-/// Opens a log with one bit of a batch's base offset flipped. What wasn't durable ends before that batch; in what
-/// was, the damage is found, by opening or by reading.
+/// Opens a log with one bit of a batch's base offset flipped. An unsynced log is truncated before
+/// that batch. In a cleanly closed log, the open or a read reports the corruption.
 fn open_with_a_damaged_offset(is_closed: bool, compact: bool, batch: usize, bit: usize) {
     let config = || LogConfig { compact, ..config() };
     let disk = SimDisk::new(1);
@@ -129,10 +136,11 @@ fn open_with_a_damaged_offset(is_closed: bool, compact: bool, batch: usize, bit:
 }
 
 #[test]
-fn a_damaged_base_offset_does_not_pass_for_a_gap() {
+fn corrupt_base_offset_is_not_mistaken_for_a_gap() {
     for (is_closed, compact) in [(true, true), (true, false), (false, true), (false, false)] {
         for batch in 0..BATCHES {
-            // The last batch of a compacted log that wasn't closed may stand wherever its segment reaches.
+            // In the unsynced last batch of a compacted log, any base offset within the segment's
+            // 32-bit range is plausible.
             let is_in_doubt = compact && !is_closed && batch == BATCHES - 1;
             for bit in 0..if is_in_doubt { 32 } else { 64 } {
                 open_with_a_damaged_offset(is_closed, compact, batch, bit);
@@ -142,7 +150,7 @@ fn a_damaged_base_offset_does_not_pass_for_a_gap() {
 }
 
 #[test]
-fn memory_is_not_trusted_with_what_another_process_wrote() {
+fn cached_reads_are_validated_too() {
     let disk = SimDisk::new(1);
     let (model, _) = written(&disk, 3);
     let disk = {
@@ -154,12 +162,15 @@ fn memory_is_not_trusted_with_what_another_process_wrote() {
     disk.flip_bit(&log_file(Offset(0)), 70 * 8).unwrap();
     assert!(matches!(read(&log, Offset(0), 1, end), Err(Error::Corrupt { .. })));
     let slice = log.locate(Offset(0), 1, end, FirstBatch::Whole).unwrap();
-    assert!(matches!(slice.read_hot(), Err(Error::Corrupt { .. })), "it is in memory by now");
+    assert!(
+        matches!(slice.read_hot(), Err(Error::Corrupt { .. })),
+        "the corrupt batch is cached by now"
+    );
     assert!(!model.batches.is_empty());
 }
 
 #[test]
-fn a_flipped_bit_in_an_index_costs_time_and_nothing_else() {
+fn flipped_bit_in_an_index_does_not_affect_reads() {
     let disk = SimDisk::new(1);
     let (model, segments) = written(&disk, 60);
     let disk = {
@@ -176,7 +187,7 @@ fn a_flipped_bit_in_an_index_costs_time_and_nothing_else() {
 }
 
 #[test]
-fn damage_below_the_recovery_point_keeps_the_log_closed_and_whole() {
+fn corruption_below_recovery_point_fails_open_without_truncating() {
     let disk = SimDisk::new(1);
     let mut rng = Rng::new(7);
     let mut model = Model { epoch: LeaderEpoch(3), ..Model::default() };
@@ -198,7 +209,7 @@ fn damage_below_the_recovery_point_keeps_the_log_closed_and_whole() {
 }
 
 #[test]
-fn a_log_that_is_corrupt_where_it_should_be_cut_is_opened_anew() {
+fn truncation_that_hits_corruption_is_not_retriable() {
     let disk = SimDisk::new(1);
     written(&disk, 3);
     let (mut log, _) = open_log(&disk, config()).unwrap();

@@ -1,5 +1,5 @@
-//! Random work on a compacted log, which is cleaned all the while, crashes at any change, during
-//! recovery too, and the comparison with all that was ever written.
+//! A model-based test of compaction: random operations on a log that is being cleaned, with crashes
+//! at any write and during recovery, checked against all records written.
 
 use std::{collections::BTreeMap, ops::Range, path::Path};
 
@@ -21,28 +21,28 @@ const DELETE_RETENTION_MS: i64 = 100;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// Appends records: each a key, and whether it's deleted.
+    /// Appends records, each given as a key and whether it is a tombstone.
     Write(Vec<(u8, bool)>, Compression, Option<i64>),
     Roll,
     Sync,
     Checkpoint,
     Wait(i64),
-    /// The high watermark follows, up to so many offsets before the end.
+    /// Advances the high watermark to this many offsets below the log end.
     Replicate(i64),
-    /// Cuts off what isn't replicated, or some of it.
+    /// Truncates up to this many offsets, but not below the high watermark.
     Truncate(i64),
-    /// Goes on with a round of cleaning, or begins one. The machine may die while a segment is
-    /// replaced, after so many changes.
+    /// Continues or starts a cleaning round. With `crash_after`, the machine crashes that many
+    /// changes into a swap.
     Clean {
         steps: usize,
         memory_bytes: usize,
         crash_after: Option<u64>,
     },
-    /// Deletes what is too old, where that is the log's policy too.
+    /// Runs retention, which deletes only if the policy includes `delete`.
     Retain,
-    /// Lets the slow reader go on by one batch.
+    /// Advances the slow consumer by one batch.
     Read,
-    /// The machine dies in the middle of a change, so many from now, and again while it recovers.
+    /// Crashes the machine after this many changes, and again during each listed recovery.
     CrashAfter {
         changes: u64,
         recovering: Vec<(u64, bool)>,
@@ -76,7 +76,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 const RETENTION_MS: i64 = 60;
 
-/// `compact`, or `compact,delete`.
+/// A log config with `cleanup.policy` set to `compact`, or to `compact,delete`.
 fn config(delete: bool) -> LogConfig {
     LogConfig {
         compact: true,
@@ -118,20 +118,20 @@ fn end_of(batch: &Bytes) -> Offset {
     BatchHeader::parse(batch).unwrap().next_offset()
 }
 
-/// All that a reader gets who starts at offset 0.
+/// All batches from the log start offset on.
 fn read_all(log: &Log) -> Vec<Bytes> {
     let (mut at, end) = (log.log_start_offset(), log.log_end_offset());
     let mut batches = Vec::new();
     while at < end {
         let bytes = log.locate(at, 500, end, FirstBatch::Whole).unwrap().read().unwrap();
-        assert!(!bytes.is_empty(), "a reader at {at} is stuck before {end}");
+        assert!(!bytes.is_empty(), "read at offset {at} returned nothing before log end {end}");
         batches.extend(split(&bytes));
         at = end_of(batches.last().unwrap());
     }
     batches
 }
 
-/// Somebody who reads the log from its start, one batch now and then.
+/// A slow consumer that reads the log from its start, one batch at a time.
 struct Reader {
     since: i64,
     at: Offset,
@@ -144,9 +144,9 @@ struct Run {
     now: i64,
     /// Every record that was written and not truncated since.
     written: BTreeMap<Offset, Record>,
-    /// What is in the log.
+    /// The batches in the log.
     batches: Vec<Bytes>,
-    /// What will be in it after the change that is under way.
+    /// The batches in the log once the swap in progress completes.
     next_batches: Option<Vec<Bytes>>,
     promised: Offset,
     high_watermark: Offset,
@@ -241,7 +241,7 @@ impl Run {
             base_sequence: Sequence(id.map_or(-1, |_| i32::try_from(base_offset.0).unwrap())),
             ..BatchOptions::default()
         });
-        // Even an append that fails may be there after a crash.
+        // A failed append may still be in the log after a crash.
         let header = BatchHeader::parse(&batch).unwrap();
         let producers = self.snapshot();
         for record in decode(&batch).owned_records() {
@@ -295,7 +295,7 @@ impl Run {
             self.cleaner = Some(Cleaner::start(to_clean, &producers, memory_bytes, [3; 16])?);
         }
         for _ in 0..steps {
-            let cleaner = self.cleaner.as_mut().expect("there is one");
+            let cleaner = self.cleaner.as_mut().expect("a round is in progress");
             match cleaner.step(Timestamp(self.now))? {
                 CleanerStep::Worked(_) => {}
                 CleanerStep::Cleaned(cleaned) => {
@@ -321,7 +321,7 @@ impl Run {
         Ok(())
     }
 
-    /// What is in the log, if the segment that was cleaned takes its place.
+    /// The batches in the log once the `.cleaned` segment is swapped in.
     fn batches_after_replacement(&self) -> Vec<Bytes> {
         let dir = Path::new(DIR).join("orders-0");
         let names = self.disk.list(&dir).unwrap().into_iter().map(|entry| entry.name);
@@ -334,7 +334,8 @@ impl Run {
         before.chain(&cleaned).chain(after).cloned().collect()
     }
 
-    /// A reader of what is replicated, who takes less than `delete.retention.ms`, misses nothing.
+    /// A consumer that reaches the high watermark within `delete.retention.ms` must have the
+    /// correct value of every key.
     fn read(&mut self, log: &Log) {
         let up_to = self.high_watermark;
         let Reader { since, at, values: seen } = &mut self.reader;
@@ -350,10 +351,10 @@ impl Run {
         self.read_anew(log.log_start_offset());
     }
 
-    /// No record is deleted before its time, and none at all where that isn't wanted. A batch that compaction has
-    /// emptied keeps nothing: it's there for its offsets.
+    /// Asserts that retention deleted only expired records, and only under the `delete` policy. A
+    /// batch that compaction emptied does not delay deletion.
     fn check_expired(&self, start: Offset) {
-        assert!(self.config.delete, "retention deletes from a log that is only compacted");
+        assert!(self.config.delete, "retention deleted from a compact-only log");
         for record in records(&self.batches).iter().filter(|record| record.offset < start) {
             assert!(self.now - record.timestamp.0 > RETENTION_MS, "deleted too early: {record:?}");
         }
@@ -387,7 +388,8 @@ impl Run {
         }
     }
 
-    /// The log says the same as ever, with fewer records; and so does what is replicated of it.
+    /// Asserts that the log yields the same value for every key as the uncompacted records, both at
+    /// the log end and at the high watermark.
     fn check(&self, log: &Log) {
         assert_eq!(read_all(log), self.batches);
         let records = records(&self.batches);
@@ -406,8 +408,8 @@ impl Run {
         }
     }
 
-    /// The machine starts again, maybe crashes again while it recovers, and has the log from before
-    /// the change that was under way or the one from after it.
+    /// Restarts the machine, possibly with more crashes during recovery. The log must be in the
+    /// state before or after the interrupted change.
     fn recover(&mut self, power_lost: bool) -> Log {
         self.cleaner = None;
         let crash = |is_power| if is_power { Crash::Power } else { Crash::Process };
@@ -416,19 +418,26 @@ impl Run {
         for (changes, is_power) in std::mem::take(&mut self.recovering) {
             self.disk.crash_after(changes);
             if let Err(error) = open_log(&self.disk, self.config.clone()) {
-                assert!(self.disk.is_down(), "recovery fails only when it's interrupted: {error}");
+                assert!(self.disk.is_down(), "recovery failed without a crash: {error}");
             }
             self.disk.crash(crash(is_power));
             self.disk = self.disk.reopen();
         }
         let log = open_log(&self.disk, self.config.clone()).unwrap().0;
-        // Of a young log the first segment may be lost, and the second not.
+        // In a new log, the first segment may be lost while the second survives.
         self.started_at(log.log_start_offset());
         let (found, end) = (read_all(&log), log.log_end_offset());
-        assert!(end >= self.promised, "the log ends at {end}, promised was {}", self.promised);
+        assert!(
+            end >= self.promised,
+            "the log ends at {end}, below the durable offset {}",
+            self.promised
+        );
         let candidates = [Some(&self.batches), self.next_batches.as_ref()];
         let is_candidate = |batches: &&Vec<Bytes>| batches.starts_with(&found);
-        assert!(candidates.into_iter().flatten().any(|b| is_candidate(&b)), "neither old nor new");
+        assert!(
+            candidates.into_iter().flatten().any(|b| is_candidate(&b)),
+            "the log matches neither the old nor the new batches"
+        );
         let names = self.disk.list(&Path::new(DIR).join("orders-0")).unwrap();
         let is_left = |name: &str| name.ends_with(".cleaned") || name.ends_with(".swap");
         assert!(!names.iter().any(|entry| is_left(&entry.name)), "{names:?}");
@@ -441,7 +450,7 @@ impl Run {
         log
     }
 
-    /// Cleaning what is clean changes nothing, even for who has forgotten that it is.
+    /// Asserts that cleaning is idempotent, even after the cleaner checkpoint is lost.
     fn clean_twice(&mut self, mut log: Log) {
         let once = self.clean_all(&mut log);
         drop(log);
@@ -473,7 +482,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_is_cleaned_and_crashes_a_reader_learns_the_same(
+    fn compaction_preserves_latest_values_across_crashes(
         seed: u64,
         steps in steps(),
         power_lost: bool,
@@ -483,7 +492,7 @@ proptest! {
         let mut log = open_log(&run.disk, run.config.clone()).unwrap().0;
         for step in &steps {
             if let Err(error) = run.step(&mut log, step) {
-                assert!(run.disk.is_down(), "nothing but the crash fails: {error}");
+                assert!(run.disk.is_down(), "a step failed without a crash: {error}");
                 drop(log);
                 log = run.recover(power_lost);
             }
@@ -497,9 +506,9 @@ proptest! {
     }
 }
 
-/// An election that loses records can have any of them cut off.
+/// An unclean election can truncate a log at any offset, even in its clean section.
 #[test]
-fn a_cleaned_log_ends_where_it_was_cut_also_when_it_is_opened_again() {
+fn truncated_clean_log_keeps_its_end_offset_after_reopen() {
     for offset in (0..35).map(Offset) {
         let mut run = Run::new(1, false);
         let (mut log, _) = open_log(&run.disk, run.config.clone()).unwrap();
@@ -518,14 +527,14 @@ fn a_cleaned_log_ends_where_it_was_cut_also_when_it_is_opened_again() {
         drop(log);
         run.disk.crash(Crash::Process);
         let (log, _) = open_log(&run.disk.reopen(), run.config.clone()).unwrap();
-        assert_eq!(log.log_end_offset(), end, "cut to {offset}");
+        assert_eq!(log.log_end_offset(), end, "truncated to {offset}");
     }
 }
 
-/// The first segment, too large to be joined with the next, ends in an emptied batch that is younger than
-/// the records before it.
+/// The first segment is too large to merge with the next, and ends in an emptied batch that is
+/// newer than its remaining records.
 #[test]
-fn a_cleaned_segment_is_as_old_as_the_youngest_record_left_in_it() {
+fn cleaned_segment_ages_by_its_newest_retained_record() {
     let mut run = Run::new(1, true);
     let (mut log, _) = open_log(&run.disk, run.config.clone()).unwrap();
     let write = |keys: Range<u8>| {
@@ -539,10 +548,10 @@ fn a_cleaned_segment_is_as_old_as_the_youngest_record_left_in_it() {
         Step::Retain,
     ]);
     steps.for_each(|step| run.step(&mut log, &step).unwrap());
-    assert_eq!(log.log_start_offset(), Offset(0), "the first records are as old as they may be");
-    assert_eq!(records(&run.batches).len(), 28, "one record is gone");
+    assert_eq!(log.log_start_offset(), Offset(0), "the first records are exactly retention.ms old");
+    assert_eq!(records(&run.batches).len(), 28, "compaction removed one record");
 
     run.step(&mut log, &Step::Wait(1)).unwrap();
     run.step(&mut log, &Step::Retain).unwrap();
-    assert_eq!(log.log_start_offset(), Offset(28), "the last record is young");
+    assert_eq!(log.log_start_offset(), Offset(28), "the last record has not expired");
 }

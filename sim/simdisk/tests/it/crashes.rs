@@ -1,4 +1,5 @@
-//! Random work, a crash in the middle of any change or a sync that fails, crashes during recovery, and the comparison.
+//! A model-based test of recovery: random operations, a crash at any write or a failed sync, and
+//! more crashes during recovery.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
@@ -8,13 +9,14 @@ use storage::{Error, Log};
 
 use crate::model::{Model, append, config, open_log};
 
-/// What may be found after a crash in the middle of a step, besides what the model has.
+/// The operation in progress, which determines the states that a crash may leave.
 #[derive(Clone, Copy, Debug)]
 enum Doing {
     Nothing,
-    /// The log may end anywhere from here on.
+    /// A truncation: the log may end at any offset from this one on.
     Truncating(Offset),
-    /// All is still there, or nothing. A part would be taken for good, though all of it was to go.
+    /// A full truncation: the log must be intact or empty. A partial log would be mistaken for a
+    /// valid one.
     StartingAnew,
 }
 
@@ -132,7 +134,7 @@ impl Run {
         Ok(())
     }
 
-    /// A clean stop and a new start.
+    /// Shuts down cleanly and restarts.
     fn restart(&mut self, log: &mut Log) -> Result<(), Error> {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         log.close(&self.model.snapshot())?;
@@ -143,8 +145,11 @@ impl Run {
         let changes = self.disk.changes();
         let (opened, producers) = open_log(&self.disk, config())?;
         assert_eq!((opened.log_start_offset(), opened.log_end_offset()), (start, end));
-        // Two for the directory itself: it "creates" what is there.
-        assert!(self.disk.changes() <= changes + 2, "a clean start writes nothing");
+        // Two changes are the `create_dir_all` and the sync for the existing log directory.
+        assert!(
+            self.disk.changes() <= changes + 2,
+            "a start after a clean shutdown must not write"
+        );
         assert_eq!(opened.synced_end(), end);
         assert_eq!(opened.log_dir().previous_broker_epoch(), Some(BrokerEpoch(1)));
         self.model.check(&opened, &mut self.rng);
@@ -154,10 +159,11 @@ impl Run {
         Ok(())
     }
 
-    /// The machine starts again, maybe crashes again while it recovers, and has a log.
+    /// Restarts the machine, possibly with more crashes during recovery, and returns the recovered
+    /// log.
     fn recover(&mut self) -> Log {
         if std::env::var_os("TRACE").is_some() {
-            eprintln!("crash while {:?}, promised {}", self.doing, self.model.promised);
+            eprintln!("crash during {:?}, durable up to {}", self.doing, self.model.promised);
         }
         let crash = if self.rng.percent(70) { Crash::Power } else { Crash::Process };
         self.disk.crash(crash);
@@ -166,7 +172,7 @@ impl Run {
             self.disk.crash_after(self.rng.below(12));
             let opened = open_log(&self.disk, config());
             if let Err(error) = &opened {
-                assert!(self.disk.is_down(), "recovery fails only when it is interrupted: {error}");
+                assert!(self.disk.is_down(), "recovery failed without a crash: {error}");
             }
             drop(opened);
             let crash = if self.rng.percent(70) { Crash::Power } else { Crash::Process };
@@ -178,7 +184,7 @@ impl Run {
         self.model.check(&log, &mut self.rng);
         self.model.check_producers(&log, &producers);
 
-        // Once more: what recovery made of the log needs no more recovery.
+        // Recovery is idempotent: a second one changes nothing.
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         drop(log);
         self.disk.crash(Crash::Process);
@@ -190,7 +196,7 @@ impl Run {
         log
     }
 
-    /// Whether the log may have been left like this; the model then follows it.
+    /// Asserts that the recovered log is a permitted state, and updates the model to match.
     fn accept(&mut self, log: &Log) {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         match self.doing {
@@ -198,20 +204,26 @@ impl Run {
                 let promised = self.model.promised;
                 assert!(
                     start == end || end >= promised,
-                    "of {promised} offsets {start}..{end} are left"
+                    "partial log {start}..{end} after a full truncation, durable up to {promised}"
                 );
             }
             Doing::Truncating(least) => {
-                assert!(end >= least.min(self.model.promised), "{end} is before {least}");
+                assert!(
+                    end >= least.min(self.model.promised),
+                    "the log ends at {end}, below the truncation target {least}"
+                );
             }
             Doing::Nothing => {
                 let promised = self.model.promised;
-                assert!(end >= promised, "the log ends at {end}, promised was {promised}");
+                assert!(
+                    end >= promised,
+                    "the log ends at {end}, below the durable offset {promised}"
+                );
             }
         }
         self.doing = Doing::Nothing;
         self.model.truncate(end);
-        assert_eq!(log.synced_end(), end, "what recovery leaves is durable");
+        assert_eq!(log.synced_end(), end, "the recovered log must be synced");
         self.model.promised = end;
     }
 }
@@ -228,7 +240,7 @@ fn run(seed: u64) {
         while !run.disk.is_down() && !run.disk.has_failed() {
             if let Err(error) = run.step(&mut log) {
                 let is_struck = run.disk.is_down() || run.disk.has_failed();
-                assert!(is_struck, "nothing but the crash and that sync fails: {error}");
+                assert!(is_struck, "a step failed without an injected fault: {error}");
             }
         }
         drop(log);
@@ -238,7 +250,7 @@ fn run(seed: u64) {
 }
 
 #[test]
-fn after_any_crash_the_log_is_a_prefix_with_all_that_was_promised() {
+fn recovered_log_is_a_prefix_with_all_synced_records() {
     let seeds = std::env::var("SEEDS").map_or(0..300, |seeds| {
         let (from, to) = seeds.split_once("..").expect("SEEDS=from..to");
         from.parse().unwrap()..to.parse().unwrap()

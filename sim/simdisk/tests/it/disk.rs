@@ -1,4 +1,4 @@
-//! The disk itself.
+//! Tests of the simulated disk's own crash semantics.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use simdisk::{Crash, SimDisk};
 use storage::disk::{Disk as _, Mode, read_file, replace_file};
 
 #[test]
-fn a_dead_process_changes_nothing_any_more() {
+fn crashed_process_handles_fail() {
     let disk = SimDisk::new(1);
     let path = Path::new("/file");
     let file = disk.open(path, Mode::Write).unwrap();
@@ -20,7 +20,7 @@ fn a_dead_process_changes_nothing_any_more() {
 }
 
 #[test]
-fn what_was_synced_survives_and_what_was_not_may_be_anything() {
+fn power_loss_keeps_synced_data_and_may_lose_or_tear_the_rest() {
     let (mut lost, mut kept, mut torn) = (0, 0, 0);
     for seed in 0..200 {
         let disk = SimDisk::new(seed);
@@ -46,7 +46,7 @@ fn what_was_synced_survives_and_what_was_not_may_be_anything() {
 }
 
 #[test]
-fn a_replaced_file_is_old_or_new_whatever_happens() {
+fn replace_file_is_atomic_under_crashes() {
     let path = Path::new("/dir/file");
     for seed in 0..400 {
         let disk = SimDisk::new(seed);
@@ -62,7 +62,7 @@ fn a_replaced_file_is_old_or_new_whatever_happens() {
 }
 
 #[test]
-fn a_name_that_was_not_synced_may_be_gone() {
+fn unsynced_directory_entry_may_be_lost() {
     let survives = (0..100).filter(|seed| {
         let disk = SimDisk::new(*seed);
         let path = Path::new("/file");
@@ -75,7 +75,7 @@ fn a_name_that_was_not_synced_may_be_gone() {
 }
 
 #[test]
-fn the_same_seed_loses_the_same() {
+fn power_loss_is_deterministic_per_seed() {
     let image = |seed| {
         let disk = SimDisk::new(seed);
         let file = disk.open(Path::new("/file"), Mode::Write).unwrap();

@@ -1,4 +1,4 @@
-//! A disk that has power, but is full or broken.
+//! The log's behaviour on a full or failing disk.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ fn is_offline(result: Result<impl Sized, Error>) -> bool {
 }
 
 #[test]
-fn a_failed_sync_takes_the_log_directory_offline_and_is_never_retried() {
+fn failed_sync_takes_the_log_dir_offline_and_is_never_retried() {
     let disk = SimDisk::new(1);
     let (mut log, mut model, mut rng) = some_appends(&disk);
     disk.fail_after(Call::Sync, 0);
@@ -41,8 +41,8 @@ fn a_failed_sync_takes_the_log_directory_offline_and_is_never_retried() {
 }
 
 #[test]
-fn a_checkpoint_whose_name_finds_no_space_takes_the_log_directory_offline() {
-    // The new file is synced, and then its name.
+fn enospc_on_checkpoint_dir_sync_takes_the_log_dir_offline() {
+    // The first sync is the temporary file's, and the second is the directory's.
     for (syncs_before, is_unknown) in [(0, false), (1, true)] {
         let disk = SimDisk::new(1);
         let (mut log, ..) = some_appends(&disk);
@@ -56,7 +56,7 @@ fn a_checkpoint_whose_name_finds_no_space_takes_the_log_directory_offline() {
 }
 
 #[test]
-fn a_read_error_takes_the_log_directory_offline() {
+fn read_error_takes_the_log_dir_offline() {
     let disk = SimDisk::new(1);
     let (log, ..) = some_appends(&disk);
     disk.fail_after(Call::Read, 0);
@@ -66,7 +66,7 @@ fn a_read_error_takes_the_log_directory_offline() {
 }
 
 #[test]
-fn a_full_disk_refuses_appends_and_nothing_else() {
+fn full_disk_fails_only_appends() {
     let disk = SimDisk::new(1);
     let (mut log, mut model, mut rng) = some_appends(&disk);
     disk.leave_room(30);
@@ -89,7 +89,7 @@ fn a_full_disk_refuses_appends_and_nothing_else() {
 }
 
 #[test]
-fn a_disk_that_gets_full_while_a_segment_is_rolled_loses_nothing() {
+fn full_disk_during_roll_loses_nothing() {
     for room in 0..120 {
         let disk = SimDisk::new(1);
         let (mut log, mut model, mut rng) = some_appends(&disk);
@@ -106,7 +106,7 @@ fn a_disk_that_gets_full_while_a_segment_is_rolled_loses_nothing() {
 }
 
 #[test]
-fn a_log_that_found_no_room_is_created_when_there_is_some() {
+fn log_creation_can_be_retried_after_full_disk() {
     let mut refused = 0;
     for room in 0..60 {
         let disk = SimDisk::new(1);
@@ -124,11 +124,11 @@ fn a_log_that_found_no_room_is_created_when_there_is_some() {
             create().unwrap();
         }
     }
-    assert!(refused > 0, "there was room");
+    assert!(refused > 0, "the disk was never full");
 }
 
 #[test]
-fn a_log_that_could_not_be_cut_on_a_full_disk_is_cut_when_there_is_room() {
+fn truncation_can_be_retried_after_full_disk() {
     let mut refused = 0;
     for (room, offset) in (0..60).flat_map(|room| [(room, Offset(3)), (room, Offset(0))]) {
         let disk = SimDisk::new(1);
@@ -150,11 +150,11 @@ fn a_log_that_could_not_be_cut_on_a_full_disk_is_cut_when_there_is_room() {
         model.truncate(end);
         model.check(&log, &mut rng);
     }
-    assert!(refused > 0, "there was room");
+    assert!(refused > 0, "the disk was never full");
 }
 
 #[test]
-fn deleted_records_stay_deleted_when_a_log_finds_no_room_to_start_anew() {
+fn failed_full_truncation_keeps_the_log_start_offset() {
     let mut refused = 0;
     for room in 0..60 {
         let disk = SimDisk::new(1);
@@ -175,11 +175,11 @@ fn deleted_records_stay_deleted_when_a_log_finds_no_room_to_start_anew() {
         let (log, _) = open_log(&disk.reopen(), config()).unwrap();
         assert_eq!(log.log_start_offset(), start);
     }
-    assert!(refused > 0, "there was room");
+    assert!(refused > 0, "the disk was never full");
 }
 
 #[test]
-fn a_full_disk_keeps_nobody_from_deleting() {
+fn deletion_works_on_a_full_disk() {
     for room in (0..100).step_by(5) {
         let disk = SimDisk::new(1);
         let mut rng = Rng::new(3);
@@ -196,7 +196,7 @@ fn a_full_disk_keeps_nobody_from_deleting() {
         for _ in 0..2 {
             log.delete_old_segments(later, end, || model.snapshot()).unwrap();
         }
-        assert_eq!(log.log_start_offset(), end, "the first ones make room");
+        assert_eq!(log.log_start_offset(), end, "the first deletions free space for the roll");
 
         disk.leave_room(room);
         dir.delete_log(log.topic_partition(), Uuid([7; 16])).unwrap().run().unwrap();
@@ -205,7 +205,7 @@ fn a_full_disk_keeps_nobody_from_deleting() {
 }
 
 #[test]
-fn a_power_loss_takes_the_end_of_a_young_log_and_never_its_beginning() {
+fn power_loss_never_removes_the_start_of_a_new_log() {
     for seed in 0..100 {
         let disk = SimDisk::new(seed);
         let mut rng = Rng::new(seed);
@@ -222,7 +222,7 @@ fn a_power_loss_takes_the_end_of_a_young_log_and_never_its_beginning() {
 }
 
 #[test]
-fn a_second_process_is_refused_and_a_dead_one_holds_no_lock() {
+fn lock_excludes_other_processes_and_ends_on_crash() {
     let disk = SimDisk::new(1);
     let dir = open_dir(&disk).unwrap();
     assert!(matches!(open_dir(&disk), Err(Error::Locked { .. })));
@@ -230,7 +230,10 @@ fn a_second_process_is_refused_and_a_dead_one_holds_no_lock() {
     let disk = disk.reopen();
     let second = open_dir(&disk).unwrap();
     drop(dir);
-    assert!(matches!(open_dir(&disk), Err(Error::Locked { .. })), "the dead hold nothing back");
+    assert!(
+        matches!(open_dir(&disk), Err(Error::Locked { .. })),
+        "a crashed process must not release the new lock"
+    );
     drop(second);
     open_dir(&disk).unwrap();
 }

@@ -1,6 +1,6 @@
-//! What `storage` promises, under every crash that the simulated disk knows.
+//! Tests of `storage`'s guarantees under the simulated disk's crashes and faults.
 
-#![allow(clippy::unwrap_used, clippy::print_stderr)] // Everything in here is a test.
+#![allow(clippy::unwrap_used, clippy::print_stderr)] // This crate contains only tests.
 
 mod bit_flips;
 mod cleaning;

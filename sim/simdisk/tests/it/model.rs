@@ -1,4 +1,4 @@
-//! A log beside a plain list of what was appended to it, and the comparison of the two.
+//! A reference model of a log, and the checks that compare a real log with it.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
@@ -17,7 +17,7 @@ pub(crate) fn partition() -> TopicPartition {
     TopicPartition { topic: "orders".into(), partition: PartitionIndex(0) }
 }
 
-/// Small enough for many segments and index entries in a short run.
+/// A config with limits small enough to produce many segments and index entries in a short run.
 pub(crate) fn config() -> LogConfig {
     LogConfig {
         segment_bytes: 3000,
@@ -28,16 +28,16 @@ pub(crate) fn config() -> LogConfig {
     }
 }
 
-/// Everything that was ever appended and not truncated since, by base offset.
+/// All batches that were appended and not truncated, by base offset.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Model {
     pub(crate) batches: BTreeMap<Offset, Bytes>,
-    /// Everything below must survive whatever happens.
+    /// All records below this offset must survive any crash.
     pub(crate) promised: Offset,
     pub(crate) epoch: LeaderEpoch,
 }
 
-/// What a broker would know of a producer: its epoch, and the last sequence and offset.
+/// Each producer's epoch, last sequence and last offset.
 pub(crate) type Producers = BTreeMap<ProducerId, (ProducerEpoch, Sequence, Offset)>;
 
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ pub(crate) struct Replayed(pub(crate) Producers);
 
 impl Replay for Replayed {
     fn snapshot(&mut self, entries: Vec<ProducerStateEntry>) {
-        assert!(self.0.is_empty(), "the snapshot comes first, and once");
+        assert!(self.0.is_empty(), "the snapshot must be replayed first, and only once");
         for entry in entries {
             let state = (entry.producer_epoch, entry.last_sequence, entry.last_offset);
             self.0.insert(entry.producer_id, state);
@@ -93,13 +93,13 @@ impl Model {
         self.producers().into_iter().map(entry).collect()
     }
 
-    /// A batch to append next.
+    /// Generates a random batch at `base_offset`.
     pub(crate) fn new_batch(&self, base_offset: Offset, rng: &mut Rng) -> Bytes {
         let mut builder = BatchBuilder::new();
         let len = if rng.percent(10) { 1500 } else { rng.below(120) };
         let value = vec![u8::try_from(rng.below(256)).unwrap(); usize::try_from(len).unwrap()];
         for _ in 0..=rng.below(4) {
-            // Mostly ascending, sometimes not.
+            // The jitter makes timestamps mostly, but not always, ascend.
             let jitter = i64::try_from(rng.below(60)).unwrap();
             builder.append(Timestamp(base_offset.0 * 10 + jitter), None, Some(&value), &[]);
         }
@@ -131,28 +131,29 @@ impl Model {
         }
     }
 
-    /// Takes note of where the log ends now.
+    /// Truncates the model to the log's new end offset.
     pub(crate) fn truncate(&mut self, end: Offset) {
         self.batches.retain(|_, batch| BatchHeader::parse(batch).unwrap().next_offset() <= end);
         self.promised = self.promised.min(end);
     }
 
-    /// The end of the log after a truncation to an offset.
+    /// The expected log end offset after a truncation to `offset`.
     pub(crate) fn truncated_end(&self, offset: Offset) -> Offset {
         let header = self.headers().rfind(|header| header.base_offset <= offset);
         header.map_or(offset, |h| if h.last_offset() >= offset { h.base_offset } else { offset })
     }
 
-    /// The log holds just these batches, from its start on, and finds each.
+    /// Asserts that the log holds exactly the model's batches from its start offset on, and that
+    /// lookups find them.
     pub(crate) fn check(&self, log: &Log, rng: &mut Rng) {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
-        assert_eq!(end, self.end().max(start), "the log ends where the model does");
+        assert_eq!(end, self.end().max(start), "the log end offset differs from the model's");
         let max_bytes = [1, 100, 1000, 100_000][usize::try_from(rng.below(4)).unwrap()];
         let mut at = start;
         while at < end {
             let batch = self.batch_of(at);
             let bytes = read(log, at, max_bytes, end).unwrap();
-            assert!(!bytes.is_empty(), "offset {at} of {start}..{end} is not there");
+            assert!(!bytes.is_empty(), "offset {at} of {start}..{end} is missing");
             let mut expected = self.batches.range(BatchHeader::parse(batch).unwrap().base_offset..);
             for found in split(&bytes) {
                 assert_eq!(found, *expected.next().unwrap().1, "at offset {at}");
@@ -173,7 +174,7 @@ impl Model {
         self.batches.range(..=offset).next_back().unwrap().1
     }
 
-    /// An index lookup finds what a walk over everything finds.
+    /// Asserts that a read at a random offset returns the model's batch.
     fn check_offset(&self, log: &Log, rng: &mut Rng) {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         if start == end {
@@ -201,7 +202,8 @@ impl Model {
         let expected = records.iter().find(|record| record.timestamp >= target);
         assert_eq!(found.as_ref(), expected, "first at or after {target}");
 
-        // Of a segment whose beginning was deleted by request, the largest may be among the deleted.
+        // Skip this check if the log start offset is inside a segment, whose largest timestamp may
+        // belong to a deleted record.
         let max = records.iter().map(|record| record.timestamp).max();
         if log.segment_base_offsets().next() == Some(start) {
             let expected = records.iter().find(|record| Some(record.timestamp) == max);
@@ -223,7 +225,8 @@ impl Model {
         records.filter(move |record| record.offset >= start)
     }
 
-    /// Replay knows every producer that has a batch in the log, and nothing that isn't so.
+    /// Asserts that the replayed state matches the model, and includes every producer that has a
+    /// batch in the log.
     pub(crate) fn check_producers(&self, log: &Log, replayed: &Producers) {
         let all = self.producers();
         for (id, state) in replayed {
@@ -258,7 +261,7 @@ pub(crate) fn read(
 }
 
 pub(crate) fn open_dir(disk: &SimDisk) -> Result<Arc<LogDir>, Error> {
-    // Fewer descriptors than a segment has files, so that crashes and faults meet evicted files.
+    // Fewer descriptors than a segment has files, so that crashes and faults hit evicted files.
     let cached = storage::disk::CachedDisk::new(Arc::new(disk.clone()), 2);
     LogDir::open(Arc::new(cached), Path::new(DIR))
 }
@@ -281,7 +284,7 @@ pub(crate) fn append(log: &mut Log, model: &mut Model, rng: &mut Rng) -> Result<
     let header = BatchHeader::parse(&batch).unwrap();
     let snapshot = || model.snapshot();
     let result = log.append(&batch, &header, Timestamp(0), snapshot);
-    // Even an append that failed may be there after a crash.
+    // A failed append may still be in the log after a crash.
     model.insert(&batch);
     result
 }
