@@ -1,19 +1,18 @@
-//! The histogram in which openraft counts the sizes of its batches.
+//! The histogram that openraft uses for its batch sizes.
 //!
-//! It takes the place of the crate of that name: `[patch.crates-io]` in the root `Cargo.toml`. That
-//! one, at its first use, computes tables for all precisions that anybody could ask for: 26 MB of
-//! every node's memory for ever, and a third of the time that a node takes to start. Here a
-//! bucket is a power of two, and there is nothing to compute.
+//! This crate replaces the published `base2histogram` through `[patch.crates-io]` in the root
+//! `Cargo.toml`. On first use the original computes lookup tables for every supported precision,
+//! which permanently costs each node 26 MB and takes a third of its startup time. Here each bucket
+//! is a power of two, so no tables are needed.
 //!
-//! It isn't the whole interface of that crate, only what openraft without its feature
-//! `runtime-stats` compiles against.
+//! Only the API that openraft uses without its `runtime-stats` feature is implemented.
 
 use std::{fmt, marker::PhantomData};
 
-/// A bucket for 0, and one for each power of two up to the next.
+/// One bucket for 0, and one for each range between consecutive powers of two.
 const BUCKETS: usize = u64::BITS as usize + 1;
 
-/// How often which values were recorded, by their powers of two.
+/// Counts of recorded values, in power-of-two buckets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Histogram<T = ()> {
     counts: [u64; BUCKETS],
@@ -21,23 +20,23 @@ pub struct Histogram<T = ()> {
 }
 
 impl<T> Histogram<T> {
-    /// An empty one.
+    /// Creates an empty histogram.
     #[must_use]
     pub fn new() -> Self {
         Self { counts: [0; BUCKETS], _slots: PhantomData }
     }
 
-    /// Counts a value.
+    /// Records a value once.
     pub fn record(&mut self, value: u64) {
         self.record_n(value, 1);
     }
 
-    /// Counts a value several times.
+    /// Records a value `times` times.
     pub fn record_n(&mut self, value: u64, times: u64) {
         self.counts[bucket(value)] += times;
     }
 
-    /// The usual percentiles.
+    /// Returns the sample count and the p50, p90, p99 and p99.9 percentiles.
     #[must_use]
     pub fn percentile_stats(&self) -> PercentileStats {
         PercentileStats {
@@ -49,8 +48,8 @@ impl<T> Histogram<T> {
         }
     }
 
-    /// The least value of the bucket that the value at `permille` is in; 0 where nothing was
-    /// recorded.
+    /// The lower bound of the bucket that holds the value at `permille`, or 0 if the histogram is
+    /// empty.
     fn percentile(&self, permille: u64) -> u64 {
         let samples: u64 = self.counts.iter().sum();
         let rank = samples.saturating_mul(permille).div_ceil(1000).max(1);
@@ -79,18 +78,18 @@ fn least(bucket: usize) -> u64 {
     bucket.checked_sub(1).map_or(0, |exponent| 1 << exponent)
 }
 
-/// A histogram in five numbers.
+/// Summary of a histogram. Each percentile is rounded down to a power of two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PercentileStats {
-    /// How many values were recorded.
+    /// The number of recorded values.
     pub samples: u64,
-    /// Half of them are below the next power of two.
+    /// The median.
     pub p50: u64,
-    /// So are nine of ten.
+    /// The 90th percentile.
     pub p90: u64,
-    /// So are 99 of a hundred.
+    /// The 99th percentile.
     pub p99: u64,
-    /// So are 999 of a thousand.
+    /// The 99.9th percentile.
     pub p99_9: u64,
 }
 
@@ -101,20 +100,20 @@ impl fmt::Display for PercentileStats {
     }
 }
 
-/// Histograms to be drawn together, by their names.
+/// A set of named histograms for one chart.
 #[derive(Clone, Debug, Default)]
 pub struct AsciiChart {
     histograms: Vec<(&'static str, Histogram)>,
 }
 
 impl AsciiChart {
-    /// An empty chart.
+    /// Creates an empty chart.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The same, with one more histogram.
+    /// Adds a named histogram to the chart.
     #[must_use]
     pub fn add(mut self, name: &'static str, histogram: Histogram) -> Self {
         self.histograms.push((name, histogram));
@@ -127,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_percentile_is_the_power_of_two_at_or_below_the_value() {
+    fn percentiles_round_down_to_a_power_of_two() {
         let mut histogram = Histogram::<()>::new();
         assert_eq!(histogram.percentile_stats().p50, 0);
         for value in [0, 1, 3, 9, u64::MAX] {
@@ -138,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_kilobyte_it_is() {
+    fn histogram_fits_in_520_bytes() {
         assert!(size_of::<Histogram>() <= 520);
     }
 }
