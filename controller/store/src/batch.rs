@@ -1,55 +1,55 @@
-//! What is written together: a list of operations, each seeing what the earlier ones did.
+//! Write batches: operations that are applied atomically and in order.
 
-/// One change.
+/// One operation of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// The key has this value from now on.
+    /// Sets a key's value.
     Put {
         /// The key.
         key: Vec<u8>,
-        /// Its value.
+        /// The new value.
         value: Vec<u8>,
     },
-    /// The key has no value any more. It need not have had one.
+    /// Deletes a key, which need not exist.
     Delete {
         /// The key.
         key: Vec<u8>,
     },
-    /// No key in the range has a value any more.
+    /// Deletes all keys in a range.
     DeleteRange {
-        /// The first key.
+        /// The inclusive start of the range.
         start: Vec<u8>,
-        /// The key after the last. At or before the start, the range is empty.
+        /// The exclusive end of the range. If it is not after `start`, the range is empty.
         end: Vec<u8>,
     },
 }
 
-/// Changes that happen together or not at all.
+/// Operations that are applied atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     operations: Vec<Operation>,
 }
 
 impl Batch {
-    /// An empty batch.
+    /// Creates an empty batch.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Gives a key a value.
+    /// Sets a key's value.
     pub fn put(&mut self, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> &mut Self {
         self.operations.push(Operation::Put { key: key.into(), value: value.into() });
         self
     }
 
-    /// Takes a key's value.
+    /// Deletes a key.
     pub fn delete(&mut self, key: impl Into<Vec<u8>>) -> &mut Self {
         self.operations.push(Operation::Delete { key: key.into() });
         self
     }
 
-    /// Takes the values of all keys from `start` to before `end`.
+    /// Deletes all keys from `start` (inclusive) to `end` (exclusive).
     pub fn delete_range(
         &mut self,
         start: impl Into<Vec<u8>>,
@@ -59,13 +59,13 @@ impl Batch {
         self
     }
 
-    /// The changes, first to last.
+    /// The operations, in order.
     #[must_use]
     pub fn operations(&self) -> &[Operation] {
         &self.operations
     }
 
-    /// Takes the batch apart.
+    /// Consumes the batch and returns its operations.
     #[must_use]
     pub fn into_operations(self) -> Vec<Operation> {
         self.operations
@@ -76,7 +76,7 @@ impl Batch {
         self.operations.append(&mut other.operations);
     }
 
-    /// Whether nothing changes.
+    /// Whether the batch has no operations.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.operations.is_empty()

@@ -1,7 +1,7 @@
-//! What every store must do, as functions that any implementation runs in its tests.
+//! The conformance suite that every store implementation runs in its tests.
 //!
-//! Each function opens a store in a directory of its own and panics where a promise is broken. What
-//! the loss of power leaves behind can't be tried here: the simulator does.
+//! Each function opens a store in its own directory, and panics if the contract is violated.
+//! Behaviour after a power loss cannot be tested here; the simulator covers it.
 
 use std::{
     path::{Path, PathBuf},
@@ -10,10 +10,10 @@ use std::{
 
 use crate::{Batch, Durability, Entry, Error, Order, Store, Stores};
 
-/// Runs the whole suite; `fresh` names a directory that wasn't used before, at every call.
+/// Runs the whole suite. Each call of `fresh` must return an unused directory.
 ///
 /// # Panics
-/// When the implementation breaks a promise.
+/// If the implementation violates the contract.
 pub fn run_all(stores: &dyn Stores, mut fresh: impl FnMut() -> PathBuf) {
     a_value_is_what_was_put_last(stores, &fresh());
     a_deleted_key_has_no_value(stores, &fresh());
@@ -29,7 +29,7 @@ pub fn run_all(stores: &dyn Stores, mut fresh: impl FnMut() -> PathBuf) {
     a_store_is_open_once(stores, &fresh());
 }
 
-/// The last of several puts wins; a key that was never put has no value; an empty value is one.
+/// The last put wins, an absent key has no value, and an empty value is distinct from none.
 pub fn a_value_is_what_was_put_last(stores: &dyn Stores, path: &Path) {
     let store = open(stores, path);
     assert_eq!(get(&*store, "a"), None);
@@ -41,7 +41,7 @@ pub fn a_value_is_what_was_put_last(stores: &dyn Stores, path: &Path) {
     assert_eq!(get(&*store, "b"), None);
 }
 
-/// Deleting takes one key's value, and deleting a key without one is no error.
+/// A delete removes one key, and deleting an absent key is not an error.
 pub fn a_deleted_key_has_no_value(stores: &dyn Stores, path: &Path) {
     let store = filled(stores, path, &["a", "b"]);
     let mut batch = Batch::new();
@@ -50,7 +50,7 @@ pub fn a_deleted_key_has_no_value(stores: &dyn Stores, path: &Path) {
     assert_eq!(keys(&*store), ["b"]);
 }
 
-/// A range's start goes, its end stays, and so does what lies outside.
+/// A range delete includes its start, excludes its end, and leaves other keys alone.
 pub fn a_deleted_range_ends_before_its_end(stores: &dyn Stores, path: &Path) {
     let store = filled(stores, path, &["a", "b", "ba", "c", "d"]);
     let mut batch = Batch::new();
@@ -61,7 +61,7 @@ pub fn a_deleted_range_ends_before_its_end(stores: &dyn Stores, path: &Path) {
     assert_eq!(keys(&*store), ["a", "ba", "c", "d"]);
 }
 
-/// Each operation of a batch sees what the earlier ones did.
+/// The operations of a batch are applied in order.
 pub fn a_batch_is_done_in_order(stores: &dyn Stores, path: &Path) {
     let store = filled(stores, path, &["a", "b"]);
     let mut batch = Batch::new();
@@ -73,7 +73,7 @@ pub fn a_batch_is_done_in_order(stores: &dyn Stores, path: &Path) {
     assert_eq!(keys(&*store), ["b"]);
 }
 
-/// Bounds need not be keys that exist.
+/// A scan includes its start and excludes its end. The bounds need not be existing keys.
 pub fn a_scan_has_its_start_and_not_its_end(stores: &dyn Stores, path: &Path) {
     let store = filled(stores, path, &["a", "b", "c", "d"]);
     assert_eq!(scan(&*store, "b", "d", Order::Ascending, 9), ["b", "c"]);
@@ -83,7 +83,7 @@ pub fn a_scan_has_its_start_and_not_its_end(stores: &dyn Stores, path: &Path) {
     assert_eq!(scan(&*store, "", "zz", Order::Ascending, 9), ["a", "b", "c", "d"]);
 }
 
-/// The limit counts from the end that the scan starts at.
+/// A scan's limit counts from the end at which it starts.
 pub fn a_scan_goes_both_ways_and_stops_at_its_limit(stores: &dyn Stores, path: &Path) {
     let store = filled(stores, path, &["a", "b", "c", "d"]);
     assert_eq!(scan(&*store, "a", "d", Order::Ascending, 2), ["a", "b"]);
@@ -92,7 +92,7 @@ pub fn a_scan_goes_both_ways_and_stops_at_its_limit(stores: &dyn Stores, path: &
     assert!(scan(&*store, "a", "z", Order::Ascending, 0).is_empty());
 }
 
-/// Such a range is neither an error nor everything, in a scan as in a batch.
+/// An inverted range is empty, both in a scan and in a range delete.
 pub fn a_range_that_ends_before_it_starts_is_empty(stores: &dyn Stores, path: &Path) {
     let store = filled(stores, path, &["a", "b", "c"]);
     assert!(scan(&*store, "c", "a", Order::Ascending, 9).is_empty());
@@ -103,7 +103,7 @@ pub fn a_range_that_ends_before_it_starts_is_empty(stores: &dyn Stores, path: &P
     assert_eq!(keys(&*store), ["a", "b", "c", "d"]);
 }
 
-/// The order is that of unsigned bytes, and a prefix comes first.
+/// Keys are ordered as unsigned bytes, and a prefix sorts first.
 pub fn keys_are_ordered_by_their_bytes(stores: &dyn Stores, path: &Path) {
     let store = open(stores, path);
     let ordered: [&[u8]; 6] = [&[0], &[0, 0], &[1], &[0x7f, 0xff], &[0x80], &[0xff, 0xff]];
@@ -113,13 +113,13 @@ pub fn keys_are_ordered_by_their_bytes(stores: &dyn Stores, path: &Path) {
     }
     write(&*store, batch);
     let end: &[u8] = &[0xff, 0xff, 0xff];
-    let entries = store.scan(&[]..end, Order::Ascending, 9).expect("a scan");
+    let entries = store.scan(&[]..end, Order::Ascending, 9).expect("scan succeeds");
     let found: Vec<&[u8]> = entries.iter().map(|(key, _)| key.as_slice()).collect();
     assert_eq!(found, ordered);
     assert!(entries.iter().all(|(key, value)| key == value));
 }
 
-/// A value may be larger than any buffer inside.
+/// A value may be larger than any internal buffer.
 pub fn values_of_any_size_come_back(stores: &dyn Stores, path: &Path) {
     let store = open(stores, path);
     let large: Vec<u8> = (0..5_000_000_u32).map(|index| index.to_le_bytes()[1]).collect();
@@ -131,7 +131,7 @@ pub fn values_of_any_size_come_back(stores: &dyn Stores, path: &Path) {
     assert!(get(&*open(stores, path), "large").is_some_and(|value| value == large));
 }
 
-/// One thread writes pairs, another never sees half of one.
+/// A concurrent scan never sees part of a batch.
 pub fn a_scan_sees_whole_batches(stores: &dyn Stores, path: &Path) {
     let store = open(stores, path);
     std::thread::scope(|scope| {
@@ -139,29 +139,29 @@ pub fn a_scan_sees_whole_batches(stores: &dyn Stores, path: &Path) {
             for round in 0..500_u32 {
                 let mut batch = Batch::new();
                 batch.put("left", round.to_be_bytes()).put("right", round.to_be_bytes());
-                store.write(batch, Durability::Buffered).expect("a write");
+                store.write(batch, Durability::Buffered).expect("write succeeds");
             }
         });
         for _ in 0..500 {
-            let entries = store.scan(b"a"..b"z", Order::Ascending, 9).expect("a scan");
+            let entries = store.scan(b"a"..b"z", Order::Ascending, 9).expect("scan succeeds");
             match entries.as_slice() {
                 [] => {}
-                [(_, left), (_, right)] => assert_eq!(left, right, "half of a batch was seen"),
-                other => panic!("half of a batch was seen: {other:?}"),
+                [(_, left), (_, right)] => assert_eq!(left, right, "scan saw a partial batch"),
+                other => panic!("scan saw a partial batch: {other:?}"),
             }
         }
     });
 }
 
-/// Synced or not, a store that is closed and opened again has all of it.
+/// Both synced and buffered writes survive closing and reopening the store.
 pub fn what_was_written_is_there_after_reopening(stores: &dyn Stores, path: &Path) {
     let store = filled(stores, path, &["a", "b", "c", "d"]);
     let mut batch = Batch::new();
     batch.delete("a").delete_range("b", "d");
-    store.write(batch, Durability::Buffered).expect("a write");
+    store.write(batch, Durability::Buffered).expect("write succeeds");
     let mut batch = Batch::new();
     batch.put("e", "synced");
-    store.write(batch, Durability::Synced).expect("a write");
+    store.write(batch, Durability::Synced).expect("write succeeds");
     drop(store);
 
     let store = open(stores, path);
@@ -171,12 +171,12 @@ pub fn what_was_written_is_there_after_reopening(stores: &dyn Stores, path: &Pat
     assert_eq!(keys(&*open(stores, path)), ["d", "e"]);
 }
 
-/// A second opening is refused as long as the first store lives, and does it no harm.
+/// Opening an open store fails, and does not affect the first handle.
 pub fn a_store_is_open_once(stores: &dyn Stores, path: &Path) {
     let first = filled(stores, path, &["a"]);
     match stores.open(path) {
         Err(Error::InUse { path: named }) => assert_eq!(named, path),
-        other => panic!("a store was opened twice, or refused unclearly: {other:?}"),
+        other => panic!("expected Error::InUse from the second open, got {other:?}"),
     }
     put(&*first, "b", "1");
     drop(first);
@@ -198,7 +198,7 @@ fn filled(stores: &dyn Stores, path: &Path, keys: &[&str]) -> Arc<dyn Store> {
 }
 
 fn write(store: &dyn Store, batch: Batch) {
-    store.write(batch, Durability::Synced).expect("a write");
+    store.write(batch, Durability::Synced).expect("write succeeds");
 }
 
 fn put(store: &dyn Store, key: &str, value: &str) {
@@ -208,12 +208,16 @@ fn put(store: &dyn Store, key: &str, value: &str) {
 }
 
 fn get(store: &dyn Store, key: &str) -> Option<Vec<u8>> {
-    store.get(key.as_bytes()).expect("a get")
+    store.get(key.as_bytes()).expect("get succeeds")
 }
 
 fn scan(store: &dyn Store, start: &str, end: &str, order: Order, limit: usize) -> Vec<String> {
-    let entries = store.scan(start.as_bytes()..end.as_bytes(), order, limit).expect("a scan");
-    entries.into_iter().map(|(key, _): Entry| String::from_utf8(key).expect("text")).collect()
+    let entries =
+        store.scan(start.as_bytes()..end.as_bytes(), order, limit).expect("scan succeeds");
+    entries
+        .into_iter()
+        .map(|(key, _): Entry| String::from_utf8(key).expect("keys are UTF-8"))
+        .collect()
 }
 
 fn keys(store: &dyn Store) -> Vec<String> {

@@ -16,31 +16,31 @@ use std::{
     sync::Arc,
 };
 
-/// An open store: ordered keys and values of any bytes. Keys that begin with 17 bytes of `0xff` are reserved.
+/// An open store: an ordered map of byte keys to byte values. Keys that begin with 17 bytes of
+/// `0xff` are reserved.
 ///
-/// All methods block the caller, a synced write for as long as the disk takes. They may be called
-/// from any thread; writes take effect one after the other.
+/// All methods block, and a synced write waits for the disk. They may be called from any thread;
+/// writes are serialized.
 pub trait Store: Send + Sync + Debug + 'static {
     /// The value of a key, if it has one.
     ///
     /// # Errors
-    /// [`Error::Failed`] when the disk can't be read, or holds something else than was written.
+    /// [`Error::Failed`] on an I/O error or corrupt data.
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error>;
 
-    /// At most `limit` entries whose keys are in `range`, start included and end excluded. They are
-    /// all read from one moment: no write shows in one part and not in another. A range that ends
-    /// before it starts is empty.
+    /// Reads at most `limit` entries with keys in `range` (start inclusive, end exclusive) from one
+    /// consistent snapshot. An inverted range is empty.
     ///
     /// # Errors
     /// As [`Store::get`].
     fn scan(&self, range: Range<&[u8]>, order: Order, limit: usize) -> Result<Vec<Entry>, Error>;
 
-    /// Writes a batch: after a crash it's there whole or not at all.
+    /// Writes a batch atomically, also across a crash.
     ///
     /// # Errors
-    /// [`Error::Failed`]. Whether the batch will be there after a restart is then unknown, and the
-    /// store should be given up: a sync that failed must not be tried again, because the system may
-    /// have dropped the pages that it couldn't write.
+    /// [`Error::Failed`]. The batch may or may not be present after a restart, and the store should
+    /// not be used again: a failed sync must not be retried, because the OS may have dropped the
+    /// dirty pages.
     fn write(&self, batch: Batch, durability: Durability) -> Result<(), Error>;
 }
 
@@ -50,20 +50,20 @@ pub trait Stores: Send + Sync + Debug + 'static {
     /// store is closed when the last reference to it is dropped.
     ///
     /// # Errors
-    /// [`Error::InUse`] while it's open anywhere else, [`Error::Open`] for everything else.
+    /// [`Error::InUse`] if the store is already open, and [`Error::Open`] for any other failure.
     fn open(&self, path: &Path) -> Result<Arc<dyn Store>, Error>;
 
-    /// Deletes the store in a directory, with all that's in it, also where it can't be opened any more.
+    /// Deletes the store in a directory with all of its data, even if it can no longer be opened.
     ///
     /// # Errors
-    /// [`Error::InUse`] while it's open anywhere, [`Error::Open`] for everything else.
+    /// [`Error::InUse`] if the store is open, and [`Error::Open`] for any other failure.
     fn destroy(&self, path: &Path) -> Result<(), Error>;
 }
 
 /// A key and its value.
 pub type Entry = (Vec<u8>, Vec<u8>);
 
-/// Which end of a range a scan starts from.
+/// The direction of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     /// From the smallest key.
@@ -72,49 +72,49 @@ pub enum Order {
     Descending,
 }
 
-/// What a write has survived once it returns.
+/// The durability of a write when it returns.
 ///
-/// Both kinds share one write-ahead log: what is durable is always a prefix of all writes, and a
-/// synced one makes every earlier one durable with it.
+/// Both kinds share one write-ahead log, so the durable writes are always a prefix of all writes,
+/// and a synced write makes every earlier one durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// It survives the loss of power.
+    /// The write survives a power loss.
     Synced,
-    /// It survives the end of this process, but not the loss of power.
+    /// The write survives a process crash, but not a power loss.
     Buffered,
 }
 
-/// Why a store couldn't do what was asked.
+/// A store failure.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
-    /// The store is open already, in this process or another.
+    /// The store is already open, in this process or another.
     #[error("the store in {} is in use by another process", path.display())]
     InUse {
-        /// Its directory.
+        /// The store's directory.
         path: PathBuf,
     },
-    /// The store can't be opened.
+    /// The store cannot be opened.
     #[error("the store in {} cannot be opened: {reason}", path.display())]
     Open {
-        /// Its directory.
+        /// The store's directory.
         path: PathBuf,
-        /// What the implementation says.
+        /// The implementation's error message.
         reason: String,
     },
     /// A read or a write failed.
     #[error("{operation} failed in the store in {}: {reason}", path.display())]
     Failed {
-        /// What was tried: `get`, `scan` or `write`.
+        /// The failed operation: `get`, `scan` or `write`.
         operation: &'static str,
-        /// Its directory.
+        /// The store's directory.
         path: PathBuf,
-        /// What the implementation says.
+        /// The implementation's error message.
         reason: String,
     },
 }
 
 impl Error {
-    /// Whether what the store has written is damaged: it won't get better by waiting.
+    /// Whether the stored data is corrupt, so that a retry cannot succeed.
     #[must_use]
     pub fn is_damage(&self) -> bool {
         match self {

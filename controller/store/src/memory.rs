@@ -1,8 +1,8 @@
-//! The twin in memory: an ordered map per directory, for tests of what is built on a store, and for
-//! simulations that need speed more than RocksDB.
+//! The in-memory store: one ordered map per directory. It is for tests, and for simulations that
+//! need speed more than they need RocksDB.
 //!
-//! It outlives the stores that it opened, as a disk outlives a process; it ends with the process.
-//! Every write is as durable as a synced one.
+//! The data outlives an open store, as a disk outlives a process, and lasts as long as its
+//! [`MemoryStores`]. Every write is as durable as a synced one.
 
 use std::{
     collections::BTreeMap,
@@ -15,7 +15,7 @@ use crate::{Batch, Durability, Entry, Error, Operation, Order, Store, Stores};
 
 type Map = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Opens stores in memory. Its clones open the same ones.
+/// Opens in-memory stores. Clones share the same data.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryStores {
     stores: Arc<Mutex<BTreeMap<PathBuf, Arc<Mutex<Map>>>>>,
@@ -25,7 +25,7 @@ impl Stores for MemoryStores {
     fn open(&self, path: &Path) -> Result<Arc<dyn Store>, Error> {
         let mut stores = locked(&self.stores);
         let map = stores.entry(path.to_owned()).or_default();
-        // One reference is the entry's own; a second is an open store's.
+        // The map entry holds one reference; a second one belongs to an open store.
         if Arc::strong_count(map) > 1 {
             return Err(Error::InUse { path: path.to_owned() });
         }
@@ -85,7 +85,7 @@ impl Store for MemoryStore {
     }
 }
 
-/// A panic can't leave a map half changed: no operation on one can panic.
+/// Locks a mutex and ignores poisoning: no map operation can panic halfway.
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_conforms() {
+    fn passes_the_conformance_suite() {
         let stores = MemoryStores::default();
         let mut count = 0;
         crate::conformance::run_all(&stores, || {

@@ -1,7 +1,7 @@
-//! The production store: one RocksDB, kept small.
+//! The production store: RocksDB, tuned for a small memory footprint.
 //!
-//! What it holds is small too (the metadata of a cluster, the tail of a raft log, the last offsets
-//! of consumer groups), so memory goes to the page cache of the partitions instead.
+//! The data is small (cluster metadata, the tail of the Raft log, committed consumer offsets), so
+//! memory is better left to the page cache for the partitions.
 
 mod integrity;
 
@@ -19,16 +19,17 @@ use rocksdb::{
 use self::integrity::{Marker, RESERVED};
 use crate::{Batch, Durability, Entry, Error, Operation, Order, Store, Stores};
 
-/// Uncompressed blocks in memory, for reads.
+/// The size of the read cache of uncompressed blocks.
 const BLOCK_CACHE_BYTES: usize = 8 << 20;
 /// A memtable's size; there are at most two, one being filled and one being flushed.
 const MEMTABLE_BYTES: usize = 2 << 20;
-/// Write-ahead logs beyond this make RocksDB flush, so that the next start replays little.
+/// Above this total size of write-ahead logs, RocksDB flushes, which keeps the replay at startup
+/// short.
 const WAL_BYTES_MAX: u64 = 16 << 20;
 /// One thread flushes, one compacts.
 const BACKGROUND_JOBS: i32 = 2;
-/// The room that a new manifest takes at once, and gives back at the next start. It holds the names
-/// of a handful of files.
+/// The space preallocated for a new manifest, and released at the next start. The manifest lists
+/// only a few files.
 const MANIFEST_BYTES: usize = 64 << 10;
 
 /// Opens RocksDB databases.
@@ -38,13 +39,12 @@ pub struct RocksStores {
 }
 
 impl RocksStores {
-    /// The same, but a write-ahead log that ends in anything else than a whole batch doesn't open.
+    /// Opens stores that fail to open if the write-ahead log ends in an incomplete batch.
     ///
-    /// In production a torn tail is what the loss of power leaves behind, and no damage: nothing in
-    /// it was ever promised. There recovery stops at the first incomplete batch (RocksDB's
-    /// point-in-time mode), and [`RocksStores::open`] checks that no synced batch
-    /// was behind it. Where no tail can be torn, as in a simulation that drops whole batches
-    /// above this store, one that is torn nevertheless is a bug, and this finds it.
+    /// In production, a torn tail is the normal result of a power loss and holds no synced data.
+    /// Recovery then stops at the first incomplete batch (RocksDB's point-in-time mode), and
+    /// [`RocksStores::open`] checks that no synced batch was lost. A simulation drops whole batches
+    /// above this store, so there a torn tail is a bug, which this mode detects.
     #[must_use]
     pub fn strict() -> Self {
         Self { strict_recovery: true }
@@ -67,23 +67,23 @@ impl RocksStores {
         } else {
             DBRecoveryMode::PointInTime
         });
-        // Statistics are timers and writes of their own, and nobody reads them.
+        // Statistics need their own timers and writes, and are not used.
         options.set_stats_dump_period_sec(0);
         options.set_stats_persist_period_sec(0);
         options.set_skip_stats_update_on_db_open(true);
-        // What it has to say goes where the node's own words go. A text log of its own would take
-        // its options down at every start, in a thousand lines and as many writes.
+        // Log to stderr, like the node. RocksDB's own log file would dump its options at every
+        // start, in a thousand lines and as many writes.
         let logger = InfoLogger::new_stderr_logger(LogLevel::Warn, Some("rocksdb "));
         options.set_info_logger(logger);
-        // A start opens a handful of files, which doesn't take its 16 threads.
+        // Startup opens only a few files, which does not need the default 16 threads.
         options.set_max_file_opening_threads(1);
         options.set_max_open_files(64); // Part of the broker's descriptor reserve.
         options.set_manifest_preallocation_size(MANIFEST_BYTES);
         options
     }
 
-    /// Reads a store that has synced writes to its end, without changing a file: opening it for writing would make a loss
-    /// permanent. Returns the reason if it is not whole.
+    /// Verifies a store read-only, because opening it for writing would make a loss permanent.
+    /// Returns the reason if it is corrupt or lacks synced writes.
     fn verify(self, path: &Path, synced: u64) -> Result<(), String> {
         let as_damage = |error: rocksdb::Error| {
             let is_missing = error.as_ref().contains("No such file");
@@ -116,12 +116,12 @@ impl Stores for RocksStores {
     }
 
     fn destroy(&self, path: &Path) -> Result<(), Error> {
-        // RocksDB would want to lock a file in it.
+        // RocksDB would try to lock a file in the missing directory.
         if !path.exists() {
             return Ok(());
         }
         DB::destroy(&self.options(), path).map_err(|error| open_error(path, error))?;
-        // Last, so that a store that is half destroyed counts as damaged.
+        // Remove the marker last, so that a partly destroyed store counts as damaged.
         let removed = Marker::in_directory(path).remove();
         removed.map_err(|error| Error::Open { path: path.to_owned(), reason: error.to_string() })
     }
@@ -134,8 +134,8 @@ fn open_error(path: &Path, error: rocksdb::Error) -> Error {
     }
 }
 
-/// Whether another process, or another part of this one, holds the database's lock file. RocksDB
-/// has no error code of its own for that; the words are those of its POSIX environment.
+/// Whether this or another process holds the database's lock file. RocksDB has no error code for
+/// that, so this matches the messages of its POSIX environment.
 fn is_locked(error: &rocksdb::Error) -> bool {
     let message = error.as_ref();
     message.contains("lock hold by current process") || message.contains("While lock file")
@@ -195,7 +195,7 @@ impl Store for RocksStore {
                 }
                 Operation::Put { key, value } => writes.put(key, value),
                 Operation::Delete { key } => writes.delete(key),
-                // RocksDB refuses a range that ends before it starts, and with it the whole batch.
+                // RocksDB rejects the whole batch if it contains an inverted range.
                 Operation::DeleteRange { start, end } if *start < *end.as_slice().min(RESERVED) => {
                     writes.delete_range(&start[..], end.as_slice().min(RESERVED));
                 }

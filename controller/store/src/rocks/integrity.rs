@@ -1,14 +1,18 @@
 //! Detects that RocksDB has lost synced writes.
 //!
-//! RocksDB cannot tell a torn, unsynced tail of its write-ahead log from damage before synced batches: it drops everything
-//! behind either, and opens. Nor does it notice every deleted log or truncated manifest. Two records of our own do:
+//! RocksDB cannot distinguish a torn, unsynced tail of its write-ahead log from corruption before
+//! synced batches: in both cases it drops the rest of the log and opens. It also misses some
+//! deleted logs and truncated manifests. Two additional records detect these losses:
 //!
-//! - **The chain**, among the keys. Write `n` puts link `n` and deletes link `n - 1`, and the first write also puts link 0,
-//!   which stays. A whole prefix of the writes leaves link 0 and its last one. A hole leaves a third link, or no link 0.
-//! - **The marker**, a file beside the database, holds the number of the last synced write. It is synced after that
-//!   write and before the write returns, so a chain that ends earlier has lost data that somebody relies on.
+//! - **The chain** is stored in reserved keys. Write `n` puts link `n` and deletes link `n - 1`;
+//!   the first write also puts link 0, which stays. A complete prefix of the writes leaves link 0
+//!   and its last link. A gap leaves a third link, or no link 0.
+//! - **The marker**, a file next to the database, holds the number of the last synced write. It is
+//!   synced after that write and before the write returns, so a chain that ends earlier has lost
+//!   acknowledged data.
 //!
-//! A store without either, as earlier versions wrote it, is taken as whole, and they ignore both.
+//! A store written by an older version has neither record and is treated as intact. Older versions
+//! ignore both.
 #![allow(clippy::disallowed_methods, reason = "this is the production store's own file")]
 
 use std::{
@@ -20,7 +24,8 @@ use std::{
 
 use rocksdb::{DB, Direction, IteratorMode, WriteBatch};
 
-/// Keys from here on are the chain's. Users of the store neither see nor change them.
+/// The start of the key range reserved for the chain. Users of the store can neither read nor
+/// change it.
 pub(super) const RESERVED: &[u8] = &[0xff; 17];
 
 const MARKER_FILE: &str = "SYNCED_WRITES";
@@ -29,7 +34,7 @@ fn link(number: u64) -> Vec<u8> {
     [RESERVED, &number.to_be_bytes()].concat()
 }
 
-/// Makes a batch the write with this number.
+/// Adds the chain updates for write `number` to a batch.
 pub(super) fn chain(batch: &mut WriteBatch, number: u64) {
     match number {
         1 => batch.put(link(0), []),
@@ -38,7 +43,8 @@ pub(super) fn chain(batch: &mut WriteBatch, number: u64) {
     batch.put(link(number), []);
 }
 
-/// The number of the last write in a database, if all writes up to `synced` are there. Otherwise what is missing.
+/// Returns the number of the last write, or an error if the chain has a gap or ends before write
+/// `synced`.
 pub(super) fn last_write(db: &DB, synced: u64) -> Result<u64, String> {
     let mut links = Vec::new();
     for entry in db.iterator(IteratorMode::From(RESERVED, Direction::Forward)).take(3) {
@@ -56,7 +62,7 @@ pub(super) fn last_write(db: &DB, synced: u64) -> Result<u64, String> {
     Ok(last)
 }
 
-/// The marker of one store.
+/// The marker file of one store.
 #[derive(Debug)]
 pub(super) struct Marker {
     directory: PathBuf,
@@ -69,7 +75,8 @@ impl Marker {
         Self { directory: directory.to_owned(), file: None }
     }
 
-    /// The number of the last synced write. None if there was none, or a crash tore the marker's creation.
+    /// The number of the last synced write. `None` if there was none, or a crash tore the marker's
+    /// creation.
     pub(super) fn read(&self) -> io::Result<Option<u64>> {
         let Some(bytes) = unless_missing(fs::read(self.directory.join(MARKER_FILE)))? else {
             return Ok(None);
@@ -78,7 +85,7 @@ impl Marker {
         Ok(number.filter(|number| bytes == encode(*number)))
     }
 
-    /// Overwrites the marker in place: it lies within one sector, which a device writes whole.
+    /// Overwrites the marker in place. It fits in one sector, which a device writes atomically.
     pub(super) fn write(&mut self, number: u64) -> io::Result<()> {
         let file = match &self.file {
             Some(file) => file,
@@ -98,7 +105,7 @@ impl Marker {
     }
 }
 
-/// The number, and its complement as a check.
+/// Encodes the number, followed by its complement as a checksum.
 fn encode(number: u64) -> Vec<u8> {
     [number.to_be_bytes(), (!number).to_be_bytes()].concat()
 }

@@ -1,4 +1,4 @@
-#![allow(clippy::disallowed_methods)] // Tests damage files behind the store's back.
+#![allow(clippy::disallowed_methods)] // The tests corrupt the store's files directly.
 
 use std::process::Command;
 
@@ -21,16 +21,16 @@ fn run_suite(stores: RocksStores) {
 }
 
 #[test]
-fn it_conforms() {
+fn passes_the_conformance_suite() {
     run_suite(RocksStores::default());
 }
 
 #[test]
-fn it_conforms_with_strict_recovery() {
+fn passes_the_conformance_suite_with_strict_recovery() {
     run_suite(RocksStores::strict());
 }
 
-/// Keys of at most two letters out of three, so that operations meet.
+/// Keys of at most two letters out of three, so that operations often overlap.
 fn key() -> impl Strategy<Value = Vec<u8>> {
     prop::collection::vec(prop::sample::select(vec![b'a', b'b', b'c']), 0..3)
 }
@@ -60,7 +60,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 
     #[test]
-    fn it_does_what_its_twin_does(
+    fn behaves_like_the_in_memory_store(
         batches in prop::collection::vec(prop::collection::vec(operation(), 0..8), 1..12),
         (start, end) in (key(), key()),
         limit in 0..6_usize,
@@ -89,10 +89,10 @@ proptest! {
     }
 }
 
-/// Set in the second process that the tests below start.
+/// The environment variable that passes the store's path to a child process.
 const CHILD: &str = "STORE_TEST_PATH";
 
-/// Runs one test of this binary in a process of its own, with a path to work on.
+/// Runs one ignored test of this binary in a child process, on this path.
 fn in_another_process(test: &str, path: &Path) -> std::process::Output {
     Command::new(std::env::current_exe().unwrap())
         .args([test, "--exact", "--nocapture", "--ignored"])
@@ -102,7 +102,7 @@ fn in_another_process(test: &str, path: &Path) -> std::process::Output {
 }
 
 #[test]
-fn a_second_process_is_refused_with_a_clear_error() {
+fn second_process_gets_an_in_use_error() {
     let dir = tempfile::tempdir().unwrap();
     let _first = open(dir.path());
     let child = in_another_process("rocks::tests::child_that_opens", dir.path());
@@ -120,7 +120,7 @@ fn child_that_opens() {
 }
 
 #[test]
-fn a_process_that_dies_loses_nothing_it_wrote() {
+fn process_crash_loses_no_writes() {
     let dir = tempfile::tempdir().unwrap();
     let child = in_another_process("rocks::tests::child_that_writes_and_aborts", dir.path());
     assert!(!child.status.success());
@@ -143,7 +143,7 @@ fn child_that_writes_and_aborts() {
     std::process::abort();
 }
 
-/// Cuts the last bytes of the write-ahead log, as the loss of power may.
+/// Truncates the last bytes of the write-ahead log, as a power loss can.
 fn tear_the_log(dir: &Path) {
     let log = std::fs::read_dir(dir)
         .unwrap()
@@ -168,7 +168,7 @@ fn two_batches_and_a_torn_tail(dir: &Path) {
 }
 
 #[test]
-fn a_torn_tail_costs_the_torn_batch_alone() {
+fn torn_tail_loses_only_the_torn_batch() {
     let dir = tempfile::tempdir().unwrap();
     two_batches_and_a_torn_tail(dir.path());
     let store = open(dir.path());
@@ -177,7 +177,7 @@ fn a_torn_tail_costs_the_torn_batch_alone() {
 }
 
 #[test]
-fn strict_recovery_refuses_a_torn_tail() {
+fn strict_recovery_rejects_a_torn_tail() {
     let dir = tempfile::tempdir().unwrap();
     two_batches_and_a_torn_tail(dir.path());
     let error = RocksStores::strict().open(dir.path()).unwrap_err();
@@ -185,14 +185,14 @@ fn strict_recovery_refuses_a_torn_tail() {
 }
 
 #[test]
-fn a_path_that_is_a_file_is_an_error_that_names_it() {
+fn opening_a_regular_file_fails_and_names_the_path() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let error = RocksStores::default().open(file.path()).unwrap_err();
     assert!(matches!(error, Error::Open { .. }), "{error}");
     assert!(error.to_string().contains(&*file.path().to_string_lossy()), "{error}");
 }
 
-/// A store with two tables and a write-ahead log, each of three synced writes.
+/// Creates a store with two tables and a write-ahead log, each holding three synced writes.
 fn written_in_three_runs(dir: &Path) {
     for run in 0..3 {
         let store = open(dir);
@@ -213,7 +213,7 @@ fn files(dir: &Path) -> std::collections::BTreeMap<String, Vec<u8>> {
 }
 
 #[test]
-fn damage_to_any_file_loses_nothing_or_is_reported_without_touching_the_files() {
+fn corruption_of_any_file_is_harmless_or_reported_without_modifying_files() {
     let original = tempfile::tempdir().unwrap();
     written_in_three_runs(original.path());
     let whole = files(original.path());
@@ -251,7 +251,7 @@ fn damage_to_any_file_loses_nothing_or_is_reported_without_touching_the_files() 
 }
 
 #[test]
-fn a_torn_batch_that_was_synced_is_damage() {
+fn torn_synced_batch_is_reported_as_corruption() {
     let dir = tempfile::tempdir().unwrap();
     written_in_three_runs(dir.path());
     tear_the_log(dir.path());
@@ -260,7 +260,7 @@ fn a_torn_batch_that_was_synced_is_damage() {
 }
 
 #[test]
-fn the_chain_is_out_of_the_users_reach() {
+fn chain_keys_are_hidden_from_users() {
     let dir = tempfile::tempdir().unwrap();
     written_in_three_runs(dir.path());
     let (store, everything) = (open(dir.path()), [0xff; 40]);
