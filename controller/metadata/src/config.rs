@@ -1,9 +1,9 @@
 //! Configuration keys: one typed table drives parsing, defaults, validation, documentation and
 //! DescribeConfigs.
 //!
-//! Here are the notation of such tables ([`config_keys!`](crate::config_keys)), the topic keys,
-//! and the rule that finds a topic's value among the places that may set it. The broker's keys are
-//! in the same notation in the broker's own crate. Nothing here reads a file or the environment.
+//! This module has the table notation ([`config_keys!`](crate::config_keys)), the topic keys, and
+//! the precedence rules that resolve a topic's effective values. The broker keys use the same
+//! notation and live in the broker crate. Nothing here reads a file or the environment.
 
 mod def;
 mod layers;

@@ -1,10 +1,11 @@
-//! Decisions: what a request amounts to, given the image it meets.
+//! Decisions: the records and the response that a request produces on a given image.
 //!
-//! A decision looks and never touches: it takes `&ClusterImage` and returns records, which become
-//! true when they are committed and replayed. One file per area. What a request would break is its
-//! response's business; a decision itself doesn't fail.
+//! A decision takes `&ClusterImage` and never modifies it. Its records take effect once they are
+//! committed and replayed. A decision cannot fail: errors are reported in its response. Each area
+//! has its own file.
 //!
-//! Who asks was authorized before; whether this node is the active controller, too.
+//! The caller has already authorized the request and checked that this node is the active
+//! controller.
 
 use protocol::{BrokerEpoch, BrokerId, ErrorCode, Uuid};
 
@@ -33,32 +34,32 @@ pub use elect_leaders::BALANCED_AT_ONCE_MAX;
 pub use features::{FeatureUpdate, UpgradeType};
 pub use full_log_dirs::FullLogDirs;
 
-/// What a request amounts to.
+/// The result of deciding a request, like Kafka's `ControllerResult`.
 #[derive(Clone, Debug, PartialEq)]
-#[must_use = "nothing is true before its records are committed and replayed"]
+#[must_use = "a decision takes effect only when its records are committed and replayed"]
 pub struct Decision<R> {
-    /// What becomes true: all of it or nothing.
+    /// The records to commit atomically.
     pub records: Vec<MetadataRecord>,
-    /// What to answer once it has, or at once where there are no records.
+    /// The response to send after the commit, or immediately if there are no records.
     pub response: R,
 }
 
 impl<R> Decision<R> {
-    /// An answer that changes nothing.
+    /// Creates a decision without records.
     pub fn unchanged(response: R) -> Self {
         Self { records: Vec::new(), response }
     }
 }
 
-/// What a decision needs and an image doesn't hold.
+/// The inputs of a decision that are not part of the image.
 pub struct DecideContext<'a> {
-    /// The index of the last log entry that the image holds.
+    /// The index of the last log entry applied to the image.
     pub applied: i64,
     /// The cluster that this node belongs to.
     pub cluster_id: &'a str,
-    /// What the node's own configuration says.
+    /// Settings from this node's configuration.
     pub settings: &'a Settings,
-    /// Draws an id that nothing else has.
+    /// Generates a random id.
     pub new_id: &'a mut dyn FnMut() -> Uuid,
 }
 
@@ -72,7 +73,7 @@ impl std::fmt::Debug for DecideContext<'_> {
     }
 }
 
-/// What the configuration of the deciding node says. The nodes of a quorum should agree on it.
+/// The controller's settings that affect decisions. They should be the same on all voters.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// `num.partitions`.
@@ -81,9 +82,10 @@ pub struct Settings {
     pub default_replication_factor: i16,
     /// `delete.topic.enable`.
     pub delete_topic_enable: bool,
-    /// The keys of the node's file, environment and command line: topics take defaults from them.
+    /// The node's static configuration (file, environment and command line), which supplies topic
+    /// defaults.
     pub static_config: Overrides,
-    /// Finds a key in the broker's tables, which this crate doesn't have.
+    /// Looks up a broker key. The broker's key tables live in the broker crate.
     pub broker_key: fn(&str) -> Option<&'static ConfigDef>,
 }
 
@@ -100,12 +102,12 @@ impl Default for Settings {
     }
 }
 
-/// Why something that was asked for won't be done.
+/// The error for a rejected request or request item, like Kafka's `ApiError`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// Kafka's error.
+    /// The Kafka error code.
     pub error: ErrorCode,
-    /// What is wrong, for the person who asked.
+    /// The error message for the client.
     pub message: String,
 }
 
@@ -128,7 +130,8 @@ impl From<InvalidConfig> for Refusal {
 }
 
 impl ClusterImage {
-    /// The reason, where records of the finalised level can say it.
+    /// Returns `reason` if the finalised `metadata.version` can encode it, and the default
+    /// otherwise.
     fn expressible(&self, reason: FenceReason) -> FenceReason {
         if self.metadata_version() >= MetadataVersion::FENCE_REASONS {
             reason
@@ -137,10 +140,11 @@ impl ClusterImage {
         }
     }
 
-    /// The registration that a broker speaks for.
+    /// Looks up the registration of the broker that sent a request.
     ///
     /// # Errors
-    /// It has none any more, or a later one: the request comes from a process that was replaced.
+    /// `STALE_BROKER_EPOCH` if the broker is unregistered or has another epoch, which means that
+    /// the sender has been replaced.
     fn registration(
         &self,
         id: BrokerId,

@@ -1,5 +1,5 @@
-//! The difference of two images: what a broker does when it learns metadata, whether the newer
-//! image came from the next record or from a snapshot. Deletions are part of it.
+//! The difference between two images, including deletions. Brokers act on it in the same way
+//! whether the newer image came from log records or from a snapshot.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -9,12 +9,12 @@ use crate::{
     BrokerRegistration, ClusterImage, ConfigResource, Features, Partition, Topic, config::Overrides,
 };
 
-/// What became of something.
+/// A change to one item of the image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change<T> {
-    /// It is new, or another than it was.
+    /// The item was added or modified.
     Set(T),
-    /// It is gone.
+    /// The item was removed.
     Removed,
 }
 
@@ -25,19 +25,19 @@ pub struct Delta {
     pub features: Option<Features>,
     /// The brokers that changed.
     pub brokers: BTreeMap<BrokerId, Change<Arc<BrokerRegistration>>>,
-    /// The topics that are gone, as they were. One that was created again under the same name is
-    /// here, and under its new id in `topics`.
+    /// The deleted topics, in their old state. A topic that was recreated under the same name
+    /// appears here with its old id, and in `topics` with its new id.
     pub removed_topics: BTreeMap<TopicId, Arc<Topic>>,
     /// The topics that are new or have partitions that changed.
     pub topics: BTreeMap<TopicId, TopicDelta>,
-    /// The resources whose configuration changed, with all that is set for them now.
+    /// The resources whose configuration changed, each with its complete new set of overrides.
     pub configs: BTreeMap<ConfigResource, Overrides>,
 }
 
 /// How a topic changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicDelta {
-    /// The topic as it is.
+    /// The topic's new state.
     pub topic: Arc<Topic>,
     /// The partitions that are new or changed.
     pub partitions: BTreeMap<PartitionIndex, PartitionDelta>,
@@ -46,9 +46,9 @@ pub struct TopicDelta {
 /// How a partition changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionDelta {
-    /// The partition as it was; `None` = it is new.
+    /// The old state, or `None` for a new partition.
     pub older: Option<Arc<Partition>>,
-    /// The partition as it is.
+    /// The new state.
     pub newer: Arc<Partition>,
 }
 
@@ -61,8 +61,8 @@ impl Delta {
 }
 
 impl ClusterImage {
-    /// How `newer` differs from this image. Takes time for what changed and for the number of
-    /// topics, not of partitions.
+    /// Computes the changes from this image to `newer`. The cost depends on the number of topics
+    /// and on the size of the changed ones, not on the total number of partitions.
     #[must_use]
     pub fn delta(&self, newer: &Self) -> Delta {
         let features = (self.features() != newer.features()).then(|| newer.features().clone());
@@ -94,7 +94,7 @@ impl ClusterImage {
         }
         for (name, topic) in after {
             let older = before.get(name).filter(|older| older.id == topic.id);
-            // Whatever didn't change is still the same memory.
+            // Unchanged topics share their allocation.
             if older.is_some_and(|older| Arc::ptr_eq(older, topic)) {
                 continue;
             }
@@ -126,7 +126,7 @@ fn changed_partitions(
         let older = older.get(place);
         let is_same = older.is_some_and(|older| Arc::ptr_eq(older, newer) || older == newer);
         (!is_same).then(|| {
-            let index = i32::try_from(place).expect("partitions are numbered by an i32");
+            let index = i32::try_from(place).expect("partition indexes fit in an i32");
             let change = PartitionDelta { older: older.cloned(), newer: Arc::clone(newer) };
             (PartitionIndex(index), change)
         })

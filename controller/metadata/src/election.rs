@@ -1,9 +1,14 @@
-//! Elections: what becomes of the partitions of brokers that come and go (KIP-966).
+//! Partition leader election, with the ISR and ELR changes that follow broker state changes
+//! (KIP-966).
 //!
-//! A partition's in-sync replicas lead in their order of preference. Those that left while too few
-//! were in sync are *eligible*: nothing was committed without them, so they lead next. When there
-//! are neither, whoever led last leads again as soon as it is back; and where unclean election is
-//! allowed, anybody. The last two may have lost records, so they start as recovering.
+//! The leader is chosen in this order:
+//! 1. An ISR member: the current leader if possible, otherwise in replica order.
+//! 2. An eligible leader replica (ELR). It left the ISR while that was below `min.insync.replicas`,
+//!    so nothing was committed without it.
+//! 3. If ISR and ELR are both empty, the last known leader, once it is available.
+//! 4. If unclean election is enabled, any available replica.
+//!
+//! In the last two cases records may be lost, so the leader starts in the recovering state.
 
 use std::collections::BTreeSet;
 
@@ -16,24 +21,25 @@ use crate::{
     record::{LeaderRecoveryState, PartitionChangeRecord},
 };
 
-/// What happens to a broker, as its partitions see it.
+/// An event that can change the leader, ISR or ELR of partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
-    /// It is fenced, shuts down, or stopped cleanly: as far as is known, its log has all that was
-    /// acknowledged. If it hasn't, its next registration tells.
+    /// The broker was fenced, is in controlled shutdown, or restarted cleanly. Its log is assumed
+    /// to have all acknowledged records; its next registration reveals an unclean shutdown.
     Out(BrokerId),
-    /// It stopped uncleanly or is gone for good: its log may lack what was acknowledged.
+    /// The broker shut down uncleanly or was unregistered, so its log may lack acknowledged
+    /// records.
     OutUncleanly(BrokerId),
-    /// It is back.
+    /// The broker was unfenced.
     In(BrokerId),
-    /// It lost log directories, and all that was in them.
+    /// The broker lost these log directories and the replicas in them.
     LoseDirectories(BrokerId, BTreeSet<DirectoryId>),
-    /// Nothing happens to any broker: it's configuration or a replica's directory that changed.
+    /// No broker changed state, but the configuration or a replica's directory may have changed.
     Rules,
 }
 
 impl Turn {
-    /// Whether there is anything to decide for the partition.
+    /// Whether this trigger can change the partition.
     fn concerns(&self, partition: &Partition) -> bool {
         match self {
             Self::Out(id) => partition.isr.contains(id),
@@ -46,7 +52,7 @@ impl Turn {
         }
     }
 
-    /// Whether the broker may lead the partition once this has happened.
+    /// Whether broker `id` may lead the partition after this trigger.
     pub(crate) fn may_lead(&self, brokers: &Brokers, partition: &Partition, id: BrokerId) -> bool {
         let Some(broker) = brokers.get(id) else { return false };
         let directory = partition.directory(id).unwrap_or_default();
@@ -62,7 +68,7 @@ impl Turn {
         is_active && broker.has_online(directory)
     }
 
-    /// Who is no longer in sync.
+    /// The broker that leaves the ISR.
     fn leaver(&self) -> Option<BrokerId> {
         match self {
             Self::Out(id) | Self::OutUncleanly(id) | Self::LoseDirectories(id, _) => Some(*id),
@@ -70,7 +76,7 @@ impl Turn {
         }
     }
 
-    /// Who isn't eligible to lead either.
+    /// The broker that is also excluded from the ELR.
     fn loser(&self) -> Option<BrokerId> {
         match self {
             Self::OutUncleanly(id) | Self::LoseDirectories(id, _) => Some(*id),
@@ -80,7 +86,7 @@ impl Turn {
 }
 
 impl ClusterImage {
-    /// What a broker's turn changes in the partitions that it concerns.
+    /// The partition change records that a trigger causes.
     pub(crate) fn partition_changes(
         &self,
         turn: &Turn,
@@ -89,7 +95,8 @@ impl ClusterImage {
         self.topics().iter().flat_map(|topic| self.topic_changes(topic, turn, settings)).collect()
     }
 
-    /// What several turns change, each after those before it.
+    /// The partition change records of several triggers. Each trigger sees the changes of the
+    /// earlier ones.
     pub(crate) fn partition_changes_in_turn(
         &self,
         turns: &[Turn],
@@ -126,7 +133,8 @@ impl ClusterImage {
                     election.hold(isr, turn.loser()).into_record(topic.id, index, partition)
                 };
                 let first = elect(partition);
-                // Where that was the last one who might have had more, it's the last known leader's turn.
+                // If that change emptied the ISR and ELR, a second election can now pick the last
+                // known leader.
                 let second = first.as_ref().and_then(|first| {
                     let mut after = partition.clone();
                     after.change(first);
@@ -138,24 +146,24 @@ impl ClusterImage {
             .collect()
     }
 
-    /// A topic's configuration, as elections see it.
+    /// Resolves a topic's configuration on the controller, without per-broker overrides.
     pub(crate) fn topic_config(&self, topic: &Topic, settings: &Settings) -> TopicConfig {
         let layers = self.configs().layers(topic.name.as_str(), &settings.static_config);
         TopicConfig::resolve(&layers)
     }
 }
 
-/// What an election goes by.
+/// The inputs of one partition's leader election.
 pub(crate) struct Election<'a> {
     pub(crate) partition: &'a Partition,
-    /// The effective minimum.
+    /// The effective minimum ISR size.
     pub(crate) min_insync_replicas: usize,
-    /// Whether a replica may lead that may lack acknowledged records.
+    /// Whether unclean leader election is allowed.
     pub(crate) unclean: bool,
     pub(crate) may_lead: &'a dyn Fn(BrokerId) -> bool,
 }
 
-/// What a partition shall be.
+/// The partition state that an election produces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Outcome {
     isr: Vec<BrokerId>,
@@ -166,7 +174,7 @@ pub(crate) struct Outcome {
 }
 
 impl<'a> Election<'a> {
-    /// One by the rules of the partition's topic.
+    /// Creates an election with the topic's configuration.
     pub(crate) fn new(
         partition: &'a Partition,
         config: &TopicConfig,
@@ -180,7 +188,7 @@ impl<'a> Election<'a> {
         }
     }
 
-    /// Gives the leadership to the first replica, if it's in sync and may lead.
+    /// Elects the preferred (first) replica, if it is in the ISR and may lead.
     pub(crate) fn prefer(&self) -> Option<Outcome> {
         let partition = self.partition;
         let preferred = *partition.replicas.first()?;
@@ -194,7 +202,7 @@ impl<'a> Election<'a> {
         })
     }
 
-    /// Elects a leader, given who is in sync from now on and who isn't eligible any more.
+    /// Elects a leader, given the new ISR and the broker to exclude from the ELR, if any.
     pub(crate) fn hold(&self, isr: Vec<BrokerId>, loser: Option<BrokerId>) -> Outcome {
         let partition = self.partition;
         let mut outcome = Outcome {
@@ -207,7 +215,8 @@ impl<'a> Election<'a> {
         if let Some(leader) = self.among(&outcome.isr) {
             outcome.leader = Some(leader);
         } else if let Some(leader) = self.among(&outcome.elr) {
-            // It has all that was committed; whether it has what the others hold beyond isn't known.
+            // An ELR member has all committed records, but may lack the uncommitted ones of the ISR
+            // members, so they move to the ELR.
             outcome.elr.append(&mut outcome.isr);
             outcome.elr.retain(|replica| *replica != leader);
             outcome.isr = vec![leader];
@@ -222,23 +231,24 @@ impl<'a> Election<'a> {
         outcome
     }
 
-    /// The leader as it is if it may go on, or else the first in the order of preference.
+    /// Picks the current leader if it is a candidate and may lead, and otherwise the first such
+    /// replica in preference order.
     fn among(&self, candidates: &[BrokerId]) -> Option<BrokerId> {
         let may_lead = |id: &BrokerId| candidates.contains(id) && (self.may_lead)(*id);
         let leader = self.partition.leader.filter(may_lead);
         leader.or_else(|| self.partition.replicas.iter().copied().find(may_lead))
     }
 
-    /// Who leads although records may be lost: whoever led last, when nobody else can have more; or
-    /// anybody, where that is allowed.
+    /// Picks a leader that may lack acknowledged records: the last known leader if ISR and ELR are
+    /// empty, or any available replica if unclean election is allowed.
     fn last_resort(&self, outcome: &Outcome) -> Option<BrokerId> {
-        // As the partition is, not as it's about to be: a record that elects somebody and drops who was eligible is
-        // that of an unclean election, to whoever reads it.
+        // Use the state before this change. A single record that both elects a leader and clears
+        // the ELR would be classified as an unclean election by `ElectionKind`.
         let Partition { leader, isr, elr, .. } = self.partition;
         let nobody_has_more = leader.is_none() && isr.is_empty() && elr.is_empty();
         let last_known = outcome.last_known_elr.first().copied();
         let last_known = last_known.filter(|id| nobody_has_more && (self.may_lead)(*id));
-        // Who has begun anew, with nothing, is the last of those that are known.
+        // `last_known_elr` comes first, because it ranks a replica with an empty log last.
         let anybody = || {
             let candidates = outcome.last_known_elr.iter().chain(&self.partition.replicas);
             candidates.copied().find(|id| (self.may_lead)(*id))
@@ -248,8 +258,9 @@ impl<'a> Election<'a> {
         })
     }
 
-    /// Replicas that aren't in sync and yet hold all that was committed: those that were eligible
-    /// or in sync, as long as too few are in sync for anything to be committed without them.
+    /// Computes the new ELR: the former ISR and ELR members outside the new ISR. They have all
+    /// committed records as long as the ISR is below the minimum, because nothing is committed
+    /// then.
     fn eligible(&self, isr: &[BrokerId], loser: Option<BrokerId>) -> Vec<BrokerId> {
         if isr.len() >= self.min_insync_replicas
             || (bug!(LastReplicaCommitsAlone) && !isr.is_empty())
@@ -264,14 +275,17 @@ impl<'a> Election<'a> {
         eligible
     }
 
+    /// Clears the ELR and `last_known_elr` if the ISR meets the minimum, and records the last known
+    /// leader if the ISR is empty.
     fn settle(&self, outcome: &mut Outcome) {
         if outcome.isr.len() >= self.min_insync_replicas {
             outcome.elr.clear();
             outcome.last_known_elr.clear();
         }
         outcome.elr.sort();
-        // Only the moment when the last leader is lost says who it was. Where nobody led any more,
-        // whoever was in sync or eligible last lacked nothing until now.
+        // The last known leader is recorded when the partition loses its leader. If it was already
+        // leaderless and none is recorded, use the last ISR or ELR member, which had all committed
+        // records until now.
         if outcome.isr.is_empty() {
             let Partition { leader, isr, elr, .. } = self.partition;
             let was_last = || isr.first().or_else(|| elr.first()).copied();
@@ -284,7 +298,7 @@ impl<'a> Election<'a> {
 }
 
 impl Outcome {
-    /// The record that makes it so, if anything changes.
+    /// Converts the result to a change record, or `None` if nothing changes.
     pub(crate) fn into_record(
         self,
         topic_id: TopicId,

@@ -1,7 +1,8 @@
-//! What happens to a cluster, told by its records: who comes and goes, and which leader moves.
+//! Cluster events for operators, derived from metadata records: broker state changes and leader
+//! changes.
 //!
-//! Said of a record and the image that it meets, as [`LeaderChange`] is, so that every node can tell
-//! the same story from the same log. Nothing is decided by it.
+//! Like a [`LeaderChange`], an event depends only on a record and the image before it, so every
+//! node derives the same events from the same log. No decision depends on them.
 
 use protocol::BrokerId;
 
@@ -10,33 +11,33 @@ use crate::{
     record::{BrokerRegistrationChangeRecord, FenceReason},
 };
 
-/// What an operator may want to know of.
+/// A cluster change that is of interest to an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A broker's process introduced itself. It has yet to catch up.
+    /// A new incarnation of a broker registered. It is fenced until it catches up.
     Registered(BrokerId),
-    /// A broker is in service: it may lead and be in sync.
+    /// A broker was unfenced, and may now lead partitions and join ISRs.
     Unfenced(BrokerId),
-    /// A broker is out of service, for that reason.
+    /// A broker was fenced for this reason.
     Fenced(BrokerId, FenceReason),
-    /// A broker is about to shut down: others take over what it leads.
+    /// A broker started a controlled shutdown, and its leaderships move to other brokers.
     Leaving(BrokerId),
-    /// A broker lost that many of its log directories, and the replicas in them.
+    /// A broker lost this number of log directories, and the replicas in them.
     LostDirectories(BrokerId, usize),
-    /// A broker is gone for good.
+    /// A broker was permanently removed.
     Unregistered(BrokerId),
-    /// A partition is led by somebody else, or by nobody.
+    /// A partition got a new leader or became leaderless.
     LeaderChanged(LeaderChange),
 }
 
 impl ClusterImage {
-    /// What a record means to this image, if it's anything that an operator wants to know of.
+    /// The event that applying `record` to this image causes, if any.
     #[must_use]
     pub fn event(&self, record: &MetadataRecord) -> Option<Event> {
         match record {
             MetadataRecord::RegisterBroker(record) => {
                 let known = self.brokers().get(record.broker_id);
-                // The same process registers again where an answer was lost, or after it was fenced.
+                // The same incarnation registers again after a lost response or after being fenced.
                 let is_new = known.is_none_or(|own| own.incarnation_id != record.incarnation_id);
                 is_new.then_some(Event::Registered(record.broker_id))
             }
@@ -44,7 +45,7 @@ impl ClusterImage {
             MetadataRecord::BrokerRegistrationChange(record) => self.registration_event(record),
             MetadataRecord::PartitionChange(_) => {
                 let change = self.leader_change(record)?;
-                // Naming the same leader again begins a new epoch, and moves nothing.
+                // Re-electing the same leader bumps the leader epoch, but is not a leader change.
                 let moves = change.from != change.to.map(|(leader, _)| leader);
                 moves.then_some(Event::LeaderChanged(change))
             }
@@ -75,7 +76,7 @@ mod tests {
     use super::*;
     use crate::{Candidacy, record::RegisterBrokerRecord, test_cluster::TestCluster};
 
-    /// What some records mean, each met by the image that those before it made.
+    /// Commits the records in order, and returns their events.
     fn told(cluster: &mut TestCluster, records: &[MetadataRecord]) -> Vec<Event> {
         let mut image = cluster.image.clone();
         let mut events = Vec::new();
@@ -94,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fenced_broker_and_the_leaders_that_move_are_told_of() {
+    fn fencing_emits_fenced_and_leader_changed_events() {
         let mut cluster = TestCluster::of(3);
         cluster.create_on("t", &[&[1, 2, 3], &[2, 3, 1]]);
         let events = fence(&mut cluster, 1, FenceReason::Gone);
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_comes_back_is_told_of_twice() {
+    fn restart_emits_registered_and_unfenced_events() {
         let mut cluster = TestCluster::of(2);
         fence(&mut cluster, 2, FenceReason::Silent);
         let request = cluster.registration(2);
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_directory_and_a_leaving_broker_are_told_of() {
+    fn controlled_shutdown_and_directory_failure_emit_events() {
         let mut cluster = TestCluster::of(2);
         cluster.create_on("t", &[&[1, 2]]);
         let mut heartbeat = protocol::api::broker_heartbeat::BrokerHeartbeatRequest {

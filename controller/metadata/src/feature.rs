@@ -1,4 +1,4 @@
-//! The features that a cluster agrees on (KIP-584), as far as this build has them.
+//! The cluster features (KIP-584) that this build supports.
 
 use std::fmt;
 
@@ -6,32 +6,32 @@ use protocol::api::broker_registration;
 
 use crate::MetadataVersion;
 
-/// A feature, and the levels of it that this build has.
+/// A feature and its supported range of levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Feature {
-    /// Its name.
+    /// The feature's name.
     pub name: &'static str,
-    /// The lowest level. 0 = the cluster may do without it.
+    /// The lowest supported level. 0 means that the feature can be disabled.
     pub min_level: i16,
-    /// The highest level; also what a new cluster starts with.
+    /// The highest supported level, which a new cluster starts with.
     pub max_level: i16,
 }
 
 impl Feature {
-    /// Which records may be written to the metadata log: see [`MetadataVersion`].
+    /// Gates the records written to the metadata log: see [`MetadataVersion`].
     pub const METADATA_VERSION: Self = Self {
         name: MetadataVersion::FEATURE,
         min_level: MetadataVersion::MIN.level(),
         max_level: MetadataVersion::LATEST.level(),
     };
 
-    /// Which kinds of groups are coordinated: at level 1 those of the consumer protocol too (KIP-848).
+    /// Gates the group protocols. Level 1 enables the consumer protocol (KIP-848).
     pub const GROUP_VERSION: Self = Self { name: "group.version", min_level: 0, max_level: 1 };
 
-    /// All of them, by name.
+    /// All supported features, sorted by name.
     pub const ALL: [Self; 2] = [Self::GROUP_VERSION, Self::METADATA_VERSION];
 
-    /// What a broker of this build registers with.
+    /// The supported features, as listed in a BrokerRegistration request.
     #[must_use]
     pub fn offered() -> Vec<broker_registration::Feature> {
         let offer = |Self { name, min_level, max_level }| broker_registration::Feature {
@@ -42,7 +42,7 @@ impl Feature {
         Self::ALL.into_iter().map(offer).collect()
     }
 
-    /// The feature of that name, if this build has it.
+    /// Looks up a supported feature by name.
     #[must_use]
     pub fn by_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|feature| feature.name == name)

@@ -1,8 +1,9 @@
-//! The image: all that the cluster knows at one index of the metadata log.
+//! The metadata image: the cluster's state at one index of the metadata log.
 //!
-//! An image is made of areas, and only [`ClusterImage::replay`] changes them. Cloning it clones one
-//! pointer for each area; a change to a clone copies the area's map of pointers and the one topic
-//! or broker that the change is about. So a new image can be published after every entry.
+//! An image consists of areas (features, brokers, topics, configs), and only
+//! [`ClusterImage::replay`] changes them. A clone copies one pointer per area. Changing a clone
+//! copies that area's map of pointers and the affected topic or broker. This is cheap enough to
+//! publish a new image after every log entry.
 
 use std::sync::Arc;
 
@@ -25,14 +26,15 @@ pub use feature::Features;
 pub use partition::Partition;
 pub use topic::{Topic, Topics};
 
-/// All that the cluster knows.
+/// The cluster's metadata at one index of the metadata log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterImage {
     features: Arc<Features>,
     brokers: Arc<Brokers>,
     topics: Arc<Topics>,
     configs: Arc<Configs>,
-    /// The first producer id that nobody has: a number, because that type's default is no id.
+    /// The first unallocated producer id. A plain integer, because `ProducerId` defaults to "no id"
+    /// instead of 0.
     next_producer_id: i64,
 }
 
@@ -61,22 +63,24 @@ impl ClusterImage {
         &self.configs
     }
 
-    /// The first producer id that nobody has.
+    /// The first unallocated producer id.
     #[must_use]
     pub fn next_producer_id(&self) -> ProducerId {
         ProducerId(self.next_producer_id)
     }
 
-    /// The level that records are written at.
+    /// The finalised `metadata.version`, which determines the record versions that are written.
     #[must_use]
     pub fn metadata_version(&self) -> MetadataVersion {
         self.features.metadata_version()
     }
 
-    /// Applies a record of the log. Total: whatever was decided on this image fits it.
+    /// Applies a record of the metadata log. Any record that was decided on this image applies
+    /// successfully.
     ///
     /// # Panics
-    /// A record that doesn't fit the image: a bug in a decision, or another cluster's log.
+    /// If the record is inconsistent with the image, which means a bug in a decision or a log from
+    /// another cluster.
     pub fn replay(&mut self, record: &MetadataRecord) {
         match record {
             MetadataRecord::RegisterBroker(record) => self.brokers_mut().register(record),
@@ -101,7 +105,7 @@ impl ClusterImage {
         }
     }
 
-    /// Records that rebuild this image when they are replayed on an empty one: a snapshot.
+    /// Returns a snapshot: records that rebuild this image when replayed on an empty one.
     #[must_use]
     pub fn to_records(&self) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
@@ -120,11 +124,10 @@ impl ClusterImage {
         records
     }
 
-    /// A number that equal images share, and that others don't, but by a chance of one in 2^64:
-    /// nodes that applied the same entries compare it.
+    /// A 64-bit hash of the image, for comparing nodes that have applied the same entries.
     #[must_use]
     pub fn digest(&self) -> u64 {
-        // FNV-1a, whose result is the same in every build, as that of std's hashers need not be.
+        // FNV-1a, because std's hashers may differ between builds.
         let batch = RecordBatch::pack(&self.to_records(), self.metadata_version());
         let bytes = batch.records.iter().flatten();
         bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
@@ -132,8 +135,8 @@ impl ClusterImage {
         })
     }
 
-    /// What a lower level can't express is forgotten with it, so that a snapshot at that level
-    /// leads to the same image as the log.
+    /// Applies a feature level. A downgrade drops the fields that the lower level cannot encode, so
+    /// that a snapshot at that level rebuilds the same image as the log.
     fn finalise(&mut self, record: &FeatureLevelRecord) {
         Arc::make_mut(&mut self.features).set(record);
         if self.metadata_version() < MetadataVersion::FENCE_REASONS {
@@ -151,8 +154,12 @@ impl ClusterImage {
 
     fn take_producer_ids(&mut self, record: &ProducerIdsRecord) {
         let (next, taken) = (self.next_producer_id, record.next_producer_id.0);
-        // An id handed out twice would let two producers pass for one another.
-        assert!(taken >= next, "producer ids below {next} are taken, so the next isn't {taken}");
+        // An id that is allocated twice would make two producers indistinguishable.
+        assert!(
+            taken >= next,
+            "producer ids below {next} are already allocated, but the record sets the next id \
+             to {taken}"
+        );
         self.next_producer_id = taken;
     }
 }

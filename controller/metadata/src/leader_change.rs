@@ -1,7 +1,7 @@
-//! A partition's leader changes: who leads now, and by what right.
+//! Leader changes, and the kind of election behind each.
 //!
-//! Said of a record and the image that it meets, so that any node can tell the story of a cluster
-//! from its log.
+//! A leader change depends only on a record and the image before it, so any node can derive the
+//! history of elections from its log.
 
 use std::fmt;
 
@@ -9,38 +9,40 @@ use protocol::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, TopicName}
 
 use crate::{ClusterImage, MetadataRecord, Partition};
 
-/// A partition has another leader, or none any more.
+/// A partition got a new leader or became leaderless.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderChange {
     /// The topic's name.
     pub topic: TopicName,
-    /// The partition's number.
+    /// The partition index.
     pub partition: PartitionIndex,
-    /// Who led.
+    /// The previous leader.
     pub from: Option<BrokerId>,
-    /// Who leads, and by what right.
+    /// The new leader and the kind of its election.
     pub to: Option<(BrokerId, Candidacy)>,
-    /// From now on.
+    /// The new leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// From now on.
+    /// The new partition epoch.
     pub partition_epoch: PartitionEpoch,
 }
 
-/// By what right somebody leads (KIP-966), from the best to the worst.
+/// The set that a new leader was elected from (KIP-966), ordered from safest to least safe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Candidacy {
-    /// It was in sync.
+    /// Elected from the ISR.
     InSync,
-    /// It was eligible: it has all that was committed.
+    /// Elected from the ELR, so it has all committed records.
     Eligible,
-    /// It led last, and nobody can have more. It stopped uncleanly, so it may have lost records.
+    /// The last known leader, elected because ISR and ELR are empty. It shut down uncleanly, so it
+    /// may have lost records.
     LastKnownLeader,
-    /// None: it was allowed to lead though others may have more, and what it lacks is lost.
+    /// Elected uncleanly although other replicas may have more records. The records that it lacks
+    /// are lost.
     Unclean,
 }
 
 impl Candidacy {
-    /// Whether acknowledged records may be lost by it.
+    /// Whether this kind of election can lose acknowledged records.
     #[must_use]
     pub fn may_lose_records(self) -> bool {
         self >= Self::LastKnownLeader
@@ -74,7 +76,7 @@ impl fmt::Display for Candidacy {
 }
 
 impl ClusterImage {
-    /// The change of leader that a record means to this image, if it does.
+    /// The leader change that applying `record` to this image causes, if any.
     #[must_use]
     pub fn leader_change(&self, record: &MetadataRecord) -> Option<LeaderChange> {
         let MetadataRecord::PartitionChange(record) = record else { return None };
@@ -101,7 +103,7 @@ mod tests {
     use super::*;
     use crate::{election::Turn, test_cluster::TestCluster};
 
-    /// The change of the only partition's leader, that some records mean.
+    /// Commits the records, and returns the leader change of the only partition.
     fn change(cluster: &mut TestCluster, records: &[MetadataRecord]) -> Option<LeaderChange> {
         let mut changes = records.iter().filter_map(|record| cluster.image.leader_change(record));
         let change = changes.next();
@@ -128,11 +130,11 @@ mod tests {
     }
 
     fn to(change: Option<LeaderChange>) -> Option<(i32, Candidacy)> {
-        change.expect("the leader changes").to.map(|(id, right)| (id.0, right))
+        change.expect("expected a leader change").to.map(|(id, right)| (id.0, right))
     }
 
     #[test]
-    fn who_leads_by_what_right_is_told() {
+    fn reports_the_kind_of_each_election() {
         let mut cluster = TestCluster::of(3);
         cluster.create_with("t", &[&[1, 2, 3]], &[("min.insync.replicas", "2")]);
         assert_eq!(fence(&mut cluster, 3), None);
@@ -140,7 +142,7 @@ mod tests {
         let offline = fence(&mut cluster, 2).unwrap();
         assert_eq!((offline.from, offline.to), (Some(BrokerId(2)), None));
         assert_eq!(to(unfence(&mut cluster, 1)), Some((1, Candidacy::Eligible)));
-        // Broker 2 is eligible too, until both have stopped uncleanly.
+        // Broker 2 stays in the ELR until its unclean restart.
         fence(&mut cluster, 1);
         cluster.register(1, BrokerEpoch(-1)).unwrap();
         cluster.register(2, BrokerEpoch(-1)).unwrap();
@@ -149,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_known_leader_is_called_so_when_it_was_back_before_the_last_eligible_one() {
+    fn last_known_leader_is_reported_when_the_elr_empties_after_its_return() {
         let mut cluster = TestCluster::of(2);
         cluster.create_with("t", &[&[1, 2]], &[("min.insync.replicas", "2")]);
         fence(&mut cluster, 2);
@@ -166,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unclean_election_is_called_by_its_name() {
+    fn reports_unclean_election() {
         let mut cluster = TestCluster::of(2);
         cluster.create_with("t", &[&[1, 2]], &[("unclean.leader.election.enable", "true")]);
         fence(&mut cluster, 2);

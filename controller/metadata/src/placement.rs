@@ -1,13 +1,17 @@
-//! Placement: which brokers hold a new partition, and which of them leads it by preference.
+//! Rack-aware replica placement for new partitions.
 //!
-//! The brokers stand in a row in which racks alternate. A partition's place in the row names its
-//! leader, so leaders come out evenly: six partitions over brokers 1, 2 and 3 are led by 1, 2, 3,
-//! 1, 2, 3. A topic starts at the broker that fewest partitions prefer, so that many small topics
-//! come out as evenly as a large one. The followers come after the leader in the row, one step
-//! further each time round, so that the partitions of one leader don't all have the same followers.
-//! Racks that hold no replica yet come first, as in Kafka also those whose brokers are all away: a replica stays where it
-//! is placed. Otherwise brokers that are away come last, and they never lead: those that have left in good order after
-//! the others, since some never come back.
+//! Active brokers are arranged in a ring in which racks alternate. A partition's position in the
+//! ring selects its preferred leader, so leaders are spread evenly: six partitions on brokers 1, 2
+//! and 3 are led by 1, 2, 3, 1, 2, 3. A topic starts at the broker that is the preferred leader of
+//! the fewest partitions, so many small topics spread as evenly as one large topic.
+//!
+//! Followers come after the leader in the ring. Their offset grows by one on each pass, so that the
+//! partitions of one leader have different followers.
+//!
+//! Racks without a replica are chosen first. As in Kafka, that includes racks whose brokers are all
+//! unavailable, because a placement is permanent. Otherwise unavailable brokers are chosen last,
+//! and never as leader. Brokers that completed a controlled shutdown come last of all, since some
+//! never return.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +19,13 @@ use protocol::{BrokerId, ErrorCode};
 
 use crate::{Brokers, Refusal, Topics};
 
-/// The brokers that may hold new partitions, racks alternating.
+/// Places replicas on the registered brokers. Within each list, racks alternate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
     active: Vec<Place>,
-    /// Those that were given up, or are about to go.
+    /// Brokers that are either fenced or in controlled shutdown.
     away: Vec<Place>,
-    /// Those that have left in good order.
+    /// Brokers that completed a controlled shutdown.
     left: Vec<Place>,
 }
 
@@ -29,12 +33,12 @@ pub struct Row {
 struct Place {
     broker: BrokerId,
     rack: Option<String>,
-    /// How many partitions prefer it as their leader.
+    /// The number of partitions that have this broker as their preferred leader.
     preferred_by: usize,
 }
 
 impl Row {
-    /// The row of the brokers, and what the topics already ask of them.
+    /// Creates a placer for these brokers, counting the preferred leaders of the existing topics.
     #[must_use]
     pub fn of(brokers: &Brokers, topics: &Topics) -> Self {
         let mut preferred: BTreeMap<BrokerId, usize> = BTreeMap::new();
@@ -55,14 +59,15 @@ impl Row {
         Self { active: alternate(active), away: alternate(away), left: alternate(left) }
     }
 
-    /// Where a broker stands, if it may lead.
+    /// The position of an active broker in the ring.
     #[must_use]
     pub fn position(&self, broker: BrokerId) -> Option<usize> {
         self.active.iter().position(|place| place.broker == broker)
     }
 
-    /// The position that a new topic starts from: the broker that fewest partitions prefer. The more
-    /// these are, the more rounds it has behind it, so that followers move on from topic to topic.
+    /// The starting position for a new topic: the broker that is the preferred leader of the fewest
+    /// partitions. That count is also used as the pass number, so that followers rotate from topic
+    /// to topic.
     #[must_use]
     pub fn start(&self) -> usize {
         let places = self.active.iter().enumerate();
@@ -70,7 +75,7 @@ impl Row {
         least.map_or(0, |(index, place)| index + place.preferred_by * self.active.len())
     }
 
-    /// Counts a partition that was placed, for those that come next.
+    /// Counts a newly placed partition, so that later placements take it into account.
     pub fn note(&mut self, replicas: &[BrokerId]) {
         let place = self.active.iter_mut().find(|place| Some(&place.broker) == replicas.first());
         if let Some(place) = place {
@@ -78,10 +83,10 @@ impl Row {
         }
     }
 
-    /// Whether so many replicas can be placed.
+    /// Checks that a partition with this replication factor can be placed.
     ///
     /// # Errors
-    /// There are fewer brokers, or none that could lead.
+    /// `INVALID_REPLICATION_FACTOR` if too few brokers are registered, or none is active.
     pub fn check(&self, replication_factor: usize) -> Result<(), Refusal> {
         let brokers = self.active.len() + self.away.len() + self.left.len();
         let reason = if self.active.is_empty() {
@@ -100,11 +105,11 @@ impl Row {
         ))
     }
 
-    /// The replicas of the partition at a position, the leader first. Positions go on beyond the
-    /// end of the row, round and round: the partitions of a topic take successive ones.
+    /// The replicas of the partition at `position`, leader first. Positions wrap around the ring,
+    /// and the partitions of a topic use consecutive ones.
     ///
     /// # Panics
-    /// [`Row::check`] would have refused it.
+    /// If [`ReplicaPlacer::check`] fails for this replication factor.
     #[must_use]
     pub fn replicas(&self, position: usize, replication_factor: usize) -> Vec<BrokerId> {
         self.check(replication_factor).expect("the caller checks the replication factor first");
@@ -120,7 +125,7 @@ impl Row {
         while chosen.len() < replication_factor {
             let in_rack =
                 |place: &&Place| chosen.iter().filter(|other| other.rack == place.rack).count();
-            // The first of those that are equal.
+            // On a tie, `min_by_key` picks the first candidate.
             let (best, _) = candidates
                 .iter()
                 .enumerate()
@@ -132,13 +137,13 @@ impl Row {
     }
 }
 
-/// All of them, from another one on at each position.
+/// The candidates, rotated left by `position`.
 fn rotated(places: &[Place], position: usize) -> Vec<&Place> {
     let (before, from) = places.split_at(position % places.len().max(1));
     from.iter().chain(before).collect()
 }
 
-/// Takes one broker of each rack in turn, in ascending order of rack and id.
+/// Interleaves the brokers by rack, in ascending order of rack and id.
 fn alternate(places: Vec<Place>) -> Vec<Place> {
     let mut turns: BTreeMap<(usize, Option<String>), Place> = BTreeMap::new();
     let mut seen: BTreeMap<Option<String>, usize> = BTreeMap::new();

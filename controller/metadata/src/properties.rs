@@ -1,5 +1,5 @@
-//! What holds after any sequence of requests: the properties M3, M4 and M6 of the metadata, who is
-//! ever elected, and that snapshots and differences lose nothing.
+//! Property test over random request sequences. It checks the ISR, ELR and epoch invariants, the
+//! uniqueness of ids, which replicas are elected, and that snapshots and deltas are lossless.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,13 +31,13 @@ use crate::{
 };
 
 const BROKERS: i32 = 4;
-/// How many log directories a broker may have.
+/// The maximum number of log directories per broker.
 const DIRECTORIES: u8 = 3;
 const TOPICS: [&str; 3] = ["a", "b.c", "b_c"];
 const FIRST: PartitionIndex = PartitionIndex(0);
 
-/// Something that happens to a cluster. Brokers and topics are drawn from few, so that requests
-/// meet often, and often enough meet something that isn't there.
+/// A random operation on the cluster. Brokers and topics come from small sets, so that requests
+/// often conflict or refer to something that does not exist.
 #[derive(Clone, Debug)]
 enum Event {
     Restart {
@@ -57,7 +57,8 @@ enum Event {
         broker: i32,
         directory: u8,
     },
-    /// A replica of partition 0 is in this directory, which the broker may no longer have.
+    /// The broker assigns its replica of partition 0 to this directory, which it may no longer
+    /// have.
     Assign {
         broker: i32,
         topic: usize,
@@ -83,7 +84,7 @@ enum Event {
         topic: usize,
         enable: bool,
     },
-    /// Partition 0's leader wants these replicas in sync: a bit for each broker.
+    /// The leader of partition 0 proposes an ISR. `members` has one bit per broker.
     Alter {
         topic: usize,
         members: u8,
@@ -95,7 +96,7 @@ enum Event {
         unclean: bool,
     },
     Balance,
-    /// `metadata.version` goes up or down.
+    /// Upgrades or downgrades `metadata.version`.
     Level(i16),
     ProducerIds(i32),
 }
@@ -142,7 +143,7 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// What was seen over a whole run.
+/// The broker epochs, deleted topic ids and producer ids observed during a run.
 #[derive(Default)]
 struct Seen {
     epochs: BTreeSet<BrokerEpoch>,
@@ -163,9 +164,17 @@ impl Seen {
                 };
                 let response = cluster
                     .decide(|image, context| image.register_broker(&request, false, context));
-                assert_eq!(response.error_code, ErrorCode::None, "its last session ended");
-                assert!(self.epochs.insert(cluster.epoch(broker)), "an epoch is given out once");
-                assert_eq!(self.epochs.last(), Some(&cluster.epoch(broker)), "epochs only grow");
+                assert_eq!(
+                    response.error_code,
+                    ErrorCode::None,
+                    "the previous session has expired"
+                );
+                assert!(self.epochs.insert(cluster.epoch(broker)), "broker epoch reused");
+                assert_eq!(
+                    self.epochs.last(),
+                    Some(&cluster.epoch(broker)),
+                    "broker epochs must increase"
+                );
             }
             Event::Heartbeat { broker, want_fence, want_shut_down, stale } => {
                 cluster.heartbeat(broker, |request| {
@@ -255,18 +264,20 @@ impl Seen {
                 if block.error_code.is_none() {
                     let ids = (0..i64::from(block.producer_id_len))
                         .map(|id| block.producer_id_start.0 + id);
-                    ids.for_each(|id| assert!(self.blocks.insert(id), "blocks are disjoint"));
+                    ids.for_each(|id| {
+                        assert!(self.blocks.insert(id), "producer id blocks overlap")
+                    });
                 }
             }
         }
         let topics = cluster.image.topics();
         for id in &self.dead_topics {
-            assert_eq!(topics.by_id(*id), None, "a topic id is never used again");
+            assert_eq!(topics.by_id(*id), None, "topic id reused");
         }
     }
 }
 
-/// A broker says where its replica of partition 0 is.
+/// Assigns the broker's replica of partition 0 to a directory.
 fn assign(cluster: &mut TestCluster, broker: i32, name: &str, directory: DirectoryId) {
     let Some(topic) = cluster.image.topics().get(name) else { return };
     let places = BTreeMap::from([((topic.id, FIRST), directory)]);
@@ -291,8 +302,8 @@ fn set(cluster: &mut TestCluster, topic: usize, key: &str, value: String) {
     cluster.decide(|image, context| image.incremental_alter_configs(&request, context.settings));
 }
 
-/// Partition 0's leader asks for other in-sync replicas, by what holds now or, if stale, by what held
-/// before the last change.
+/// Sends AlterPartition from the leader of partition 0, with the current partition epoch or, if
+/// `stale`, the previous one.
 fn alter(cluster: &mut TestCluster, name: &str, members: u8, stale: bool, recovered: bool) {
     let Some(topic) = cluster.image.topics().get(name) else { return };
     let topic_id = topic.id;
@@ -328,16 +339,16 @@ fn alter(cluster: &mut TestCluster, name: &str, members: u8, stale: bool, recove
         assert_eq!(
             (result.leader_epoch, result.partition_epoch, &result.isr),
             (after.leader_epoch, after.partition_epoch, &after.isr),
-            "what's answered holds"
+            "the response must match the new state"
         );
     }
 }
 
-/// Nobody leads who may lack acknowledged records, unless that was allowed: by the topic's
-/// configuration, by the event, or (KIP-966) because nobody can have more than the last leader.
+/// Checks that a leader from outside the ISR and ELR is elected only if the topic or the request
+/// allows unclean election, or as the last known leader (KIP-966).
 fn check_elections(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
     for topic in newer.topics().iter() {
-        // A change of the configuration is felt at once.
+        // A configuration change takes effect in the same decision.
         let key = "unclean.leader.election.enable";
         let configs = newer.configs().of(&ConfigResource::topic(topic.name.as_str()));
         let is_allowed = configs.get(key).is_some_and(|value| value == "true")
@@ -350,7 +361,8 @@ fn check_elections(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
             };
             let is_whole = before.isr.contains(&leader) || before.elr.contains(&leader);
             let nobody_has_more = before.isr.is_empty() && before.elr.is_empty();
-            // The others inherit the lead of a replica that says that it starts over.
+            // When a replica restarts with an empty log, the other replicas take its place as last
+            // known leader.
             let led_last =
                 before.last_known_elr.contains(&leader) || matches!(event, Event::Assign { .. });
             assert!(
@@ -366,21 +378,24 @@ fn check_elections(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
     }
 }
 
-/// Whoever leads or is in sync is in a directory that works, as far as is known.
+/// Checks that every ISR member is in an online or unassigned directory.
 fn check_directories(image: &ClusterImage) {
     for (index, partition) in image.topics().iter().flat_map(Topic::partitions) {
         for id in &partition.isr {
-            let directory = partition.directory(*id).expect("it's a replica");
-            let broker = image.brokers().get(*id).expect("it's registered");
-            assert!(broker.has_online(directory), "{index} is in sync nowhere: {partition:?}");
+            let directory = partition.directory(*id).expect("an ISR member is a replica");
+            let broker = image.brokers().get(*id).expect("an ISR member is registered");
+            assert!(
+                broker.has_online(directory),
+                "partition {index} has an ISR member in an offline directory: {partition:?}"
+            );
         }
     }
 }
 
-/// Epochs rise by one with each change, and the leader's with each change of the leader. What
-/// follows from a replica's move to another directory is a change of its own.
+/// Checks that each change bumps the partition epoch by one, and each leader change the leader
+/// epoch. An election that follows a directory assignment is a separate change.
 fn check_epochs(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
-    // Who is refused can't ask the same again.
+    // A rejected AlterPartition may bump the partition epoch, to make its duplicates stale.
     let refusals = i32::from(matches!(event, Event::Alter { .. }));
     for topic in newer.topics().iter() {
         for (index, after) in topic.partitions() {
@@ -389,17 +404,18 @@ fn check_epochs(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
             let elections = after.leader_epoch.0 - before.leader_epoch.0;
             let moves = i32::from(before.directories != after.directories);
             let others = i32::from(after_without_moves(before, after) != *before);
-            // Whoever starts over in another directory is no longer asked first: that goes with the move.
+            // The ELR changes for a replica that restarts empty are part of the record that assigns
+            // its directory.
             assert!(
                 (moves.max(others)..=refusals.max(moves + others)).contains(&changes),
-                "one change at a time"
+                "unexpected number of partition epoch bumps"
             );
             assert_eq!(elections, i32::from(before.leader != after.leader), "{before:?} {after:?}");
         }
     }
 }
 
-/// A partition as it would be if no replica had moved.
+/// The new partition state without the directory changes and the partition epoch bump.
 fn after_without_moves(before: &Partition, after: &Partition) -> Partition {
     Partition {
         directories: before.directories.clone(),
@@ -408,7 +424,7 @@ fn after_without_moves(before: &Partition, after: &Partition) -> Partition {
     }
 }
 
-/// All that an image says, without its structure.
+/// A flat model of an image, to which deltas are applied.
 #[derive(Debug, PartialEq)]
 struct Plain {
     brokers: BTreeMap<BrokerId, BrokerRegistration>,
@@ -438,7 +454,7 @@ impl Plain {
             }
         }
         for id in delta.removed_topics.keys() {
-            self.topics.remove(id).expect("it was there");
+            self.topics.remove(id).expect("a removed topic existed before");
         }
         for (id, change) in delta.topics {
             let topic = self.topics.entry(id);
@@ -463,7 +479,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    fn whatever_happens_the_metadata_makes_sense(
+    fn invariants_hold_for_any_request_sequence(
         events in proptest::collection::vec(event(), 1..80),
         checkpoint in 0_usize..80,
     ) {
@@ -487,7 +503,8 @@ proptest! {
         prop_assert_eq!(&rebuilt, &cluster.image);
         prop_assert_eq!(rebuilt.digest(), cluster.image.digest());
 
-        // A snapshot's image shares no memory with the older one, and differs by the same.
+        // An image rebuilt from a snapshot shares no memory with the older one, but must yield the
+        // same delta.
         let delta = checkpointed.delta(&cluster.image);
         prop_assert_eq!(&delta, &checkpointed.delta(&rebuilt));
         let mut plain = Plain::of(&checkpointed);

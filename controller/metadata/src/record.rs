@@ -1,9 +1,10 @@
-//! Metadata records: all that is ever written to the metadata log, and all that changes an image.
+//! Metadata records: the only content of the metadata log, and the only input that changes an
+//! image.
 //!
-//! A record says what *is* from now on, never what was asked for: whatever a decision depended on
-//! is already decided in it. Each is declared in the notation of `protocol`, with a type number of
-//! its own, versions, and tagged fields. A build that meets a type or a version that it doesn't
-//! know says so and stops; it never skips a record.
+//! A record states the resulting state, not the request, so replay never has to decide anything.
+//! Each record is declared in the notation of `protocol`, with its own type number, versions and
+//! tagged fields. A build that reads an unknown type or version reports it and stops; it never
+//! skips a record.
 
 use bytes::{Bytes, BytesMut};
 use protocol::{DecodeError, Reader, Sink, Stored};
@@ -27,8 +28,8 @@ pub use partition::{LeaderRecoveryState, PartitionChangeRecord, PartitionRecord}
 pub use producer_ids::ProducerIdsRecord;
 pub use topic::{RemoveTopicRecord, TopicRecord};
 
-/// Declares the family: each line a record, and from which level of `metadata.version` on it is
-/// written at which version of its own.
+/// Declares [`MetadataRecord`]. Each line has one record type and its `metadata.version => record
+/// version` steps.
 macro_rules! family {
     ($( $(#[$meta:meta])* $name:ident($record:ty) { $($since:literal => $version:literal),+ } )*) => {
         /// One record of the metadata log.
@@ -46,13 +47,14 @@ macro_rules! family {
         )*
 
         impl MetadataRecord {
-            /// Every type number of the family.
+            /// The type numbers of all metadata records.
             pub const TYPES: &'static [u32] = &[$(<$record>::TYPE),*];
 
-            /// Appends the record, as the finalised level allows it to be written.
+            /// Encodes the record at the version that `level` selects.
             ///
             /// # Panics
-            /// The record doesn't exist at that level; a decision must not make it then.
+            /// If the record type does not exist at that level. Decisions must not produce such
+            /// records.
             pub fn write(&self, level: MetadataVersion, out: &mut impl Sink) {
                 match self {
                     $( Self::$name(record) => {
@@ -62,10 +64,10 @@ macro_rules! family {
                 }
             }
 
-            /// Reads what [`MetadataRecord::write`] wrote, to the last byte.
+            /// Decodes the output of [`MetadataRecord::write`]. All bytes must be consumed.
             ///
             /// # Errors
-            /// A type or version that this build doesn't know, or bytes that are no encoding of it.
+            /// The type or version is unknown to this build, or the bytes are malformed.
             pub fn read(bytes: Bytes) -> Result<Self, DecodeError> {
                 let mut from = Reader::new(bytes);
                 let record = match from.uvarint()? {
@@ -82,41 +84,41 @@ macro_rules! family {
 }
 
 family! {
-    /// A broker introduces itself, or comes back.
+    /// Registers a broker or a new incarnation of it.
     RegisterBroker(RegisterBrokerRecord) { 1 => 0, 2 => 1 }
-    /// A broker is gone for good.
+    /// Permanently removes a broker.
     UnregisterBroker(UnregisterBrokerRecord) { 1 => 0 }
     /// A registered broker is fenced, unfenced, shutting down, or lost a log directory.
     BrokerRegistrationChange(BrokerRegistrationChangeRecord) { 1 => 0, 2 => 1 }
-    /// The last broker epoch given out. Only in snapshots.
+    /// The highest broker epoch assigned so far. Only in snapshots.
     LastBrokerEpoch(LastBrokerEpochRecord) { 1 => 0 }
     /// A new topic; its partitions follow.
     Topic(TopicRecord) { 1 => 0 }
     /// A new partition.
     Partition(PartitionRecord) { 1 => 0 }
-    /// What changed in a partition.
+    /// A change to a partition.
     PartitionChange(PartitionChangeRecord) { 1 => 0 }
-    /// A topic is gone, with its partitions and its configuration.
+    /// Deletes a topic with its partitions and its configuration.
     RemoveTopic(RemoveTopicRecord) { 1 => 0 }
     /// One dynamic configuration value.
     Config(ConfigRecord) { 1 => 0 }
     /// A finalised feature.
     FeatureLevel(FeatureLevelRecord) { 1 => 0 }
-    /// A block of producer ids is taken.
+    /// Allocates a block of producer ids.
     ProducerIds(ProducerIdsRecord) { 1 => 0 }
-    /// Nothing.
+    /// Has no effect.
     NoOp(NoOpRecord) { 1 => 0 }
 }
 
-/// The version a record is written at: that of the last step at or below the level.
+/// The record version to write: that of the last step at or below `level`.
 fn version_at(level: MetadataVersion, steps: &[(i16, i16)]) -> i16 {
     let step = steps.iter().rev().find(|(since, _)| *since <= level.level());
-    let (_, version) = step.expect("a decision only makes records that the finalised level has");
+    let (_, version) = step.expect("the record type exists at the finalised metadata.version");
     *version
 }
 
 protocol::stored! {
-    /// What one entry of the metadata log carries: records that are applied together or not at all.
+    /// The payload of one metadata log entry: records that are applied atomically.
     type 0, versions 0..=0;
     RecordBatch {
         /// Each record with its type and version.
@@ -125,7 +127,7 @@ protocol::stored! {
 }
 
 impl RecordBatch {
-    /// Puts records into a batch, as the finalised level allows them to be written.
+    /// Encodes records into a batch, at the versions that `level` selects.
     #[must_use]
     pub fn pack(records: &[MetadataRecord], level: MetadataVersion) -> Self {
         let pack = |record: &MetadataRecord| {
@@ -136,10 +138,10 @@ impl RecordBatch {
         Self { records: records.iter().map(pack).collect() }
     }
 
-    /// The records, in order.
+    /// Decodes the records, in order.
     ///
     /// # Errors
-    /// As [`MetadataRecord::read`], of the first record that can't be read.
+    /// The error of [`MetadataRecord::read`] for the first record that fails to decode.
     pub fn unpack(&self) -> Result<Vec<MetadataRecord>, DecodeError> {
         self.records.iter().cloned().map(MetadataRecord::read).collect()
     }

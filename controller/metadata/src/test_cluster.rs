@@ -1,5 +1,5 @@
-//! A cluster for tests: an image, and what stands in for the shell around it. Every record it
-//! replays went through its encoding first.
+//! A test harness that drives an image in place of the controller. Every record is encoded and
+//! decoded before it is replayed.
 
 use std::collections::BTreeSet;
 
@@ -60,7 +60,8 @@ impl TestCluster {
         decide: impl FnOnce(&ClusterImage, &mut DecideContext<'_>) -> Decision<R>,
     ) -> R {
         let mut new_id = || {
-            self.last_id = self.last_id.checked_add(1).expect("tests make few topics");
+            self.last_id =
+                self.last_id.checked_add(1).expect("a test creates fewer than 256 topics");
             Uuid([self.last_id; 16])
         };
         let mut context = DecideContext {
@@ -90,7 +91,7 @@ impl TestCluster {
         self.unfence(id);
     }
 
-    /// A new process registers; `previous` is what its clean-shutdown marker says.
+    /// Registers a new incarnation. `previous` is the epoch in its clean-shutdown marker.
     pub(crate) fn register(&mut self, id: i32, previous: BrokerEpoch) -> Result<(), ErrorCode> {
         let request =
             BrokerRegistrationRequest { previous_broker_epoch: previous, ..self.registration(id) };
@@ -99,7 +100,7 @@ impl TestCluster {
         if response.error_code.is_none() { Ok(()) } else { Err(response.error_code) }
     }
 
-    /// A registration by a new process.
+    /// Builds the registration request of a new incarnation.
     pub(crate) fn registration(&mut self, id: i32) -> BrokerRegistrationRequest {
         self.incarnations += 1;
         let mut incarnation = [0; 16];
@@ -133,7 +134,7 @@ impl TestCluster {
         });
     }
 
-    /// A heartbeat of a broker that applied everything, changed as the test wants it.
+    /// Sends the heartbeat of a caught-up broker, after `change` has modified the request.
     pub(crate) fn heartbeat(
         &mut self,
         id: i32,
@@ -176,11 +177,12 @@ impl TestCluster {
     }
 
     pub(crate) fn partition(&self, topic: &str, index: i32) -> &Partition {
-        let topic = self.image.topics().get(topic).expect("the test created it");
-        topic.partition(PartitionIndex(index)).expect("the test created it")
+        let topic = self.image.topics().get(topic).expect("the topic exists");
+        topic.partition(PartitionIndex(index)).expect("the partition exists")
     }
 
-    /// What must hold of every image, whatever happened (M3 and M4 of the properties).
+    /// Asserts the invariants of every image: unique broker epochs, and a consistent leader, ISR
+    /// and ELR.
     pub(crate) fn check(&self) {
         let brokers = self.image.brokers();
         let epochs: BTreeSet<_> = brokers.iter().map(|broker| broker.epoch).collect();
@@ -191,23 +193,35 @@ impl TestCluster {
             for (index, partition) in topic.partitions() {
                 let context = format!("{}-{index}: {partition:?}", topic.name);
                 for id in &partition.isr {
-                    assert!(partition.replicas.contains(id), "in sync, no replica: {context}");
-                    assert!(brokers.is_active(*id), "in sync, not active: {context}");
+                    assert!(
+                        partition.replicas.contains(id),
+                        "ISR member is not a replica: {context}"
+                    );
+                    assert!(brokers.is_active(*id), "ISR member is not active: {context}");
                 }
                 for id in &partition.elr {
-                    assert!(!partition.isr.contains(id), "eligible and in sync: {context}");
-                    assert!(partition.replicas.contains(id), "eligible, no replica: {context}");
+                    assert!(!partition.isr.contains(id), "ELR and ISR overlap: {context}");
+                    assert!(
+                        partition.replicas.contains(id),
+                        "ELR member is not a replica: {context}"
+                    );
                 }
                 match partition.leader {
-                    Some(leader) => assert!(partition.isr.contains(&leader), "leader: {context}"),
-                    None => assert!(partition.isr.is_empty(), "in sync, no leader: {context}"),
+                    Some(leader) => assert!(
+                        partition.isr.contains(&leader),
+                        "leader is not in the ISR: {context}"
+                    ),
+                    None => assert!(
+                        partition.isr.is_empty(),
+                        "non-empty ISR without a leader: {context}"
+                    ),
                 }
             }
         }
     }
 }
 
-/// A topic for these replicas.
+/// A topic with this manual replica assignment.
 pub(crate) fn assigned(
     name: &str,
     replicas: &[&[i32]],
@@ -246,12 +260,12 @@ pub(crate) fn brokers(ids: &[i32]) -> Vec<BrokerId> {
     ids.iter().copied().map(BrokerId).collect()
 }
 
-/// What brokers 1 to `count` tell of their log directories when there is room in all.
+/// The reports of brokers 1 to `count` when none of their log directories is full.
 pub(crate) fn room_everywhere(count: i32) -> FullLogDirs {
     (1..=count).map(|id| (BrokerId(id), Vec::new())).collect()
 }
 
-/// A log directory of a broker.
+/// The id of a broker's numbered log directory.
 pub(crate) fn directory(broker: i32, number: u8) -> DirectoryId {
     let mut id = [number; 16];
     id[..4].copy_from_slice(&broker.to_be_bytes());

@@ -1,24 +1,25 @@
-//! Which names a topic may have.
+//! Topic name validation.
 
-/// The longest name: with a partition's number and a suffix it must fit a directory's name.
+/// The maximum length of a topic name. With a partition index and a suffix, it must fit in a
+/// directory name.
 pub const TOPIC_NAME_LENGTH_MAX: usize = 249;
 
-/// Why a topic can't have that name. Prints as Kafka says it.
+/// Why a topic name is invalid. The messages are Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidTopicName {
-    /// No name at all.
+    /// The name is empty.
     #[error("Topic name is invalid: the empty string is not allowed")]
     Empty,
-    /// `.` or `..`, which mean something else to a file system.
+    /// The name is `.` or `..`, which are special in file systems.
     #[error("Topic name is invalid: '{0}' is not allowed")]
     Dots(String),
-    /// Too long for a directory.
+    /// The name is too long for a directory name.
     #[error(
         "Topic name is invalid: the length of '{0}' is longer than the max allowed length \
          {TOPIC_NAME_LENGTH_MAX}"
     )]
     TooLong(String),
-    /// A character that isn't safe in a directory's name.
+    /// The name has a character that is not safe in a directory name.
     #[error(
         "Topic name is invalid: '{0}' contains one or more characters other than ASCII \
          alphanumerics, '.', '_' and '-'"
@@ -29,7 +30,7 @@ pub enum InvalidTopicName {
 /// Checks a topic's name.
 ///
 /// # Errors
-/// The first rule that it breaks.
+/// The first rule that the name violates.
 pub fn validate_topic_name(name: &str) -> Result<(), InvalidTopicName> {
     let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     match name {
@@ -41,8 +42,8 @@ pub fn validate_topic_name(name: &str) -> Result<(), InvalidTopicName> {
     }
 }
 
-/// What two names share when they'd become one name of a metric, where a dot is an underscore;
-/// `None` for a name that has neither.
+/// The name with dots replaced by underscores, as in metric names. Two topics with the same key
+/// collide. `None` if the name has neither character.
 pub(crate) fn collision_key(name: &str) -> Option<String> {
     name.contains(['.', '_']).then(|| name.replace('.', "_"))
 }
@@ -59,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn other_names_are_refused_in_kafkas_words() {
+    fn invalid_names_are_rejected_with_kafka_messages() {
         let long = "x".repeat(250);
         let cases = [
             ("", "the empty string is not allowed".to_owned()),
@@ -81,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn names_collide_where_only_dots_and_underscores_differ() {
+    fn names_that_differ_only_in_dots_and_underscores_collide() {
         assert_eq!(collision_key("a.b_c"), collision_key("a_b.c"));
         assert_ne!(collision_key("a.b"), collision_key("a.c"));
         assert_eq!(collision_key("plain-1"), None);

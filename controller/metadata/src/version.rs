@@ -1,8 +1,8 @@
-//! The finalised feature `metadata.version`: which records, at which versions, may be written.
+//! The `metadata.version` feature, which gates the record types and versions that may be written.
 //!
-//! A cluster whose nodes run different builds writes what the oldest of them can read. The level is
-//! raised when every node has been updated, by an administrator; until then each of them can go
-//! back to the build that it came from.
+//! During a rolling upgrade, the cluster writes only what its oldest build can read. An
+//! administrator raises the level after every node is upgraded. Until then, each node can be rolled
+//! back to its previous build.
 
 /// A level of `metadata.version`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -11,20 +11,20 @@ pub struct MetadataVersion(i16);
 impl MetadataVersion {
     /// The feature's name.
     pub const FEATURE: &'static str = "metadata.version";
-    /// The first level: what a cluster has before any level is finalised.
+    /// The lowest level, which also applies before any level is finalised.
     pub const MIN: Self = Self(1);
-    /// The newest level that this build can write; also what a new cluster starts with.
+    /// The highest level that this build can write. A new cluster starts with it.
     pub const LATEST: Self = Self(2);
-    /// From this level on it's said why a broker is fenced.
+    /// The first level at which records carry a fence reason.
     pub const FENCE_REASONS: Self = Self(2);
 
-    /// A level by its number; `None` for one that this build doesn't know.
+    /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]
     pub fn from_level(level: i16) -> Option<Self> {
         (Self::MIN.0..=Self::LATEST.0).contains(&level).then_some(Self(level))
     }
 
-    /// A level that this build need not know.
+    /// Creates any level, even one that this build does not support.
     #[cfg(test)]
     pub(crate) fn for_tests(level: i16) -> Self {
         Self(level)

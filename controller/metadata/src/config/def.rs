@@ -4,16 +4,16 @@ use super::{ConfigValue, InvalidConfig};
 
 /// Declares a table of configuration keys.
 ///
-/// An entry is a documented name, its type and its default as a user would write it (`null` = no
-/// value), followed by whatever else holds for it: the builder methods of
-/// [`ConfigDef`](crate::config::ConfigDef), parentheses left out where there's no argument.
+/// An entry has a doc comment, a name, a type and a default as a user would write it (`null` for no
+/// value). Optional attributes follow: they are the builder methods of
+/// [`ConfigDef`](crate::config::ConfigDef), without parentheses if they take no argument.
 ///
 /// ```ignore
 /// config_keys! {
 ///     /// Sockets and requests.
 ///     pub(crate) NETWORK;
 ///
-///     /// The largest request that is read. A larger one closes its connection.
+///     /// Maximum request size. A larger request closes its connection.
 ///     "socket.request.max.bytes": Int = "104857600", at_least(1), high;
 /// }
 /// ```
@@ -47,127 +47,127 @@ macro_rules! config_keys {
 pub struct ConfigDef {
     /// Kafka's dotted name.
     pub name: &'static str,
-    /// What its value is.
+    /// The value's type.
     pub kind: ConfigType,
-    /// The value where nobody sets one, as a user would write it. `None` = no value.
+    /// The default, as a user would write it. `None` if the key has no default.
     pub default: Option<&'static str>,
-    /// Which values of the type are accepted.
+    /// The constraint on the value.
     pub valid: Valid,
-    /// How much it matters to most users.
+    /// The key's importance, as in Kafka's documentation.
     pub importance: Importance,
-    /// Whether a running broker accepts a new value.
+    /// Whether and at which scope the key can be changed dynamically.
     pub update: Update,
-    /// Whether setting it changes anything.
+    /// Whether the key has any effect.
     pub effect: Effect,
-    /// Not shown by DescribeConfigs: a knob for tests.
+    /// Whether the key is for tests only and hidden from DescribeConfigs.
     pub internal: bool,
-    /// For a topic's key: the broker's keys that give its default, the strongest first.
+    /// For a topic key, the broker keys that supply its default, highest precedence first.
     pub synonyms: &'static [BrokerSynonym],
     doc: &'static str,
 }
 
-/// What a value is.
+/// The type of a configuration value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigType {
     /// `true` or `false`.
     Boolean,
     /// Free text.
     String,
-    /// 32 bits, signed.
+    /// A signed 32-bit integer.
     Int,
-    /// 16 bits, signed.
+    /// A signed 16-bit integer.
     Short,
-    /// 64 bits, signed.
+    /// A signed 64-bit integer.
     Long,
-    /// 64 bits of floating point.
+    /// A 64-bit floating-point number.
     Double,
-    /// Texts between commas.
+    /// A comma-separated list of strings.
     List,
-    /// The name of a Java class, which nothing here can load.
+    /// A Java class name. Ottla cannot load it.
     Class,
-    /// Text that is never shown.
+    /// A secret string, which is never displayed.
     Password,
-    /// The value of a key that no table has.
+    /// The type of a key that is in no table.
     Unknown,
 }
 
-/// Which values of a type are accepted.
+/// A constraint on a configuration value.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Valid {
-    /// All of them.
+    /// Any value of the key's type.
     Any,
-    /// Numbers from the first on.
+    /// A number that is at least this minimum.
     AtLeast(i64),
-    /// Numbers from the first to the second.
+    /// A number in this inclusive range.
     Between(i64, i64),
-    /// A time of at least 1, or a negative one, which never ends.
+    /// A duration of at least 1, or a negative value for unlimited.
     TimeOrForever,
-    /// One of these words.
+    /// One of these strings.
     OneOf(&'static [&'static str]),
-    /// One of these words, in capitals or not.
+    /// One of these strings, ignoring case.
     OneOfAnyCase(&'static [&'static str]),
-    /// A list of these words.
+    /// A list whose items are all among these strings.
     SubsetOf(&'static [&'static str]),
-    /// Text of at least one character.
+    /// A non-empty string.
     NonEmpty,
-    /// A level of gzip: 1 to 9, or -1 for its own default.
+    /// A gzip level: 1 to 9, or -1 for the codec's default.
     GzipLevel,
-    /// `*`, or pairs of partition and broker.
+    /// `*`, or a list of `partition:broker` pairs.
     ThrottledReplicas,
 }
 
-/// How much a key matters to most users.
+/// The importance of a key, as in Kafka's documentation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Importance {
-    /// Look at it first.
+    /// Relevant to most deployments.
     High,
-    /// Look at it when tuning.
+    /// Relevant when tuning.
     Medium,
-    /// Rarely of interest.
+    /// Rarely changed.
     Low,
 }
 
-/// Whether a running broker accepts a new value.
+/// The dynamic update mode of a broker key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Update {
-    /// Only a restart changes it.
+    /// A change requires a restart.
     ReadOnly,
-    /// For one broker at a time.
+    /// Can be changed dynamically for a single broker.
     PerBroker,
-    /// For one broker or all of them.
+    /// Can be changed dynamically for a single broker or as the cluster default.
     ClusterWide,
 }
 
-/// Whether setting a key changes anything.
+/// Whether a key has any effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// It does.
+    /// The key takes effect.
     Honoured,
-    /// It's accepted and ignored, for this reason.
+    /// The key is accepted but ignored, for this reason.
     Ignored(&'static str),
-    /// It names a Java class, which can't be loaded.
+    /// The key names a Java class, which cannot be loaded.
     Plugin,
 }
 
-/// A broker's key that gives a topic's key its default: its name, its unit, and its own default.
+/// A broker key that supplies the default of a topic key: its name, unit and default value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BrokerSynonym(pub &'static str, pub Unit, pub Option<&'static str>);
 
-/// The unit of a broker's key, relative to the topic's.
+/// The unit of a broker synonym, relative to its topic key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unit {
-    /// The same.
+    /// The topic key's unit.
     Same,
-    /// The same, where any negative time is for ever.
+    /// Milliseconds; any negative value means unlimited.
     Milliseconds,
-    /// Minutes for milliseconds.
+    /// Minutes, converted to milliseconds.
     Minutes,
-    /// Hours for milliseconds.
+    /// Hours, converted to milliseconds.
     Hours,
 }
 
 impl ConfigDef {
-    /// A key of medium importance that accepts every value of its type and needs a restart.
+    /// Creates a read-only key of medium importance that accepts any value of its type.
     #[must_use]
     pub const fn new(
         name: &'static str,
@@ -189,7 +189,7 @@ impl ConfigDef {
         }
     }
 
-    /// What it's for, in a sentence or two.
+    /// The key's documentation.
     #[must_use]
     pub fn doc(&self) -> &'static str {
         self.doc.trim_start()
@@ -201,140 +201,140 @@ impl ConfigDef {
         self.kind == ConfigType::Password
     }
 
-    /// Reads a value as a user wrote it, and checks it.
+    /// Parses and validates a value.
     ///
     /// # Errors
-    /// Kafka's own sentence about what is wrong with it.
+    /// The value is invalid. The message is Kafka's.
     pub fn parse(&self, text: &str) -> Result<ConfigValue, InvalidConfig> {
         ConfigValue::parse(self, text)
     }
 
-    /// The parsed default, `None` where there is none.
+    /// The parsed default, if the key has one.
     ///
     /// # Panics
-    /// When the table gives a default that it doesn't accept; a test reads every default.
+    /// If the default is invalid. A test parses every default.
     #[must_use]
     pub fn default_value(&self) -> Option<ConfigValue> {
         let text = self.default?;
-        Some(self.parse(text).expect("a table's defaults are valid"))
+        Some(self.parse(text).expect("defaults in key tables are valid"))
     }
 }
 
-/// The attributes of a table's entry.
+/// Attributes for the entries of a key table.
 impl ConfigDef {
-    /// Accepts numbers from `min` on.
+    /// Requires a number of at least `min`.
     #[must_use]
     pub const fn at_least(mut self, min: i64) -> Self {
         self.valid = Valid::AtLeast(min);
         self
     }
 
-    /// Accepts numbers from `min` to `max`.
+    /// Requires a number from `min` to `max`, inclusive.
     #[must_use]
     pub const fn between(mut self, min: i64, max: i64) -> Self {
         self.valid = Valid::Between(min, max);
         self
     }
 
-    /// Accepts times from 1 on, and negative ones for ever.
+    /// Requires a duration of at least 1, or a negative value for unlimited.
     #[must_use]
     pub const fn time_or_forever(mut self) -> Self {
         self.valid = Valid::TimeOrForever;
         self
     }
 
-    /// Accepts one of these words.
+    /// Requires one of these strings.
     #[must_use]
     pub const fn one_of(mut self, words: &'static [&'static str]) -> Self {
         self.valid = Valid::OneOf(words);
         self
     }
 
-    /// Accepts one of these words, in capitals or not.
+    /// Requires one of these strings, ignoring case.
     #[must_use]
     pub const fn one_of_any_case(mut self, words: &'static [&'static str]) -> Self {
         self.valid = Valid::OneOfAnyCase(words);
         self
     }
 
-    /// Accepts a list of these words.
+    /// Requires a list whose items are all among these strings.
     #[must_use]
     pub const fn subset_of(mut self, words: &'static [&'static str]) -> Self {
         self.valid = Valid::SubsetOf(words);
         self
     }
 
-    /// Accepts any text but none.
+    /// Requires a non-empty string.
     #[must_use]
     pub const fn non_empty(mut self) -> Self {
         self.valid = Valid::NonEmpty;
         self
     }
 
-    /// Accepts gzip's levels.
+    /// Requires a gzip compression level.
     #[must_use]
     pub const fn gzip_level(mut self) -> Self {
         self.valid = Valid::GzipLevel;
         self
     }
 
-    /// Accepts `*`, or pairs of partition and broker.
+    /// Requires `*` or a list of `partition:broker` pairs.
     #[must_use]
     pub const fn throttled_replicas(mut self) -> Self {
         self.valid = Valid::ThrottledReplicas;
         self
     }
 
-    /// Matters to most users.
+    /// Sets the importance to high.
     #[must_use]
     pub const fn high(mut self) -> Self {
         self.importance = Importance::High;
         self
     }
 
-    /// Rarely of interest.
+    /// Sets the importance to low.
     #[must_use]
     pub const fn low(mut self) -> Self {
         self.importance = Importance::Low;
         self
     }
 
-    /// Changes on a running broker, for that broker alone.
+    /// Allows dynamic updates for a single broker.
     #[must_use]
     pub const fn per_broker(mut self) -> Self {
         self.update = Update::PerBroker;
         self
     }
 
-    /// Changes on running brokers, for one or all of them.
+    /// Allows dynamic updates for a single broker or as the cluster default.
     #[must_use]
     pub const fn cluster_wide(mut self) -> Self {
         self.update = Update::ClusterWide;
         self
     }
 
-    /// Is accepted and ignored.
+    /// Marks the key as accepted but ignored.
     #[must_use]
     pub const fn ignored(mut self, reason: &'static str) -> Self {
         self.effect = Effect::Ignored(reason);
         self
     }
 
-    /// Names a Java class.
+    /// Marks the key as naming a Java class.
     #[must_use]
     pub const fn plugin(mut self) -> Self {
         self.effect = Effect::Plugin;
         self
     }
 
-    /// Is for tests, and not shown.
+    /// Marks the key as test-only, which hides it from DescribeConfigs.
     #[must_use]
     pub const fn internal(mut self) -> Self {
         self.internal = true;
         self
     }
 
-    /// Takes its default from these keys of the broker, the strongest first.
+    /// Sets the broker keys that supply the default, highest precedence first.
     #[must_use]
     pub const fn from_broker(mut self, synonyms: &'static [BrokerSynonym]) -> Self {
         self.synonyms = synonyms;

@@ -1,75 +1,75 @@
-//! The places that may set a value, and which of them wins.
+//! Configuration sources and their precedence.
 
 use std::collections::BTreeMap;
 
 use super::{BrokerSynonym, ConfigDef, ConfigType, ConfigValue, Unit};
 
-/// Keys and values as somebody wrote them.
+/// Unparsed configuration values, by key.
 pub type Overrides = BTreeMap<String, String>;
 
-/// What was set for a topic and for the broker that asks, from the strongest to the weakest.
+/// The configuration sources of a topic on one broker, highest precedence first.
 #[derive(Debug, Clone, Copy)]
 pub struct Layers<'a> {
-    /// On the topic itself, in topic keys.
+    /// The topic's own overrides, by topic key.
     pub topic: &'a Overrides,
-    /// On this broker while running, in broker keys.
+    /// This broker's dynamic configuration, by broker key.
     pub dynamic_broker: &'a Overrides,
-    /// On all brokers while running, in broker keys.
+    /// The dynamic cluster defaults, by broker key.
     pub dynamic_cluster: &'a Overrides,
-    /// In this broker's file, environment and command line, in broker keys.
+    /// This broker's static configuration (file, environment and command line), by broker key.
     pub static_broker: &'a Overrides,
 }
 
-/// Which place a value comes from. The numbers are DescribeConfigs'.
+/// The source of a value. The discriminants are those of DescribeConfigs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(i8)]
 pub enum ConfigSource {
     /// Set on the topic.
     Topic = 1,
-    /// Set on one broker while running.
+    /// Set dynamically for one broker.
     DynamicBroker = 2,
-    /// Set on all brokers while running.
+    /// Set dynamically as the cluster default.
     DynamicDefaultBroker = 3,
     /// Set in a broker's file, environment or command line.
     StaticBroker = 4,
-    /// Set by nobody.
+    /// The built-in default.
     Default = 5,
 }
 
-/// One key as DescribeConfigs shows it.
+/// One key in a DescribeConfigs response.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConfigEntry {
     /// The key.
     pub name: String,
-    /// Its value in force. `None` = none, or a secret.
+    /// The effective value. `None` if it is unset or sensitive.
     pub value: Option<String>,
-    /// Where the value comes from.
+    /// The source of the effective value.
     pub source: ConfigSource,
     /// Whether the value is a secret.
     pub is_sensitive: bool,
-    /// Whether only a restart changes it.
+    /// Whether a change requires a restart.
     pub is_read_only: bool,
-    /// Every place that sets it, the strongest first.
+    /// Every source that sets the key, highest precedence first.
     pub synonyms: Vec<SynonymEntry>,
-    /// What the value is.
+    /// The value's type.
     pub kind: ConfigType,
-    /// What it's for.
+    /// The key's documentation.
     pub documentation: &'static str,
 }
 
-/// One place that sets a value.
+/// A value as set by one source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SynonymEntry {
-    /// The key there, which may be spelt otherwise.
+    /// The key's name in that source, which may be a synonym.
     pub name: String,
-    /// Its value there. `None` = a secret.
+    /// The value in that source. `None` if it is sensitive.
     pub value: Option<String>,
-    /// The place.
+    /// The source.
     pub source: ConfigSource,
 }
 
 impl ConfigSource {
-    /// The number that stands for it in DescribeConfigs.
+    /// The source's id in DescribeConfigs.
     #[must_use]
     pub fn id(self) -> i8 {
         self as i8
@@ -77,7 +77,7 @@ impl ConfigSource {
 }
 
 impl ConfigType {
-    /// The number that stands for it in DescribeConfigs.
+    /// The type's id in DescribeConfigs.
     #[must_use]
     pub fn id(self) -> i8 {
         match self {
@@ -98,7 +98,7 @@ impl ConfigType {
 const NOTHING: &Overrides = &Overrides::new();
 
 impl Default for Layers<'_> {
-    /// Nobody has set anything.
+    /// Returns layers with no overrides.
     fn default() -> Self {
         Self {
             topic: NOTHING,
@@ -118,11 +118,11 @@ impl Layers<'_> {
         ]
     }
 
-    /// The value in force of a topic's key: the topic's own, or else the broker's from the
-    /// strongest place that sets a synonym, or else the default.
+    /// The effective value of a topic key: the topic's override, else the broker synonym from the
+    /// source with the highest precedence, else the default.
     ///
-    /// Values are checked where they're set. One that doesn't parse all the same, because a later
-    /// version wrote it, is passed over for the next weaker one.
+    /// Values are validated when they are set. A value that still fails to parse was written by a
+    /// newer version, and is skipped in favour of the next source.
     pub(super) fn topic_value(&self, def: &ConfigDef) -> Option<ConfigValue> {
         if let Some(value) = self.topic.get(def.name).and_then(|text| def.parse(text).ok()) {
             return Some(value);
@@ -138,9 +138,9 @@ impl Layers<'_> {
         def.default_value()
     }
 
-    /// Every place that sets a broker's key or one of its synonyms, the strongest first.
-    /// `names` gives each synonym with its default, the strongest first. As in Kafka, the list
-    /// starts at the first place that sets `key` itself, and is empty if none does.
+    /// Lists every source that sets a broker key or one of its synonyms, highest precedence first.
+    /// `names` has each synonym with its default, in order of precedence. As in Kafka, the list
+    /// starts at the first source that sets `key` itself, and is empty if none does.
     #[must_use]
     pub fn broker_synonyms(
         &self,
@@ -170,7 +170,7 @@ impl Layers<'_> {
 }
 
 impl BrokerSynonym {
-    /// Reads the broker's value as the topic's.
+    /// Parses the broker key's value and converts it to the topic key's unit.
     fn read(&self, def: &ConfigDef, text: &str) -> Option<ConfigValue> {
         let factor = match self.1 {
             Unit::Same => return def.parse(text).ok(),

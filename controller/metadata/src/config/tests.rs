@@ -13,8 +13,8 @@ fn refusal<const N: usize>(pairs: [(&str, &str); N]) -> String {
 }
 
 #[test]
-fn a_topic_has_kafkas_keys() {
-    // What DescribeConfigs of Apache Kafka 4.4.0 lists for a topic that nobody configured.
+fn topic_keys_and_defaults_match_kafka() {
+    // The DescribeConfigs output of Apache Kafka 4.4.0 for a topic without overrides.
     let kafka = [
         ("cleanup.policy", "delete"),
         ("compression.gzip.level", "-1"),
@@ -79,7 +79,7 @@ fn every_default_is_valid_and_agrees_with_its_synonyms() {
 }
 
 #[test]
-fn wrong_values_are_refused_in_kafkas_words() {
+fn invalid_values_are_rejected_with_kafka_messages() {
     // Taken from Apache Kafka 4.2.0.
     let table = [
         ("retention.ms", "abc", "Not a number of type LONG"),
@@ -118,7 +118,7 @@ fn wrong_values_are_refused_in_kafkas_words() {
 }
 
 #[test]
-fn unknown_names_and_contradictions_are_refused_in_kafkas_words() {
+fn unknown_and_conflicting_keys_are_rejected_with_kafka_messages() {
     for name in ["nope", "message.format.version", "log.retention.ms", "RETENTION.MS"] {
         assert_eq!(refusal([(name, "1")]), format!("Unknown topic config name: {name}"));
     }
@@ -136,7 +136,7 @@ fn unknown_names_and_contradictions_are_refused_in_kafkas_words() {
 }
 
 #[test]
-fn what_kafka_accepts_is_accepted() {
+fn accepts_values_that_kafka_accepts() {
     let table = [
         ("retention.ms", " 5 "),
         ("retention.ms", "+5"),
@@ -159,7 +159,7 @@ fn what_kafka_accepts_is_accepted() {
 }
 
 #[test]
-fn the_strongest_place_wins() {
+fn source_with_highest_precedence_wins() {
     let topic = &map([("retention.ms", "1")]);
     let dynamic_broker = &map([("log.retention.ms", "2")]);
     let dynamic_cluster = &map([("log.retention.ms", "3")]);
@@ -179,7 +179,7 @@ fn the_strongest_place_wins() {
 }
 
 #[test]
-fn hours_give_way_to_minutes_and_minutes_to_milliseconds() {
+fn milliseconds_override_minutes_and_minutes_override_hours() {
     let retention = |static_broker: Overrides| {
         let layers = Layers { static_broker: &static_broker, ..Layers::default() };
         TopicConfig::resolve(&layers).retention_ms
@@ -198,7 +198,7 @@ fn hours_give_way_to_minutes_and_minutes_to_milliseconds() {
 }
 
 #[test]
-fn a_value_that_nobody_understands_is_passed_over() {
+fn unparsable_value_falls_back_to_next_source() {
     let topic = &map([("retention.ms", "a fortnight")]);
     let static_broker = &map([("log.retention.ms", "9")]);
     let config = TopicConfig::resolve(&Layers { topic, static_broker, ..Layers::default() });
@@ -206,7 +206,7 @@ fn a_value_that_nobody_understands_is_passed_over() {
 }
 
 #[test]
-fn values_arrive_with_their_types() {
+fn resolves_typed_values() {
     let topic = &map([
         ("cleanup.policy", "compact,delete"),
         ("compression.type", "zstd"),
@@ -239,7 +239,7 @@ fn values_arrive_with_their_types() {
 }
 
 #[test]
-fn describe_tells_where_a_value_comes_from() {
+fn describe_reports_source_and_synonyms() {
     let topic = &map([("segment.bytes", "2000000")]);
     let static_broker = &map([("log.segment.bytes", "3000000"), ("log.retention.hours", "48")]);
     let entries = describe_topic(&Layers { topic, static_broker, ..Layers::default() });
@@ -259,7 +259,7 @@ fn describe_tells_where_a_value_comes_from() {
         ]
     );
     assert_eq!(entry("retention.ms").value.as_deref(), Some("172800000"));
-    // Kafka lists synonyms from the first place that sets `log.retention.ms` itself.
+    // Kafka lists synonyms starting at the first source that sets `log.retention.ms` itself.
     for key in ["retention.ms", "segment.ms", "segment.jitter.ms", "flush.ms"] {
         assert_eq!((synonyms(key), entry(key).source), (vec![], ConfigSource::Default), "{key}");
     }
@@ -267,7 +267,7 @@ fn describe_tells_where_a_value_comes_from() {
 }
 
 #[test]
-fn values_are_shown_as_java_prints_them() {
+fn values_are_formatted_like_java() {
     let shown = |key: &str, text: &str| topic_key(key).unwrap().parse(text).unwrap().to_string();
     assert_eq!(shown("cleanup.policy", "delete , compact"), "delete,compact");
     assert_eq!(shown("preallocate", "True"), "true");

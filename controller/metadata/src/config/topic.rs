@@ -1,4 +1,4 @@
-//! A topic's configuration with all its values in force.
+//! The effective configuration of a topic: resolution, validation and DescribeConfigs output.
 
 use std::time::Duration;
 
@@ -7,74 +7,74 @@ use super::{
     TOPIC_KEYS, topic_key,
 };
 
-/// A topic's configuration: every value that is in force.
+/// The effective configuration of a topic.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TopicConfig {
-    /// What happens to old segments.
+    /// The cleanup policy for old segments.
     pub cleanup_policy: CleanupPolicy,
     /// The codec that records are stored with.
     pub compression_type: CompressionType,
-    /// How long a tombstone stays.
+    /// How long compaction retains a tombstone.
     pub delete_retention_ms: i64,
-    /// How long a dropped segment's files stay on disk.
+    /// How long the files of a deleted segment stay on disk.
     pub file_delete_delay: Duration,
-    /// Sync after so many records. `None` = never for their number.
+    /// Sync after this many records. `None` disables count-based syncs.
     pub flush_messages: Option<u64>,
-    /// Sync a record after so long. `None` = never for its age.
+    /// Sync a record after this long. `None` disables time-based syncs.
     pub flush_interval: Option<Duration>,
-    /// How many bytes of log lie between two index entries.
+    /// The number of log bytes between two offset index entries.
     pub index_interval_bytes: u32,
-    /// The longest that a record may stay uncompacted.
+    /// The maximum time that a record stays uncompacted.
     pub max_compaction_lag_ms: i64,
-    /// The largest record that is accepted in a compressed batch, as decompressed.
+    /// The maximum decompressed size of a record in a compressed batch.
     pub max_decompressed_message_bytes: u32,
-    /// The largest record batch that is accepted.
+    /// The maximum size of a record batch.
     pub max_message_bytes: u32,
-    /// How far a record's timestamp may lie ahead.
+    /// How far a record's timestamp may be ahead of the broker's clock.
     pub message_timestamp_after_max_ms: i64,
-    /// How far a record's timestamp may lie behind.
+    /// How far a record's timestamp may be behind the broker's clock.
     pub message_timestamp_before_max_ms: i64,
-    /// Whose clock stamps the records.
+    /// Whether records carry the producer's timestamp or the log append time.
     pub message_timestamp_type: TimestampType,
-    /// How much of a log must be uncompacted for the cleaner to act.
+    /// The uncompacted fraction of a log at which the cleaner compacts it.
     pub min_cleanable_dirty_ratio: f64,
-    /// The shortest that a record stays uncompacted.
+    /// The minimum time that a record stays uncompacted.
     pub min_compaction_lag_ms: i64,
-    /// How many replicas must be in sync for acks=all, before the replication factor caps it.
+    /// The minimum ISR size for acks=all, before it is capped at the replication factor.
     pub min_insync_replicas: usize,
-    /// How large the log may grow. `None` = no limit.
+    /// The size limit of a partition's log. `None` means unlimited.
     pub retention_bytes: Option<u64>,
-    /// How old records may get. `None` = no limit.
+    /// The age limit of records. `None` means unlimited.
     pub retention_ms: Option<i64>,
-    /// How large a segment grows.
+    /// The size at which a segment is rolled.
     pub segment_bytes: u32,
-    /// How large an offset index grows.
+    /// The maximum size of a segment's offset index.
     pub segment_index_bytes: u32,
-    /// How much earlier than `segment_ms` a segment may be closed.
+    /// The maximum random jitter subtracted from `segment_ms`.
     pub segment_jitter_ms: i64,
-    /// How old a segment gets.
+    /// The age at which a segment is rolled.
     pub segment_ms: i64,
     /// Whether a replica that lacks acknowledged records may become leader.
     pub unclean_leader_election_enable: bool,
 }
 
-/// What happens to old segments. Neither = everything is kept.
+/// The `cleanup.policy` of a topic. With neither flag set, all records are kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CleanupPolicy {
-    /// Drop them by age and size.
+    /// Delete old segments by age and size.
     pub delete: bool,
     /// Keep the last record of every key.
     pub compact: bool,
 }
 
-/// The codec that records are stored with, and its effort.
+/// The codec that records are stored with, and its compression level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CompressionType {
-    /// Whatever the producer chose: batches stay as they came.
+    /// Keep the producer's codec; batches are not recompressed.
     Producer,
-    /// None.
+    /// No compression.
     Uncompressed,
-    /// gzip; `None` = the codec's own default level.
+    /// gzip at this level; `None` selects the codec's default.
     Gzip(Option<u32>),
     /// Snappy.
     Snappy,
@@ -84,20 +84,19 @@ pub enum CompressionType {
     Zstd(i32),
 }
 
-/// Whose clock stamps the records.
+/// The `message.timestamp.type` of a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimestampType {
-    /// The producer's.
+    /// The timestamp set by the producer.
     CreateTime,
-    /// The leader's.
+    /// The leader's time at the append.
     LogAppendTime,
 }
 
-/// Checks what somebody wants to set on a topic. `layers.topic` holds all of the topic's overrides
-/// as they'd be afterwards.
+/// Validates a topic's overrides. `layers.topic` must hold the complete set after the change.
 ///
 /// # Errors
-/// Kafka's sentence for the first thing that is wrong; the client's answer is `INVALID_CONFIG`.
+/// The first invalid setting, with Kafka's message. Clients receive it as `INVALID_CONFIG`.
 pub fn validate_topic(layers: &Layers<'_>) -> Result<(), InvalidConfig> {
     for (name, text) in layers.topic {
         let Some(def) = topic_key(name) else {
@@ -117,12 +116,11 @@ pub fn validate_topic(layers: &Layers<'_>) -> Result<(), InvalidConfig> {
 }
 
 impl TopicConfig {
-    /// The values in force, given what is set where.
+    /// Resolves the effective values from all configuration sources.
     #[must_use]
     pub fn resolve(layers: &Layers<'_>) -> Self {
-        let optional = |name: &str| {
-            layers.topic_value(topic_key(name).expect("only names of the table are asked for"))
-        };
+        let optional =
+            |name: &str| layers.topic_value(topic_key(name).expect("the key is in TOPIC_KEYS"));
         let value = |name: &str| optional(name).expect("these keys have a default");
         let long = |name: &str| value(name).number();
         let bytes = |name: &str| u32_of(&value(name));
@@ -143,7 +141,7 @@ impl TopicConfig {
             min_cleanable_dirty_ratio: value("min.cleanable.dirty.ratio").double(),
             min_compaction_lag_ms: long("min.compaction.lag.ms"),
             min_insync_replicas: usize::try_from(long("min.insync.replicas"))
-                .expect("at least one, and an int"),
+                .expect("min.insync.replicas is a positive int"),
             retention_bytes: u64::try_from(long("retention.bytes")).ok(),
             retention_ms: Some(long("retention.ms")).filter(|ms| *ms >= 0),
             segment_bytes: optional("internal.segment.bytes")
@@ -157,7 +155,7 @@ impl TopicConfig {
 }
 
 impl Default for TopicConfig {
-    /// The values where nobody has set anything.
+    /// Returns the built-in defaults.
     fn default() -> Self {
         Self::resolve(&Layers::default())
     }
@@ -173,7 +171,7 @@ impl CleanupPolicy {
 impl CompressionType {
     fn of(value: &impl Fn(&str) -> ConfigValue) -> Self {
         let level =
-            |name: &str| i32::try_from(value(name).number()).expect("the levels are of type int");
+            |name: &str| i32::try_from(value(name).number()).expect("compression levels are ints");
         match value("compression.type").text() {
             "producer" => Self::Producer,
             "uncompressed" => Self::Uncompressed,
@@ -181,7 +179,7 @@ impl CompressionType {
             "snappy" => Self::Snappy,
             "lz4" => Self::Lz4(level("compression.lz4.level")),
             "zstd" => Self::Zstd(level("compression.zstd.level")),
-            other => unreachable!("{other} isn't in the table"),
+            other => unreachable!("compression.type was validated, but is {other}"),
         }
     }
 }
@@ -196,19 +194,19 @@ impl TimestampType {
 }
 
 fn u64_of(value: &ConfigValue) -> u64 {
-    u64::try_from(value.number()).expect("the table refuses negative ones")
+    u64::try_from(value.number()).expect("the key is validated as non-negative")
 }
 
 fn u32_of(value: &ConfigValue) -> u32 {
-    u32::try_from(value.number()).expect("an int that isn't negative")
+    u32::try_from(value.number()).expect("the key is validated as a non-negative int")
 }
 
-/// Kafka writes "never" as the largest number there is.
+/// Maps `i64::MAX`, Kafka's value for "never", to `None`.
 fn limited(number: i64) -> Option<u64> {
     u64::try_from(number).ok().filter(|_| number != i64::MAX)
 }
 
-/// A topic's configuration as DescribeConfigs shows it, by name.
+/// Describes a topic's configuration for DescribeConfigs, sorted by key.
 #[must_use]
 pub fn describe_topic(layers: &Layers<'_>) -> Vec<ConfigEntry> {
     let mut entries: Vec<ConfigEntry> = TOPIC_KEYS

@@ -1,44 +1,44 @@
-//! A value: read from text by its key's type, checked, and written back as Kafka writes it.
+//! Configuration values: parsing, validation, and formatting as in Kafka.
 
 use std::{fmt, str::FromStr};
 
 use super::{ConfigDef, ConfigType, Valid};
 
-/// A value of a key's type.
+/// A parsed configuration value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ConfigValue {
     /// `true` or `false`.
     Boolean(bool),
-    /// A whole number: a short, an int or a long.
+    /// A short, an int or a long.
     Number(i64),
-    /// A fraction.
+    /// A double.
     Double(f64),
-    /// A text, a class or a password.
+    /// A string, a class name or a password.
     Text(String),
-    /// Texts between commas.
+    /// A comma-separated list.
     List(Vec<String>),
 }
 
-/// Why a configuration is refused. The sentences are Kafka's: people search for them.
+/// An invalid configuration. The messages are Kafka's, because users search for them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidConfig {
-    /// A value that its key doesn't accept.
+    /// The value is not valid for its key.
     #[error("Invalid value {value} for configuration {name}: {reason}")]
     Value {
         /// The key.
         name: String,
         /// The value as written.
         value: String,
-        /// What is wrong with it.
+        /// Why the value is invalid.
         reason: String,
     },
-    /// A list with nothing between two commas.
+    /// A list has an empty item.
     #[error("Configuration '{0}' values must not be empty.")]
     EmptyItem(String),
-    /// A topic has no such key.
+    /// The key is not a topic key.
     #[error("Unknown topic config name: {0}")]
     UnknownTopicConfig(String),
-    /// Two keys of one topic contradict each other.
+    /// The minimum compaction lag exceeds the maximum.
     #[error(
         "conflict topic config setting min.compaction.lag.ms ({min_ms}) > max.compaction.lag.ms ({max_ms})"
     )]
@@ -48,7 +48,7 @@ pub enum InvalidConfig {
         /// `max.compaction.lag.ms`.
         max_ms: i64,
     },
-    /// Tiered storage was asked for.
+    /// `remote.storage.enable` is true, but tiered storage is not implemented.
     #[error(
         "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."
     )]
@@ -102,60 +102,60 @@ impl ConfigValue {
     /// The value of a boolean key.
     ///
     /// # Panics
-    /// When the key's type is another: a bug at the caller, as in the other accessors.
+    /// If the key has another type.
     #[must_use]
     pub fn boolean(&self) -> bool {
         match self {
             Self::Boolean(value) => *value,
-            other => panic!("{other:?} is no boolean"),
+            other => panic!("expected a boolean, found {other:?}"),
         }
     }
 
     /// The value of a short, int or long key.
     ///
     /// # Panics
-    /// When the key's type is another.
+    /// If the key has another type.
     #[must_use]
     pub fn number(&self) -> i64 {
         match self {
             Self::Number(value) => *value,
-            other => panic!("{other:?} is no whole number"),
+            other => panic!("expected an integer, found {other:?}"),
         }
     }
 
     /// The value of a double key.
     ///
     /// # Panics
-    /// When the key's type is another.
+    /// If the key has another type.
     #[must_use]
     pub fn double(&self) -> f64 {
         match self {
             Self::Double(value) => *value,
-            other => panic!("{other:?} is no double"),
+            other => panic!("expected a double, found {other:?}"),
         }
     }
 
     /// The value of a string, class or password key.
     ///
     /// # Panics
-    /// When the key's type is another.
+    /// If the key has another type.
     #[must_use]
     pub fn text(&self) -> &str {
         match self {
             Self::Text(value) => value,
-            other => panic!("{other:?} is no text"),
+            other => panic!("expected a string, found {other:?}"),
         }
     }
 
     /// The value of a list key.
     ///
     /// # Panics
-    /// When the key's type is another.
+    /// If the key has another type.
     #[must_use]
     pub fn list(&self) -> &[String] {
         match self {
             Self::List(value) => value,
-            other => panic!("{other:?} is no list"),
+            other => panic!("expected a list, found {other:?}"),
         }
     }
 }
@@ -171,7 +171,7 @@ fn list(text: &str) -> Vec<String> {
     }
 }
 
-/// What is wrong with a value of the right type, if anything.
+/// Checks a parsed value against its key's constraint, and returns the violation, if any.
 fn complaint(def: &ConfigDef, value: &ConfigValue) -> Option<String> {
     match (def.valid, value) {
         (Valid::AtLeast(min), ConfigValue::Number(number)) if *number < min => {
@@ -183,9 +183,9 @@ fn complaint(def: &ConfigDef, value: &ConfigValue) -> Option<String> {
         (Valid::Between(_, max), ConfigValue::Number(number)) if *number > max => {
             Some(format!("Value must be no more than {max}"))
         }
-        // A range of doubles has whole ends in every table.
+        // The ranges of all double keys have integer bounds.
         (Valid::Between(min, max), ConfigValue::Double(number)) => {
-            #[expect(clippy::cast_precision_loss, reason = "the ends are small")]
+            #[expect(clippy::cast_precision_loss, reason = "the bounds are small integers")]
             let (min_double, max_double) = (min as f64, max as f64);
             if number.is_nan() || *number < min_double {
                 Some(format!("Value must be at least {min}"))
@@ -239,7 +239,7 @@ fn throttled_replicas(items: &[String]) -> bool {
     matches!(items, [all] if all == "*") || items.iter().all(is_pair)
 }
 
-/// Writes a value as DescribeConfigs shows it, which is as Java prints it.
+/// Formats a value for DescribeConfigs, in the same way as Java.
 impl fmt::Display for ConfigValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -26,20 +26,21 @@ use crate::{
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
-/// The longest value, as a client could set it: more would be cut when it's written down.
+/// The maximum length of a value: the limit of a protocol string. A longer value would be truncated
+/// when encoded.
 const VALUE_BYTES_MAX: usize = 32_767;
 
-/// The longest name of a broker key that no table has.
+/// The maximum length of the name of an unknown broker key.
 const UNKNOWN_KEY_BYTES_MAX: usize = 1024;
 
-/// How many such keys one broker, or the cluster default, may have.
+/// The maximum number of unknown keys for one broker or for the cluster default.
 const UNKNOWN_KEYS_MAX: usize = 256;
 
-/// Keys whose change is felt by elections at once.
+/// Keys whose change triggers an immediate re-evaluation of leaders and ELRs.
 const ELECTION_KEYS: [&str; 2] = [MIN_INSYNC_REPLICAS, "unclean.leader.election.enable"];
 
 impl ClusterImage {
-    /// Changes the configuration of each of the resources, or says why not.
+    /// Decides an IncrementalAlterConfigs request. Each resource succeeds or fails on its own.
     pub fn incremental_alter_configs(
         &self,
         request: &IncrementalAlterConfigsRequest,
@@ -53,7 +54,7 @@ impl ClusterImage {
         let mut response = IncrementalAlterConfigsResponse::default();
         for resource in &request.resources {
             let key = (resource.resource_type, &resource.resource_name);
-            // A resource that comes twice gets one answer.
+            // A duplicated resource gets a single result.
             let altered = match requested.remove(&key) {
                 None => continue,
                 Some(1) => self.alter_resource(resource, settings),
@@ -82,13 +83,14 @@ impl ClusterImage {
         Decision { records, response }
     }
 
-    /// Replaces the configuration of each of the resources, or says why not.
+    /// Decides an AlterConfigs request, which replaces the whole configuration of each resource.
     pub fn alter_configs(
         &self,
         request: &AlterConfigsRequest,
         settings: &Settings,
     ) -> Decision<AlterConfigsResponse> {
-        // Two of a kind are refused as well as a million, each of which would be as long as what is set now.
+        // Two copies are enough to reject a duplicated resource. Converting all of them would cost
+        // the size of its current configuration per copy.
         let mut named: BTreeMap<_, usize> = BTreeMap::new();
         let mut changes = IncrementalAlterConfigsRequest {
             resources: Vec::new(),
@@ -107,7 +109,8 @@ impl ClusterImage {
         Decision { records, response }
     }
 
-    /// What sets a resource's configuration to what is given, and takes the rest back.
+    /// Converts a replacement into incremental changes: SET for the given keys, DELETE for all
+    /// others.
     fn replacement(&self, resource: &alter_configs::AlterConfigsResource) -> AlterConfigsResource {
         let change = |name: &String, config_operation, value| AlterableConfig {
             name: name.clone(),
@@ -130,8 +133,9 @@ impl ClusterImage {
         }
     }
 
-    /// Makes the minimum of this node's file the whole cluster's, unless there is one. A leader that went by
-    /// another one than the controller could acknowledge what an eligible replica lacks (KIP-966).
+    /// Returns a record that makes this node's static `min.insync.replicas` the cluster default,
+    /// unless one is already set. A leader that used another value than the controller could
+    /// acknowledge records that an ELR member lacks (KIP-966).
     #[must_use]
     pub fn agree_on_min_insync_replicas(&self, settings: &Settings) -> Option<MetadataRecord> {
         let everywhere = ConfigResource::every_broker();
@@ -201,7 +205,7 @@ impl ClusterImage {
         Ok(differences(&resource, present, &wanted))
     }
 
-    /// The resource that is meant, if there is one.
+    /// Validates the request's resource type and name, and checks that the resource exists.
     fn resource(&self, request: &AlterConfigsResource) -> Result<ConfigResource, Refusal> {
         let name = request.resource_name.as_str();
         match ResourceType::from_code(request.resource_type) {
@@ -236,9 +240,9 @@ impl ClusterImage {
         }
     }
 
-    /// What changed configuration changes in partitions: when fewer replicas have to be in sync
-    /// than are, something may be committed without the eligible ones from now on, so they aren't
-    /// eligible any more; and where unclean election is newly allowed, it takes place.
+    /// The partition changes that follow from configuration changes. If the ISR now meets a lowered
+    /// `min.insync.replicas`, records can be committed without the ELR members, so the ELR is
+    /// cleared. If unclean election has just been enabled, leaderless partitions elect a leader.
     fn elections_after(
         &self,
         changes: &[ConfigRecord],
@@ -256,7 +260,7 @@ impl ClusterImage {
     }
 }
 
-/// Applies one operation to the values that are set.
+/// Applies one SET, DELETE, APPEND or SUBTRACT operation to `values`.
 fn apply(
     change: &AlterableConfig,
     resource: &ConfigResource,
@@ -313,7 +317,7 @@ fn apply(
     Ok(())
 }
 
-/// What a list is where the resource doesn't set it.
+/// The value that a list key inherits if the resource does not set it.
 fn inherited<'a>(def: &ConfigDef, settings: &'a Settings) -> Option<&'a str> {
     let of_broker = |synonym: &BrokerSynonym| settings.static_config.get(synonym.0);
     def.synonyms.iter().find_map(of_broker).map(String::as_str).or(def.default)
@@ -361,7 +365,7 @@ fn check_broker_key(
                 "Cannot update these configs at default cluster level: Set({key})"
             ));
         }
-        // Brokers that disagree on it would disagree on who is eligible (KIP-966).
+        // Brokers with different values would disagree on ELR membership (KIP-966).
         Update::PerBroker | Update::ClusterWide if key == MIN_INSYNC_REPLICAS && !is_for_all => {
             return refuse(format!("Broker-level {key} cannot be altered while ELR is enabled."));
         }
@@ -371,7 +375,7 @@ fn check_broker_key(
     Ok(())
 }
 
-/// The records that turn what is set into what shall be.
+/// The records that turn the current overrides into the desired ones.
 fn differences(
     resource: &ConfigResource,
     present: &Overrides,

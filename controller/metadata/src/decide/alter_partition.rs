@@ -1,4 +1,4 @@
-//! AlterPartition: a leader asks for a change of its in-sync replicas (KIP-497).
+//! AlterPartition: a partition leader proposes an ISR shrink or expansion (KIP-497).
 
 use std::collections::BTreeSet;
 
@@ -19,14 +19,14 @@ use crate::{
     record::PartitionChangeRecord,
 };
 
-/// The last version that names in-sync replicas without their broker epochs.
+/// The last request version whose ISR has no broker epochs.
 const WITHOUT_EPOCHS: i16 = 2;
 
 impl ClusterImage {
-    /// A leader wants other replicas in sync. Each partition is answered with the state that holds,
-    /// or with the reason why the leader's view of it is none to build on.
+    /// Decides an AlterPartition request. The result for each partition is its new state, or an
+    /// error if the proposal is stale or invalid.
     ///
-    /// `version` is the request's: before 3 it doesn't say which incarnations it means.
+    /// `version` is the request's version. Before version 3, ISR members carry no broker epoch.
     pub fn alter_partition(
         &self,
         request: &AlterPartitionRequest,
@@ -48,7 +48,8 @@ impl ClusterImage {
             let mut partitions = Vec::with_capacity(requested.partitions.len());
             for partition in &requested.partitions {
                 let index = partition.partition_index;
-                // A second change builds on a state that the first one replaces.
+                // A second change to the same partition is based on a state that the first one
+                // replaces.
                 let is_first = named.insert((id, index));
                 let wanted = Wanted::of(partition, sender, version);
                 let altered = match &topic {
@@ -68,11 +69,11 @@ impl ClusterImage {
     }
 }
 
-/// What a leader wants of one partition.
+/// A leader's proposed ISR change for one partition.
 struct Wanted<'a> {
     sender: BrokerId,
     request: &'a AlterPartitionPartition,
-    /// With epochs, which are -1 where the request's version has none.
+    /// The proposed ISR. Broker epochs are -1 if the request version has none.
     isr: Vec<BrokerState>,
 }
 
@@ -91,13 +92,14 @@ impl<'a> Wanted<'a> {
         self.isr.iter().map(|state| state.broker_id).collect()
     }
 
-    /// Whether the sender speaks as the leader of the state that holds.
+    /// Checks that the sender is the current leader and has the current leader and partition
+    /// epochs.
     fn check_epochs(&self, partition: &Partition) -> Result<(), ErrorCode> {
         let Self { sender, request, .. } = self;
         if request.leader_epoch > partition.leader_epoch
             || request.partition_epoch > partition.partition_epoch
         {
-            // The sender knows of a later state, so it's this controller that isn't in charge.
+            // The sender has seen a newer state, so this controller is no longer the active one.
             Err(ErrorCode::NotController)
         } else if request.leader_epoch < partition.leader_epoch {
             Err(ErrorCode::FencedLeaderEpoch)
@@ -110,8 +112,9 @@ impl<'a> Wanted<'a> {
         }
     }
 
-    /// Whether it's a state that a partition may be in. Returns whether the leader has recovered
-    /// then (KIP-704): until it has, nobody else is in sync, and it recovers once.
+    /// Validates the proposed ISR and returns the proposed leader recovery state (KIP-704). A
+    /// recovering leader must be the only ISR member, and a recovered leader cannot go back to
+    /// recovering.
     fn check_state(&self, partition: &Partition) -> Result<LeaderRecoveryState, ErrorCode> {
         let ids = self.ids();
         let distinct: BTreeSet<_> = ids.iter().collect();
@@ -130,7 +133,7 @@ impl<'a> Wanted<'a> {
     }
 }
 
-/// A topic whose partitions are altered.
+/// The context for altering the partitions of one topic.
 struct Altered<'a> {
     image: &'a ClusterImage,
     topic: &'a Topic,
@@ -142,7 +145,7 @@ impl<'a> Altered<'a> {
         Self { image, topic, config: image.topic_config(topic, settings) }
     }
 
-    /// Adds the record, if anything changes, and returns the state that holds then.
+    /// Appends a record if the partition changes, and returns the resulting state.
     fn alter(
         &self,
         index: PartitionIndex,
@@ -157,8 +160,9 @@ impl<'a> Altered<'a> {
             if wanted.isr.iter().any(|member| self.may_return_as_it_is(member))
                 && !bug!(StaleAlterPartitionExpandsIsr)
             {
-                // Its leader will acknowledge without it. An earlier copy of this request may still come, when that
-                // broker is back: by then it has to build on a state that is over.
+                // The leader will now commit without this replica. A delayed duplicate of the
+                // request could arrive after the broker is unfenced, so bump the partition epoch to
+                // make it stale.
                 records.push(self.same_again(index).into());
             }
             return Err(ErrorCode::IneligibleReplica);
@@ -177,20 +181,21 @@ impl<'a> Altered<'a> {
         Ok(after)
     }
 
-    /// Changes nothing but the partition's epoch.
+    /// A record that only bumps the partition epoch.
     fn same_again(&self, partition: PartitionIndex) -> PartitionChangeRecord {
         let topic_id = self.topic.id;
         PartitionChangeRecord { topic_id, partition, ..PartitionChangeRecord::default() }
     }
 
-    /// Whether a broker is out of service and may be back in the same registration.
+    /// Whether the broker is fenced, and so can be unfenced again with the same broker epoch.
     fn may_return_as_it_is(&self, member: &BrokerState) -> bool {
         self.image.brokers().get(member.broker_id).is_some_and(|broker| broker.fenced)
     }
 
-    /// Whether a replica is one that the leader can have seen catch up: a broker that left since, or
-    /// came back as another incarnation, may have lost what it had (KIP-903). And one that could
-    /// lead: not before its broker has said in which directory it is, after it lost the last one.
+    /// Whether a replica may be in the ISR. Its broker must be active and have the epoch that the
+    /// leader saw, because a new incarnation may have lost its log (KIP-903). Its log directory
+    /// must be online, so a replica that lost its directory is ineligible until its broker assigns
+    /// a new one.
     fn may_be_in_sync(&self, partition: &Partition, member: &BrokerState) -> bool {
         let known = |epoch| member.broker_epoch.0 == -1 || member.broker_epoch == epoch;
         let directory = partition.directory(member.broker_id).unwrap_or_default();
@@ -208,7 +213,7 @@ fn answer(
     sender: BrokerId,
 ) -> AlterPartitionPartitionResult {
     if after.leader != Some(sender) {
-        // What it asked for is done, and took the leadership from it.
+        // The change was applied, and it moved leadership away from the sender.
         return failed(partition_index, ErrorCode::NewLeaderElected);
     }
     AlterPartitionPartitionResult {

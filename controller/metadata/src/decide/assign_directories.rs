@@ -1,4 +1,4 @@
-//! A broker with several log directories says in which of them it put a replica (KIP-858).
+//! AssignReplicasToDirs: a broker reports which log directory holds each of its replicas (KIP-858).
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,8 @@ use crate::{
 type Replica = (TopicId, PartitionIndex);
 
 impl ClusterImage {
-    /// [`ClusterImage::assign_directories`], as the request and its response have it. A replica
-    /// that is named twice is where it's named last.
+    /// Decides an AssignReplicasToDirs request with [`ClusterImage::assign_directories`]. If a
+    /// replica is listed twice, the last assignment wins.
     pub fn assign_replicas_to_dirs(
         &self,
         request: &AssignReplicasToDirsRequest,
@@ -45,11 +45,11 @@ impl ClusterImage {
         Decision { records, response }
     }
 
-    /// Notes the directories of a broker's replicas, so that the loss of one directory is the loss
-    /// of its own replicas alone. One answer for each replica, in the order of the map.
+    /// Records the directories of a broker's replicas, so that a directory failure affects only the
+    /// replicas in it. Returns one error code per replica, in map order.
     ///
     /// # Errors
-    /// The whole request is refused: the broker isn't registered with that epoch.
+    /// `STALE_BROKER_EPOCH` for the whole request if the broker is not registered with that epoch.
     pub fn assign_directories(
         &self,
         id: BrokerId,
@@ -76,8 +76,8 @@ impl ClusterImage {
         if !records.is_empty() {
             let mut after = self.clone();
             records.iter().for_each(|record| after.replay(record));
-            // A replica whose directory was offline may lead from its new one. And one that nobody
-            // knew to be in a directory is lost with it, though that failed before.
+            // A replica that moved out of an offline directory may now lead. A replica assigned to
+            // a directory that has already failed goes offline.
             let offline = directories.values().filter(|dir| !broker.has_online(**dir)).copied();
             let turns = [Turn::LoseDirectories(id, offline.collect()), Turn::Rules];
             records.extend(after.partition_changes_in_turn(&turns, settings));
@@ -85,7 +85,7 @@ impl ClusterImage {
         Decision { records, response: Ok(answers) }
     }
 
-    /// What changes when a replica is in that directory of the broker, if anything does.
+    /// The record that assigns a replica to `directory`, or `None` if it is already there.
     fn moved(
         &self,
         broker: &BrokerRegistration,
@@ -99,9 +99,9 @@ impl ClusterImage {
         if present == directory {
             return Ok(None);
         }
-        // From a directory that is gone nothing was moved: the replica starts over, empty. But one that is
-        // noted as lost couldn't be opened, and all of it may still be there: unless its broker says first that it
-        // isn't known to be anywhere.
+        // A replica that leaves an offline directory was not moved: it restarts with an empty log.
+        // A replica marked `LOST` only failed to open and may still have its log, unless its broker
+        // first resets it to unassigned (zero).
         let is_lost = match present {
             DirectoryId::LOST => directory == DirectoryId::ZERO,
             _ => !broker.has_online(present),
@@ -119,8 +119,9 @@ impl ClusterImage {
     }
 }
 
-/// Who leads when nobody else may, now that a replica starts over: whoever was to, but this one last of all. What
-/// an empty leader doesn't have, its followers would delete. None where somebody leads.
+/// The new `last_known_elr` after replica `lost` restarts with an empty log: the previous
+/// candidates first and `lost` last, because followers would truncate to an empty leader's log.
+/// `None` if the partition has a leader.
 fn heirs(partition: &Partition, lost: BrokerId) -> Option<Vec<BrokerId>> {
     let Partition { leader, isr, elr, last_known_elr, replicas, .. } = partition;
     if leader.is_some() {
@@ -165,7 +166,7 @@ fn answered(
     }
 }
 
-/// The partition's directories, with another one on that broker.
+/// The partition's directories, with that of broker `id` replaced.
 fn with_directory(partition: &Partition, id: BrokerId, directory: DirectoryId) -> Vec<DirectoryId> {
     let places = partition.replicas.iter().zip(&partition.directories);
     places.map(|(replica, present)| if *replica == id { directory } else { *present }).collect()

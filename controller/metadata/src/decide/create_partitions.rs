@@ -1,4 +1,4 @@
-//! CreatePartitions: a topic gets more of them, and never fewer.
+//! CreatePartitions: increases the partition count of existing topics.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use super::{
 use crate::{ClusterImage, MetadataRecord, Topic, placement::Row, record::PartitionRecord};
 
 impl ClusterImage {
-    /// Gives each of the topics as many partitions as it asks for, or says why not.
+    /// Decides a CreatePartitions request. Each topic succeeds or fails on its own.
     pub fn create_partitions(
         &self,
         request: &CreatePartitionsRequest,
@@ -30,7 +30,7 @@ impl ClusterImage {
         let mut row = Row::of(self.brokers(), self.topics());
         let mut decision = Decision::unchanged(CreatePartitionsResponse::default());
         for topic in &request.topics {
-            // A name that comes twice gets one answer.
+            // A duplicated topic name gets a single result.
             let created = match requested.remove(&topic.name) {
                 None => continue,
                 Some(1) => self.add_partitions(topic, &row, &mut left),
@@ -68,7 +68,8 @@ impl ClusterImage {
                 "This server does not host this topic-partition.",
             ));
         };
-        let present = i32::try_from(topic.partition_count()).expect("numbered by an i32");
+        let present =
+            i32::try_from(topic.partition_count()).expect("the partition count fits in an i32");
         let additional = usize::try_from(i64::from(request.count) - i64::from(present));
         let Some(additional) = additional.ok().filter(|more| *more > 0) else {
             return Err(not_more(topic, present, request.count));
@@ -98,7 +99,7 @@ impl ClusterImage {
             .collect()
     }
 
-    /// Goes on with the topic's placement where its first partition started it.
+    /// Places the new partitions, continuing the rotation that started at the topic's partition 0.
     fn place_more(
         &self,
         topic: &Topic,

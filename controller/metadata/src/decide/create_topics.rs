@@ -1,4 +1,4 @@
-//! CreateTopics.
+//! CreateTopics: validates new topics and places their replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,11 +22,11 @@ use crate::{
     topic_name::{collision_key, validate_topic_name},
 };
 
-/// The topic of the quorum's own log in Kafka: nobody may have one of that name.
+/// The name of Kafka's metadata log topic, which is reserved.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
 impl ClusterImage {
-    /// Creates each of the topics, or says why not.
+    /// Decides a CreateTopics request. Each topic succeeds or fails on its own.
     pub fn create_topics(
         &self,
         request: &CreateTopicsRequest,
@@ -45,7 +45,7 @@ impl ClusterImage {
         };
         let mut decision = Decision::unchanged(CreateTopicsResponse::default());
         for topic in &request.topics {
-            // A name that comes twice gets one answer.
+            // A duplicated topic name gets a single result.
             let created = match requested.remove(&topic.name) {
                 None => continue,
                 Some(1) => creation.create(topic, context),
@@ -70,14 +70,14 @@ impl ClusterImage {
         decision
     }
 
-    /// The topics whose names could collide with another's, by what they would share.
+    /// The existing topic names that contain `.` or `_`, by collision key.
     fn similar_names(&self) -> BTreeMap<String, TopicName> {
         let key = |name: &TopicName| Some((collision_key(name.as_str())?, name.clone()));
         self.topics().iter().filter_map(|topic| key(&topic.name)).collect()
     }
 }
 
-/// What the topics of one request share while they are created one after the other.
+/// The state shared by the topics of one request, which are created in order.
 struct Creation<'a> {
     image: &'a ClusterImage,
     row: Row,
@@ -100,7 +100,7 @@ impl Creation<'_> {
         } else {
             self.assign(topic, topic_id)?
         };
-        // From here on the topic is as good as created.
+        // Later topics of the request must see this one in placement and collision checks.
         partitions.iter().for_each(|partition| self.row.note(&partition.replicas));
         if let Some(key) = collision_key(topic.name.as_str()) {
             self.similar.insert(key, topic.name.clone());
@@ -109,7 +109,8 @@ impl Creation<'_> {
         let result = CreatableTopicResult {
             name: topic.name.clone(),
             topic_id,
-            num_partitions: i32::try_from(partitions.len()).expect("bounded for each request"),
+            num_partitions: i32::try_from(partitions.len())
+                .expect("bounded by PARTITIONS_PER_REQUEST_MAX"),
             replication_factor: i16::try_from(partitions[0].replicas.len())
                 .map_err(|_| replication_factor_invalid())?,
             configs: Some(self.effective_configs(&configs, context)),
@@ -152,7 +153,7 @@ impl Creation<'_> {
         }
     }
 
-    /// The configuration that is asked for, checked against what it will be merged with.
+    /// Validates the requested overrides together with the inherited defaults.
     fn configs(
         &self,
         topic: &CreatableTopic,
@@ -192,7 +193,8 @@ impl Creation<'_> {
         describe_topic(&Layers { topic: configs, ..layers }).into_iter().map(show).collect()
     }
 
-    /// Chance all but excludes an id that is taken; this excludes it.
+    /// Generates a non-zero topic id that is not in use. A random collision is unlikely, but is
+    /// checked anyway.
     fn new_id(&mut self, context: &mut DecideContext<'_>) -> TopicId {
         loop {
             let id = (context.new_id)();
@@ -203,7 +205,7 @@ impl Creation<'_> {
         }
     }
 
-    /// Places the replicas as the cluster sees fit.
+    /// Creates the partitions with automatic replica placement.
     fn place(
         &mut self,
         topic: &CreatableTopic,
@@ -240,7 +242,7 @@ impl Creation<'_> {
             .collect()
     }
 
-    /// Puts the replicas where the request says.
+    /// Creates the partitions from the request's manual assignment.
     fn assign(
         &mut self,
         topic: &CreatableTopic,
@@ -271,7 +273,7 @@ impl Creation<'_> {
     }
 }
 
-/// The assignments by partition, from 0 up without a gap.
+/// Sorts the assignments by partition, and checks that they are consecutive from 0.
 fn in_order(
     assignments: &[CreatableReplicaAssignment],
 ) -> Result<BTreeMap<PartitionIndex, &[BrokerId]>, Refusal> {

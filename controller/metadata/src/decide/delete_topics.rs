@@ -11,7 +11,7 @@ use super::{Decision, Refusal, Settings};
 use crate::{ClusterImage, Topic, record::RemoveTopicRecord};
 
 impl ClusterImage {
-    /// Deletes each of the topics, or says why not.
+    /// Decides a DeleteTopics request. Each topic succeeds or fails on its own.
     pub fn delete_topics(
         &self,
         request: &DeleteTopicsRequest,
@@ -32,7 +32,8 @@ impl ClusterImage {
         }
         let mut decision = Decision::unchanged(DeleteTopicsResponse::default());
         for (name, id) in named {
-            // What is named twice gets one answer, and stays; also if it's named in both ways.
+            // A topic that is listed twice, even once by name and once by id, gets a single error
+            // and is not deleted.
             let topic = match requested.remove(&(name, id)) {
                 None => continue,
                 Some(1) => self.topic_to_delete(name, id, settings),

@@ -1,5 +1,5 @@
-//! ElectLeaders: an operator asks for elections; and those that nobody has to ask for, which bring
-//! leadership back to where it's preferred.
+//! ElectLeaders (preferred and unclean elections on request), and automatic preferred leader
+//! election.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,22 +21,22 @@ use crate::{
     record::PartitionChangeRecord,
 };
 
-/// How many partitions change their leader in one round of balancing, as in Kafka: clients of each
-/// have to find the new one.
+/// The maximum number of leader changes in one balancing round, as in Kafka. Each change makes the
+/// partition's clients look up the new leader.
 pub const BALANCED_AT_ONCE_MAX: usize = 1000;
 
-/// Which leader an election is held for.
+/// The election type of an ElectLeaders request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ElectionType {
-    /// The first replica.
+    /// Elect the first replica.
     Preferred,
-    /// Any at all, though it may lack what was acknowledged.
+    /// Elect any available replica, even one that lacks acknowledged records.
     Unclean,
 }
 
 impl ClusterImage {
-    /// Holds elections for the partitions that are named, each of which is answered once; or, where
-    /// none are named, for all that need one, and of these only they are answered.
+    /// Decides an ElectLeaders request. Each listed partition gets one result. A null list selects
+    /// all partitions, and then only those that need an election get a result.
     pub fn elect_leaders(
         &self,
         request: &ElectLeadersRequest,
@@ -75,13 +75,15 @@ impl ClusterImage {
         decision
     }
 
-    /// Holds the elections that the rules ask for now, and says who is eligible by them.
+    /// Re-evaluates the leader and ELR of every partition that is leaderless or has an ELR, using
+    /// the current configuration.
     pub fn elect_by_the_rules(&self, settings: &Settings) -> Decision<()> {
         Decision { records: self.partition_changes(&Turn::Rules, settings), response: () }
     }
 
-    /// Brings leadership back to the preferred replicas that are in sync and have room, of some partitions at a
-    /// time. Returns of how many.
+    /// Moves leadership back to preferred replicas that are in the ISR and have free disk space,
+    /// for at most [`ELECTIONS_PER_ROUND_MAX`] partitions. The response is the number of partitions
+    /// moved.
     pub fn balance_leaders(&self, settings: &Settings, full: &FullLogDirs) -> Decision<usize> {
         let may_return = |partition: &Partition| {
             partition.replicas.first().is_some_and(|id| has_room(partition, *id, full))
@@ -102,7 +104,7 @@ impl ClusterImage {
         Decision { records, response }
     }
 
-    /// The partitions that a request names, or all.
+    /// The partitions listed in the request, or all partitions if the list is null.
     fn candidates(
         &self,
         request: &ElectLeadersRequest,
@@ -148,7 +150,7 @@ impl ClusterImage {
             .ok_or_else(|| not_available(election_type))
     }
 
-    /// What the election leads to; none where nobody may lead whom it's held for.
+    /// Runs the election. Returns `None` if no suitable replica is available.
     fn hold_election(
         &self,
         topic: &Topic,

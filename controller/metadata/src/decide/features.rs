@@ -1,4 +1,4 @@
-//! Features: which levels the cluster has agreed to use (KIP-584).
+//! UpdateFeatures: changes the cluster's finalised feature levels (KIP-584).
 
 use std::collections::BTreeSet;
 
@@ -13,33 +13,33 @@ use protocol::{
 use super::{Decision, Refusal};
 use crate::{ClusterImage, Feature, MetadataRecord, MetadataVersion, record::FeatureLevelRecord};
 
-/// A wish to finalise a feature at a level.
+/// A request to finalise a feature at a level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeatureUpdate {
     /// The feature's name.
     pub name: String,
-    /// The level; 0 = off.
+    /// The new level; 0 disables the feature.
     pub level: i16,
-    /// Whether the level may be lower than it is.
+    /// Whether this is an upgrade or a downgrade.
     pub upgrade_type: UpgradeType,
 }
 
-/// Which way a level may go.
+/// The allowed direction of a feature update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UpgradeType {
-    /// Up.
+    /// Raise the level.
     Upgrade,
-    /// Down, if nothing is lost by it.
+    /// Lower the level, only if no metadata is lost.
     SafeDowngrade,
-    /// Down, whatever is lost by it.
+    /// Lower the level, even if metadata is lost.
     UnsafeDowngrade,
 }
 
-/// The last version of the response that has a result for each feature.
+/// The last response version that has per-feature results.
 const RESULTS_UNTIL: i16 = 1;
 
 impl ClusterImage {
-    /// What a new cluster starts with: the first records of its log.
+    /// The first records of a new cluster's log: every feature at its highest level.
     #[must_use]
     pub fn bootstrap_records() -> Vec<MetadataRecord> {
         let latest = |Feature { name, max_level, .. }| FeatureLevelRecord {
@@ -49,8 +49,8 @@ impl ClusterImage {
         Feature::ALL.into_iter().map(latest).map(MetadataRecord::from).collect()
     }
 
-    /// Finalises features, as the request has it. `version` is its own: up to 1 it is answered for
-    /// each feature, and in 0 it says otherwise which way a level may go.
+    /// Decides an UpdateFeatures request of the given `version`. Versions 0 and 1 get per-feature
+    /// results, and version 0 has `allow_downgrade` instead of an upgrade type.
     pub fn update_features(
         &self,
         request: &UpdateFeaturesRequest,
@@ -76,7 +76,7 @@ impl ClusterImage {
         Decision { records, response: answer }
     }
 
-    /// Finalises features. All of them or none: the answer is the first refusal.
+    /// Finalises all of the updates or none. The response is the first error, if any.
     pub fn finalise_features(
         &self,
         updates: &[FeatureUpdate],
@@ -98,7 +98,7 @@ impl ClusterImage {
         Decision { records, response: Ok(()) }
     }
 
-    /// Whether there is anything that the level can't express.
+    /// Whether the update would drop metadata that the new level cannot encode.
     fn loses_by(&self, update: &FeatureUpdate) -> bool {
         let FeatureUpdate { name, level, .. } = update.clone();
         if name != MetadataVersion::FEATURE || MetadataVersion::from_level(level).is_none() {
@@ -136,7 +136,8 @@ impl ClusterImage {
             );
         }
         match Feature::by_name(name) {
-            // There may be no broker yet, and later none would be let in that doesn't know it.
+            // The check of the brokers below is not enough: there may be none yet, and a finalised
+            // unknown feature would block every later registration.
             None if *level > 0 => return refuse("The controller does not support this feature."),
             Some(Feature { min_level, max_level, .. })
                 if !(min_level..=max_level).contains(level) =>
@@ -165,7 +166,7 @@ impl ClusterImage {
     }
 }
 
-/// What a request asks for.
+/// Validates the request and converts it to feature updates.
 fn wanted(request: &UpdateFeaturesRequest, version: i16) -> Result<Vec<FeatureUpdate>, Refusal> {
     let mut named = BTreeSet::new();
     let mut updates = Vec::with_capacity(request.feature_updates.len());

@@ -1,6 +1,7 @@
-//! Disks without room: whoever leads there takes no records, so somebody else is to lead who can.
+//! Moves leadership off log directories that are almost full, because a leader there rejects
+//! produce requests.
 //!
-//! Which disks those are no record says: brokers tell it with every heartbeat.
+//! Full directories are not recorded in the metadata log. Brokers report them in every heartbeat.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +12,13 @@ use crate::{
     ClusterImage, MetadataRecord, Partition, election::Turn, record::PartitionChangeRecord,
 };
 
-/// The log directories without room for producers, of each broker that has told of its own.
+/// The log directories that are too full for produce requests, for each broker that has reported.
 pub type FullLogDirs = BTreeMap<BrokerId, Vec<DirectoryId>>;
 
 impl ClusterImage {
-    /// Has others lead what a broker leads in such a directory, where somebody in sync has room; some partitions
-    /// at a time. Returns how many.
+    /// Moves leadership of the partitions that broker `id` leads in a full directory to ISR members
+    /// with free space, for a limited number of partitions per call. The response is the number of
+    /// partitions moved.
     pub fn relieve_leader(&self, id: BrokerId, full: &FullLogDirs) -> Decision<usize> {
         let partitions = self.topics().iter().flat_map(|topic| {
             topic.partitions().map(move |(index, partition)| (topic.id, index, partition))
@@ -50,7 +52,8 @@ impl ClusterImage {
     }
 }
 
-/// Whether a replica could take records as a leader, as far as its broker has told.
+/// Whether a replica's directory has space for produce requests. False if its broker has not
+/// reported yet.
 pub(super) fn has_room(partition: &Partition, id: BrokerId, full: &FullLogDirs) -> bool {
     let directory = partition.directory(id).unwrap_or_default();
     full.get(&id).is_some_and(|full| !full.contains(&directory))
@@ -61,14 +64,14 @@ mod tests {
     use super::*;
     use crate::test_cluster::{TestCluster, directory, room_everywhere};
 
-    /// Partition 0 of topic `t`, whose replicas have told where they are.
+    /// Three brokers, and topic `t` with one partition on these replicas.
     fn cluster(replicas: &[i32]) -> TestCluster {
         let mut cluster = TestCluster::of(3);
         cluster.create_on("t", &[replicas]);
         cluster
     }
 
-    /// What the three brokers tell, when these have no room.
+    /// The reports of the three brokers, with the directories of `brokers` full.
     fn full(brokers: &[i32]) -> FullLogDirs {
         let mut told = room_everywhere(3);
         told.extend(brokers.iter().map(|id| (BrokerId(*id), vec![directory(*id, 1)])));
@@ -82,17 +85,17 @@ mod tests {
     }
 
     #[test]
-    fn somebody_in_sync_with_room_leads_what_a_full_disk_led() {
+    fn leadership_moves_to_an_isr_member_with_free_space() {
         let mut cluster = cluster(&[1, 2, 3]);
         let leader_epoch = cluster.partition("t", 0).leader_epoch;
         assert_eq!(leader_after_relief(&mut cluster, 1, &full(&[1, 2])), Some(3));
         let partition = cluster.partition("t", 0);
         assert_eq!(partition.leader_epoch.0, leader_epoch.0 + 1);
-        assert_eq!(partition.isr.len(), 3, "who has no room for producers still follows");
+        assert_eq!(partition.isr.len(), 3, "a replica with a full disk stays in the ISR");
     }
 
     #[test]
-    fn nobody_else_leads_who_is_out_of_sync_or_as_full() {
+    fn leadership_stays_if_other_replicas_are_full_or_out_of_sync() {
         let mut cluster = cluster(&[1, 2]);
         assert_eq!(leader_after_relief(&mut cluster, 1, &full(&[1, 2])), Some(1));
         cluster.fence(2);
@@ -100,16 +103,16 @@ mod tests {
         assert_eq!(leader_after_relief(&mut cluster, 1, &full(&[])), Some(1));
     }
 
-    /// A new controller has heard nothing of the others yet.
+    /// A new controller has no reports from the other brokers yet.
     #[test]
-    fn nobody_leads_whose_disk_may_be_full_too() {
+    fn leadership_does_not_move_to_a_broker_that_has_not_reported() {
         let mut cluster = cluster(&[1, 2]);
         let only = FullLogDirs::from([(BrokerId(1), vec![directory(1, 1)])]);
         assert_eq!(leader_after_relief(&mut cluster, 1, &only), Some(1));
     }
 
     #[test]
-    fn leadership_returns_when_there_is_room_again() {
+    fn leadership_returns_when_space_is_freed() {
         let mut cluster = cluster(&[1, 2]);
         leader_after_relief(&mut cluster, 1, &full(&[1]));
         let balance = |cluster: &mut TestCluster, full: &FullLogDirs| {

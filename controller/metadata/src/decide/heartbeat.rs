@@ -1,4 +1,4 @@
-//! Heartbeats: brokers are unfenced, fenced, and led out.
+//! BrokerHeartbeat: fencing, unfencing, controlled shutdown and log directory failures.
 
 use protocol::{
     BrokerEpoch, BrokerId, DirectoryId,
@@ -13,9 +13,11 @@ use crate::{
 };
 
 impl ClusterImage {
-    /// A broker says that it lives, what it wants, and how far it applied the metadata.
+    /// Decides a BrokerHeartbeat request, which carries the broker's desired state and its metadata
+    /// offset.
     ///
-    /// When it was last heard of is the caller's business; so is fencing the ones that weren't.
+    /// The caller tracks heartbeat times, and calls [`ClusterImage::fence_broker`] when a session
+    /// expires.
     pub fn heartbeat(
         &self,
         request: &BrokerHeartbeatRequest,
@@ -36,7 +38,8 @@ impl ClusterImage {
             should_shut_down,
             ..BrokerHeartbeatResponse::default()
         };
-        // A lost directory is one decision, and all else waits for the next heartbeat.
+        // A directory failure is handled on its own. Any state transition waits for the next
+        // heartbeat.
         let online = still_online(broker, &request.offline_log_dirs);
         if online != broker.log_dirs {
             let records = self.lose_directories(broker, online, settings);
@@ -63,9 +66,9 @@ impl ClusterImage {
         }
     }
 
-    /// A broker wasn't heard of for its session timeout, or its listener refuses connections. The
-    /// epoch names the registration that is meant: a new one isn't hurt by what was seen of the
-    /// old.
+    /// Fences a broker whose session has expired or whose listener refuses connections. Does
+    /// nothing unless `epoch` is the current broker epoch, so a failure of an old incarnation
+    /// cannot fence a new one.
     pub fn fence_broker(
         &self,
         id: BrokerId,
@@ -134,15 +137,15 @@ impl ClusterImage {
     }
 }
 
-/// What a heartbeat leads to.
+/// The broker state transition that a heartbeat causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Stay,
     Unfence,
     Fence,
-    /// Others take over what it leads.
+    /// Start the controlled shutdown, and move leadership to other brokers.
     LeadOut,
-    /// It leads nothing any more, and may go.
+    /// Fence the broker, and allow it to shut down.
     ShutDown,
 }
 
@@ -153,12 +156,12 @@ impl Step {
         is_caught_up: bool,
         leads_any: impl Fn() -> bool,
     ) -> Self {
-        // Once on its way out, a broker doesn't turn round: it has to register again.
+        // A controlled shutdown cannot be cancelled: the broker has to register again.
         let leaves = request.want_shut_down || broker.in_controlled_shutdown;
         if broker.fenced {
             return match (leaves, request.want_fence) {
                 (true, _) => Self::ShutDown,
-                // Before it caught up it might act on a leader epoch that is long gone.
+                // A broker that has not caught up could act on a stale leader epoch.
                 (false, false) if is_caught_up => Self::Unfence,
                 _ => Self::Stay,
             };

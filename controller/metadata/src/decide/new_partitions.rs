@@ -1,4 +1,4 @@
-//! What the creation of topics and of partitions share: where new partitions go.
+//! Limits, assignment checks and partition records shared by CreateTopics and CreatePartitions.
 
 use std::collections::BTreeSet;
 
@@ -7,14 +7,15 @@ use protocol::{BrokerId, DirectoryId, ErrorCode, LeaderEpoch, PartitionIndex, To
 use super::Refusal;
 use crate::{ClusterImage, record::PartitionRecord};
 
-/// How many partitions one request may create, as in Kafka: they become one entry of the log.
+/// The maximum number of partitions that one request may create, as in Kafka. They are written as
+/// one log entry.
 pub(super) const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 
-/// How many partitions a topic may have: with the longest name, the number of the last one still fits into the name of
-/// a directory.
+/// The maximum number of partitions of a topic, so that the longest topic name plus the partition
+/// index fits in a directory name.
 const PARTITIONS_PER_TOPIC_MAX: i32 = 100_000;
 
-/// Takes partitions off what is left of [`PARTITIONS_PER_REQUEST_MAX`].
+/// Deducts `partitions` from the request's remaining budget of [`PARTITIONS_PER_REQUEST_MAX`].
 pub(super) fn spend(left: &mut usize, partitions: usize) -> Result<(), Refusal> {
     let total = (PARTITIONS_PER_REQUEST_MAX - *left).saturating_add(partitions);
     *left = left.checked_sub(partitions).ok_or_else(|| {
@@ -30,8 +31,8 @@ pub(super) fn spend(left: &mut usize, partitions: usize) -> Result<(), Refusal> 
 }
 
 impl ClusterImage {
-    /// Checks the replicas that a person chose for one partition, and that they are as many as
-    /// those of the partitions before.
+    /// Validates the manual assignment of one partition. `replication_factor` is that of the
+    /// preceding partitions, if any.
     pub(super) fn check_assignment(
         &self,
         replicas: &[BrokerId],
@@ -68,8 +69,8 @@ impl ClusterImage {
         }
     }
 
-    /// A new partition on these replicas: those that are active are in sync from the start, since
-    /// there is nothing to have missed, and the first of them leads.
+    /// Builds the record of a new partition. The log is empty, so all active replicas start in the
+    /// ISR, and the first of them leads.
     pub(super) fn new_partition(
         &self,
         topic_id: TopicId,
@@ -105,7 +106,8 @@ impl ClusterImage {
         })
     }
 
-    /// The directory of a broker that has just one; zero where the broker will choose.
+    /// The broker's log directory if it has exactly one. Otherwise zero (unassigned), and the
+    /// broker chooses.
     fn only_directory(&self, id: BrokerId) -> DirectoryId {
         match self.brokers().get(id).map(|broker| broker.log_dirs.as_slice()) {
             Some([directory]) => *directory,

@@ -1,4 +1,4 @@
-//! AllocateProducerIds: brokers take producer ids in blocks, so that no two producers share one.
+//! AllocateProducerIds: hands out disjoint blocks of producer ids to brokers.
 
 use protocol::{
     ErrorCode, ProducerId,
@@ -8,11 +8,11 @@ use protocol::{
 use super::Decision;
 use crate::{ClusterImage, record::ProducerIdsRecord};
 
-/// How many ids a block has, as in Kafka. What is left of a block is lost when its broker stops.
+/// The number of ids in a block, as in Kafka. Unused ids are lost when the broker stops.
 const BLOCK_LENGTH: i32 = 1000;
 
 impl ClusterImage {
-    /// Gives a broker the next block.
+    /// Allocates the next block of producer ids to a broker.
     pub fn allocate_producer_ids(
         &self,
         request: &AllocateProducerIdsRequest,

@@ -1,4 +1,4 @@
-//! Brokers register, come back, and go.
+//! BrokerRegistration and UnregisterBroker.
 
 use std::collections::BTreeSet;
 
@@ -18,13 +18,14 @@ use crate::{
 };
 
 impl ClusterImage {
-    /// A broker introduces itself. It starts out fenced, until its heartbeats say that it caught
-    /// up. `session_is_alive`: whether the last incarnation of that id was heard of lately.
+    /// Decides a BrokerRegistration request. A new incarnation starts fenced, until a heartbeat
+    /// shows that it has caught up. `session_is_alive` is whether the previous incarnation still
+    /// has a heartbeat session.
     ///
-    /// A new incarnation loses what the old one had: it leaves the in-sync replicas. If the old
-    /// one didn't stop cleanly, its log may lack what it acknowledged, so it isn't eligible to lead
-    /// either (KIP-966): the clean-shutdown marker names the epoch that stopped cleanly. Nor is it
-    /// where its log was in a directory that it no longer has, however it stopped.
+    /// A new incarnation is removed from all ISRs. After an unclean shutdown its log may lack
+    /// acknowledged records, so it is also removed from all ELRs (KIP-966). A shutdown counts as
+    /// clean if the request carries the previous broker epoch, from the clean-shutdown marker.
+    /// Replicas in a directory that the broker no longer has leave the ELR in either case.
     pub fn register_broker(
         &self,
         request: &BrokerRegistrationRequest,
@@ -41,7 +42,8 @@ impl ClusterImage {
         let mut record = new_registration(request);
         let mut records = Vec::new();
         match known {
-            // The same process asks again, because the first answer was lost or a listener moved.
+            // The same incarnation registers again, because the response was lost or a listener
+            // changed.
             Some(known) if is_known_as(known, request, session_is_alive) => {
                 record.incarnation_id = known.incarnation_id;
                 record.broker_epoch = known.epoch;
@@ -87,8 +89,8 @@ impl ClusterImage {
         if request.broker_id.0 < 0 || request.listeners.is_empty() || has_twins(request) {
             return Err(ErrorCode::InvalidRegistration);
         }
-        // Two processes with one id, or one that restarted faster than its session ends. One that
-        // shuts down has said that it goes.
+        // Either two processes share the id, or the broker restarted before its session expired. A
+        // broker in controlled shutdown may be replaced immediately.
         if let Some(known) = known
             && !is_known_as(known, request, session_is_alive)
             && session_is_alive
@@ -109,8 +111,8 @@ impl ClusterImage {
         Ok(())
     }
 
-    /// A broker is gone for good, with its disks. Its id stays in the lists of replicas, until they
-    /// are reassigned.
+    /// Permanently removes a broker, and treats its logs as lost. Its id stays in replica lists
+    /// until the partitions are reassigned.
     pub fn unregister_broker(
         &self,
         id: BrokerId,
@@ -129,7 +131,7 @@ impl ClusterImage {
     }
 }
 
-/// Whether it's the process that is registered already, and not one that took its place.
+/// Whether the request comes from the incarnation that is already registered.
 fn is_known_as(
     known: &BrokerRegistration,
     request: &BrokerRegistrationRequest,
@@ -139,8 +141,8 @@ fn is_known_as(
         || (bug!(RestartedBrokerKeepsRegistration) && session_is_alive)
 }
 
-/// The directories that a broker had and has no longer. A replica that wasn't said to be in any may
-/// have been in one of them.
+/// The registered directories that are missing from the request. If there are any, the result
+/// includes zero (unassigned), because an unassigned replica may have been in one of them.
 fn lost_directories(
     known: &BrokerRegistration,
     request: &BrokerRegistrationRequest,
@@ -153,7 +155,7 @@ fn lost_directories(
     lost
 }
 
-/// Two listeners of one name, or two log directories of one id.
+/// Whether the request has a duplicate listener name or log directory id.
 fn has_twins(request: &BrokerRegistrationRequest) -> bool {
     let mut names: Vec<_> = request.listeners.iter().map(|listener| &listener.name).collect();
     names.sort();

@@ -5,7 +5,7 @@ use crate::{
 };
 
 #[test]
-fn equal_images_have_no_difference() {
+fn equal_images_have_an_empty_delta() {
     let cluster = TestCluster::of(2);
     let mut rebuilt = ClusterImage::default();
     cluster.image.to_records().iter().for_each(|record| rebuilt.replay(record));
@@ -13,7 +13,7 @@ fn equal_images_have_no_difference() {
 }
 
 #[test]
-fn a_partition_that_changed_comes_with_what_it_was() {
+fn changed_partition_has_its_old_and_new_state() {
     let mut cluster = TestCluster::of(3);
     let id = cluster.create_on("t", &[&[1, 2], &[2, 3]]);
     let older = cluster.image.clone();
@@ -29,7 +29,7 @@ fn a_partition_that_changed_comes_with_what_it_was() {
 }
 
 #[test]
-fn a_topic_that_was_created_again_is_both_removed_and_new() {
+fn recreated_topic_is_both_removed_and_new() {
     let mut cluster = TestCluster::of(1);
     let old_id = cluster.create_on("t", &[&[1]]);
     let older = cluster.image.clone();
@@ -42,7 +42,7 @@ fn a_topic_that_was_created_again_is_both_removed_and_new() {
 }
 
 #[test]
-fn a_broker_that_is_gone_is_a_removal() {
+fn unregistered_broker_is_a_removal() {
     let mut cluster = TestCluster::of(2);
     let older = cluster.image.clone();
     cluster
@@ -53,7 +53,7 @@ fn a_broker_that_is_gone_is_a_removal() {
 }
 
 #[test]
-fn a_resource_without_values_left_comes_empty() {
+fn deleting_the_last_override_yields_an_empty_config() {
     let mut cluster = TestCluster::of(1);
     cluster.create_with("t", &[&[1]], &[("retention.ms", "1000")]);
     let older = cluster.image.clone();

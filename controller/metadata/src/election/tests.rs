@@ -21,68 +21,68 @@ fn partition(isr: &[i32], elr: &[i32], last_known: &[i32], leader: Option<i32>) 
 struct Case {
     name: &'static str,
     before: Partition,
-    /// Who is in sync from now on.
+    /// The new ISR.
     isr: &'static [i32],
     loser: Option<i32>,
     up: &'static [i32],
     min: usize,
     unclean: bool,
-    /// In sync, eligible, last known, leader.
+    /// The expected ISR, ELR, last known ELR and leader.
     then: (&'static [i32], &'static [i32], &'static [i32], Option<i32>),
     recovering: bool,
 }
 
 #[test]
 #[rustfmt::skip]
-fn elections_go_by_the_table() {
+fn election_results_match_the_table() {
     let p = partition;
     let cases = [
-        Case { name: "a follower leaves, enough stay",
+        Case { name: "follower leaves, ISR still meets the minimum",
             before: p(&[1, 2, 3], &[], &[], Some(1)), isr: &[1, 2], loser: None, up: &[1, 2], min: 2, unclean: false,
             then: (&[1, 2], &[], &[], Some(1)), recovering: false },
-        Case { name: "a follower leaves, too few stay: it is eligible",
+        Case { name: "follower leaves, ISR below the minimum: it joins the ELR",
             before: p(&[1, 2], &[], &[], Some(1)), isr: &[1], loser: None, up: &[1], min: 2, unclean: false,
             then: (&[1], &[2], &[], Some(1)), recovering: false },
-        Case { name: "the leader leaves: the next in sync leads",
+        Case { name: "leader leaves: the next ISR member is elected",
             before: p(&[1, 2, 3], &[], &[], Some(1)), isr: &[2, 3], loser: None, up: &[2, 3], min: 2, unclean: false,
             then: (&[2, 3], &[], &[], Some(2)), recovering: false },
-        Case { name: "the last one leaves: nobody leads, all that were there are eligible",
+        Case { name: "last ISR member leaves: no leader, and it joins the ELR",
             before: p(&[1], &[2], &[], Some(1)), isr: &[], loser: None, up: &[], min: 2, unclean: false,
             then: (&[], &[1, 2], &[1], None), recovering: false },
-        Case { name: "nobody led, and the one in sync turns out to have lost its log: it was the last",
+        Case { name: "no leader, and the only ISR member lost its log: it becomes the last known leader",
             before: p(&[2], &[], &[], None), isr: &[], loser: Some(2), up: &[], min: 2, unclean: false,
             then: (&[], &[], &[2], None), recovering: false },
-        Case { name: "the leader loses its log, and who led before may lack what it had: nobody leads",
+        Case { name: "leader loses its log: the earlier last known leader is not elected",
             before: p(&[2], &[], &[1], Some(2)), isr: &[], loser: Some(2), up: &[1], min: 2, unclean: false,
             then: (&[], &[], &[2], None), recovering: false },
-        Case { name: "an eligible one is back: it leads cleanly",
+        Case { name: "ELR member returns: clean election",
             before: p(&[], &[1, 2], &[1], None), isr: &[], loser: None, up: &[2], min: 2, unclean: false,
             then: (&[2], &[1], &[1], Some(2)), recovering: false },
-        Case { name: "an eligible one is back and is enough: the others aren't eligible any more",
+        Case { name: "ELR member returns and meets the minimum: the ELR is cleared",
             before: p(&[], &[1, 2], &[1], None), isr: &[], loser: None, up: &[2], min: 1, unclean: false,
             then: (&[2], &[], &[], Some(2)), recovering: false },
-        Case { name: "one that isn't eligible is back: nobody leads",
+        Case { name: "replica outside the ELR returns: no leader",
             before: p(&[], &[1, 2], &[1], None), isr: &[], loser: None, up: &[3], min: 2, unclean: false,
             then: (&[], &[1, 2], &[1], None), recovering: false },
-        Case { name: "the same, but unclean election is allowed",
+        Case { name: "replica outside the ELR returns: unclean election if enabled",
             before: p(&[], &[1, 2], &[1], None), isr: &[], loser: None, up: &[3], min: 2, unclean: true,
             then: (&[3], &[], &[1], Some(3)), recovering: true },
-        Case { name: "an eligible one stopped uncleanly: it isn't eligible any more",
+        Case { name: "ELR member shuts down uncleanly: it leaves the ELR",
             before: p(&[1], &[2], &[], Some(1)), isr: &[1], loser: Some(2), up: &[1], min: 2, unclean: false,
             then: (&[1], &[], &[], Some(1)), recovering: false },
-        Case { name: "the last leader stopped uncleanly and is not up yet",
+        Case { name: "last leader shuts down uncleanly and is still down",
             before: p(&[1], &[], &[], Some(1)), isr: &[], loser: Some(1), up: &[2, 3], min: 2, unclean: false,
             then: (&[], &[], &[1], None), recovering: false },
-        Case { name: "the last known leader is back, and nobody can have more",
+        Case { name: "last known leader returns, ISR and ELR are empty: it is elected",
             before: p(&[], &[], &[1], None), isr: &[], loser: None, up: &[1], min: 2, unclean: false,
             then: (&[1], &[], &[1], Some(1)), recovering: true },
-        Case { name: "the last known leader is back, but somebody else is eligible",
+        Case { name: "last known leader returns, ELR is not empty: no leader",
             before: p(&[], &[2], &[1], None), isr: &[], loser: None, up: &[1], min: 2, unclean: false,
             then: (&[], &[2], &[1], None), recovering: false },
-        Case { name: "others are back, but the last known leader isn't",
+        Case { name: "other replicas return before the last known leader: no leader",
             before: p(&[], &[], &[1], None), isr: &[], loser: None, up: &[2, 3], min: 2, unclean: false,
             then: (&[], &[], &[1], None), recovering: false },
-        Case { name: "enough are in sync again: nobody is eligible and no last leader is known",
+        Case { name: "ISR meets the minimum again: ELR and last known ELR are cleared",
             before: p(&[1], &[2], &[3], Some(1)), isr: &[1, 3], loser: None, up: &[1, 3], min: 2, unclean: false,
             then: (&[1, 3], &[], &[], Some(1)), recovering: false },
     ];
@@ -111,7 +111,8 @@ fn elections_go_by_the_table() {
     }
 }
 
-/// A partition of one replica, whose broker restarts.
+/// Restarts the broker of a single-replica partition. Also returns the partition's state between
+/// registration and unfencing.
 fn restarted(previous: impl Fn(&TestCluster) -> BrokerEpoch) -> (TestCluster, Partition) {
     let mut cluster = TestCluster::of(1);
     cluster.create_on("t", &[&[1]]);
@@ -126,7 +127,7 @@ fn restarted(previous: impl Fn(&TestCluster) -> BrokerEpoch) -> (TestCluster, Pa
 }
 
 #[test]
-fn a_single_replica_leads_again_after_a_clean_restart() {
+fn single_replica_leads_again_after_a_clean_restart() {
     let (cluster, between) = restarted(|cluster| cluster.epoch(1));
     assert_eq!(between.elr, brokers(&[1]));
     let after = cluster.partition("t", 0);
@@ -136,7 +137,7 @@ fn a_single_replica_leads_again_after_a_clean_restart() {
 }
 
 #[test]
-fn a_single_replica_leads_again_after_an_unclean_restart_as_the_last_known_leader() {
+fn single_replica_is_elected_as_last_known_leader_after_an_unclean_restart() {
     let (cluster, between) = restarted(|_| BrokerEpoch(-1));
     assert_eq!((between.elr, between.last_known_elr), (brokers(&[]), brokers(&[1])));
     let after = cluster.partition("t", 0);
@@ -145,20 +146,20 @@ fn a_single_replica_leads_again_after_an_unclean_restart_as_the_last_known_leade
 }
 
 #[test]
-fn a_fenced_leader_hands_over_and_does_not_take_back() {
+fn fenced_leader_is_replaced_and_stays_out_of_the_isr_when_unfenced() {
     let mut cluster = TestCluster::of(3);
     cluster.create_on("t", &[&[1, 2, 3]]);
     cluster.fence(1);
     let after = cluster.partition("t", 0).clone();
     assert_eq!((after.leader, after.isr), (Some(BrokerId(2)), brokers(&[2, 3])));
     cluster.unfence(1);
-    // It catches up first, and asks to be in sync then.
+    // The broker must catch up before the leader adds it to the ISR again.
     assert_eq!(cluster.partition("t", 0).isr, brokers(&[2, 3]));
     cluster.check();
 }
 
 #[test]
-fn an_unclean_restart_of_an_eligible_replica_ends_its_eligibility() {
+fn unclean_restart_removes_a_replica_from_the_elr() {
     let mut cluster = TestCluster::of(3);
     cluster.create_with("t", &[&[1, 2, 3]], &[("min.insync.replicas", "2")]);
     for id in [3, 2, 1] {
@@ -177,7 +178,7 @@ fn an_unclean_restart_of_an_eligible_replica_ends_its_eligibility() {
 }
 
 #[test]
-fn partitions_that_a_turn_does_not_concern_keep_their_epochs() {
+fn unaffected_partitions_keep_their_epochs() {
     let mut cluster = TestCluster::of(3);
     cluster.create_on("t", &[&[1], &[2]]);
     cluster.fence(1);

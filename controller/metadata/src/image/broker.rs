@@ -9,56 +9,57 @@ use crate::record::{
     LastBrokerEpochRecord, RegisterBrokerRecord, UnregisterBrokerRecord,
 };
 
-/// The brokers by id, and the last epoch that was given to any.
+/// The broker registrations by id, and the highest broker epoch assigned so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Brokers {
     by_id: BTreeMap<BrokerId, Arc<BrokerRegistration>>,
-    /// -1 = none was.
+    /// -1 if no epoch has been assigned.
     last_epoch: BrokerEpoch,
 }
 
-/// One broker as it is registered.
+/// The registration of one broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerRegistration {
-    /// Its `node.id`.
+    /// The broker's `node.id`.
     pub id: BrokerId,
-    /// Of this registration: higher than any before it, of any broker.
+    /// The broker epoch, higher than that of any earlier registration of any broker.
     pub epoch: BrokerEpoch,
-    /// Drawn by its process when it started.
+    /// A random id that the broker process generates at startup.
     pub incarnation_id: Uuid,
-    /// It has caught up once it applied the metadata log beyond this index.
+    /// The broker has caught up once it has applied the metadata log beyond this index.
     pub registered_after: i64,
-    /// Where each of its listeners is reached.
+    /// The advertised endpoint of each listener.
     pub endpoints: Vec<BrokerEndpoint>,
-    /// What it supports.
+    /// The feature levels that the broker supports.
     pub features: Vec<BrokerFeature>,
-    /// Its `broker.rack`.
+    /// The broker's `broker.rack`.
     pub rack: Option<String>,
-    /// Whether it is out: it leads nothing and clients don't hear of it.
+    /// Whether the broker is fenced. A fenced broker leads no partitions and is hidden from
+    /// clients.
     pub fenced: bool,
-    /// Why it is.
+    /// Why the broker is fenced.
     pub fence_reason: FenceReason,
-    /// Whether it is on its way out: it takes no leadership.
+    /// Whether the broker is in controlled shutdown, and so cannot become a leader.
     pub in_controlled_shutdown: bool,
-    /// The log directories that are online, ascending.
+    /// The online log directories, sorted by id.
     pub log_dirs: Vec<DirectoryId>,
 }
 
 impl BrokerRegistration {
-    /// Whether it may lead and be in sync: neither fenced nor shutting down.
+    /// Whether the broker may lead partitions and be in ISRs: it is neither fenced nor shutting
+    /// down.
     #[must_use]
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
 
-    /// Where the listener of that name is reached.
+    /// The endpoint of the named listener.
     #[must_use]
     pub fn endpoint(&self, listener: &str) -> Option<&BrokerEndpoint> {
         self.endpoints.iter().find(|endpoint| endpoint.name == listener)
     }
 
-    /// Whether a replica in that directory can be read and written. A directory that isn't known
-    /// yet counts as online.
+    /// Whether a log directory is online. An unassigned (zero) directory counts as online.
     #[must_use]
     pub fn has_online(&self, directory: DirectoryId) -> bool {
         directory == DirectoryId::ZERO || self.log_dirs.contains(&directory)
@@ -100,7 +101,7 @@ impl From<&RegisterBrokerRecord> for BrokerRegistration {
 }
 
 impl Brokers {
-    /// A broker by its id.
+    /// Looks up a broker by id.
     #[must_use]
     pub fn get(&self, id: BrokerId) -> Option<&BrokerRegistration> {
         self.by_id.get(&id).map(|broker| &**broker)
@@ -111,18 +112,18 @@ impl Brokers {
         self.by_id.values().map(|broker| &**broker)
     }
 
-    /// Those that aren't fenced: the ones that clients hear of.
+    /// The unfenced brokers, which are the ones visible to clients.
     pub fn unfenced(&self) -> impl Iterator<Item = &BrokerRegistration> {
         self.iter().filter(|broker| !broker.fenced)
     }
 
-    /// How many are registered.
+    /// The number of registered brokers.
     #[must_use]
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// Whether none is registered.
+    /// Whether no broker is registered.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
@@ -134,7 +135,7 @@ impl Brokers {
         self.get(id).is_some_and(BrokerRegistration::is_active)
     }
 
-    /// The last epoch that was given to a broker; -1 = none was.
+    /// The highest broker epoch assigned so far, or -1 if none.
     #[must_use]
     pub fn last_epoch(&self) -> BrokerEpoch {
         self.last_epoch
@@ -142,13 +143,14 @@ impl Brokers {
 
     pub(super) fn register(&mut self, record: &RegisterBrokerRecord) {
         let (id, epoch) = (record.broker_id, record.broker_epoch);
-        // Only the same incarnation keeps its epoch: when its registration was lost on the way. In
-        // a snapshot, brokers come in the order of their ids, and the last epoch after them.
+        // Only the same incarnation may register again with its old epoch, after a lost response.
+        // The epoch is not compared with `last_epoch`, because a snapshot lists brokers by id and
+        // restores the last epoch afterwards.
         let known = self.get(id);
         assert!(
             known.is_none_or(|known| epoch > known.epoch
                 || (epoch == known.epoch && record.incarnation_id == known.incarnation_id)),
-            "broker {id} registers with epoch {epoch}, which it had before",
+            "broker {id} registered with stale epoch {epoch}",
         );
         self.last_epoch = self.last_epoch.max(epoch);
         self.by_id.insert(id, Arc::new(record.into()));
@@ -157,13 +159,24 @@ impl Brokers {
     pub(super) fn unregister(&mut self, record: &UnregisterBrokerRecord) {
         let removed = self.by_id.remove(&record.broker_id);
         let epoch = removed.map(|broker| broker.epoch);
-        assert_eq!(epoch, Some(record.broker_epoch), "unregistering broker {}", record.broker_id);
+        assert_eq!(
+            epoch,
+            Some(record.broker_epoch),
+            "wrong epoch in the unregistration of broker {}",
+            record.broker_id
+        );
     }
 
     pub(super) fn change(&mut self, record: &BrokerRegistrationChangeRecord) {
         let id = record.broker_id;
-        let broker = self.by_id.get_mut(&id).unwrap_or_else(|| panic!("no broker {id} to change"));
-        assert_eq!(broker.epoch, record.broker_epoch, "changing broker {id} of another epoch");
+        let broker = self
+            .by_id
+            .get_mut(&id)
+            .unwrap_or_else(|| panic!("registration change for unknown broker {id}"));
+        assert_eq!(
+            broker.epoch, record.broker_epoch,
+            "wrong epoch in the registration change of broker {id}"
+        );
         let broker = Arc::make_mut(broker);
         if let Some(fenced) = record.fenced {
             broker.fenced = fenced;
@@ -177,7 +190,7 @@ impl Brokers {
         }
     }
 
-    /// Forgets why brokers are fenced: the level of `metadata.version` can't say it any more.
+    /// Clears all fence reasons, after a downgrade to a `metadata.version` that cannot encode them.
     pub(super) fn forget_fence_reasons(&mut self) {
         for broker in self.by_id.values_mut() {
             if broker.fence_reason != FenceReason::default() {
@@ -187,7 +200,10 @@ impl Brokers {
     }
 
     pub(super) fn restore_epoch(&mut self, record: &LastBrokerEpochRecord) {
-        assert!(record.broker_epoch >= self.last_epoch, "a broker has a later epoch than the last");
+        assert!(
+            record.broker_epoch >= self.last_epoch,
+            "the last broker epoch is below the epoch of a registered broker"
+        );
         self.last_epoch = record.broker_epoch;
     }
 

@@ -1,5 +1,5 @@
-//! The dynamic configuration: what was set while the cluster ran. Which keys exist, and what their
-//! values mean, is the business of [`config`](crate::config).
+//! The dynamic configuration in the image. The keys and their meaning are defined in
+//! [`config`](crate::config).
 
 use std::collections::BTreeMap;
 
@@ -10,17 +10,17 @@ use crate::{
     record::ConfigRecord,
 };
 
-/// What kind of thing a configuration belongs to.
+/// The type of a configuration resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ResourceType {
-    /// A topic, by its name.
+    /// A topic, identified by name.
     Topic,
-    /// A broker by its id, or all of them by the empty name.
+    /// A broker, identified by id. The empty name stands for the cluster default.
     Broker,
 }
 
 impl ResourceType {
-    /// The kind of that number, if it holds configuration here.
+    /// Converts Kafka's resource type code. Returns `None` for unsupported types.
     #[must_use]
     pub fn from_code(code: i8) -> Option<Self> {
         match code {
@@ -30,7 +30,7 @@ impl ResourceType {
         }
     }
 
-    /// Kafka's number.
+    /// Kafka's resource type code.
     #[must_use]
     pub fn code(self) -> i8 {
         match self {
@@ -40,29 +40,29 @@ impl ResourceType {
     }
 }
 
-/// One thing that has a configuration.
+/// A resource that has a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConfigResource {
-    /// What it is.
+    /// The resource type.
     pub kind: ResourceType,
-    /// Which one.
+    /// The topic name or broker id.
     pub name: String,
 }
 
 impl ConfigResource {
-    /// A topic.
+    /// The resource of a topic.
     #[must_use]
     pub fn topic(name: &str) -> Self {
         Self { kind: ResourceType::Topic, name: name.to_owned() }
     }
 
-    /// One broker.
+    /// The resource of one broker.
     #[must_use]
     pub fn broker(id: BrokerId) -> Self {
         Self { kind: ResourceType::Broker, name: id.to_string() }
     }
 
-    /// What holds for every broker that says nothing else.
+    /// The cluster default, which applies to every broker that does not override it.
     #[must_use]
     pub fn every_broker() -> Self {
         Self { kind: ResourceType::Broker, name: String::new() }
@@ -76,21 +76,22 @@ pub struct Configs {
 }
 
 impl Configs {
-    /// The value that is set for this very resource.
+    /// The value set directly on this resource, without inherited defaults.
     #[must_use]
     pub fn get(&self, resource: &ConfigResource, key: &str) -> Option<&str> {
         self.by_resource.get(resource)?.get(key).map(String::as_str)
     }
 
-    /// What is set for this very resource, by key.
+    /// All overrides set directly on this resource.
     #[must_use]
     pub fn of(&self, resource: &ConfigResource) -> &Overrides {
         const NOTHING: &Overrides = &Overrides::new();
         self.by_resource.get(resource).unwrap_or(NOTHING)
     }
 
-    /// What is set for a topic, and for all brokers, above what the files of one node say. Each
-    /// broker may add what is set for it alone, which the controller has no use for.
+    /// The configuration layers of a topic: its overrides, the cluster default and the given static
+    /// configuration. The per-broker dynamic layer is left empty: a broker adds its own, and the
+    /// controller does not use it.
     #[must_use]
     pub fn layers<'a>(&'a self, topic: &str, static_broker: &'a Overrides) -> Layers<'a> {
         Layers {
@@ -101,14 +102,14 @@ impl Configs {
         }
     }
 
-    /// The resources that have something set, in order.
+    /// The resources that have overrides, in sorted order.
     pub fn resources(&self) -> impl ExactSizeIterator<Item = &ConfigResource> {
         self.by_resource.keys()
     }
 
     pub(super) fn set(&mut self, record: &ConfigRecord) {
         let kind = ResourceType::from_code(record.resource_type)
-            .unwrap_or_else(|| panic!("no resource type {} has a config", record.resource_type));
+            .unwrap_or_else(|| panic!("unsupported config resource type {}", record.resource_type));
         let resource = ConfigResource { kind, name: record.resource_name.clone() };
         let values = self.by_resource.entry(resource.clone()).or_default();
         match &record.value {

@@ -4,25 +4,25 @@ use std::collections::BTreeMap;
 
 use crate::{MetadataVersion, record::FeatureLevelRecord};
 
-/// The level of each finalised feature. A feature that isn't there is at level 0: off.
+/// The level of each finalised feature. An absent feature is at level 0, which means disabled.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Features {
     levels: BTreeMap<String, i16>,
 }
 
 impl Features {
-    /// The finalised level; 0 = none.
+    /// The finalised level of a feature, or 0 if it is disabled.
     #[must_use]
     pub fn level(&self, feature: &str) -> i16 {
         self.levels.get(feature).copied().unwrap_or(0)
     }
 
-    /// The finalised features with their levels, by name.
+    /// The finalised features with their levels, sorted by name.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, i16)> {
         self.levels.iter().map(|(name, level)| (name.as_str(), *level))
     }
 
-    /// The level that records are written at.
+    /// The finalised `metadata.version`, which determines the record versions that are written.
     #[must_use]
     pub fn metadata_version(&self) -> MetadataVersion {
         MetadataVersion::from_level(self.level(MetadataVersion::FEATURE))
@@ -31,11 +31,11 @@ impl Features {
 
     pub(super) fn set(&mut self, record: &FeatureLevelRecord) {
         let name = &record.name;
-        assert!(record.level >= 0, "feature {name} finalised at {}", record.level);
+        assert!(record.level >= 0, "feature {name} finalised at negative level {}", record.level);
         if name == MetadataVersion::FEATURE {
-            // The log goes on with records that this build may not know: it must not go on here.
+            // Later records may be unknown to this build, so replay must stop here.
             let level = MetadataVersion::from_level(record.level);
-            assert!(level.is_some(), "this build has no {name} {}", record.level);
+            assert!(level.is_some(), "this build does not support {name} {}", record.level);
         }
         if record.level == 0 {
             self.levels.remove(name);

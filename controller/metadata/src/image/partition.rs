@@ -1,4 +1,4 @@
-//! One partition as the controller knows it: who holds it, who is in sync, who leads, since when.
+//! The controller's state of one partition: replicas, ISR, ELR, leader and epochs.
 
 use std::collections::BTreeSet;
 
@@ -12,51 +12,51 @@ use crate::{
 /// The state of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// The brokers that hold it; the first one is the preferred leader.
+    /// The assigned replicas. The first one is the preferred leader.
     pub replicas: Vec<BrokerId>,
-    /// The log directory on each of `replicas`; zero = not known yet.
+    /// The log directory of each of `replicas`; zero if unassigned.
     pub directories: Vec<DirectoryId>,
     /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
-    /// Replicas that left the in-sync ones while these were below the minimum, and have all that
-    /// was committed since then, because nothing was (KIP-966).
+    /// The eligible leader replicas (KIP-966). They left the ISR while it was below the minimum, so
+    /// they have all committed records.
     pub elr: Vec<BrokerId>,
-    /// Who led when the partition last lost its leader and its in-sync replicas. If that one's log is gone since
-    /// then, the others follow in the order in which they may lead instead.
+    /// The last known leader, recorded when the ISR became empty. If that replica has since lost
+    /// its log, this lists all replicas in the order in which they may be elected instead.
     pub last_known_elr: Vec<BrokerId>,
-    /// Who leads.
+    /// The leader, or `None` if the partition is offline.
     pub leader: Option<BrokerId>,
-    /// How often a leader was named.
+    /// Incremented by every record that sets the leader.
     pub leader_epoch: LeaderEpoch,
-    /// How often anything here changed.
+    /// Incremented by every change to the partition.
     pub partition_epoch: PartitionEpoch,
     /// Whether the leader was elected uncleanly and hasn't recovered yet.
     pub leader_recovery_state: LeaderRecoveryState,
 }
 
 impl Partition {
-    /// The log directory that holds it on that broker; `None` where it holds none, zero where it
-    /// isn't known yet.
+    /// The log directory of the replica on `broker`: zero if unassigned, and `None` if the broker
+    /// is not a replica.
     #[must_use]
     pub fn directory(&self, broker: BrokerId) -> Option<DirectoryId> {
         let place = self.replicas.iter().position(|replica| *replica == broker)?;
         self.directories.get(place).copied()
     }
 
-    /// The effective minimum of in-sync replicas: `min.insync.replicas`, but never more than there
-    /// are replicas. Brokers ask the same function, so that they never disagree.
+    /// The effective minimum ISR size: `min.insync.replicas`, capped at the replication factor.
+    /// Brokers use the same function, so that they agree with the controller.
     #[must_use]
     pub fn effective_min_insync_replicas(&self, config: &TopicConfig) -> usize {
         protocol::effective_min_insync_replicas(config.min_insync_replicas, self.replicas.len())
     }
 
-    /// Whether the first replica leads.
+    /// Whether the preferred (first) replica is the leader.
     #[must_use]
     pub fn has_preferred_leader(&self) -> bool {
         self.leader.is_some() && self.leader == self.replicas.first().copied()
     }
 
-    /// Applies what changed. This is the only place where epochs are raised.
+    /// Applies a change record. This is the only place where the epochs are incremented.
     pub(crate) fn change(&mut self, record: &PartitionChangeRecord) {
         if let Some(isr) = &record.isr {
             self.isr.clone_from(isr);
@@ -84,22 +84,29 @@ impl Partition {
         self.check();
     }
 
-    /// What holds of every partition, whatever happens to its brokers.
+    /// Asserts the partition's invariants.
     ///
     /// # Panics
-    /// It doesn't hold.
+    /// If an invariant is violated.
     pub(super) fn check(&self) {
         let replicas: BTreeSet<_> = self.replicas.iter().collect();
-        assert!(!replicas.is_empty(), "a partition has replicas: {self:?}");
-        assert_eq!(replicas.len(), self.replicas.len(), "a replica is named once: {self:?}");
-        assert_eq!(self.directories.len(), self.replicas.len(), "one directory each: {self:?}");
+        assert!(!replicas.is_empty(), "partition has no replicas: {self:?}");
+        assert_eq!(replicas.len(), self.replicas.len(), "duplicate replica: {self:?}");
+        assert_eq!(
+            self.directories.len(),
+            self.replicas.len(),
+            "directory count differs from replica count: {self:?}"
+        );
         let isr: BTreeSet<_> = self.isr.iter().collect();
-        assert_eq!(isr.len(), self.isr.len(), "an in-sync replica is named once: {self:?}");
-        assert!(isr.is_subset(&replicas), "an in-sync replica is a replica: {self:?}");
+        assert_eq!(isr.len(), self.isr.len(), "duplicate ISR member: {self:?}");
+        assert!(isr.is_subset(&replicas), "ISR member is not a replica: {self:?}");
         let elr: BTreeSet<_> = self.elr.iter().collect();
-        assert!(elr.is_subset(&replicas), "an eligible replica is a replica: {self:?}");
-        assert!(elr.is_disjoint(&isr), "an eligible replica isn't in sync: {self:?}");
-        assert!(self.leader.is_none_or(|leader| isr.contains(&leader)), "the leader: {self:?}");
+        assert!(elr.is_subset(&replicas), "ELR member is not a replica: {self:?}");
+        assert!(elr.is_disjoint(&isr), "ELR and ISR overlap: {self:?}");
+        assert!(
+            self.leader.is_none_or(|leader| isr.contains(&leader)),
+            "leader is not in the ISR: {self:?}"
+        );
     }
 
     pub(super) fn to_record(
@@ -139,7 +146,7 @@ impl From<&PartitionRecord> for Partition {
     }
 }
 
-/// A broker of a record, where -1 stands for none.
+/// Converts a record's broker id, in which -1 means none.
 fn some_broker(id: BrokerId) -> Option<BrokerId> {
     (id != BrokerId::default()).then_some(id)
 }

@@ -14,7 +14,7 @@ fn rebuilt(image: &ClusterImage) -> ClusterImage {
     rebuilt
 }
 
-/// A cluster that has something of everything.
+/// A cluster with brokers, topics, configs, a fenced broker and allocated producer ids.
 fn rich() -> TestCluster {
     let mut cluster = TestCluster::of(3);
     cluster.create_with("orders", &[&[1, 2, 3], &[2, 3, 1]], &[("min.insync.replicas", "2")]);
@@ -27,7 +27,7 @@ fn rich() -> TestCluster {
 }
 
 #[test]
-fn a_snapshot_rebuilds_the_image() {
+fn snapshot_rebuilds_the_image() {
     for cluster in [TestCluster::empty(), TestCluster::of(1), rich()] {
         let rebuilt = rebuilt(&cluster.image);
         assert_eq!(rebuilt, cluster.image);
@@ -36,12 +36,12 @@ fn a_snapshot_rebuilds_the_image() {
 }
 
 #[test]
-fn a_snapshot_of_nothing_is_nothing() {
+fn snapshot_of_an_empty_image_is_empty() {
     assert_eq!(rebuilt(&ClusterImage::default()), ClusterImage::default());
 }
 
 #[test]
-fn a_digest_tells_images_apart() {
+fn digest_changes_with_the_image() {
     let mut cluster = rich();
     let before = cluster.image.digest();
     cluster.fence(2);
@@ -49,7 +49,7 @@ fn a_digest_tells_images_apart() {
 }
 
 #[test]
-fn the_epoch_of_a_broker_that_is_gone_survives_a_snapshot() {
+fn epoch_of_an_unregistered_broker_survives_a_snapshot() {
     let mut cluster = TestCluster::of(2);
     let gone = cluster.epoch(2);
     cluster
@@ -62,7 +62,7 @@ fn the_epoch_of_a_broker_that_is_gone_survives_a_snapshot() {
 }
 
 #[test]
-fn a_clone_shares_what_a_change_is_not_about() {
+fn clone_shares_unchanged_parts() {
     let mut cluster = rich();
     let published = cluster.image.clone();
     let trucks = cluster.image.topics().get("trucks").unwrap().id;
@@ -80,7 +80,7 @@ fn a_clone_shares_what_a_change_is_not_about() {
 }
 
 #[test]
-fn epochs_rise_with_every_change_and_with_every_naming_of_a_leader() {
+fn changes_bump_the_partition_epoch_and_elections_the_leader_epoch() {
     let mut cluster = TestCluster::of(1);
     let topic_id = cluster.create_on("t", &[&[1]]);
     let nothing = PartitionChangeRecord { topic_id, ..PartitionChangeRecord::default() };
@@ -97,7 +97,7 @@ fn epochs_rise_with_every_change_and_with_every_naming_of_a_leader() {
 }
 
 #[test]
-fn a_topic_takes_its_configuration_along() {
+fn removing_a_topic_removes_its_configuration() {
     let mut cluster = rich();
     let topic_id = cluster.image.topics().get("orders").unwrap().id;
     cluster.commit(vec![RemoveTopicRecord { topic_id }.into()]);
@@ -109,7 +109,7 @@ fn a_topic_takes_its_configuration_along() {
 }
 
 #[test]
-fn a_value_that_is_unset_is_gone() {
+fn null_config_value_removes_the_override() {
     let mut cluster = rich();
     let unset = ConfigRecord {
         resource_type: 2,
@@ -122,24 +122,24 @@ fn a_value_that_is_unset_is_gone() {
 }
 
 #[test]
-#[should_panic(expected = "producer ids below 3000 are taken")]
-fn producer_ids_never_go_back() {
+#[should_panic(expected = "producer ids below 3000 are already allocated")]
+fn decreasing_next_producer_id_panics() {
     rich().commit(vec![
         ProducerIdsRecord { next_producer_id: ProducerId(2000), ..Default::default() }.into(),
     ]);
 }
 
 #[test]
-#[should_panic(expected = "has an id that is taken")]
-fn a_topic_id_is_never_shared() {
+#[should_panic(expected = "has a duplicate id")]
+fn duplicate_topic_id_panics() {
     let mut cluster = rich();
     let topic_id = cluster.image.topics().get("orders").unwrap().id;
     cluster.commit(vec![TopicRecord { name: "other".into(), topic_id }.into()]);
 }
 
 #[test]
-#[should_panic(expected = "the leader")]
-fn a_leader_that_is_not_in_sync_is_a_bug() {
+#[should_panic(expected = "leader is not in the ISR")]
+fn leader_outside_the_isr_panics() {
     let mut cluster = rich();
     let topic_id = cluster.image.topics().get("orders").unwrap().id;
     let leader = Some(BrokerId(3));
@@ -147,16 +147,16 @@ fn a_leader_that_is_not_in_sync_is_a_bug() {
 }
 
 #[test]
-#[should_panic(expected = "this build has no metadata.version 99")]
-fn a_level_beyond_this_build_stops_it() {
+#[should_panic(expected = "this build does not support metadata.version 99")]
+fn unsupported_metadata_version_panics() {
     let mut cluster = rich();
     let name = MetadataVersion::FEATURE.to_owned();
     cluster.commit(vec![FeatureLevelRecord { name, level: 99 }.into()]);
 }
 
 #[test]
-#[should_panic(expected = "changing broker 1 of another epoch")]
-fn a_change_of_an_earlier_registration_is_a_bug() {
+#[should_panic(expected = "wrong epoch in the registration change of broker 1")]
+fn registration_change_with_a_wrong_epoch_panics() {
     let change = crate::record::BrokerRegistrationChangeRecord {
         broker_id: BrokerId(1),
         broker_epoch: BrokerEpoch(77),
@@ -166,7 +166,7 @@ fn a_change_of_an_earlier_registration_is_a_bug() {
 }
 
 #[test]
-fn a_directory_is_known_for_replicas_alone() {
+fn only_replicas_have_a_directory() {
     let cluster = rich();
     let partition = cluster.partition("trucks", 0);
     assert_eq!(partition.directory(BrokerId(3)), Some(crate::test_cluster::directory(3, 1)));

@@ -1,4 +1,4 @@
-//! The topics.
+//! The topics in the image.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,30 +17,30 @@ pub struct Topics {
 /// One topic with its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
-    /// Its name.
+    /// The topic's name.
     pub name: TopicName,
-    /// Its id.
+    /// The topic's id.
     pub id: TopicId,
-    /// A partition's place is its number: they are only ever added, at the end.
+    /// Indexed by partition number. Partitions are only ever appended.
     partitions: Vec<Arc<Partition>>,
 }
 
 impl Topic {
-    /// A partition by its number.
+    /// Looks up a partition by index.
     #[must_use]
     pub fn partition(&self, index: PartitionIndex) -> Option<&Partition> {
         self.partitions.get(usize::try_from(index.0).ok()?).map(|partition| &**partition)
     }
 
-    /// The partitions with their numbers, in ascending order.
+    /// The partitions with their indexes, in ascending order.
     pub fn partitions(&self) -> impl ExactSizeIterator<Item = (PartitionIndex, &Partition)> {
         self.partitions.iter().enumerate().map(|(place, partition)| {
-            let index = i32::try_from(place).expect("partitions are numbered by an i32");
+            let index = i32::try_from(place).expect("partition indexes fit in an i32");
             (PartitionIndex(index), &**partition)
         })
     }
 
-    /// How many partitions it has.
+    /// The number of partitions.
     #[must_use]
     pub fn partition_count(&self) -> usize {
         self.partitions.len()
@@ -60,19 +60,19 @@ impl Topic {
 }
 
 impl Topics {
-    /// A topic by its name.
+    /// Looks up a topic by name.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Topic> {
         self.by_name.get(name).map(|topic| &**topic)
     }
 
-    /// A topic by its id.
+    /// Looks up a topic by id.
     #[must_use]
     pub fn by_id(&self, id: TopicId) -> Option<&Topic> {
         self.get(self.names.get(&id)?.as_str())
     }
 
-    /// A partition by topic id and number.
+    /// Looks up a partition by topic id and index.
     #[must_use]
     pub fn partition(&self, id: TopicId, index: PartitionIndex) -> Option<&Partition> {
         self.by_id(id)?.partition(index)
@@ -83,13 +83,13 @@ impl Topics {
         self.by_name.values().map(|topic| &**topic)
     }
 
-    /// How many topics there are.
+    /// The number of topics.
     #[must_use]
     pub fn len(&self) -> usize {
         self.by_name.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no topics.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_name.is_empty()
@@ -97,10 +97,10 @@ impl Topics {
 
     pub(super) fn add(&mut self, record: &TopicRecord) {
         let TopicRecord { name, topic_id: id } = record.clone();
-        assert!(!self.by_name.contains_key(&name), "topic {name} is there already");
+        assert!(!self.by_name.contains_key(&name), "topic {name} already exists");
         assert!(id != TopicId::ZERO, "topic {name} has no id");
         let taken = self.names.insert(id, name.clone());
-        assert_eq!(taken, None, "topic {name} has an id that is taken");
+        assert_eq!(taken, None, "topic {name} has a duplicate id");
         self.by_name.insert(name.clone(), Arc::new(Topic { name, id, partitions: Vec::new() }));
     }
 
@@ -108,7 +108,12 @@ impl Topics {
         let topic = self.topic_mut(record.topic_id);
         let partition = Partition::from(record);
         let next = i32::try_from(topic.partitions.len());
-        assert_eq!(Ok(record.partition.0), next, "partitions of {} come in order", topic.name);
+        assert_eq!(
+            Ok(record.partition.0),
+            next,
+            "partition of topic {} added out of order",
+            topic.name
+        );
         partition.check();
         topic.partitions.push(Arc::new(partition));
     }
@@ -118,21 +123,22 @@ impl Topics {
         let partition = usize::try_from(record.partition.0)
             .ok()
             .and_then(|index| topic.partitions.get_mut(index))
-            .unwrap_or_else(|| panic!("no partition {} to change", record.partition));
+            .unwrap_or_else(|| panic!("change record for unknown partition {}", record.partition));
         Arc::make_mut(partition).change(record);
     }
 
-    /// The name of the topic that is gone.
+    /// Removes a topic and returns its name.
     pub(super) fn remove(&mut self, record: &RemoveTopicRecord) -> TopicName {
         let id = record.topic_id;
-        let name = self.names.remove(&id).unwrap_or_else(|| panic!("no topic {id} to remove"));
-        self.by_name.remove(&name).expect("every id names a topic");
+        let name =
+            self.names.remove(&id).unwrap_or_else(|| panic!("removal of unknown topic {id}"));
+        self.by_name.remove(&name).expect("every topic id maps to a topic");
         name
     }
 
     fn topic_mut(&mut self, id: TopicId) -> &mut Topic {
-        let name = self.names.get(&id).unwrap_or_else(|| panic!("no topic {id}"));
-        Arc::make_mut(self.by_name.get_mut(name).expect("every id names a topic"))
+        let name = self.names.get(&id).unwrap_or_else(|| panic!("unknown topic id {id}"));
+        Arc::make_mut(self.by_name.get_mut(name).expect("every topic id maps to a topic"))
     }
 
     pub(crate) fn shared(&self) -> &BTreeMap<TopicName, Arc<Topic>> {

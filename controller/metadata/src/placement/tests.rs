@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Brokers 1, 2, 3 .. with their racks, `None` for a broker without.
+/// A placer for brokers 1, 2, 3, ... in these racks.
 fn row(racks: &[Option<&str>]) -> Row {
     let place = |(id, rack): (i32, &Option<&str>)| Place {
         broker: BrokerId(id),
@@ -27,13 +27,13 @@ fn six_partitions_over_three_brokers_are_led_by_1_2_3_1_2_3() {
 }
 
 #[test]
-fn followers_move_on_each_time_round() {
+fn followers_rotate_on_each_pass() {
     let placed = place(&row(&[None; 3]), 6, 2);
     assert_eq!(placed, [[1, 2], [2, 3], [3, 1], [1, 3], [2, 1], [3, 2]]);
 }
 
 #[test]
-fn small_topics_come_out_as_evenly_as_a_large_one() {
+fn small_topics_spread_as_evenly_as_a_large_one() {
     let mut row = row(&[None; 3]);
     let mut placed = Vec::new();
     for _ in 0..9 {
@@ -49,7 +49,7 @@ fn small_topics_come_out_as_evenly_as_a_large_one() {
 }
 
 #[test]
-fn a_topic_starts_where_fewest_lead() {
+fn topic_starts_at_the_broker_with_the_fewest_leaders() {
     let mut row = row(&[None; 3]);
     [1, 1, 2].iter().for_each(|id| row.note(&[BrokerId(*id)]));
     assert_eq!(row.replicas(row.start(), 1), [BrokerId(3)]);
@@ -65,7 +65,7 @@ fn racks_alternate_among_leaders() {
 }
 
 #[test]
-fn replicas_go_to_racks_that_have_none() {
+fn replicas_are_spread_across_racks() {
     let racks = [Some("a"), Some("a"), Some("a"), Some("b"), Some("c")];
     for replicas in place(&row(&racks), 30, 3) {
         let used: BTreeSet<_> =
@@ -75,7 +75,7 @@ fn replicas_go_to_racks_that_have_none() {
 }
 
 #[test]
-fn a_broker_that_is_away_follows_where_it_must_and_never_leads() {
+fn unavailable_broker_is_used_only_as_a_last_follower() {
     let mut row = row(&[None; 2]);
     row.away.push(Place { broker: BrokerId(9), rack: None, preferred_by: 0 });
     assert!(place(&row, 4, 2).iter().flatten().all(|id| *id != 9));
@@ -85,14 +85,14 @@ fn a_broker_that_is_away_follows_where_it_must_and_never_leads() {
 }
 
 #[test]
-fn a_rack_gets_its_replica_while_its_only_broker_restarts() {
+fn rack_gets_a_replica_while_its_only_broker_restarts() {
     let mut row = row(&[Some("a"); 2]);
     row.left.push(Place { broker: BrokerId(9), rack: Some("b".to_owned()), preferred_by: 0 });
     assert_eq!(place(&row, 2, 2), [[1, 9], [2, 9]]);
 }
 
 #[test]
-fn too_few_brokers_are_named_in_kafkas_words() {
+fn too_few_brokers_is_rejected_with_kafka_messages() {
     let refusal = row(&[None]).check(3).unwrap_err();
     assert_eq!(refusal.error, ErrorCode::InvalidReplicationFactor);
     assert_eq!(

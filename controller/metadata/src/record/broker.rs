@@ -1,4 +1,4 @@
-//! Records of brokers: registrations and what becomes of them.
+//! Broker records: registrations and registration changes.
 
 use std::fmt;
 
@@ -7,17 +7,17 @@ use protocol::{
 };
 
 protocol::stored! {
-    /// A broker introduces itself, or a new incarnation of it comes back. In snapshots, the whole
-    /// state of a broker.
+    /// Registers a broker or a new incarnation of it. In a snapshot, it holds the broker's whole
+    /// state.
     type 1, versions 0..=1;
     RegisterBrokerRecord {
         broker_id: BrokerId { 0.. },
-        /// Drawn by the broker's process when it starts.
+        /// A random id that the broker process generates at startup.
         incarnation_id: Uuid { 0.. },
-        /// Given by the controller: higher than any before it, of any broker.
+        /// Assigned by the controller; higher than that of any earlier registration of any broker.
         broker_epoch: BrokerEpoch { 0.. },
-        /// The index in the metadata log up to which everything was known when the broker
-        /// registered: it has caught up once it applied what comes after.
+        /// The last applied index of the metadata log when the broker registered. The broker has
+        /// caught up once it has applied a later entry.
         registered_after: i64 { 0.. },
         endpoints: Vec<BrokerEndpoint> { 0.. },
         features: Vec<BrokerFeature> { 0.. },
@@ -26,32 +26,32 @@ protocol::stored! {
         in_controlled_shutdown: bool { 0.. },
         /// The log directories that are online, in ascending order of id.
         log_dirs: Vec<DirectoryId> { 0.. },
-        /// Why it's fenced.
+        /// Why the broker is fenced.
         fence_reason: FenceReason { 1.., tag 0 },
     }
 
-    /// A broker is gone for good.
+    /// Permanently removes a broker.
     type 2, versions 0..=0;
     UnregisterBrokerRecord {
         broker_id: BrokerId { 0.. },
         broker_epoch: BrokerEpoch { 0.. },
     }
 
-    /// What changed in a registration; what is null stays as it is.
+    /// A change to a registration. Null fields are unchanged.
     type 3, versions 0..=1;
     BrokerRegistrationChangeRecord {
         broker_id: BrokerId { 0.. },
         broker_epoch: BrokerEpoch { 0.. },
         fenced: Option<bool> { 0.., tag 0 },
         in_controlled_shutdown: Option<bool> { 0.., tag 1 },
-        /// The log directories that are online from now on, in ascending order of id.
+        /// The log directories that remain online, in ascending order of id.
         log_dirs: Option<Vec<DirectoryId>> { 0.., tag 2 },
-        /// Why it's fenced, where `fenced` says that it is.
+        /// Why the broker is fenced, if `fenced` is true.
         fence_reason: FenceReason { 1.., tag 3 },
     }
 
-    /// The last broker epoch given out: its broker may be unregistered, but it is never given out
-    /// again. Only in snapshots; elsewhere registrations say it.
+    /// The highest broker epoch assigned so far, so that the epoch of an unregistered broker is
+    /// never reused. Only in snapshots; in the log, the registrations carry it.
     type 4, versions 0..=0;
     LastBrokerEpochRecord {
         broker_epoch: BrokerEpoch { 0.. },
@@ -59,13 +59,13 @@ protocol::stored! {
 }
 
 protocol::wire_struct! {
-    /// Where one listener of a broker is reached.
+    /// The advertised endpoint of one broker listener.
     BrokerEndpoint {
         /// The listener's name, such as `PLAINTEXT`.
         name: String { 0.. },
         host: String { 0.. },
         port: u16 { 0.. },
-        /// Kafka's number of the security protocol; 0 = plaintext.
+        /// Kafka's security protocol id; 0 is PLAINTEXT.
         security_protocol: i16 { 0.. },
     }
 }
@@ -82,21 +82,21 @@ protocol::wire_struct! {
 impl Eq for BrokerEndpoint {}
 impl Eq for BrokerFeature {}
 
-/// Why a broker is fenced, for those who watch over the cluster.
+/// Why a broker is fenced. Informational, for operators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum FenceReason {
-    /// It isn't, or nobody said why.
+    /// The broker is not fenced, or no reason was recorded.
     #[default]
     Unknown,
-    /// It registered, and hasn't caught up yet.
+    /// The broker has registered but not caught up yet.
     Starting,
-    /// It wasn't heard of for its session timeout.
+    /// The broker's heartbeat session expired.
     Silent,
-    /// Its listener refuses connections: its process is gone.
+    /// The broker's listener refuses connections, so its process has exited.
     Gone,
-    /// It asked for it.
+    /// The broker set `want_fence` in a heartbeat.
     Wish,
-    /// It shut down in good order.
+    /// The broker completed a controlled shutdown.
     ShutDown,
 }
 
@@ -105,7 +105,7 @@ impl FenceReason {
         [Self::Unknown, Self::Starting, Self::Silent, Self::Gone, Self::Wish, Self::ShutDown];
 }
 
-/// In words that go on after "fenced: ".
+/// Formats the reason as a clause to follow "fenced: ".
 impl fmt::Display for FenceReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -123,12 +123,12 @@ impl Wire for FenceReason {
     fn encode(&self, out: &mut impl Sink, cx: Context) {
         let number = Self::ALL.iter().position(|reason| reason == self);
         let number = number.and_then(|number| i8::try_from(number).ok());
-        number.expect("it's one of all").encode(out, cx);
+        number.expect("every variant is in ALL").encode(out, cx);
     }
 
     fn decode(from: &mut Reader, cx: Context) -> Result<Self, DecodeError> {
         let number = usize::try_from(i8::decode(from, cx)?).ok();
         let reason = number.and_then(|number| Self::ALL.get(number).copied());
-        reason.ok_or(DecodeError::Invalid("nobody is fenced for such a reason"))
+        reason.ok_or(DecodeError::Invalid("unknown fence reason"))
     }
 }

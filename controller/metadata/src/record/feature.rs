@@ -1,15 +1,15 @@
-//! The record of finalised features, and the record of nothing.
+//! The feature level record and the no-op record.
 
 protocol::stored! {
-    /// A feature is finalised at a level: nodes that can't do that level stay out.
+    /// Finalises a feature at a level. Brokers that do not support the level cannot register.
     type 30, versions 0..=0;
     FeatureLevelRecord {
         name: String { 0.. },
-        /// 0 = no longer finalised.
+        /// 0 disables the feature.
         level: i16 { 0.. },
     }
 
-    /// Nothing: an entry that only shows that entries are committed.
+    /// Has no effect. Its entry only shows that the log is being committed.
     type 50, versions 0..=0;
     NoOpRecord {}
 }

@@ -1,4 +1,4 @@
-//! Records of partitions: who holds them, who is in sync, who leads.
+//! Partition records: replicas, ISR, ELR and leader.
 
 use protocol::{
     BrokerId, Context, DecodeError, DirectoryId, LeaderEpoch, PartitionEpoch, PartitionIndex,
@@ -6,47 +6,48 @@ use protocol::{
 };
 
 protocol::stored! {
-    /// A new partition. In snapshots, the whole state of one.
+    /// A new partition. In a snapshot, it holds the partition's whole state.
     type 11, versions 0..=0;
     PartitionRecord {
         topic_id: TopicId { 0.. },
         partition: PartitionIndex { 0.. },
-        /// The brokers that hold it; the first one is the preferred leader.
+        /// The assigned replicas. The first one is the preferred leader.
         replicas: Vec<BrokerId> { 0.. },
-        /// The log directory on each of `replicas`; zero = not known yet.
+        /// The log directory of each of `replicas`; zero if unassigned.
         directories: Vec<DirectoryId> { 0.. },
         isr: Vec<BrokerId> { 0.. },
-        /// -1 = none.
+        /// -1 if the partition has no leader.
         leader: BrokerId { 0.. },
         leader_epoch: LeaderEpoch { 0.. },
         partition_epoch: PartitionEpoch { 0.. },
         leader_recovery_state: LeaderRecoveryState { 0.. },
         /// Eligible leader replicas (KIP-966).
         elr: Vec<BrokerId> { 0.., tag 0 },
-        /// Who led when the partition last lost its leader and its in-sync replicas (KIP-966).
+        /// The last known leader, recorded when the ISR became empty (KIP-966).
         last_known_elr: Vec<BrokerId> { 0.., tag 1 },
     }
 
-    /// What changed in a partition; what is null stays as it is. Every one raises the partition
-    /// epoch by one, and one that names a leader, even the same, raises the leader epoch by one.
+    /// A change to a partition. Null fields are unchanged. Every record increments the partition
+    /// epoch. A record that sets `leader`, even to the same broker, also increments the leader
+    /// epoch.
     type 12, versions 0..=0;
     PartitionChangeRecord {
         topic_id: TopicId { 0.. },
         partition: PartitionIndex { 0.. },
         isr: Option<Vec<BrokerId>> { 0.., tag 0 },
-        /// -1 = none from now on.
+        /// -1 makes the partition leaderless.
         leader: Option<BrokerId> { 0.., tag 1 },
         replicas: Option<Vec<BrokerId>> { 0.., tag 2 },
         leader_recovery_state: Option<LeaderRecoveryState> { 0.., tag 3 },
         elr: Option<Vec<BrokerId>> { 0.., tag 4 },
         last_known_elr: Option<Vec<BrokerId>> { 0.., tag 5 },
-        /// Given whenever `replicas` are.
+        /// Set whenever `replicas` is set.
         directories: Option<Vec<DirectoryId>> { 0.., tag 6 },
     }
 }
 
 impl PartitionChangeRecord {
-    /// Whether it changes nothing but the epoch.
+    /// Whether the record only bumps the partition epoch.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let nothing =
@@ -55,13 +56,13 @@ impl PartitionChangeRecord {
     }
 }
 
-/// Whether a leader was elected that may lack records that were acknowledged (KIP-704).
+/// Whether the leader is still recovering from an unclean election (KIP-704).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum LeaderRecoveryState {
-    /// The leader had everything when it was elected, or has recovered since.
+    /// The leader was elected cleanly, or has completed recovery.
     #[default]
     Recovered,
-    /// The leader was elected uncleanly, and hasn't said yet that it recovered.
+    /// The leader was elected uncleanly, and has not reported its recovery yet.
     Recovering,
 }
 
@@ -81,7 +82,7 @@ impl TryFrom<i8> for LeaderRecoveryState {
         match number {
             0 => Ok(Self::Recovered),
             1 => Ok(Self::Recovering),
-            _ => Err(DecodeError::Invalid("a leader recovery state is 0 or 1")),
+            _ => Err(DecodeError::Invalid("leader recovery state must be 0 or 1")),
         }
     }
 }

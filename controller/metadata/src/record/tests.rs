@@ -93,7 +93,7 @@ fn bytes_of(record: &MetadataRecord) -> Bytes {
 }
 
 #[test]
-fn every_record_reads_as_it_was_written() {
+fn every_record_round_trips() {
     let records = samples();
     let batch = RecordBatch::pack(&records, MetadataVersion::LATEST);
     let batch = RecordBatch::from_bytes(batch.to_bytes()).unwrap();
@@ -118,25 +118,25 @@ fn every_record_can_be_written_at_every_level() {
 }
 
 #[test]
-fn a_record_is_written_at_the_version_of_the_last_step_at_or_below_the_level() {
+fn record_version_is_the_last_step_at_or_below_the_level() {
     const STEPS: &[(i16, i16)] = &[(1, 0), (4, 1), (6, 2)];
     let versions = [1, 3, 4, 5, 6, 9].map(|level| version_at(level_of(level), STEPS));
     assert_eq!(versions, [0, 0, 1, 1, 2, 2]);
 }
 
-/// A level that this build need not know.
+/// Creates any level, even one that this build does not support.
 fn level_of(level: i16) -> MetadataVersion {
     MetadataVersion::for_tests(level)
 }
 
 #[test]
-fn an_unknown_type_is_refused_by_its_number() {
+fn unknown_type_is_reported_with_its_number() {
     let error = MetadataRecord::read(Bytes::from_static(&[99, 0])).unwrap_err();
     assert_eq!(error.to_string(), "unknown record type 99");
 }
 
 #[test]
-fn an_unknown_version_is_refused_by_its_number() {
+fn unknown_version_is_reported_with_its_number() {
     let mut bytes = bytes_of(&TopicRecord { name: "t".into(), topic_id: ID }.into()).to_vec();
     bytes[1] = 9;
     let error = MetadataRecord::read(bytes.into()).unwrap_err();
@@ -144,7 +144,7 @@ fn an_unknown_version_is_refused_by_its_number() {
 }
 
 #[test]
-fn bytes_after_the_end_are_refused() {
+fn trailing_bytes_are_rejected() {
     let mut bytes = bytes_of(&NoOpRecord {}.into()).to_vec();
     bytes.push(0);
     let error = MetadataRecord::read(bytes.into()).unwrap_err();
@@ -152,12 +152,12 @@ fn bytes_after_the_end_are_refused() {
 }
 
 #[test]
-fn a_recovery_state_that_nobody_writes_is_refused() {
+fn unknown_recovery_state_is_rejected() {
     assert!(LeaderRecoveryState::try_from(2).is_err());
 }
 
 #[test]
-fn a_tagged_field_of_a_later_build_is_skipped() {
+fn unknown_tagged_field_is_skipped() {
     let mut bytes = bytes_of(&NoOpRecord {}.into()).to_vec();
     assert_eq!(bytes.pop(), Some(0), "no tagged fields");
     bytes.extend([1, 40, 2, 0xab, 0xcd]);
@@ -166,13 +166,13 @@ fn a_tagged_field_of_a_later_build_is_skipped() {
 
 proptest! {
     #[test]
-    fn no_bytes_make_reading_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn decoding_arbitrary_bytes_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         let _ = MetadataRecord::read(bytes.clone().into());
         let _ = RecordBatch::from_bytes(bytes.into()).map(|batch| batch.unpack());
     }
 
     #[test]
-    fn a_truncated_record_is_refused(which in 0_usize..12, cut in 1_usize..20) {
+    fn truncated_record_is_rejected(which in 0_usize..12, cut in 1_usize..20) {
         let bytes = bytes_of(&samples()[which]);
         let kept = bytes.len().saturating_sub(cut);
         prop_assert!(MetadataRecord::read(bytes.slice(..kept)).is_err());

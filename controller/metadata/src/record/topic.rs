@@ -1,17 +1,17 @@
-//! Records of topics.
+//! Topic records.
 
 use protocol::{TopicId, TopicName};
 
 protocol::stored! {
-    /// A new topic. Its partitions follow, from 0 up.
+    /// A new topic. Its partition records follow, starting at partition 0.
     type 10, versions 0..=0;
     TopicRecord {
         name: TopicName { 0.. },
-        /// Never used for another topic, nor for one of the same name created later.
+        /// Never reused, even if a topic with the same name is created later.
         topic_id: TopicId { 0.. },
     }
 
-    /// A topic is gone, with its partitions and its configuration.
+    /// Deletes a topic with its partitions and its configuration.
     type 13, versions 0..=0;
     RemoveTopicRecord {
         topic_id: TopicId { 0.. },

@@ -5,16 +5,16 @@ use crate::{
 };
 
 crate::config_keys! {
-    /// What stands for the broker's tables.
+    /// A stand-in for the broker's key tables.
     BROKER_KEYS;
 
-    /// Of all brokers or of one.
+    /// A cluster-wide dynamic key.
     "log.retention.ms": Long = null, cluster_wide;
-    /// The election's key.
+    /// A key that affects elections.
     "min.insync.replicas": Int = "1", at_least(1), cluster_wide;
-    /// Of one broker alone.
+    /// A per-broker dynamic key.
     "listener.name": String = null, per_broker;
-    /// Of the file alone.
+    /// A read-only key.
     "node.id": Int = "0";
 }
 
@@ -73,7 +73,7 @@ fn values_are_set_and_deleted() {
 }
 
 #[test]
-fn a_replacement_takes_back_what_it_does_not_name() {
+fn alter_configs_deletes_omitted_keys() {
     let mut cluster = cluster();
     set(&mut cluster, 2, "t", "retention.ms", "1000");
     set(&mut cluster, 2, "t", "max.message.bytes", "2000");
@@ -103,7 +103,7 @@ fn a_replacement_takes_back_what_it_does_not_name() {
 }
 
 #[test]
-fn lists_grow_and_shrink_from_what_is_in_force() {
+fn append_and_subtract_start_from_the_effective_value() {
     let mut cluster = cluster();
     let append = [("cleanup.policy", APPEND, Some("compact"))];
     alter(&mut cluster, vec![resource(2, "t", &append)], false);
@@ -114,7 +114,7 @@ fn lists_grow_and_shrink_from_what_is_in_force() {
 }
 
 #[test]
-fn what_changes_nothing_writes_nothing() {
+fn unchanged_value_writes_no_records() {
     let mut cluster = cluster();
     set(&mut cluster, 2, "t", "retention.ms", "1000");
     let request = IncrementalAlterConfigsRequest {
@@ -127,7 +127,7 @@ fn what_changes_nothing_writes_nothing() {
 
 #[test]
 #[rustfmt::skip]
-fn what_is_wrong_is_said_and_changes_nothing() {
+fn invalid_requests_are_rejected_without_changes() {
     use ErrorCode::{
         BrokerIdNotRegistered, InvalidConfig, InvalidRequest,
         UnknownTopicOrPartition,
@@ -169,7 +169,7 @@ fn what_is_wrong_is_said_and_changes_nothing() {
 }
 
 #[test]
-fn a_resource_that_comes_twice_is_refused_once() {
+fn duplicate_resource_gets_one_error() {
     let twice = vec![resource(2, "t", &[]), resource(2, "t", &[])];
     let answers = alter(&mut cluster(), twice, false);
     let message = "Each resource must appear at most once.".to_owned();
@@ -177,7 +177,7 @@ fn a_resource_that_comes_twice_is_refused_once() {
 }
 
 #[test]
-fn a_list_that_grows_too_long_is_refused() {
+fn append_beyond_the_size_limit_is_rejected() {
     let mut cluster = cluster();
     let key = "leader.replication.throttled.replicas";
     let some = |from: u32| {
@@ -203,7 +203,7 @@ fn validate_only_changes_nothing() {
 }
 
 #[test]
-fn a_key_of_all_brokers_and_a_key_of_one_are_kept_apart() {
+fn cluster_default_and_per_broker_values_are_separate() {
     let mut cluster = cluster();
     set(&mut cluster, 4, "", "log.retention.ms", "1");
     set(&mut cluster, 4, "1", "log.retention.ms", "2");
@@ -213,12 +213,12 @@ fn a_key_of_all_brokers_and_a_key_of_one_are_kept_apart() {
 }
 
 #[test]
-fn the_first_controllers_minimum_is_every_brokers_and_stays_until_it_is_changed() {
+fn cluster_min_isr_is_initialized_once_and_cannot_be_removed() {
     let mut cluster = cluster();
     let mut settings = cluster.settings.clone();
     settings.static_config.insert(MIN_INSYNC_REPLICAS.to_owned(), "2".to_owned());
     let agreed = cluster.image.agree_on_min_insync_replicas(&settings);
-    cluster.image.replay(&agreed.expect("there is none yet"));
+    cluster.image.replay(&agreed.expect("no cluster default is set yet"));
     let everywhere = ConfigResource::every_broker();
     assert_eq!(cluster.image.configs().get(&everywhere, MIN_INSYNC_REPLICAS), Some("2"));
     assert_eq!(cluster.image.agree_on_min_insync_replicas(&cluster.settings), None);
@@ -231,7 +231,7 @@ fn the_first_controllers_minimum_is_every_brokers_and_stays_until_it_is_changed(
 }
 
 #[test]
-fn a_lower_minimum_ends_the_eligibility_of_those_it_no_longer_needs() {
+fn lowering_min_isr_clears_the_elr() {
     for (kind, name) in [(2, "t"), (4, "")] {
         let mut cluster = cluster();
         set(&mut cluster, kind, name, "min.insync.replicas", "2");
@@ -244,7 +244,7 @@ fn a_lower_minimum_ends_the_eligibility_of_those_it_no_longer_needs() {
 }
 
 #[test]
-fn unclean_election_takes_place_when_it_is_allowed() {
+fn enabling_unclean_election_elects_a_leader() {
     let mut cluster = cluster();
     cluster.fence(2);
     cluster.fence(1);
@@ -273,7 +273,7 @@ fn unknown_broker_keys_are_stored_up_to_a_limit() {
 }
 
 #[test]
-fn a_topic_key_of_a_newer_version_does_not_block_other_changes() {
+fn unknown_stored_topic_key_does_not_block_other_changes() {
     let mut cluster = cluster();
     let record = ConfigRecord {
         resource_type: 2,

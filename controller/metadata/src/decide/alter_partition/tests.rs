@@ -10,14 +10,14 @@ use crate::test_cluster::{TestCluster, brokers, directory};
 
 const VERSION: i16 = 3;
 
-/// Partition 0 of topic `t` on brokers 1 to 3, led by 1, with a minimum of two in sync.
+/// Partition 0 of topic `t` on brokers 1 to 3, with leader 1 and `min.insync.replicas=2`.
 fn cluster() -> (TestCluster, TopicId) {
     let mut cluster = TestCluster::of(3);
     let id = cluster.create_with("t", &[&[1, 2, 3]], &[("min.insync.replicas", "2")]);
     (cluster, id)
 }
 
-/// The change that the leader asks for by what holds now.
+/// A proposal of this ISR, with the current epochs.
 fn wanted(cluster: &TestCluster, isr: &[i32]) -> AlterPartitionPartition {
     let partition = cluster.partition("t", 0);
     let state =
@@ -48,7 +48,7 @@ fn ask(cluster: &mut TestCluster, request: &AlterPartitionRequest) -> AlterParti
     cluster.decide(|image, context| image.alter_partition(request, VERSION, context.settings))
 }
 
-/// What becomes of a change of the only partition.
+/// Sends a change for the only partition, and returns its result.
 fn alter(
     cluster: &mut TestCluster,
     sender: i32,
@@ -63,7 +63,7 @@ fn alter(
 }
 
 #[test]
-fn a_leader_shrinks_and_expands_its_in_sync_replicas() {
+fn leader_shrinks_and_expands_the_isr() {
     let (mut cluster, id) = cluster();
     let shrink = wanted(&cluster, &[1, 2]);
     let result = alter(&mut cluster, 1, id, shrink);
@@ -82,7 +82,7 @@ fn a_leader_shrinks_and_expands_its_in_sync_replicas() {
 }
 
 #[test]
-fn who_leaves_below_the_minimum_is_eligible_until_enough_are_in_sync() {
+fn replicas_removed_below_min_isr_stay_in_the_elr_until_it_is_met() {
     let (mut cluster, id) = cluster();
     let shrink = wanted(&cluster, &[1]);
     alter(&mut cluster, 1, id, shrink);
@@ -93,7 +93,7 @@ fn who_leaves_below_the_minimum_is_eligible_until_enough_are_in_sync() {
 }
 
 #[test]
-fn what_holds_already_changes_nothing() {
+fn unchanged_isr_keeps_the_partition_epoch() {
     let (mut cluster, id) = cluster();
     let same = wanted(&cluster, &[1, 2, 3]);
     let result = alter(&mut cluster, 1, id, same);
@@ -101,7 +101,7 @@ fn what_holds_already_changes_nothing() {
 }
 
 #[test]
-fn a_view_that_is_not_the_controllers_is_refused() {
+fn stale_and_invalid_proposals_are_rejected() {
     let (mut cluster, id) = cluster();
     let shrink = wanted(&cluster, &[1, 2]);
     alter(&mut cluster, 1, id, shrink);
@@ -132,7 +132,7 @@ fn a_view_that_is_not_the_controllers_is_refused() {
     let before = cluster.image.clone();
     for (sender, wanted, error) in cases {
         let result = alter(&mut cluster, sender, id, wanted.clone());
-        assert_eq!(result.error_code, error, "{sender} asks for {wanted:?}");
+        assert_eq!(result.error_code, error, "broker {sender} proposed {wanted:?}");
     }
     let result = alter(&mut cluster, 1, TopicId::ZERO, wish);
     assert_eq!(result.error_code, ErrorCode::UnknownTopicId);
@@ -140,7 +140,7 @@ fn a_view_that_is_not_the_controllers_is_refused() {
 }
 
 #[test]
-fn a_broker_that_was_replaced_asks_for_nothing() {
+fn stale_broker_epoch_is_rejected() {
     let (mut cluster, id) = cluster();
     let wish = wanted(&cluster, &[1]);
     let mut request = request(&cluster, 1, id, vec![wish]);
@@ -149,7 +149,7 @@ fn a_broker_that_was_replaced_asks_for_nothing() {
 }
 
 #[test]
-fn a_partition_that_is_named_twice_changes_once() {
+fn duplicate_partition_is_changed_once() {
     let (mut cluster, id) = cluster();
     let wishes = vec![wanted(&cluster, &[1, 2]), wanted(&cluster, &[1])];
     let request = request(&cluster, 1, id, wishes);
@@ -160,7 +160,7 @@ fn a_partition_that_is_named_twice_changes_once() {
 }
 
 #[test]
-fn a_replica_that_is_out_does_not_join() {
+fn fenced_or_shutting_down_replica_cannot_join_the_isr() {
     let (mut cluster, id) = cluster();
     cluster.fence(3);
     let expand = wanted(&cluster, &[1, 2, 3]);
@@ -174,9 +174,9 @@ fn a_replica_that_is_out_does_not_join() {
     assert_eq!(result.error_code, ErrorCode::IneligibleReplica);
 }
 
-// Its leader has acknowledged without it since.
+// After the rejection, the leader may have committed records without the replica.
 #[test]
-fn a_replica_that_was_refused_is_not_let_in_by_the_same_request() {
+fn duplicate_of_a_rejected_expansion_is_stale() {
     let (mut cluster, id) = cluster();
     cluster.fence(3);
     let expand = wanted(&cluster, &[1, 2, 3]);
@@ -190,7 +190,7 @@ fn a_replica_that_was_refused_is_not_let_in_by_the_same_request() {
 }
 
 #[test]
-fn a_replica_that_lost_its_directory_joins_once_its_new_one_is_known() {
+fn replica_that_lost_its_directory_joins_after_reassignment() {
     let (mut cluster, id) = cluster();
     let log_dirs = vec![directory(3, 2)];
     let request = BrokerRegistrationRequest { log_dirs, ..cluster.registration(3) };
@@ -210,9 +210,9 @@ fn a_replica_that_lost_its_directory_joins_once_its_new_one_is_known() {
     assert_eq!(alter(&mut cluster, 1, id, expand).error_code, ErrorCode::None);
 }
 
-// KIP-903: what the leader saw fetching may have lost its log since.
+// KIP-903: the incarnation that the leader saw fetching may have lost its log since.
 #[test]
-fn a_replica_that_came_back_as_another_does_not_join_by_what_was_seen_of_the_first() {
+fn replica_with_a_stale_broker_epoch_cannot_join_the_isr() {
     let (mut cluster, id) = cluster();
     cluster.fence(3);
     cluster.unfence(3);
@@ -232,7 +232,7 @@ fn a_replica_that_came_back_as_another_does_not_join_by_what_was_seen_of_the_fir
 }
 
 #[test]
-fn version_2_names_no_epochs() {
+fn version_2_has_no_broker_epochs() {
     let (mut cluster, id) = cluster();
     let wish =
         AlterPartitionPartition { new_isr: brokers(&[1, 2]), ..wanted(&cluster, &[1, 2, 3]) };
@@ -243,7 +243,7 @@ fn version_2_names_no_epochs() {
 
 // KIP-704.
 #[test]
-fn a_leader_that_was_elected_uncleanly_recovers_before_others_join() {
+fn unclean_leader_must_recover_before_expanding_the_isr() {
     let mut cluster = TestCluster::of(2);
     let id = cluster.create_with("t", &[&[1, 2]], &[("unclean.leader.election.enable", "true")]);
     cluster.fence(2);

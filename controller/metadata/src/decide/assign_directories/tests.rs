@@ -36,7 +36,7 @@ fn assign(
 }
 
 #[test]
-fn a_lost_directory_takes_its_own_partitions_offline_and_no_others() {
+fn failed_directory_takes_only_its_partitions_offline() {
     let (mut cluster, _) = cluster();
     let lost = vec![directory(1, 2)];
     let response = cluster.heartbeat(1, |request| request.offline_log_dirs = lost.clone());
@@ -44,14 +44,14 @@ fn a_lost_directory_takes_its_own_partitions_offline_and_no_others() {
     assert_eq!(cluster.partition("t", 0).leader, Some(BrokerId(1)));
     assert_eq!(cluster.partition("t", 1).leader, None);
     cluster.check();
-    // Said again, it is nothing new.
+    // Reporting the same failure again changes nothing.
     let before = cluster.image.clone();
     cluster.heartbeat(1, |request| request.offline_log_dirs = lost);
     assert_eq!(cluster.image, before);
 }
 
 #[test]
-fn a_directory_that_is_back_after_a_restart_brings_its_partitions_back() {
+fn directory_restored_by_a_restart_brings_its_partitions_online() {
     let (mut cluster, _) = cluster();
     cluster.heartbeat(1, |request| request.offline_log_dirs = vec![directory(1, 2)]);
     let previous = cluster.epoch(1);
@@ -61,7 +61,7 @@ fn a_directory_that_is_back_after_a_restart_brings_its_partitions_back() {
 }
 
 #[test]
-fn a_replica_whose_disk_was_replaced_leads_only_as_the_last_one_known() {
+fn replica_on_a_replaced_disk_leads_only_as_last_known_leader() {
     let (mut cluster, topic) = cluster();
     let previous = cluster.epoch(1);
     register(&mut cluster, vec![directory(1, 1), directory(1, 3)], previous);
@@ -78,7 +78,7 @@ fn a_replica_whose_disk_was_replaced_leads_only_as_the_last_one_known() {
 }
 
 #[test]
-fn a_last_leader_whose_disk_was_replaced_leaves_the_lead_to_those_who_have_a_log() {
+fn last_leader_on_a_replaced_disk_yields_to_replicas_with_a_log() {
     let (mut cluster, _) = cluster();
     cluster.join(2);
     let topic = cluster.create_on("shared", &[&[1, 2]]);
@@ -87,7 +87,7 @@ fn a_last_leader_whose_disk_was_replaced_leaves_the_lead_to_those_who_have_a_log
     let previous = cluster.epoch(1);
     register(&mut cluster, vec![directory(1, 1), directory(1, 3)], previous);
     assert_eq!(cluster.partition("shared", 0).last_known_elr, [BrokerId(1)]);
-    // Led by an empty log, broker 2 would empty its own.
+    // Broker 2 would truncate its whole log if the empty replica became leader.
     assign(&mut cluster, topic, &[(0, 3)]).unwrap();
     let partition = cluster.partition("shared", 0);
     assert_eq!((partition.leader, &partition.last_known_elr), (None, &brokers(&[2, 1])));
@@ -97,7 +97,7 @@ fn a_last_leader_whose_disk_was_replaced_leaves_the_lead_to_those_who_have_a_log
 }
 
 #[test]
-fn a_replica_that_was_noted_as_lost_and_begins_anew_leaves_the_lead_to_them_too() {
+fn recreated_lost_replica_yields_to_replicas_with_a_log() {
     let (mut cluster, _) = cluster();
     cluster.join(2);
     let topic = cluster.create_on("shared", &[&[1, 2]]);
@@ -123,7 +123,7 @@ fn a_replica_that_was_noted_as_lost_and_begins_anew_leaves_the_lead_to_them_too(
 }
 
 #[test]
-fn a_replica_that_says_where_it_is_before_its_broker_is_back_leads_when_it_is() {
+fn replica_assigned_while_fenced_leads_after_unfencing() {
     let (mut cluster, topic) = cluster();
     let mut request = cluster.registration(1);
     request.log_dirs = vec![directory(1, 3)];
@@ -137,7 +137,7 @@ fn a_replica_that_says_where_it_is_before_its_broker_is_back_leads_when_it_is() 
 }
 
 #[test]
-fn a_replica_in_a_directory_that_failed_before_it_was_noted_is_lost_with_it() {
+fn assignment_to_a_failed_directory_takes_the_replica_offline() {
     let (mut cluster, _) = cluster();
     cluster.join(2);
     let topic = cluster.create_on("new", &[&[1, 2], &[1, 2]]);
@@ -151,7 +151,7 @@ fn a_replica_in_a_directory_that_failed_before_it_was_noted_is_lost_with_it() {
 }
 
 #[test]
-fn what_is_known_already_writes_nothing() {
+fn unchanged_assignment_writes_no_records() {
     let (mut cluster, topic) = cluster();
     let before = cluster.image.clone();
     assert_eq!(assign(&mut cluster, topic, &[(0, 1)]), Ok(vec![ErrorCode::None]));
@@ -159,7 +159,7 @@ fn what_is_known_already_writes_nothing() {
 }
 
 #[test]
-fn replicas_that_are_not_there_are_refused_one_by_one() {
+fn unknown_replicas_are_rejected_individually() {
     let (mut cluster, topic) = cluster();
     assert_eq!(
         assign(&mut cluster, topic, &[(0, 2), (9, 1)]),
@@ -173,7 +173,7 @@ fn replicas_that_are_not_there_are_refused_one_by_one() {
 }
 
 #[test]
-fn a_process_that_was_replaced_assigns_nothing() {
+fn stale_broker_epoch_is_rejected() {
     let (cluster, _) = cluster();
     let (stale, nothing) = (BrokerEpoch(77), BTreeMap::new());
     let settings = &cluster.settings;

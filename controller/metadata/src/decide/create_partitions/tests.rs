@@ -23,7 +23,8 @@ fn ask(
     response.results.into_iter().next().unwrap()
 }
 
-/// Three brokers, and topic `t` of two partitions on two replicas each, the first led by broker 2.
+/// Three brokers, and topic `t` with two partitions and replication factor 2. Broker 2 leads
+/// partition 0.
 fn cluster() -> TestCluster {
     let mut cluster = TestCluster::of(3);
     cluster.create(topic("before", 1, 1, &[]));
@@ -33,7 +34,7 @@ fn cluster() -> TestCluster {
 
 #[test]
 #[rustfmt::skip]
-fn what_is_wrong_is_said_in_kafkas_words() {
+fn invalid_requests_are_rejected_with_kafka_messages() {
     use ErrorCode::{
         InvalidPartitions, InvalidReplicaAssignment, InvalidRequest,
         PolicyViolation, UnknownTopicOrPartition,
@@ -69,7 +70,7 @@ fn what_is_wrong_is_said_in_kafkas_words() {
 }
 
 #[test]
-fn new_partitions_go_on_where_the_old_ones_ended() {
+fn new_partitions_continue_the_leader_rotation() {
     let mut cluster = cluster();
     assert_eq!(ask(&mut cluster, vec![wanted(6, None)], false).error_code, ErrorCode::None);
     let leaders: Vec<_> = (0..6).map(|index| cluster.partition("t", index).replicas[0].0).collect();
@@ -78,7 +79,7 @@ fn new_partitions_go_on_where_the_old_ones_ended() {
 }
 
 #[test]
-fn assignments_are_taken_as_they_are() {
+fn manual_assignments_are_used_unchanged() {
     let mut cluster = cluster();
     let result = ask(&mut cluster, vec![wanted(3, Some(&[&[3, 1]]))], false);
     assert_eq!(result.error_code, ErrorCode::None);

@@ -3,20 +3,20 @@ use protocol::BrokerEpoch;
 use super::*;
 use crate::test_cluster::{TestCluster, assigned, brokers, topic};
 
-/// What creating a topic on two brokers, one of which has `a.b` already, is refused with.
+/// Returns the error from creating a topic on a two-broker cluster that already has topic `a.b`.
 fn refusal(wanted: CreatableTopic) -> (ErrorCode, String) {
     let mut cluster = TestCluster::of(2);
     cluster.create_on("a.b", &[&[1]]);
     let before = cluster.image.clone();
     let result = cluster.create(wanted);
-    assert_eq!(cluster.image, before, "a refusal changes nothing");
+    assert_eq!(cluster.image, before, "a rejected request must not change the image");
     assert_eq!((result.topic_id, result.num_partitions), (Uuid::ZERO, -1));
-    (result.error_code, result.error_message.expect("a refusal says why"))
+    (result.error_code, result.error_message.expect("an error has a message"))
 }
 
 #[test]
 #[rustfmt::skip]
-fn what_is_wrong_is_said_in_kafkas_words() {
+fn invalid_topics_are_rejected_with_kafka_messages() {
     use ErrorCode::{
         InvalidConfig, InvalidPartitions, InvalidReplicaAssignment,
         InvalidReplicationFactor, InvalidRequest, InvalidTopicException,
@@ -80,7 +80,7 @@ fn what_is_wrong_is_said_in_kafkas_words() {
 }
 
 #[test]
-fn minus_one_means_the_defaults() {
+fn minus_one_selects_the_defaults() {
     let mut cluster = TestCluster::of(3);
     cluster.settings.num_partitions = 4;
     cluster.settings.default_replication_factor = 2;
@@ -90,7 +90,7 @@ fn minus_one_means_the_defaults() {
 }
 
 #[test]
-fn a_new_topic_has_an_id_leaders_and_replicas_in_sync() {
+fn new_topic_has_an_id_leaders_and_a_full_isr() {
     let mut cluster = TestCluster::of(3);
     let result = cluster.create(topic("t", 6, 2, &[]));
     assert_eq!(cluster.image.topics().by_id(result.topic_id).unwrap().name.as_str(), "t");
@@ -103,7 +103,7 @@ fn a_new_topic_has_an_id_leaders_and_replicas_in_sync() {
 }
 
 #[test]
-fn a_topic_starts_where_the_ones_before_ended() {
+fn placement_continues_across_topics() {
     let mut cluster = TestCluster::of(3);
     let request = CreateTopicsRequest {
         topics: vec![topic("t", 2, 1, &[]), topic("u", 2, 1, &[])],
@@ -117,7 +117,7 @@ fn a_topic_starts_where_the_ones_before_ended() {
 }
 
 #[test]
-fn an_assignment_is_taken_as_it_is() {
+fn manual_assignment_is_used_unchanged() {
     let mut cluster = TestCluster::of(3);
     let result = cluster.create(assigned("t", &[&[3, 1], &[2, 3]], &[]));
     assert_eq!((result.num_partitions, result.replication_factor), (2, 2));
@@ -126,7 +126,7 @@ fn an_assignment_is_taken_as_it_is() {
 }
 
 #[test]
-fn a_fenced_replica_starts_out_of_sync_and_without_any_there_is_no_topic() {
+fn fenced_replica_starts_outside_the_isr_and_all_fenced_is_rejected() {
     let mut cluster = TestCluster::of(3);
     cluster.fence(1);
     cluster.create_on("t", &[&[1, 2]]);
@@ -142,12 +142,12 @@ fn a_fenced_replica_starts_out_of_sync_and_without_any_there_is_no_topic() {
     cluster.check();
 }
 
-/// A rolling restart keeps nobody from creating topics.
+/// Topic creation must keep working during a rolling restart.
 #[test]
-fn a_broker_that_was_shut_down_in_good_order_is_given_replicas_for_when_it_is_back() {
+fn cleanly_stopped_broker_is_assigned_replicas() {
     let mut cluster = TestCluster::of(3);
     cluster.create_on("led", &[&[3, 1]]);
-    // It hands over what it leads first.
+    // The first heartbeat starts the controlled shutdown, and the second fences the broker.
     for is_fenced in [false, true] {
         let name = format!("fenced-{is_fenced}");
         let heard = cluster.heartbeat(3, |request| request.want_shut_down = true);
@@ -160,7 +160,7 @@ fn a_broker_that_was_shut_down_in_good_order_is_given_replicas_for_when_it_is_ba
 }
 
 #[test]
-fn a_broker_that_was_shut_down_in_good_order_comes_after_those_that_crashed() {
+fn placement_prefers_crashed_brokers_to_cleanly_stopped_ones() {
     let mut cluster = TestCluster::of(4);
     cluster.create_on("led", &[&[4, 1]]);
     for _ in 0..2 {
@@ -174,7 +174,7 @@ fn a_broker_that_was_shut_down_in_good_order_comes_after_those_that_crashed() {
 }
 
 #[test]
-fn a_cluster_without_brokers_places_nothing() {
+fn creation_fails_without_an_unfenced_broker() {
     let mut cluster = TestCluster::empty();
     let result = cluster.create(topic("t", 1, 1, &[]));
     assert_eq!(result.error_code, ErrorCode::InvalidReplicationFactor);
@@ -184,7 +184,7 @@ fn a_cluster_without_brokers_places_nothing() {
 }
 
 #[test]
-fn one_request_creates_some_and_refuses_others() {
+fn topics_of_one_request_succeed_or_fail_individually() {
     let mut cluster = TestCluster::of(1);
     let request = CreateTopicsRequest {
         topics: vec![
@@ -212,7 +212,7 @@ fn one_request_creates_some_and_refuses_others() {
 }
 
 #[test]
-fn partitions_are_counted_over_the_whole_request() {
+fn partition_limit_applies_to_the_whole_request() {
     let mut cluster = TestCluster::of(1);
     let request = CreateTopicsRequest {
         topics: vec![topic("a", 9_999, 1, &[]), topic("b", 2, 1, &[]), topic("c", 1, 1, &[])],
@@ -224,7 +224,7 @@ fn partitions_are_counted_over_the_whole_request() {
 }
 
 #[test]
-fn validate_only_answers_the_same_and_changes_nothing() {
+fn validate_only_returns_the_same_result_without_changes() {
     let mut cluster = TestCluster::of(2);
     let before = cluster.image.clone();
     let wanted = topic("t", 3, 2, &[("retention.ms", "1000")]);
@@ -241,7 +241,7 @@ fn validate_only_answers_the_same_and_changes_nothing() {
 }
 
 #[test]
-fn the_answer_shows_the_configuration_in_force() {
+fn response_has_the_effective_configuration() {
     let mut cluster = TestCluster::of(1);
     cluster.settings.static_config.insert("log.retention.hours".to_owned(), "1".to_owned());
     let result = cluster.create(topic("t", 1, 1, &[("segment.bytes", "1048576")]));
@@ -251,7 +251,7 @@ fn the_answer_shows_the_configuration_in_force() {
         (config.value.clone().unwrap(), config.config_source)
     };
     assert_eq!(shown("segment.bytes"), ("1048576".to_owned(), 1));
-    // Kafka names the broker as the source only where `log.retention.ms` itself is set.
+    // Kafka reports the broker as the source only if `log.retention.ms` itself is set.
     assert_eq!(shown("retention.ms"), ("3600000".to_owned(), 5));
     assert_eq!(shown("cleanup.policy"), ("delete".to_owned(), 5));
     let set = cluster.image.configs().of(&ConfigResource::topic("t"));

@@ -42,7 +42,7 @@ fn before_version_6_topics_are_deleted_by_a_list_of_names() {
 
 #[test]
 #[rustfmt::skip]
-fn what_is_wrong_is_said_in_kafkas_words() {
+fn invalid_requests_are_rejected_with_kafka_messages() {
     use ErrorCode::{InvalidRequest, UnknownTopicId, UnknownTopicOrPartition};
     let mut cluster = TestCluster::of(1);
     let id = cluster.create_on("a", &[&[1]]);
@@ -61,11 +61,11 @@ fn what_is_wrong_is_said_in_kafkas_words() {
     let answers = delete(&mut cluster, &[(Some("a"), Uuid::ZERO), (None, id)]);
     let message = "The provided topic name maps to an ID that was already supplied.";
     assert_eq!(answers, [(InvalidRequest, Some(message.to_owned()))]);
-    assert_eq!(cluster.image.topics().len(), 1, "none of that deletes anything");
+    assert_eq!(cluster.image.topics().len(), 1, "rejected requests must not delete the topic");
 }
 
 #[test]
-fn where_deletion_is_disabled_nothing_is_deleted() {
+fn nothing_is_deleted_when_deletion_is_disabled() {
     let mut cluster = TestCluster::of(1);
     cluster.create_on("a", &[&[1]]);
     cluster.settings.delete_topic_enable = false;

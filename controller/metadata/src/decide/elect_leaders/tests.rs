@@ -13,7 +13,7 @@ fn named(topic: &str, partitions: &[i32]) -> ElectLeadersTopic {
     }
 }
 
-/// What is answered of each partition.
+/// Sends ElectLeaders, and returns the error code of each partition.
 fn elect(
     cluster: &mut TestCluster,
     election_type: i8,
@@ -41,7 +41,7 @@ fn answers<const N: usize>(expected: [(&str, ErrorCode); N]) -> Vec<(String, Err
     expected.map(|(name, code)| (name.to_owned(), code)).to_vec()
 }
 
-/// Has a broker in sync again, as its partition's leader would say.
+/// Sets the ISR of partition 0, as an AlterPartition request would.
 fn in_sync(cluster: &mut TestCluster, topic: &str, isr: &[i32]) {
     let id = cluster.image.topics().get(topic).unwrap().id;
     let isr = Some(brokers(isr));
@@ -49,8 +49,9 @@ fn in_sync(cluster: &mut TestCluster, topic: &str, isr: &[i32]) {
     cluster.commit(vec![change.into()]);
 }
 
-/// Three topics of one partition each: `a` led by its second replica, with the first one in sync
-/// again; `b` the same, but the first one isn't in sync; `c` as it should be.
+/// Three single-partition topics. `a` is led by its second replica and has the preferred one in the
+/// ISR. `b` is led by its second replica without the preferred one in the ISR. `c` has its
+/// preferred leader.
 fn cluster() -> TestCluster {
     let mut cluster = TestCluster::of(3);
     for (name, replicas) in [("a", [1, 2]), ("b", [1, 3]), ("c", [2, 1])] {
@@ -63,7 +64,7 @@ fn cluster() -> TestCluster {
 }
 
 #[test]
-fn a_preferred_leader_leads_again_where_it_is_in_sync() {
+fn preferred_election_needs_the_replica_in_the_isr() {
     let mut cluster = cluster();
     let all = vec![named("a", &[0, 7]), named("b", &[0]), named("c", &[0]), named("d", &[0])];
     assert_eq!(
@@ -82,7 +83,7 @@ fn a_preferred_leader_leads_again_where_it_is_in_sync() {
 }
 
 #[test]
-fn of_all_partitions_those_are_answered_that_need_an_election() {
+fn election_of_all_partitions_reports_only_those_that_need_one() {
     let mut cluster = cluster();
     assert_eq!(
         elect(&mut cluster, ELECTION_PREFERRED, None),
@@ -92,7 +93,7 @@ fn of_all_partitions_those_are_answered_that_need_an_election() {
 }
 
 #[test]
-fn a_partition_that_is_named_twice_is_elected_once() {
+fn duplicate_partition_is_elected_once() {
     let mut cluster = cluster();
     let twice = Some(vec![named("a", &[0, 0]), named("a", &[0])]);
     assert_eq!(elect(&mut cluster, ELECTION_PREFERRED, twice), answers([("a-0", ErrorCode::None)]));
@@ -100,7 +101,7 @@ fn a_partition_that_is_named_twice_is_elected_once() {
 }
 
 #[test]
-fn whoever_is_there_leads_uncleanly_on_demand_and_only_then() {
+fn unclean_election_happens_only_on_request() {
     let mut cluster = TestCluster::of(3);
     cluster.create_on("t", &[&[1, 2]]);
     cluster.fence(2);
@@ -127,7 +128,7 @@ fn whoever_is_there_leads_uncleanly_on_demand_and_only_then() {
 }
 
 #[test]
-fn an_unknown_kind_of_election_is_refused() {
+fn unknown_election_type_is_rejected() {
     let cluster = cluster();
     let request = ElectLeadersRequest { election_type: 2, ..ElectLeadersRequest::default() };
     let decision = cluster.image.elect_leaders(&request, &cluster.settings);
@@ -136,7 +137,7 @@ fn an_unknown_kind_of_election_is_refused() {
 }
 
 #[test]
-fn leadership_returns_by_itself() {
+fn balancing_restores_preferred_leaders() {
     let mut cluster = cluster();
     let balanced = cluster
         .decide(|image, context| image.balance_leaders(context.settings, &room_everywhere(3)));
@@ -152,10 +153,10 @@ fn leadership_returns_by_itself() {
 }
 
 #[test]
-fn a_controller_with_another_configuration_elects_by_it_as_it_begins() {
+fn reevaluation_applies_a_new_controllers_static_configuration() {
     let mut cluster = cluster();
     cluster.fence(3);
-    assert_eq!(cluster.partition("b", 0).leader, None, "the other replica isn't in sync");
+    assert_eq!(cluster.partition("b", 0).leader, None, "the other replica is not in the ISR");
     let key = "unclean.leader.election.enable".to_owned();
     for (allowed, leader) in [("false", None), ("true", Some(BrokerId(1)))] {
         cluster.settings.static_config.insert(key.clone(), allowed.to_owned());

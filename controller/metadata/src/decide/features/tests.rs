@@ -9,14 +9,14 @@ fn refusal(cluster: &TestCluster, name: &str, level: i16, upgrade_type: UpgradeT
 }
 
 #[test]
-fn a_new_cluster_starts_at_the_latest_level() {
+fn new_cluster_starts_at_the_latest_level() {
     let cluster = TestCluster::empty();
     assert_eq!(cluster.image.metadata_version(), MetadataVersion::LATEST);
     assert_eq!(ClusterImage::default().metadata_version(), MetadataVersion::MIN);
 }
 
 #[test]
-fn a_level_that_a_node_does_not_have_is_refused() {
+fn unsupported_level_is_rejected() {
     let cluster = TestCluster::of(1);
     let upgrade = UpgradeType::Upgrade;
     assert_eq!(
@@ -36,7 +36,7 @@ fn a_level_that_a_node_does_not_have_is_refused() {
 }
 
 #[test]
-fn a_level_goes_down_only_where_that_is_said() {
+fn downgrade_requires_a_downgrade_type() {
     let cluster = TestCluster::of(1);
     let message = refusal(&cluster, "metadata.version", 0, UpgradeType::Upgrade);
     assert!(message.contains("without setting the upgrade type"), "{message}");
@@ -47,14 +47,14 @@ fn a_level_goes_down_only_where_that_is_said() {
 }
 
 #[test]
-fn a_feature_is_turned_off_and_finalised_again() {
+fn feature_can_be_disabled_and_enabled_again() {
     let mut cluster = TestCluster::of(1);
     let update = |level, upgrade_type| FeatureUpdate {
         name: "group.version".to_owned(),
         level,
         upgrade_type,
     };
-    assert_eq!(cluster.image.features().level("group.version"), 1, "a new cluster has it");
+    assert_eq!(cluster.image.features().level("group.version"), 1, "enabled in a new cluster");
     let down = [update(0, UpgradeType::SafeDowngrade)];
     let dry = cluster.image.finalise_features(&down, true);
     assert_eq!((dry.records.len(), dry.response), (0, Ok(())));
@@ -76,17 +76,17 @@ fn reason(cluster: &TestCluster, id: i32) -> FenceReason {
 }
 
 #[test]
-fn the_metadata_goes_back_to_the_first_level_and_up_again() {
+fn metadata_version_can_be_downgraded_and_upgraded_again() {
     let mut cluster = TestCluster::of(2);
     cluster.fence(2);
     assert_eq!(reason(&cluster, 2), FenceReason::Silent);
-    // Why broker 2 is fenced would be forgotten.
+    // The downgrade would drop the fence reason of broker 2.
     let message = refusal(&cluster, "metadata.version", 1, UpgradeType::SafeDowngrade);
     assert!(message.contains("might delete metadata"), "{message}");
     set_level(&mut cluster, 1, UpgradeType::UnsafeDowngrade);
     assert_eq!(reason(&cluster, 2), FenceReason::Unknown);
 
-    // Every record that is written now is one of the first level's.
+    // Records are now written at level 1, which has no fence reasons.
     cluster.unfence(2);
     cluster.fence(1);
     assert_eq!(reason(&cluster, 1), FenceReason::Unknown);
@@ -99,7 +99,7 @@ fn the_metadata_goes_back_to_the_first_level_and_up_again() {
 }
 
 #[test]
-fn a_snapshot_of_a_lower_level_leads_to_the_same_image() {
+fn snapshot_after_a_downgrade_rebuilds_the_same_image() {
     let mut cluster = TestCluster::of(2);
     cluster.fence(2);
     set_level(&mut cluster, 1, UpgradeType::UnsafeDowngrade);
@@ -111,7 +111,7 @@ fn a_snapshot_of_a_lower_level_leads_to_the_same_image() {
 }
 
 #[test]
-fn a_request_is_answered_as_its_version_has_it() {
+fn request_and_response_follow_the_api_version() {
     use protocol::api::update_features::FeatureUpdate as Asked;
     let cluster = TestCluster::of(1);
     let ask = |version, level, upgrade_type, allow_downgrade| {

@@ -11,7 +11,7 @@ fn fenced() -> TestCluster {
 }
 
 #[test]
-fn a_broker_is_unfenced_once_it_caught_up_with_its_registration() {
+fn broker_is_unfenced_after_catching_up_with_its_registration() {
     let mut cluster = fenced();
     let registered_after = cluster.image.brokers().get(BrokerId(1)).unwrap().registered_after;
     assert_eq!(registered_after, cluster.applied - 1);
@@ -24,13 +24,13 @@ fn a_broker_is_unfenced_once_it_caught_up_with_its_registration() {
 }
 
 #[test]
-fn a_broker_that_wants_to_stay_fenced_stays_fenced() {
+fn want_fence_keeps_a_broker_fenced() {
     let mut cluster = fenced();
     assert!(cluster.heartbeat(1, |request| request.want_fence = true).is_fenced);
 }
 
 #[test]
-fn a_broker_that_wants_to_be_fenced_is() {
+fn want_fence_fences_an_active_broker() {
     let mut cluster = TestCluster::of(2);
     cluster.create_on("t", &[&[1, 2]]);
     assert!(cluster.heartbeat(1, |request| request.want_fence = true).is_fenced);
@@ -38,7 +38,7 @@ fn a_broker_that_wants_to_be_fenced_is() {
 }
 
 #[test]
-fn heartbeats_of_others_are_refused() {
+fn stale_epoch_and_unknown_broker_are_rejected() {
     let mut cluster = TestCluster::of(1);
     let stale = cluster.heartbeat(1, |request| request.broker_epoch.0 -= 1);
     assert_eq!(stale.error_code, ErrorCode::StaleBrokerEpoch);
@@ -47,7 +47,7 @@ fn heartbeats_of_others_are_refused() {
 }
 
 #[test]
-fn a_heartbeat_that_changes_nothing_writes_nothing() {
+fn steady_state_heartbeat_writes_no_records() {
     let mut cluster = TestCluster::of(1);
     let before = cluster.image.clone();
     cluster.heartbeat(1, |_| {});
@@ -55,7 +55,7 @@ fn a_heartbeat_that_changes_nothing_writes_nothing() {
 }
 
 #[test]
-fn a_controlled_shutdown_moves_leaders_first_and_then_lets_go() {
+fn controlled_shutdown_moves_leaders_before_fencing() {
     let mut cluster = TestCluster::of(2);
     cluster.create_on("t", &[&[1, 2]]);
     let first = cluster.heartbeat(1, |request| request.want_shut_down = true);
@@ -70,7 +70,7 @@ fn a_controlled_shutdown_moves_leaders_first_and_then_lets_go() {
 }
 
 #[test]
-fn a_broker_on_its_way_out_does_not_turn_round() {
+fn controlled_shutdown_cannot_be_cancelled() {
     let mut cluster = TestCluster::of(2);
     cluster.create_on("t", &[&[1, 2]]);
     cluster.heartbeat(1, |request| request.want_shut_down = true);
@@ -82,7 +82,7 @@ fn a_broker_on_its_way_out_does_not_turn_round() {
 }
 
 #[test]
-fn a_single_broker_shuts_down_cleanly_and_leads_again() {
+fn single_broker_leads_again_after_a_clean_restart() {
     let mut cluster = TestCluster::of(1);
     cluster.create_on("t", &[&[1]]);
     let epoch = cluster.epoch(1);
@@ -96,7 +96,7 @@ fn a_single_broker_shuts_down_cleanly_and_leads_again() {
 }
 
 #[test]
-fn fencing_means_one_registration_and_no_later_one() {
+fn fencing_an_old_epoch_does_not_affect_the_new_registration() {
     let mut cluster = TestCluster::of(1);
     let old = cluster.epoch(1);
     cluster.register(1, old).unwrap();
@@ -108,5 +108,5 @@ fn fencing_means_one_registration_and_no_later_one() {
     let epoch = cluster.epoch(1);
     let decision =
         cluster.image.fence_broker(BrokerId(1), epoch, FenceReason::Silent, &cluster.settings);
-    assert_eq!(decision.records, [], "it is fenced already");
+    assert_eq!(decision.records, [], "the broker is already fenced");
 }

@@ -8,7 +8,7 @@ fn request(cluster: &TestCluster, id: i32) -> AllocateProducerIdsRequest {
 }
 
 #[test]
-fn blocks_follow_one_another() {
+fn blocks_are_consecutive() {
     let mut cluster = TestCluster::of(2);
     let starts = [1, 2, 1].map(|id| {
         let request = request(&cluster, id);
@@ -19,7 +19,7 @@ fn blocks_follow_one_another() {
 }
 
 #[test]
-fn a_process_that_was_replaced_gets_none() {
+fn stale_broker_epoch_is_rejected() {
     let cluster = TestCluster::of(1);
     let mut request = request(&cluster, 1);
     request.broker_epoch.0 -= 1;
@@ -29,7 +29,7 @@ fn a_process_that_was_replaced_gets_none() {
 }
 
 #[test]
-fn after_the_last_block_there_is_none() {
+fn allocation_fails_when_ids_are_exhausted() {
     let mut cluster = TestCluster::of(1);
     let next_producer_id = ProducerId(i64::MAX - 999);
     cluster.commit(vec![ProducerIdsRecord { next_producer_id, ..Default::default() }.into()]);

@@ -15,7 +15,7 @@ fn answer(
 }
 
 #[test]
-fn a_new_broker_is_fenced_and_has_an_epoch_above_all_others() {
+fn new_broker_is_fenced_and_gets_the_highest_epoch() {
     let mut cluster = TestCluster::of(2);
     let request = cluster.registration(3);
     let response = answer(&mut cluster, &request, false);
@@ -28,7 +28,7 @@ fn a_new_broker_is_fenced_and_has_an_epoch_above_all_others() {
 }
 
 #[test]
-fn the_same_process_asking_again_keeps_its_epoch_and_its_standing() {
+fn same_incarnation_keeps_its_epoch_and_state() {
     let mut cluster = TestCluster::empty();
     let mut request = cluster.registration(1);
     let first = answer(&mut cluster, &request, false);
@@ -43,7 +43,7 @@ fn the_same_process_asking_again_keeps_its_epoch_and_its_standing() {
 }
 
 #[test]
-fn a_second_process_is_refused_while_the_first_one_lives() {
+fn duplicate_id_is_rejected_while_the_session_is_alive() {
     let mut cluster = TestCluster::of(1);
     let request = cluster.registration(1);
     let response = answer(&mut cluster, &request, true);
@@ -54,7 +54,7 @@ fn a_second_process_is_refused_while_the_first_one_lives() {
 }
 
 #[test]
-fn a_process_that_shuts_down_makes_room_for_the_next_at_once() {
+fn broker_in_controlled_shutdown_can_be_replaced_immediately() {
     let mut cluster = TestCluster::of(1);
     cluster.create_on("t", &[&[1]]);
     cluster.heartbeat(1, |request| request.want_shut_down = true);
@@ -65,7 +65,7 @@ fn a_process_that_shuts_down_makes_room_for_the_next_at_once() {
 }
 
 #[test]
-fn what_does_not_fit_the_cluster_is_refused() {
+fn invalid_registrations_are_rejected() {
     type Spoil = fn(&mut BrokerRegistrationRequest);
     let cases: [(Spoil, ErrorCode); 7] = [
         (|request| request.cluster_id = "other".to_owned(), ErrorCode::InconsistentClusterId),
@@ -95,7 +95,7 @@ fn every_finalised_feature_must_be_supported() {
 }
 
 #[test]
-fn a_broker_that_is_gone_for_good_leads_nothing_and_its_successor_gets_another_epoch() {
+fn unregistered_broker_loses_leadership_and_its_epoch_is_not_reused() {
     let mut cluster = TestCluster::of(2);
     cluster.create_on("t", &[&[2, 1]]);
     let gone = cluster.epoch(2);
@@ -110,7 +110,7 @@ fn a_broker_that_is_gone_for_good_leads_nothing_and_its_successor_gets_another_e
 }
 
 #[test]
-fn a_broker_that_nobody_knows_cannot_be_unregistered() {
+fn unknown_broker_cannot_be_unregistered() {
     let mut cluster = TestCluster::empty();
     let answer =
         cluster.decide(|image, context| image.unregister_broker(BrokerId(2), context.settings));
@@ -119,7 +119,7 @@ fn a_broker_that_nobody_knows_cannot_be_unregistered() {
     assert_eq!(refusal.message, "Broker ID 2 is not currently registered");
 }
 
-/// A broker with two directories that stopped cleanly, and is back with one of them replaced.
+/// Restarts broker 1 cleanly, with directories 1 and 3.
 fn back_with_another_directory(cluster: &mut TestCluster) {
     let previous_broker_epoch = cluster.epoch(1);
     let request = BrokerRegistrationRequest {
@@ -132,7 +132,7 @@ fn back_with_another_directory(cluster: &mut TestCluster) {
 }
 
 #[test]
-fn what_was_in_a_replaced_directory_is_not_eligible_however_cleanly_the_broker_stopped() {
+fn replica_in_a_replaced_directory_leaves_the_elr_despite_a_clean_shutdown() {
     let mut cluster = TestCluster::empty();
     let request = BrokerRegistrationRequest {
         log_dirs: vec![directory(1, 1), directory(1, 2)],
@@ -141,7 +141,7 @@ fn what_was_in_a_replaced_directory_is_not_eligible_however_cleanly_the_broker_s
     answer(&mut cluster, &request, false);
     cluster.unfence(1);
     cluster.join(2);
-    // Nobody knows yet in which of its two directories broker 1 has them.
+    // Broker 1 has not reported yet which of its two directories holds these replicas.
     cluster.create_on("shared", &[&[1, 2]]);
     cluster.create_on("alone", &[&[1]]);
     back_with_another_directory(&mut cluster);
@@ -152,7 +152,7 @@ fn what_was_in_a_replaced_directory_is_not_eligible_however_cleanly_the_broker_s
 }
 
 #[test]
-fn a_replica_in_another_directory_keeps_its_log_and_its_standing() {
+fn replica_in_a_surviving_directory_is_elected_cleanly() {
     let mut cluster = TestCluster::of(1);
     cluster.create_on("t", &[&[1]]);
     assert_eq!(cluster.partition("t", 0).directories, [directory(1, 1)]);
