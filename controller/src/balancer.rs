@@ -1,7 +1,7 @@
-//! The balancer: brings leadership back to the preferred replicas, now and then.
+//! Periodic preferred leader election (`auto.leader.rebalance.enable`).
 //!
-//! A broker that comes back follows, until the leadership of its partitions returns to it. Which
-//! ones do, and how many at a time, is decided elsewhere.
+//! A restarted broker is only a follower until this task moves leadership back to it.
+//! `ClusterImage::balance_leaders` chooses the partitions and limits their number.
 
 use std::{
     sync::{Arc, Mutex},
@@ -13,10 +13,11 @@ use tokio::time::sleep;
 
 use crate::{controller::locked, heartbeats::Sessions, quorum_loop::Proposer, raft::Quorum};
 
-/// Between two rounds of the same balancing: its brokers change over, and others have their turn.
+/// The delay before the next round if one hit the election limit. It lets brokers apply the changes
+/// and other requests be decided.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The task that balances while this controller is the active one.
+/// The task that balances leaders while this node is the active controller.
 pub(crate) struct Balancer {
     pub quorum: Arc<Quorum>,
     pub proposer: Proposer,
@@ -26,7 +27,7 @@ pub(crate) struct Balancer {
 
 impl Balancer {
     pub(crate) async fn run(self) {
-        let _needed = self.quorum.needs("the balancing of leaders");
+        let _needed = self.quorum.needs("the leader balancer");
         let mut pause = self.interval;
         loop {
             sleep(pause).await;
@@ -44,10 +45,10 @@ impl Balancer {
                     if partitions >= BALANCED_AT_ONCE_MAX {
                         pause = PAUSE.min(self.interval);
                     }
-                    tracing::info!(partitions, "leadership returned to preferred replicas");
+                    tracing::info!(partitions, "moved leadership back to preferred replicas");
                 }
-                // Another controller is active, and balances.
-                Err(error) => tracing::debug!(%error, "leadership could not be balanced"),
+                // Leadership was lost; the new active controller takes over the balancing.
+                Err(error) => tracing::debug!(%error, "preferred leader election failed"),
             }
         }
     }

@@ -1,19 +1,19 @@
 //! The blocking pool: work that waits for a device runs here, never on an async worker.
 //!
-//! In production this is tokio's pool. A simulation has no threads, so it installs a [`DeviceModel`] that says how
-//! much simulated time each job takes; other tasks run meanwhile.
+//! In production this is tokio's pool. A simulation has no threads, so it installs a
+//! [`DeviceModel`] that assigns each job a simulated duration; other tasks run meanwhile.
 
 use std::{cell::RefCell, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use tokio::task::JoinHandle;
 
-/// The time that jobs take on the node of the current task.
+/// A model of how long blocking jobs take on the current task's node.
 pub trait DeviceModel: Send + Sync {
-    /// The time before a job takes effect.
+    /// Returns the queueing delay before a job runs.
     fn queue(&self) -> BoxFuture<'static, ()>;
 
-    /// Runs a job, and returns the time that it waits for devices.
+    /// Runs a job, and returns the delay that stands for its device I/O.
     fn run(&self, job: &mut dyn FnMut()) -> BoxFuture<'static, ()>;
 }
 

@@ -1,7 +1,7 @@
-//! The handle: starts a controller, and has one function for each API that it serves.
+//! The [`Controller`] handle: startup, shutdown, and one method for each API.
 //!
-//! A function returns the response, or the error code that stands for all of it; in which field a
-//! response carries it is the server's business, as is who may ask what.
+//! Each method returns the response, or a top-level error code. The server puts that code into the
+//! right response field, and authorizes the request.
 
 mod administration;
 mod operations;
@@ -57,43 +57,44 @@ use crate::{
     watchdog::Watchdog,
 };
 
-/// What a controller is told.
+/// The configuration of a controller.
 #[derive(Clone, Debug)]
 pub struct ControllerConfig {
-    /// `node.id`: must be what the store was formatted for.
+    /// `node.id`. Must match the formatted store.
     pub node_id: BrokerId,
-    /// The cluster: must be what the store was formatted for.
+    /// The cluster id. Must match the formatted store.
     pub cluster_id: String,
     /// The store's directory.
     pub store_dir: PathBuf,
-    /// `controller.quorum.voters`: where the voters are. They begin the quorum that was formatted
-    /// without any; later they say where the voters have moved.
+    /// `controller.quorum.voters`: the voters' addresses. They bootstrap a quorum that was
+    /// formatted without voters, and afterwards override the addresses in the log.
     pub listed_voters: BTreeMap<BrokerId, VoterEndpoint>,
-    /// The other controllers' addresses, from that list or `controller.quorum.bootstrap.servers`. A voter that has lost
-    /// its store learns from them which voter it is.
+    /// The other controllers' addresses, from that list or `controller.quorum.bootstrap.servers`. A
+    /// voter that has lost its store gets its voter key from them.
     pub other_controllers: Vec<VoterEndpoint>,
-    /// What decisions take from the node's configuration.
+    /// The settings that metadata decisions use.
     pub settings: Settings,
-    /// `broker.heartbeat.interval.ms`: how often a broker says that it lives.
+    /// `broker.heartbeat.interval.ms`: the interval between a broker's heartbeats.
     pub broker_heartbeat_interval: Duration,
-    /// `broker.session.timeout.ms`: a broker that is silent for so long is fenced.
+    /// `broker.session.timeout.ms`: a broker that sends no heartbeat for this long is fenced.
     pub broker_session_timeout: Duration,
-    /// A leader sends a sign of life this often.
+    /// The interval between the Raft leader's heartbeats.
     pub quorum_heartbeat_interval: Duration,
-    /// `controller.quorum.election.timeout.ms`: the leader's lease. A follower that hears no leader for two or three
-    /// times as long starts an election. Kafka's default is longer; ours fails over in about a second.
+    /// `controller.quorum.election.timeout.ms`: the length of the leader's lease. A follower starts
+    /// an election after two to three timeouts without a leader. The default is shorter than
+    /// Kafka's, and fails over in about a second.
     pub quorum_election_timeout: Duration,
-    /// After how many entries of the log a snapshot is made.
+    /// The number of log entries between snapshots.
     pub snapshot_entries: u64,
-    /// Entries that are kept although a snapshot holds them, for followers that lag a little.
+    /// The number of entries retained behind a snapshot, for slightly lagging followers.
     pub snapshot_entries_kept: u64,
-    /// `leader.imbalance.check.interval.seconds`: how often leadership returns to the preferred
-    /// replicas that are in sync. None: never by itself, as `auto.leader.rebalance.enable` may say.
+    /// `leader.imbalance.check.interval.seconds`: the interval of preferred leader election. `None`
+    /// if `auto.leader.rebalance.enable` is false.
     pub leader_balance_interval: Option<Duration>,
 }
 
 impl ControllerConfig {
-    /// The defaults, for a node of a cluster.
+    /// Creates a configuration with default settings.
     #[must_use]
     pub fn new(node_id: BrokerId, cluster_id: impl Into<String>, store_dir: PathBuf) -> Self {
         Self {
@@ -114,28 +115,28 @@ impl ControllerConfig {
     }
 }
 
-/// The doors that a controller uses.
+/// The injected I/O of a controller.
 #[derive(Clone, Debug)]
 pub struct ControllerDoors {
     /// Opens the store.
     pub stores: Arc<dyn Stores>,
-    /// Reaches the other voters.
+    /// Connects to the other voters and to brokers.
     pub net: Arc<dyn Net>,
-    /// Says when something was decided, for people to read.
+    /// The wall clock, used only for informational timestamps.
     pub clock: Arc<dyn Clock>,
-    /// Draws topic ids, and the broker that placement starts from.
+    /// Generates topic ids.
     pub entropy: Arc<dyn Entropy>,
-    /// Looks on.
+    /// Receives the controller's state changes.
     pub witness: Arc<dyn Witness>,
 }
 
-/// How long the quorum's last tasks may take to let the store go.
+/// How long shutdown waits for the quorum's tasks to release the store.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A running controller.
 ///
-/// Its tasks run on the runtime that it was started on; its functions may be called from any. They
-/// go on until [`Controller::shut_down`].
+/// Its tasks run on the runtime that started it, until [`Controller::shut_down`]. Its methods may
+/// be called from any runtime.
 #[derive(Debug)]
 pub struct Controller {
     quorum: Arc<Quorum>,
@@ -144,30 +145,30 @@ pub struct Controller {
     decided: Arc<DecisionCounter>,
     proposer: Proposer,
     polls: MetadataPolls,
-    /// Whose connections broke.
+    /// Reports broken heartbeat connections to the prober.
     breaks: mpsc::Sender<Registered>,
     sessions: Arc<Mutex<Sessions>>,
     cluster_id: Arc<str>,
     key: VoterKey,
-    /// The first voters, where they were known when this node was formatted.
+    /// The initial voters, if they were given when this node was formatted.
     founders: Vec<VoterKey>,
-    /// Whether it's one of the first voters.
+    /// Whether this node is one of the initial voters.
     is_founder: bool,
-    /// Whether it formatted itself.
+    /// Whether this node formatted itself automatically.
     is_automatic: bool,
     settings: Arc<Settings>,
-    /// Until shutdown.
+    /// `None` after shutdown.
     store: Mutex<Option<Arc<dyn Store>>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
 impl Controller {
-    /// Starts a controller on a formatted store. A quorum of one is active when this returns;
-    /// another is when its voters have elected a leader.
+    /// Starts a controller on a formatted store. A single voter is active when this returns; in a
+    /// larger quorum, the leader is elected later.
     ///
     /// # Errors
-    /// A store that can't be opened, isn't formatted, is another node's, or holds what this build
-    /// can't read; settings that don't fit together.
+    /// The store cannot be opened, is not formatted, belongs to another node or has data that this
+    /// build cannot read; or the settings are inconsistent.
     pub async fn start(config: ControllerConfig, doors: ControllerDoors) -> Result<Self, Error> {
         let (store, Formatted { format, bootstrap }) =
             recovery::open_store(&config, &doors).await?;
@@ -195,8 +196,8 @@ impl Controller {
         };
         let quorum = Quorum::start(quorum_config, parts).await?;
         let quorum = Arc::new(quorum);
-        // Those of a quorum that was formatted without voters are found out; but for one that lost its disk, it has
-        // begun.
+        // A quorum that was formatted without voters discovers them. A newcomer skips this, because
+        // its quorum already exists.
         let is_listed = founders.is_empty() && !config.listed_voters.is_empty();
         let finds_voters = is_listed && !quorum.is_waiting();
         let settings = Arc::new(config.settings);
@@ -217,7 +218,7 @@ impl Controller {
         let sessions = Arc::new(Mutex::new(Sessions::new(config.broker_session_timeout)));
         let watchdog = Watchdog {
             node: config.node_id,
-            // Two heartbeats have to be missing.
+            // At least two heartbeats must be missed.
             patience: (config.broker_session_timeout / 2).max(2 * config.broker_heartbeat_interval),
             net: doors.net.clone(),
             quorum: quorum.clone(),
@@ -285,38 +286,37 @@ impl Controller {
             tasks: Mutex::new(tasks),
         };
         if controller.is_active() {
-            // Deciding nothing still writes what a new cluster starts with. Should it fail, the first
-            // request does.
+            // An empty decision writes a new cluster's bootstrap records. If it fails, the first
+            // request writes them.
             let _ = controller.decide(|_, _| Decision::unchanged(())).await;
         }
         Ok(controller)
     }
 
-    /// Stops everything, and closes the store. Requests that are still open are answered with
-    /// NOT_CONTROLLER.
+    /// Stops all tasks and closes the store. Pending requests fail with NOT_CONTROLLER.
     pub async fn shut_down(&self) {
         self.quorum.shut_down().await;
         let tasks = std::mem::take(&mut *locked(&self.tasks));
         for task in tasks {
             task.abort();
-            // What was aborted says so; what panicked was reported when it did.
+            // The error is either the cancellation or a panic that was already reported.
             let _ = task.await;
         }
         let store = locked(&self.store).take();
         if let Some(store) = store
             && timeout(RELEASE_TIMEOUT, released(&store)).await.is_err()
         {
-            tracing::warn!("the controller's store is still in use after its shutdown");
+            tracing::warn!("controller store is still in use after shutdown");
         }
     }
 
-    /// Waits until the quorum stops by itself: its storage failed, or it met a bug. The process
-    /// should end then, with this as its last words.
+    /// Waits until the quorum stops on a fatal error, such as a storage failure or a panic. The
+    /// process should then exit with that error.
     pub async fn stopped(&self) -> Error {
         self.quorum.stopped().await
     }
 
-    /// What the cluster knows, as far as this node has applied it.
+    /// The metadata image at this node's last applied entry.
     #[must_use]
     pub fn image(&self) -> Arc<ClusterImage> {
         self.published.current().image.clone()
@@ -334,17 +334,18 @@ impl Controller {
         &self.cluster_id
     }
 
-    /// Waits until the quorum has begun, as far as this node knows: a new one begins when all of its
-    /// voters have been up together.
+    /// Waits until this node's log has the initial membership. A new quorum is bootstrapped once
+    /// all of its voters have been up at the same time.
     ///
-    /// Returns at once where this node is none of the first voters.
+    /// Returns immediately if this node is not an initial voter.
     pub async fn founded(&self) {
         if self.is_founder {
             self.quorum.has_voters().await;
         }
     }
 
-    /// Whether this node formatted itself: until the quorum has begun, it may stop with [`Error::Rejoining`].
+    /// Whether this node formatted itself, and so may stop with [`Error::Rejoining`] until the
+    /// quorum is bootstrapped.
     #[must_use]
     pub fn may_have_to_rejoin(&self) -> bool {
         self.is_automatic
@@ -356,30 +357,30 @@ impl Controller {
         self.quorum.leads().is_some()
     }
 
-    /// The quorum as this node knows it, for DescribeQuorum.
+    /// This node's view of the quorum, for DescribeQuorum.
     #[must_use]
     pub fn quorum(&self) -> QuorumInfo {
         self.quorum.info()
     }
 
-    /// The leader's term, node and place, if one is known. Where that's this node, it's the active
-    /// controller.
+    /// The leader's term, node id and endpoint, if a leader is known. This node is returned only
+    /// while it is the active controller.
     #[must_use]
     pub fn leading(&self) -> Option<(i64, BrokerId, VoterEndpoint)> {
         let (term, leader, endpoint) = self.quorum.leader()?;
         Some((i64::try_from(term).unwrap_or(i64::MAX), leader.node_id, endpoint))
     }
 
-    /// The node of the leader, if one is known.
+    /// The leader's node id, if a leader is known.
     #[must_use]
     pub fn leader(&self) -> Option<BrokerId> {
         self.quorum.info().leader.map(|key| key.node_id)
     }
 }
 
-/// For brokers.
+/// APIs for brokers.
 impl Controller {
-    /// A broker introduces itself.
+    /// Handles BrokerRegistration.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
@@ -393,8 +394,9 @@ impl Controller {
             let (id, now) = (request.broker_id, Instant::now());
             let mut sessions = locked(&sessions);
             sessions.follow(Some(term), image, now);
-            // Who listens where the other did has taken its place, as has the broker in this process. Anybody else
-            // may be a second one of that number, and the first may only not have found this controller yet.
+            // A broker replaces the old incarnation if it has the same endpoint, or runs in this
+            // process. Any other may be a duplicate of a live broker whose heartbeats have not
+            // reached this new controller yet.
             let is_alive = sessions.is_alive(id, image, now)
                 || id != own_id
                     && sessions.is_awaited(id, image, now)
@@ -405,10 +407,10 @@ impl Controller {
         .await
     }
 
-    /// A broker lives, and says what it wants.
+    /// Handles BrokerHeartbeat.
     ///
-    /// Only a heartbeat that changes something waits for the quorum loop: a disk that is slow must
-    /// not make brokers look dead.
+    /// Only a heartbeat that changes metadata waits for the quorum loop, so that a slow controller
+    /// disk cannot make brokers look dead.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
@@ -444,23 +446,23 @@ impl Controller {
         Ok(response)
     }
 
-    /// Has others lead what a broker leads on disks without room.
+    /// Moves leadership off the broker's full log directories.
     async fn relieve_leader(&self, id: BrokerId) -> Result<(), ErrorCode> {
         let full = locked(&self.sessions).full_log_dirs().clone();
         if self.image().relieve_leader(id, &full).response > 0 {
             let partitions = self.decide(move |image, _| image.relieve_leader(id, &full)).await?;
-            tracing::warn!(broker = %id, partitions, "others lead: its disk is almost full");
+            tracing::warn!(broker = %id, partitions, "moving leadership off the broker: disk almost full");
         }
         Ok(())
     }
 
-    /// The connection broke on which a broker sent its heartbeats.
+    /// Reports that a broker's heartbeat connection broke, which triggers a probe.
     pub fn broker_disconnected(&self, id: BrokerId, epoch: BrokerEpoch) {
-        // Where too many break at once, their missing heartbeats tell a little later.
+        // If the queue is full, the broker is probed later for its missed heartbeats.
         let _ = self.breaks.try_send((id, epoch));
     }
 
-    /// A broker takes a block of producer ids.
+    /// Handles AllocateProducerIds.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
@@ -471,7 +473,7 @@ impl Controller {
         self.decide(move |image, _| image.allocate_producer_ids(&request)).await
     }
 
-    /// A leader wants other replicas in sync. `version` is that of the request.
+    /// Handles AlterPartition. `version` is the request's version.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
@@ -486,7 +488,7 @@ impl Controller {
         .await
     }
 
-    /// A broker says in which of its directories its replicas are.
+    /// Handles AssignReplicasToDirs.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
@@ -498,7 +500,8 @@ impl Controller {
             .await
     }
 
-    /// What was committed after an index. Any controller answers, active or not.
+    /// Handles MetadataPoll: returns the changes committed after an index. Standby controllers
+    /// serve it too.
     ///
     /// # Errors
     /// INCONSISTENT_CLUSTER_ID when the poller belongs to another cluster.
@@ -510,7 +513,8 @@ impl Controller {
             return Err(ErrorCode::InconsistentClusterId);
         }
         self.polls.until_news(&request).await;
-        // Asked before the news are read: a controller that is active has all there was before.
+        // Confirm leadership before reading, so that an active controller's response includes
+        // everything committed earlier.
         let is_active = self.quorum.confirm().await.is_some();
         let leading = self.leading();
         let mut response = self.polls.answer(&request);
@@ -531,24 +535,24 @@ impl Controller {
         R: Send + 'static,
         F: FnOnce(&ClusterImage, &mut DecideContext<'_>) -> Decision<R> + Send + 'static,
     {
-        // Turned away before it queues: a controller that isn't active has nothing to wait for.
+        // A standby controller rejects the request without queueing it.
         self.quorum.leads().ok_or(ErrorCode::NotController)?;
         self.proposer.submit(decide).await
     }
 }
 
-/// For the other voters.
+/// APIs for the other voters.
 impl Controller {
-    /// Who this node is, for a voter that doesn't know the others yet.
+    /// Handles VoterIdentity: returns this node's voter key and the voters that it knows.
     ///
     /// # Errors
-    /// BROKER_NOT_AVAILABLE: this node is about to stop, or its store has failed.
+    /// BROKER_NOT_AVAILABLE if this node is stopping or its store has failed.
     pub async fn voter_identity(
         &self,
         request: VoterIdentityRequest,
     ) -> Result<VoterIdentityResponse, ErrorCode> {
         let unavailable = |error: Error| {
-            tracing::warn!(asking = %request.asking, %error, "a voter was not answered");
+            tracing::warn!(sender = %request.asking, %error, "VoterIdentity request failed");
             ErrorCode::BrokerNotAvailable
         };
         let founded = self.quorum.is_founded().await.map_err(unavailable)?;
@@ -569,23 +573,23 @@ impl Controller {
         })
     }
 
-    /// A leader's entries.
+    /// Handles RaftAppend, Raft's AppendEntries.
     pub async fn raft_append(&self, request: RaftAppendRequest) -> RaftAppendResponse {
         self.quorum.append(request).await
     }
 
-    /// A candidate's request for a vote, or for a pre-vote.
+    /// Handles RaftVote, a request for a vote or a pre-vote.
     pub async fn raft_vote(&self, request: RaftVoteRequest) -> RaftVoteResponse {
         self.quorum.vote(request).await
     }
 
-    /// A part of a leader's snapshot.
+    /// Handles RaftSnapshot, one chunk of Raft's InstallSnapshot.
     pub async fn raft_snapshot(&self, request: RaftSnapshotRequest) -> RaftSnapshotResponse {
         self.quorum.snapshot(request).await
     }
 }
 
-/// Whether a broker listens where the last one of its number did.
+/// Whether the request shares an endpoint with the existing registration of the same broker id.
 fn listens_there(request: &BrokerRegistrationRequest, image: &ClusterImage) -> bool {
     let Some(last) = image.brokers().get(request.broker_id) else { return false };
     request.listeners.iter().any(|listener| {
@@ -594,14 +598,16 @@ fn listens_there(request: &BrokerRegistrationRequest, image: &ClusterImage) -> b
     })
 }
 
-/// Waits until this is the last handle of a store: the quorum's tasks end a moment after its core.
+/// Waits until this is the last reference to the store. The quorum's tasks end shortly after
+/// openraft's core.
 async fn released(store: &Arc<dyn Store>) {
     while Arc::strong_count(store) > 1 {
         sleep(Duration::from_millis(1)).await;
     }
 }
 
-/// Nothing that is done under these locks can panic half-way.
+/// Locks a mutex and ignores poisoning: no code under these locks can panic halfway through an
+/// update.
 pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

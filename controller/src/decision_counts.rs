@@ -1,6 +1,6 @@
-//! How often this controller has decided what an operator counts: elections by their kind, fencings
-//! by their reason. Since its process started; whoever wants the cluster's numbers adds up those of
-//! all controllers.
+//! Counters for metrics: leader elections by kind and fencings by reason. They count this
+//! controller's decisions since its process started, so cluster totals are the sum over all
+//! controllers.
 
 use std::{
     collections::BTreeMap,
@@ -9,22 +9,21 @@ use std::{
 
 use metadata::{Candidacy, Event, record::FenceReason};
 
-/// The numbers.
+/// A snapshot of the counters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecisionCounts {
-    /// Leaders that were elected, by the right that they lead by.
+    /// Leader elections, by kind.
     pub elections: BTreeMap<Candidacy, u64>,
-    /// Partitions that lost their leader, with nobody to follow it.
+    /// Partitions that lost their leader and had no replacement.
     pub leaderless: u64,
-    /// Brokers that were fenced, by the reason. A level of `metadata.version` that can't say it leaves
-    /// it unknown.
+    /// Fenced brokers, by reason. The reason is `Unknown` if `metadata.version` cannot encode it.
     pub fencings: BTreeMap<FenceReason, u64>,
-    /// Brokers that came into service.
+    /// Unfenced brokers.
     pub unfencings: u64,
 }
 
 impl Default for DecisionCounts {
-    /// What hasn't happened is a zero, not missing.
+    /// Starts every kind and reason at zero, so that none is missing from the metrics.
     fn default() -> Self {
         use Candidacy::{Eligible, InSync, LastKnownLeader, Unclean};
         use FenceReason::{Gone, ShutDown, Silent, Unknown, Wish};
@@ -39,14 +38,14 @@ impl Default for DecisionCounts {
     }
 }
 
-/// Counts while others read.
+/// The counters, shared between the quorum loop and readers.
 #[derive(Debug, Default)]
 pub(crate) struct DecisionCounter {
     counts: Mutex<DecisionCounts>,
 }
 
 impl DecisionCounter {
-    /// A decision was committed, and meant this.
+    /// Counts an event of a committed decision.
     pub(crate) fn count(&self, event: &Event) {
         let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         match event {
@@ -63,7 +62,7 @@ impl DecisionCounter {
         }
     }
 
-    /// The numbers now.
+    /// Returns the current counts.
     pub(crate) fn read(&self) -> DecisionCounts {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -1,8 +1,8 @@
-//! What follows when `metadata.version` is lowered: an older build is to be started on this node's
-//! store, and can't read the records that were written before.
+//! Handles a downgrade of `metadata.version`. An older build may next be started on this store, and
+//! it cannot read the records written at the higher level.
 //!
-//! So every node makes a snapshot at the lower level at once, and forgets the log up to there. A node
-//! that stops before it has done so does it when its next snapshot is due.
+//! Every node therefore takes a snapshot at the lower level immediately, and purges the log up to
+//! it. A node that stops before that catches up at its next regular snapshot.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,7 +10,8 @@ use tokio::time::sleep;
 
 use crate::{Error, published::Published, raft::Quorum};
 
-/// After a snapshot that didn't come: openraft makes none while an earlier one is being made.
+/// The delay before retrying a snapshot. openraft ignores the trigger while it is building an
+/// earlier one.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The task that waits for downgrades.
@@ -21,7 +22,7 @@ pub(crate) struct Downgrades {
 
 impl Downgrades {
     pub(crate) async fn run(self) {
-        let _needed = self.quorum.needs("the watch for downgrades");
+        let _needed = self.quorum.needs("the metadata.version downgrade task");
         let mut known = self.published.current();
         loop {
             self.published.applied_after(known.index()).await;
@@ -29,9 +30,9 @@ impl Downgrades {
             let (level, before) =
                 (current.image.metadata_version(), known.image.metadata_version());
             if level < before {
-                tracing::info!(%level, "metadata.version was lowered: the log is replaced by a snapshot");
+                tracing::info!(%level, "metadata.version downgraded; replacing the log with a snapshot");
                 while let Err(error @ Error::Snapshot(_)) = self.quorum.snapshot_and_purge().await {
-                    tracing::warn!(%error, "the log still holds records of the higher level");
+                    tracing::warn!(%error, "snapshot after metadata.version downgrade failed; retrying");
                     sleep(RETRY_PAUSE).await;
                 }
             }

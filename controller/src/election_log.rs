@@ -19,7 +19,7 @@ pub(crate) fn log_elections(events: &[Event]) {
         let LeaderChange { topic, partition, from, to, leader_epoch, partition_epoch } = change;
         let previous = from.map_or(-1, |leader| leader.0);
         let leader = to.map_or(-1, |(leader, _)| leader.0);
-        debug!(%topic, %partition, previous, leader, %leader_epoch, %partition_epoch, "election");
+        debug!(%topic, %partition, previous, leader, %leader_epoch, %partition_epoch, "partition leader changed");
         match to {
             Some((_, kind)) => {
                 let summary = if kind.may_lose_records() { &mut unclean } else { &mut elected };

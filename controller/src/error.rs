@@ -1,54 +1,57 @@
-//! What can go wrong inside the controller: faults, which an operator reads. What a client did
-//! wrong is an answer, and a [`protocol::ErrorCode`].
+//! Controller faults, which are reported to the operator. Invalid client requests get a
+//! [`protocol::ErrorCode`] instead.
 
 use std::{io, path::PathBuf, time::Duration};
 
 use metadata::MetadataVersion;
 use protocol::{BrokerId, DecodeError, DirectoryId};
 
-/// Why the controller can't start, or can't go on.
+/// Why the controller cannot start or continue.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The store failed. The node gives it up: see [`store::Store::write`].
+    /// The store failed, and must not be used again: see [`store::Store::write`].
     #[error(transparent)]
     Store(#[from] store::Error),
 
-    /// The store has lost synced data, and no other voter can refill it.
+    /// The store has lost synced data, and cannot be restored from the other voters.
     #[error(
-        "{0}. The controller has lost metadata that it had acknowledged, and found no quorum of other voters to \
-         refill it; its files are unchanged. Start the other voters if there are any, or restore the directory from a \
-         backup. Emptying this node's directories and formatting them starts a new, empty cluster"
+        "{0}. The controller has lost acknowledged metadata and found no quorum of other voters \
+         to recover it from; its files are unchanged. Start the other voters if there are any, \
+         or restore the directory from a backup. Emptying this node's directories and formatting \
+         them starts a new, empty cluster"
     )]
     StoreDamaged(#[source] store::Error),
 
-    /// This node formatted itself, and found that the quorum knows it already. It has to start again.
+    /// This node formatted itself, but the quorum already knows its id. It must restart as a
+    /// newcomer.
     #[error(
-        "this node has an empty disk and the quorum exists: start it again to join as a newcomer"
+        "this node's disk is empty, but the quorum already exists: restart the node to rejoin \
+         and catch up"
     )]
     Rejoining,
 
-    /// What the store holds can't be read.
+    /// A value in the store cannot be decoded.
     #[error("the {what} in the controller's store cannot be read: {}", Reason(source))]
     Value {
-        /// What was read.
+        /// The name of the value.
         what: &'static str,
-        /// What is wrong with its bytes.
+        /// The decoding error.
         source: DecodeError,
     },
 
-    /// An entry of the metadata log can't be read.
+    /// An entry of the metadata log cannot be decoded.
     #[error("entry {index} of the metadata log cannot be read: {}", Reason(source))]
     Entry {
-        /// The entry.
+        /// The entry's index.
         index: u64,
-        /// What is wrong with its bytes.
+        /// The decoding error.
         source: DecodeError,
     },
 
-    /// The cluster has finalised a level of `metadata.version` that this build doesn't have.
+    /// The cluster's finalised `metadata.version` is not supported by this build.
     #[error(
-        "the cluster's metadata.version is {level}, and this version of ottla knows none above {}",
+        "the cluster's metadata.version is {level}, but this version of ottla supports at most {}",
         MetadataVersion::LATEST
     )]
     Level {
@@ -56,14 +59,14 @@ pub enum Error {
         level: i16,
     },
 
-    /// A snapshot that was wanted wasn't made.
-    #[error("no snapshot of the metadata was made: {0}")]
+    /// A requested snapshot was not completed.
+    #[error("metadata snapshot failed: {0}")]
     Snapshot(String),
 
-    /// An entry that must be there isn't.
+    /// The metadata log has a gap.
     #[error("entry {index} of the metadata log is missing")]
     Hole {
-        /// The entry.
+        /// The index of the missing entry.
         index: u64,
     },
 
@@ -74,12 +77,12 @@ pub enum Error {
         path: PathBuf,
     },
 
-    /// The store was formatted already.
-    #[error("{} is formatted already, for cluster {cluster_id}", path.display())]
+    /// The store is already formatted.
+    #[error("{} is already formatted for cluster {cluster_id}", path.display())]
     AlreadyFormatted {
         /// The store's directory.
         path: PathBuf,
-        /// Whose it is.
+        /// The cluster id in the store.
         cluster_id: String,
     },
 
@@ -88,9 +91,9 @@ pub enum Error {
     ForeignCluster {
         /// The store's directory.
         path: PathBuf,
-        /// Whose it is.
+        /// The cluster id in the store.
         found: String,
-        /// Whose it should be.
+        /// The configured cluster id.
         expected: String,
     },
 
@@ -99,96 +102,98 @@ pub enum Error {
     ForeignNode {
         /// The store's directory.
         path: PathBuf,
-        /// Whose it is.
+        /// The node id in the store.
         found: BrokerId,
-        /// Whose it should be.
+        /// The configured node id.
         expected: BrokerId,
     },
 
     /// A listed controller belongs to another cluster.
     #[error(
-        "controller {controller} belongs to cluster {theirs}, and this node to {own}: is \
-         controller.quorum.voters right? Nodes of one cluster are formatted with one --cluster-id"
+        "controller {controller} belongs to cluster {theirs}, and this node to {own}: check \
+         controller.quorum.voters, and format all nodes of a cluster with the same --cluster-id"
     )]
     MismatchedCluster {
-        /// Which.
+        /// The other controller's id.
         controller: BrokerId,
-        /// Its cluster.
+        /// The other controller's cluster id.
         theirs: String,
-        /// This node's.
+        /// This node's cluster id.
         own: String,
     },
 
-    /// Another controller answers at a voter's address.
+    /// The controller at a voter's address has another node id.
     #[error(
-        "controller {found} answers where controller.quorum.voters says that {listed} is: correct \
-         the list, or the node.id of one of them"
+        "found controller {found} at the address of controller {listed} in \
+         controller.quorum.voters: correct the list, or the node.id of one of them"
     )]
     MisplacedVoter {
-        /// The voter of that address.
+        /// The configured node id for that address.
         listed: BrokerId,
-        /// Who answers.
+        /// The node id in the response.
         found: BrokerId,
     },
 
     /// Another controller has this node's id.
     #[error(
-        "another controller answers at this controller's address: two nodes have node.id={id}, \
-         and each needs a number of its own"
+        "found a different controller at this controller's address: two nodes have \
+         node.id={id}, but each needs a unique id"
     )]
     TakenNodeId {
-        /// The id.
+        /// The duplicate node id.
         id: BrokerId,
     },
 
-    /// The quorum knows this node with another directory, whose votes this one has forgotten.
+    /// The quorum has another directory id for this node, so the node has lost its earlier votes.
     #[error(
-        "this node's directory isn't the voter that the quorum knows: controller {told_by} knows \
-         node {id} with directory {known}, and this one is {own}. Was its disk wiped or replaced? \
-         An empty one can't vote in its place: bring the old one back, or empty its directories and \
-         format them with --no-initial-controllers --directory-id {known}, and the others fill it"
+        "this node's directory id does not match the quorum's: controller {reported_by} has node \
+         {id} with directory id {known}, but the local one is {own}. If the disk was wiped or \
+         replaced, the node cannot vote: restore the old disk, or empty the node's directories \
+         and format them with --no-initial-controllers --directory-id {known} to recover from \
+         the other voters"
     )]
     ForgottenVoter {
-        /// The node.
+        /// This node's id.
         id: BrokerId,
-        /// Its directory now.
+        /// The local directory id.
         own: DirectoryId,
-        /// Its directory as the quorum knows it.
+        /// The directory id in the quorum's voter set.
         known: DirectoryId,
-        /// Which voter says so.
-        told_by: BrokerId,
+        /// The voter that reported the voter set.
+        reported_by: BrokerId,
     },
 
-    /// The quorum doesn't know this node.
+    /// This node is not in the quorum's voter set.
     #[error(
-        "node {id} is no voter of the quorum: controller {told_by} knows {voters} and no other. \
-         Voters are those of the cluster's first start"
+        "node {id} is not a voter of the quorum: controller {reported_by} reports voters {voters}. \
+         The voter set is fixed at the cluster's first start"
     )]
     UnknownVoter {
-        /// The node.
+        /// This node's id.
         id: BrokerId,
         /// The voters' ids.
         voters: String,
-        /// Which voter says so.
-        told_by: BrokerId,
+        /// The voter that reported the voter set.
+        reported_by: BrokerId,
     },
 
-    /// A quorum of one didn't come up.
+    /// A single-voter quorum did not elect itself in time.
     #[error("the controller did not become active within {0:?}")]
     NotActive(Duration),
 
-    /// The quorum's settings don't fit together.
+    /// The quorum's settings are inconsistent.
     #[error("invalid quorum settings: {0}")]
     Settings(String),
 
-    /// The quorum stopped by itself: its storage failed.
+    /// The quorum stopped, typically because its storage failed.
     #[error("the controller quorum stopped: {0}")]
     Stopped(String),
 
-    /// A bug was met. Where it's met in an entry, every node that applies it meets it.
-    #[error("a bug was met in {place}")]
+    /// A task that the quorum needs panicked. A panic caused by a log entry recurs on every node
+    /// that applies it.
+    #[error("internal error: panic in {place}")]
     Bug {
-        /// Where: an entry of the log, or a task.
+        /// The log entry or task in which the panic occurred.
         place: String,
     },
 }
@@ -199,7 +204,7 @@ impl From<Error> for io::Error {
     }
 }
 
-/// Says what to do about bytes that a newer build wrote.
+/// Formats a decoding error, with advice if a newer build wrote the data.
 struct Reason<'a>(&'a DecodeError);
 
 impl std::fmt::Display for Reason<'_> {
@@ -207,7 +212,7 @@ impl std::fmt::Display for Reason<'_> {
         self.0.fmt(f)?;
         match self.0 {
             DecodeError::UnknownType(_) | DecodeError::UnknownVersion { .. } => {
-                f.write_str(" (a newer version of ottla wrote it: start that one)")
+                f.write_str(" (written by a newer version of ottla: start that version)")
             }
             _ => Ok(()),
         }

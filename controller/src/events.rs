@@ -1,13 +1,12 @@
-//! What happened to the cluster, for those who watch over it: who went down, who came back, which
-//! leader moved, and why.
+//! The cluster event log for operators: broker state changes, leader changes and their causes.
 //!
-//! Every controller derives the same story from the same log, as it applies it, and keeps the end of
-//! it in memory: whoever is active can tell it, the next one too, and the one that is started again
-//! from whatever entries it still has. An entry says when it was decided and by whom. That is the
-//! deciding controller's wall clock, for people to read; nothing is decided by it.
+//! Every controller derives the same events as it applies the log, and keeps the latest in memory.
+//! They therefore survive a failover, and a restarted controller rebuilds them from the entries it
+//! still has. Each entry carries the deciding controller's id and wall-clock time, which are
+//! informational only.
 //!
-//! ClusterEvents (ours) asks for it. Kafka has no API for that, and so there is one of our own rather
-//! than a port of its own: whoever reaches the cluster reaches it, and one rule says who may.
+//! Kafka has no API for this, so Ottla adds ClusterEvents. Unlike a separate port, an API is
+//! reachable by every client of the cluster and shares its authorization.
 
 use std::{
     collections::VecDeque,
@@ -22,67 +21,67 @@ use crate::{
     raft::{Position, Stamp},
 };
 
-/// How many events are kept: the older ones are forgotten. A broker that goes down may be one for
-/// each partition that it led.
+/// The maximum number of retained events. A broker failure can cause one for each partition that
+/// the broker led.
 const EVENTS_KEPT_MAX: usize = 10_000;
-/// How many events one answer has, whatever it's asked for.
+/// The maximum number of events in a response, regardless of the requested limit.
 const RESPONSE_EVENTS_MAX: usize = 1_000;
 
 protocol::api! {
     key ClusterEvents, versions 0..=0, flexible 0..;
 
-    /// Asks for the latest events.
+    /// Requests the latest cluster events.
     request ClusterEventsRequest {
-        /// Only those after this entry of the metadata log; -1 = all that are kept.
+        /// Return only events after this metadata log index; -1 for all retained events.
         after_index: i64 { 0.., default -1 },
-        /// How many at most: the latest of them.
+        /// The maximum number of events. The latest ones are returned.
         limit: i32 { 0.., default i32::MAX },
     }
 
-    /// What happened, the oldest first.
+    /// The events, oldest first.
     response ClusterEventsResponse {
         error_code: ErrorCode { 0.. },
-        /// The last entry that was looked at: to ask from there on.
+        /// The last log index covered, to be passed as `after_index` in the next request.
         index: i64 { 0.., default -1 },
-        /// How many that were asked for are left out, being older than those that are told.
+        /// The number of older matching events omitted because of the limit.
         left_out: i32 { 0.. },
         events: Vec<ClusterEvent> { 0.. },
     }
 
-    /// One event. What is said of it depends on its kind; other fields have their defaults.
+    /// One event. Fields that do not apply to its kind have their default values.
     struct ClusterEvent {
-        /// The entry of the metadata log that made it so.
+        /// The index of the metadata log entry that caused the event.
         index: i64 { 0.. },
-        /// When it was decided; -1 = not known.
+        /// The time of the decision; -1 if unknown.
         timestamp: Timestamp { 0.. },
-        /// A word for it, such as `broker-fenced`.
+        /// The event type, such as `broker-fenced`.
         kind: String { 0.. },
-        /// Why, in words. Of a leader: by what right it leads.
+        /// A human-readable reason. For a leader change, the kind of election.
         reason: Option<String> { 0.. },
-        /// What of the same entry made it necessary, in words.
+        /// A description of the event in the same entry that caused this one.
         because: Option<String> { 0.. },
-        /// Whom it's about.
+        /// The broker that the event is about.
         broker: BrokerId { 0.. },
-        /// Whose leader changed.
+        /// The topic of a leader change.
         topic: Option<TopicName> { 0.. },
         partition: PartitionIndex { 0.. },
-        /// Who led; -1 = nobody.
+        /// The previous leader; -1 if none.
         previous_leader: BrokerId { 0.. },
-        /// Who leads; -1 = nobody.
+        /// The new leader; -1 if none.
         leader: BrokerId { 0.. },
         leader_epoch: LeaderEpoch { 0.. },
     }
 }
 
 impl ClusterEventsRequest {
-    /// Asks for what happened after an entry.
+    /// Creates a request for the events after a log index.
     #[must_use]
     pub fn after(index: i64) -> Self {
         Self { after_index: index, ..Self::default() }
     }
 }
 
-/// The end of the story.
+/// The most recent cluster events.
 #[derive(Debug, Default)]
 pub(crate) struct EventLog {
     told: Mutex<Told>,
@@ -91,21 +90,21 @@ pub(crate) struct EventLog {
 #[derive(Debug, Default)]
 struct Told {
     events: VecDeque<ClusterEvent>,
-    /// The term of the last entry: whoever decides in a newer one is another controller.
+    /// The term of the last stamped entry. An entry of a later term means a controller change.
     term: u64,
-    /// The last entry.
+    /// The index of the last recorded entry.
     index: i64,
 }
 
 impl EventLog {
-    /// From here on the log is known: what is before is in a snapshot, which tells no story.
+    /// Continues after a snapshot at `position`. A snapshot yields no events.
     pub(crate) fn begin_after(&self, position: Option<Position>) {
         let mut told = self.told();
         told.term = position.map_or(0, |position| position.term);
         told.index = position.map_or(-1, |position| signed(position.index));
     }
 
-    /// An entry was applied, and meant this.
+    /// Records the events of an applied entry.
     pub(crate) fn tell(&self, position: Position, stamp: Stamp, events: Vec<Event>) {
         let mut told = self.told();
         told.index = signed(position.index);
@@ -116,7 +115,8 @@ impl EventLog {
             let kind = "controller-changed".to_owned();
             told.push(ClusterEvent { kind, reason, broker: stamp.by, ..entry.clone() });
         }
-        // One broker may have led a hundred thousand partitions.
+        // Only broker events are searched for causes, because one entry can have 100,000 leader
+        // changes.
         let mut causes: Vec<&Event> = Vec::new();
         for event in &events {
             let because = if let Event::LeaderChanged(change) = event {
@@ -129,11 +129,11 @@ impl EventLog {
         }
     }
 
-    /// What was asked for.
+    /// Builds the response to a ClusterEvents request.
     pub(crate) fn answer(&self, request: &ClusterEventsRequest) -> ClusterEventsResponse {
         let told = self.told();
         let limit = usize::try_from(request.limit).unwrap_or(0).min(RESPONSE_EVENTS_MAX);
-        // In the order of their entries: those after one are at the end.
+        // Events are sorted by log index.
         let known = told.events.partition_point(|event| event.index <= request.after_index);
         let asked = told.events.len() - known;
         let left_out = asked.saturating_sub(limit);
@@ -159,7 +159,7 @@ impl Told {
     }
 }
 
-/// An event in words.
+/// Converts an event to its wire form.
 fn describe(event: &Event, entry: ClusterEvent) -> ClusterEvent {
     let of_broker = |kind: &str, broker: &BrokerId, reason| ClusterEvent {
         kind: kind.to_owned(),
@@ -193,25 +193,27 @@ fn describe(event: &Event, entry: ClusterEvent) -> ClusterEvent {
     }
 }
 
-/// How what happened to a broker made a leader change, if it did.
+/// Describes the broker event as the cause of the leader change, if it is one.
 fn cause(event: &Event, change: &LeaderChange) -> Option<String> {
     let leads_no_more = |broker: &BrokerId| change.from == Some(*broker);
     match event {
         Event::Fenced(broker, why) if leads_no_more(broker) => {
-            Some(format!("broker {broker} is out of service: {why}"))
+            Some(format!("broker {broker} was fenced: {why}"))
         }
-        Event::Leaving(broker) if leads_no_more(broker) => Some(format!("broker {broker} stops")),
+        Event::Leaving(broker) if leads_no_more(broker) => {
+            Some(format!("broker {broker} is shutting down"))
+        }
         Event::LostDirectories(broker, count) if leads_no_more(broker) => {
             Some(format!("{count} log directories of broker {broker} failed"))
         }
         Event::Registered(broker) if leads_no_more(broker) => {
-            Some(format!("broker {broker} was started anew"))
+            Some(format!("broker {broker} restarted"))
         }
         Event::Unregistered(broker) if leads_no_more(broker) => {
-            Some(format!("broker {broker} is gone for good"))
+            Some(format!("broker {broker} was unregistered"))
         }
         Event::Unfenced(broker) if change.from.is_none() => {
-            Some(format!("broker {broker} is in service"))
+            Some(format!("broker {broker} was unfenced"))
         }
         _ => None,
     }
@@ -239,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_events_after_an_entry_are_told_in_order() {
+    fn returns_the_latest_events_after_an_index_in_order() {
         let log = EventLog::default();
         log.begin_after(Some(position(1, 5)));
         let fenced = Event::Fenced(BrokerId(1), FenceReason::Gone);
@@ -261,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_moves_because_of_what_happened_to_a_broker() {
+    fn leader_change_names_the_broker_event_that_caused_it() {
         let moves = |from: Option<i32>, to: Option<i32>| {
             Event::LeaderChanged(LeaderChange {
                 topic: "t".into(),
@@ -283,8 +285,8 @@ mod tests {
         log.tell(position(0, 1), stamp(0), events);
         let told = log.answer(&ClusterEventsRequest::default()).events;
         let because: Vec<_> = told.iter().map(|event| event.because.as_deref()).collect();
-        let silent = "broker 1 is out of service: it was silent for its session timeout";
-        let back = "broker 3 is in service";
+        let silent = "broker 1 was fenced: it was silent for its session timeout";
+        let back = "broker 3 was unfenced";
         assert_eq!(because, [None, Some(silent), None, None, Some(back)]);
         let kinds: Vec<_> = told.iter().map(|event| event.kind.as_str()).collect();
         assert_eq!((kinds[1], kinds[4]), ("partition-offline", "leader-changed"));
@@ -292,12 +294,12 @@ mod tests {
     }
 
     #[test]
-    fn whoever_decides_in_a_newer_term_is_another_controller() {
+    fn stamped_entry_of_a_new_term_is_a_controller_change() {
         let log = EventLog::default();
         log.begin_after(Some(position(4, 5)));
         log.tell(position(4, 6), stamp(1), vec![]);
         assert!(ask(&log, -1, 10).0.is_empty());
-        // An older build doesn't say who it is.
+        // An older build does not stamp its entries.
         log.tell(position(5, 7), Stamp::default(), vec![]);
         log.tell(position(5, 8), stamp(2), vec![]);
         log.tell(position(5, 9), stamp(3), vec![]);
@@ -305,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_long_ago_is_forgotten() {
+    fn oldest_events_are_evicted() {
         let log = EventLog::default();
         for index in 0..EVENTS_KEPT_MAX as u64 + 1 {
             log.tell(position(0, index), stamp(0), vec![Event::Unfenced(BrokerId(1))]);

@@ -1,7 +1,8 @@
-//! What `ottla format` writes: who this node is, whose, and how its quorum starts.
+//! The store's format record, written by `ottla format`: the cluster id, this node's voter key and
+//! the initial voters.
 //!
-//! A node whose store has no format doesn't start. Otherwise two nodes that lost their disks could
-//! come back, elect one another, and present an empty cluster as the truth.
+//! A node with an unformatted store does not start. Otherwise two nodes that lost their disks could
+//! elect each other and serve an empty cluster.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -12,30 +13,31 @@ use store::{Batch, Durability, Store, Stores};
 
 use crate::{Error, VoterEndpoint, VoterKey, keys};
 
-/// A node's place in a cluster that is about to be.
+/// The identity of a node and the initial voters of its quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Format {
-    /// The cluster.
+    /// The cluster id.
     pub cluster_id: String,
-    /// This node.
+    /// This node's voter key.
     pub key: VoterKey,
-    /// Who votes first. The same on each of them; a quorum of one names itself. None where nobody
-    /// knows yet: see [`founding`](crate::founding).
+    /// The initial voters, which must be the same on each of them. A single voter lists itself.
+    /// Empty if they are discovered at startup: see
+    /// [`VoterIdentityRequest`](crate::quorum_bootstrap::VoterIdentityRequest).
     pub voters: BTreeMap<VoterKey, VoterEndpoint>,
 }
 
-/// What a formatted store says.
+/// The contents of a store's format record.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Formatted {
-    /// What it was formatted for.
+    /// The identity and the initial voters.
     pub format: Format,
-    /// What the first entry of the cluster's log holds.
+    /// The records of the first entry of a new cluster's log.
     pub(crate) bootstrap: Vec<MetadataRecord>,
 }
 
 mod stored {
-    //! How it's written.
-    #![allow(unreachable_pub)] // The notation declares its structs `pub`.
+    //! The encoding of the format record.
+    #![allow(unreachable_pub)] // The macros declare their structs `pub`.
 
     use bytes::Bytes;
 
@@ -47,7 +49,7 @@ mod stored {
             cluster_id: String { 0.. },
             key: VoterKey { 0.. },
             voters: Vec<FormatVoter> { 0.. },
-            /// A stored record batch.
+            /// An encoded `RecordBatch`.
             bootstrap: Bytes { 0.. },
         }
     }
@@ -65,14 +67,14 @@ use stored::{FormatVoter, StoredFormat};
 /// Formats the store in a directory, which is created if it's missing.
 ///
 /// # Errors
-/// The store's; [`Error::AlreadyFormatted`]: a format is never replaced; [`Error::Settings`] when
-/// there are voters and this node isn't one of them.
+/// A store error; [`Error::AlreadyFormatted`], because a format is never overwritten; or
+/// [`Error::Settings`] if voters are given and this node is not among them.
 pub fn format(stores: &dyn Stores, dir: &Path, format: &Format) -> Result<(), Error> {
     write(stores, dir, format, Batch::new())
 }
 
-/// The same for a node that is none of the first voters, or was one and has lost its disk: it doesn't vote before the
-/// others have filled it.
+/// Formats the store of a newcomer: a node that is not an initial voter, or one that has lost its
+/// disk. It does not vote until it has caught up with the committed log.
 ///
 /// # Errors
 /// Those of [`format()`].
@@ -82,11 +84,12 @@ pub fn format_newcomer(stores: &dyn Stores, dir: &Path, format: &Format) -> Resu
     write(stores, dir, format, batch)
 }
 
-/// Notes in a formatted store that its node formatted itself, and so cannot know whether its disk is new or was lost. It
-/// founds a quorum only with voters that have never joined one; otherwise it becomes a newcomer.
+/// Marks a formatted store as formatted automatically, so its node cannot know whether the disk is
+/// new or was wiped. The node bootstraps a quorum only with voters that have never joined one;
+/// otherwise it becomes a newcomer.
 ///
 /// # Errors
-/// The store's.
+/// A store error.
 pub fn mark_automatic(stores: &dyn Stores, dir: &Path) -> Result<(), Error> {
     let mut batch = Batch::new();
     batch.put(keys::AUTOMATIC, Vec::new());
@@ -97,7 +100,8 @@ pub(crate) fn is_automatic(store: &dyn Store) -> Result<bool, Error> {
     Ok(store.get(keys::AUTOMATIC)?.is_some())
 }
 
-/// Turns a store that formatted itself and has never voted into a newcomer's, with the directory id that the quorum knows.
+/// Converts an automatically formatted store that has never voted into a newcomer's, with the
+/// directory id from the quorum's voter set.
 pub(crate) fn become_newcomer(store: &dyn Store, known: DirectoryId) -> Result<(), Error> {
     let bytes = store.get(keys::FORMAT)?.unwrap_or_default();
     let stored = StoredFormat::from_bytes(Bytes::from(bytes));
@@ -130,19 +134,19 @@ fn write(stores: &dyn Stores, dir: &Path, format: &Format, mut batch: Batch) -> 
     Ok(store.write(batch, Durability::Synced)?)
 }
 
-/// The format of the store in a directory; none if it has none. Opens the store, and so creates an
-/// empty one where there is none.
+/// Reads the format of the store in a directory, or `None` if it is unformatted. Creates an empty
+/// store if there is none.
 ///
 /// # Errors
-/// The store's, or a format that can't be read.
+/// A store error, or a format record that cannot be decoded.
 pub fn formatted(stores: &dyn Stores, dir: &Path) -> Result<Option<Formatted>, Error> {
     read(&*stores.open(dir)?)
 }
 
-/// Whether the node of a formatted store has ever voted: then there is a cluster that it belongs to.
+/// Whether the node of a formatted store has ever voted, which means that its cluster exists.
 ///
 /// # Errors
-/// The store's.
+/// A store error.
 pub fn has_begun(stores: &dyn Stores, dir: &Path) -> Result<bool, Error> {
     Ok(stores.open(dir)?.get(keys::VOTE)?.is_some())
 }
@@ -172,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_format_is_found_again() {
+    fn format_round_trips() {
         let stores = MemoryStores::default();
         let dir = Path::new("metadata");
         assert_eq!(formatted(&stores, dir).unwrap(), None);
@@ -183,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_does_not_vote_has_no_format() {
+    fn node_outside_the_initial_voters_is_not_formatted() {
         let stores = MemoryStores::default();
         let dir = Path::new("metadata");
         let key = VoterKey { node_id: BrokerId(2), ..example().key };
@@ -193,13 +197,13 @@ mod tests {
     }
 
     #[test]
-    fn a_format_is_never_replaced() {
+    fn format_is_never_overwritten() {
         let stores = MemoryStores::default();
         let dir = Path::new("metadata");
         format(&stores, dir, &example()).unwrap();
         let other = Format { cluster_id: "other".into(), ..example() };
         let error = format(&stores, dir, &other).unwrap_err();
-        assert_eq!(error.to_string(), "metadata is formatted already, for cluster cluster");
+        assert_eq!(error.to_string(), "metadata is already formatted for cluster cluster");
         assert_eq!(formatted(&stores, dir).unwrap().unwrap().format, example());
     }
 }

@@ -1,19 +1,20 @@
-//! How a quorum of several begins, where the configuration lists its voters (Kafka's
-//! `controller.quorum.voters`) and nobody knew the others' directories when the nodes were formatted.
+//! Bootstraps a quorum from `controller.quorum.voters`, when the nodes were formatted without each
+//! other's directory ids.
 //!
-//! A voter is a node with its directory, so the voters ask one another who they are. Two steps lead
-//! to the first membership, and each needs an answer of every voter:
+//! A voter key is a node id plus a directory id, so the voters first exchange their keys. Two steps
+//! lead to the initial membership, and each needs a response from every voter:
 //!
-//! 1. Who has heard of all promises, on its disk, to begin with these and no others.
-//! 2. Who has heard that all have promised the same writes the membership; that is the voter with the
-//!    lowest id. The others wait to be spoken to.
+//! 1. A voter that has the keys of all voters durably *pins* that set as the initial voters.
+//! 2. Once all voters have pinned the same set, the one with the lowest id writes the membership.
+//!    The others wait for its Raft requests.
 //!
-//! The promise is for ever. A node that comes back with an empty disk is another voter, and whoever
-//! it asks has promised otherwise, even where its log is still empty: it's refused, so it can't vote
-//! twice in one term, nor help other empty disks to begin anew. Asking needs all voters once, in the
-//! cluster's first seconds, and never again.
+//! A pinned set is permanent. A node that returns with an empty disk has a new key, which is not in
+//! the other voters' pinned sets, even if their logs are still empty. It is rejected, so it can
+//! neither vote twice in a term nor bootstrap a new cluster with other wiped nodes. All voters must
+//! be up together only once, at the cluster's first start.
 //!
-//! A voter that formatted itself is not refused: it takes the directory id that the others know, as a newcomer.
+//! A voter that formatted itself is not rejected. It adopts the directory id from the pinned set,
+//! and joins as a newcomer.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,73 +33,74 @@ use crate::{
     raft::{Quorum, connect},
 };
 
-/// How long a controller may take to accept a connection, name lookup included, and to say who it is.
+/// The timeout for connecting to a controller, including name lookup, and for its response.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Between two rounds of questions.
+/// The delay between two rounds of VoterIdentity requests.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// When the operator is told who is waited for, and how often then. Usually nobody is, for so long.
+/// The delay before the first log line about a waiting bootstrap, and the interval between later
+/// ones.
 const TOLD_AFTER: Duration = Duration::from_secs(1);
 const TOLD_EVERY: Duration = Duration::from_secs(5);
 
 protocol::api! {
     key VoterIdentity, versions 0..=0, flexible 0..;
 
-    /// Asks a controller who it is.
+    /// Requests a controller's voter key and the voters that it knows.
     request VoterIdentityRequest {
-        /// The cluster of who asks.
+        /// The sender's cluster id.
         cluster_id: String { 0.. },
-        /// Who asks.
+        /// The sender's voter key.
         asking: VoterKey { 0.. },
     }
 
-    /// A controller, also one of another cluster, says who it is.
+    /// A controller's identity. It is returned even if the sender belongs to another cluster.
     response VoterIdentityResponse {
         error_code: ErrorCode { 0.. },
         cluster_id: String { 0.. },
         key: VoterKey { 0.. },
-        /// The voters that it knows of: those of its log, or those that it promised to begin with.
-        /// Empty while it knows none.
+        /// The voters in the responder's log, or else its pinned or formatted initial voters. Empty
+        /// if it has none.
         voters: Vec<VoterKey> { 0.. },
-        /// Whether the quorum has begun, as far as it knows.
+        /// Whether the responder's Raft state is initialized.
         founded: bool { 0.. },
-        /// Whether it lacks committed entries, and does not vote yet.
+        /// Whether the responder still lacks committed entries, and so does not vote.
         is_newcomer: bool { 0.., tag 0 },
     }
 }
 
 protocol::stored! {
-    /// A promise: whom the quorum begins with.
+    /// The pinned set of initial voters.
     type 2, versions 0..=0;
-    StoredFounders {
+    StoredInitialVoters {
         voters: Vec<VoterKey> { 0.. },
     }
 }
 
-/// The promise in a store, if one was made.
+/// Reads the pinned initial voters, if there are any.
 ///
 /// # Errors
-/// The store's, or a promise that can't be read.
+/// A store error, or a value that cannot be decoded.
 pub(crate) fn promised(store: &dyn Store) -> Result<Option<BTreeSet<VoterKey>>, Error> {
     let Some(bytes) = store.get(keys::FOUNDERS)? else { return Ok(None) };
-    let stored = StoredFounders::from_bytes(Bytes::from(bytes))
-        .map_err(|source| Error::Value { what: "first voters", source })?;
+    let stored = StoredInitialVoters::from_bytes(Bytes::from(bytes))
+        .map_err(|source| Error::Value { what: "initial voter set", source })?;
     Ok(Some(stored.voters.into_iter().collect()))
 }
 
 fn promise(store: &dyn Store, voters: &BTreeSet<VoterKey>) -> Result<(), Error> {
-    let stored = StoredFounders { voters: voters.iter().copied().collect() };
+    let stored = StoredInitialVoters { voters: voters.iter().copied().collect() };
     let mut batch = Batch::new();
     batch.put(keys::FOUNDERS, stored.to_bytes());
     Ok(store.write(batch, Durability::Synced)?)
 }
 
-/// A voter that looks for the others.
+/// The task that discovers the other voters and initializes the quorum.
 pub(crate) struct Founding {
     pub cluster_id: Arc<str>,
     pub key: VoterKey,
-    /// All voters of the configuration, this one among them.
+    /// All configured voters, including this one.
     pub listed: BTreeMap<BrokerId, VoterEndpoint>,
     pub quorum: Arc<Quorum>,
     pub store: Arc<dyn Store>,
@@ -106,7 +108,7 @@ pub(crate) struct Founding {
 }
 
 impl Founding {
-    /// Asks until the quorum has begun. A refusal stops the quorum here, for good.
+    /// Runs until the quorum is initialized. A rejection permanently stops this node's quorum.
     pub(crate) async fn run(self) {
         if let Err(error) = self.until_founded().await {
             if !matches!(error, Error::Rejoining) {
@@ -132,7 +134,7 @@ impl Founding {
             match step {
                 Step::Wait(for_whom) if Instant::now() >= tell_at => {
                     tell_at = Instant::now() + TOLD_EVERY;
-                    tracing::info!("the quorum hasn't begun yet, and waits for {for_whom}");
+                    tracing::info!("quorum bootstrap is waiting for {for_whom}");
                 }
                 Step::Wait(_) => {}
                 Step::Promise(voters) => {
@@ -150,11 +152,15 @@ impl Founding {
     async fn found(&self, voters: &BTreeSet<VoterKey>) -> Result<(), Error> {
         let endpoint = |key: &VoterKey| self.listed[&key.node_id].clone();
         let voters: BTreeMap<_, _> = voters.iter().map(|key| (*key, endpoint(key))).collect();
-        tracing::info!("the quorum begins with {}", listed(voters.keys().map(|key| key.node_id)));
+        tracing::info!(
+            "bootstrapping the quorum with voters {}",
+            listed(voters.keys().map(|key| key.node_id))
+        );
         self.quorum.found(voters).await
     }
 
-    /// Who answers says who it is. Returns the others of the list too.
+    /// Sends VoterIdentity to every configured voter. Returns the responses and the ids of the
+    /// voters that did not respond.
     async fn ask_all(&self) -> (BTreeMap<BrokerId, VoterIdentityResponse>, BTreeSet<BrokerId>) {
         let (mut answers, mut silent) = (BTreeMap::new(), BTreeSet::new());
         let asked = self.listed.iter().map(|(id, at)| async move {
@@ -166,22 +172,22 @@ impl Founding {
                     answers.insert(id, answer);
                 }
                 Ok(answer) => {
-                    tracing::debug!(voter = %id, error = %answer.error_code, "no answer");
+                    tracing::debug!(voter = %id, error = %answer.error_code, "VoterIdentity request was rejected");
                     silent.insert(id);
                 }
                 Err(error) => {
-                    tracing::debug!(voter = %id, %error, "no answer");
+                    tracing::debug!(voter = %id, %error, "VoterIdentity request failed");
                     silent.insert(id);
                 }
             }
         }
-        // Nobody needs to reach itself to know who it is.
+        // This node has its own key, so it need not reach itself.
         silent.remove(&self.key.node_id);
         (answers, silent)
     }
 }
 
-/// Asks a controller who it is.
+/// Sends a VoterIdentity request to a controller.
 pub(crate) async fn identify(
     net: &dyn Net,
     at: &VoterEndpoint,
@@ -192,19 +198,19 @@ pub(crate) async fn identify(
     connect(net, at, REQUEST_TIMEOUT).await?.call(&request).await
 }
 
-/// What a voter does next, as far as it was answered.
+/// The next bootstrap step, given the responses so far.
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
-    /// For whom, in words.
+    /// Wait; the text describes for what.
     Wait(String),
-    /// Write down that these are the first voters.
+    /// Durably pin these initial voters.
     Promise(BTreeSet<VoterKey>),
-    /// All have promised: write the first membership.
+    /// All voters have pinned this set: write the initial membership.
     Found(BTreeSet<VoterKey>),
 }
 
-/// Decides. `answers` are those of the listed voters by their ids, perhaps this one's own; `silent`
-/// are the others that didn't answer.
+/// Chooses the next step. `responses` is keyed by configured voter id and may include this node's
+/// own. `unreachable` has the other voters that did not respond.
 fn next_step(
     cluster_id: &str,
     own: VoterKey,
@@ -217,7 +223,7 @@ fn next_step(
     }
     let others = || answers.iter().filter(|(id, _)| **id != own.node_id).map(|(_, other)| other);
     if others().any(|other| other.founded) {
-        return Ok(Step::Wait("the leader of the voters that have begun it".to_owned()));
+        return Ok(Step::Wait("the leader of the existing quorum".to_owned()));
     }
     if !silent.is_empty() {
         return Ok(Step::Wait(format!("controller {}", listed(silent))));
@@ -226,7 +232,7 @@ fn next_step(
     let Some(promised) = promised else { return Ok(Step::Promise(all)) };
     if let Some(other) = all.iter().find(|key| !promised.contains(key)) {
         return Ok(Step::Wait(format!(
-            "controller {} with the disk that it had: it has lost its directory",
+            "controller {} to return with its original disk: it has lost its directory",
             other.node_id
         )));
     }
@@ -234,18 +240,18 @@ fn next_step(
         |other: &VoterIdentityResponse| other.voters.iter().copied().eq(all.iter().copied());
     if let Some(other) = others().find(|other| !has_promised(other)) {
         return Ok(Step::Wait(format!(
-            "controller {} to have asked all others",
+            "controller {} to discover all other voters",
             other.key.node_id
         )));
     }
-    let first = *all.first().expect("this voter is among them");
+    let first = *all.first().expect("the set includes this voter");
     if first == own {
         return Ok(Step::Found(all));
     }
-    Ok(Step::Wait(format!("controller {} to begin it", first.node_id)))
+    Ok(Step::Wait(format!("controller {} to write the initial membership", first.node_id)))
 }
 
-/// Whether an answer leaves this node its place in the quorum.
+/// Checks that a response is consistent with this node's configuration and voter key.
 fn check(
     cluster_id: &str,
     own: VoterKey,
@@ -275,12 +281,12 @@ fn check(
             id: own.node_id,
             own: own.directory_id,
             known: known.directory_id,
-            told_by: other,
+            reported_by: other,
         },
         None => Error::UnknownVoter {
             id: own.node_id,
             voters: self::listed(answer.voters.iter().map(|voter| voter.node_id)),
-            told_by: other,
+            reported_by: other,
         },
     })
 }

@@ -1,7 +1,7 @@
-//! Which brokers live: when each was last heard of, and what follows from silence.
+//! Broker heartbeat sessions: the time of each broker's last heartbeat, and session expiry.
 //!
-//! Soft state of the active controller alone, by the monotonic clock. A new one hasn't heard of
-//! anybody yet, so it gives every broker a whole session to make itself heard.
+//! Sessions are soft state of the active controller, and use the monotonic clock. A newly active
+//! controller has received no heartbeats, so it grants every unfenced broker a full session.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -9,40 +9,42 @@ use metadata::{ClusterImage, FullLogDirs};
 use protocol::{BrokerEpoch, BrokerId, DirectoryId};
 use tokio::time::Instant;
 
-/// One other broker alone may stand still.
+/// The number of other brokers that must be silent before the controller suspects its own network.
+/// A single one may just be paused.
 const OTHERS_MIN: usize = 2;
 
-/// The sessions of the brokers.
+/// The heartbeat sessions of all brokers.
 #[derive(Debug)]
 pub(crate) struct Sessions {
     timeout: Duration,
-    /// The term that these sessions are of.
+    /// The leader term that these sessions belong to.
     term: Option<u64>,
-    /// Since when this node isn't active in that term: it may wait for its disk, or another one may be.
+    /// Since when this node has been inactive in that term, because it is stalled or may have been
+    /// replaced.
     away_since: Option<Instant>,
-    /// Since when it would have heard whoever spoke.
+    /// Since when this node has been able to receive heartbeats without interruption.
     listens_since: Option<Instant>,
     by_broker: BTreeMap<BrokerId, Session>,
-    /// As the brokers said when they were heard of last.
+    /// The full log directories from each broker's last heartbeat.
     full_log_dirs: FullLogDirs,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Session {
     epoch: BrokerEpoch,
-    /// Silence until then ends it.
+    /// The session expires at this time unless a heartbeat arrives.
     deadline: Instant,
-    /// None: it's only given its chance.
+    /// `None` for a grace session that has had no heartbeat yet.
     heard_at: Option<Instant>,
     progress: Progress,
 }
 
-/// How far a broker has applied the metadata log, as it said when it was heard of last.
+/// A broker's position in the metadata log, from its last heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Progress {
-    /// The last entry; -1 before the first.
+    /// The last applied index; -1 before the first entry.
     pub applied_index: i64,
-    /// When it last had all that this controller had.
+    /// When the broker was last caught up with this controller.
     pub caught_up_at: Option<Instant>,
 }
 
@@ -53,7 +55,7 @@ impl Default for Progress {
 }
 
 impl Sessions {
-    /// No sessions; each lasts this long after a heartbeat.
+    /// Creates an empty session table with this session timeout.
     pub(crate) fn new(timeout: Duration) -> Self {
         Self {
             timeout,
@@ -65,8 +67,9 @@ impl Sessions {
         }
     }
 
-    /// This node is the active controller of a term, or isn't. In a new term all sessions start
-    /// again; in the old one they go on, and the time in which nobody was heard doesn't count.
+    /// Updates the term in which this node is the active controller; `None` if it is not. A new
+    /// term restarts all sessions. If the old term resumes, sessions are extended by the inactive
+    /// time.
     pub(crate) fn follow(&mut self, term: Option<u64>, image: &ClusterImage, now: Instant) {
         let Some(term) = term else {
             self.away_since.get_or_insert(now);
@@ -89,12 +92,12 @@ impl Sessions {
         self.give_chances(image, now);
     }
 
-    /// This node has heard nobody since an instant, whoever spoke.
+    /// Records that this node could not receive heartbeats since `since`.
     pub(crate) fn was_away_since(&mut self, since: Instant) {
         self.away_since.get_or_insert(since);
     }
 
-    /// Whoever is unfenced has a session, whether or not it was heard of.
+    /// Gives a grace session to every unfenced broker that has no session.
     fn give_chances(&mut self, image: &ClusterImage, now: Instant) {
         for broker in image.brokers().iter().filter(|broker| !broker.fenced) {
             let (epoch, deadline) = (broker.epoch, now + self.timeout);
@@ -104,7 +107,7 @@ impl Sessions {
         }
     }
 
-    /// A broker was heard of.
+    /// Renews a broker's session on a heartbeat.
     pub(crate) fn touch(&mut self, id: BrokerId, epoch: BrokerEpoch, now: Instant) {
         let progress = self.by_broker.get(&id).map(|known| known.progress).unwrap_or_default();
         let deadline = now + self.timeout;
@@ -112,8 +115,8 @@ impl Sessions {
         self.by_broker.insert(id, session);
     }
 
-    /// A broker that was heard of just now has applied the metadata log up to an entry; this controller has up
-    /// to another.
+    /// Records the metadata index from the heartbeat just received. `own_index` is this
+    /// controller's applied index.
     pub(crate) fn progressed(&mut self, id: BrokerId, applied_index: i64, own_index: i64) {
         let Some(session) = self.by_broker.get_mut(&id) else { return };
         session.progress.applied_index = applied_index;
@@ -122,24 +125,24 @@ impl Sessions {
         }
     }
 
-    /// A broker says which of its log directories have no room for producers.
+    /// Records the log directories that a broker reports as too full for produce requests.
     pub(crate) fn told_full(&mut self, id: BrokerId, log_dirs: &[DirectoryId]) {
         self.full_log_dirs.insert(id, log_dirs.to_vec());
     }
 
-    /// The log directories without room for producers, of all that were heard of in this term.
+    /// The full log directories of every broker that has sent a heartbeat in this term.
     pub(crate) fn full_log_dirs(&self) -> &FullLogDirs {
         &self.full_log_dirs
     }
 
-    /// The brokers that were heard of, when that was, and how far they had come.
+    /// The brokers that have sent a heartbeat, each with its time and the broker's progress.
     pub(crate) fn heard(&self) -> impl Iterator<Item = (BrokerId, Instant, Progress)> {
         let sessions = self.by_broker.iter();
         sessions.filter_map(|(id, session)| Some((*id, session.heard_at?, session.progress)))
     }
 
-    /// Whether a broker has a session: it's unfenced, and was heard of lately. One that is fenced
-    /// has left, or was given up, and may come back as another process at once.
+    /// Whether a broker is unfenced and has a live session with at least one heartbeat. A fenced
+    /// broker may be replaced by a new incarnation immediately.
     pub(crate) fn is_alive(&self, id: BrokerId, image: &ClusterImage, now: Instant) -> bool {
         let unfenced = image.brokers().get(id).is_some_and(|broker| !broker.fenced);
         let session = self.by_broker.get(&id);
@@ -147,7 +150,8 @@ impl Sessions {
             && session.is_some_and(|session| session.heard_at.is_some() && now < session.deadline)
     }
 
-    /// Whether a broker's first heartbeat to this controller may still come: those before went to another one.
+    /// Whether an unfenced broker is in its grace session: its heartbeats went to the previous
+    /// controller, and the first one here may still arrive.
     pub(crate) fn is_awaited(&self, id: BrokerId, image: &ClusterImage, now: Instant) -> bool {
         let unfenced = image.brokers().get(id).is_some_and(|broker| !broker.fenced);
         let session = self.by_broker.get(&id);
@@ -155,7 +159,8 @@ impl Sessions {
             && session.is_some_and(|session| session.heard_at.is_none() && now < session.deadline)
     }
 
-    /// The brokers with a session that weren't heard of for some time, or not at all.
+    /// The brokers with a session whose last heartbeat is at least `time` old, or that have sent
+    /// none.
     pub(crate) fn silent_for(&self, time: Duration, now: Instant) -> Vec<(BrokerId, BrokerEpoch)> {
         let sessions = self.by_broker.iter();
         sessions
@@ -164,12 +169,13 @@ impl Sessions {
             .collect()
     }
 
-    /// Whether another broker was heard of in this term, and may still be there.
+    /// Whether a broker other than `own` has sent a heartbeat in this term and still has a session.
     pub(crate) fn has_heard_another_than(&self, own: BrokerId) -> bool {
         self.by_broker.iter().any(|(id, session)| *id != own && session.heard_at.is_some())
     }
 
-    /// Whether no other broker was heard of for some time, though there are several. Those that are fenced speak too.
+    /// Whether there are several other brokers and none has sent a heartbeat for `duration`. Fenced
+    /// brokers count, because they send heartbeats too.
     pub(crate) fn has_heard_nobody_but(
         &self,
         own: BrokerId,
@@ -187,14 +193,15 @@ impl Sessions {
             && heard.is_none_or(is_silent)
     }
 
-    /// Whether a broker's registration was heard of after an instant.
+    /// Whether this broker epoch has sent a heartbeat after `then`.
     pub(crate) fn was_heard_since(&self, id: BrokerId, epoch: BrokerEpoch, then: Instant) -> bool {
         self.by_broker.get(&id).is_some_and(|session| {
             session.epoch == epoch && session.heard_at.is_some_and(|heard_at| heard_at > then)
         })
     }
 
-    /// The unfenced brokers that were silent for too long: each time, until they are fenced.
+    /// The unfenced brokers whose session has expired. Every call returns them again until they are
+    /// fenced.
     pub(crate) fn expire(
         &mut self,
         image: &ClusterImage,
@@ -210,8 +217,8 @@ impl Sessions {
         silent.map(|(id, session)| (*id, session.epoch)).collect()
     }
 
-    /// How often to look for silent brokers: a tenth of the timeout, so that none is found much
-    /// too late.
+    /// The interval between expiry checks: a tenth of the session timeout, which bounds how late an
+    /// expiry is detected.
     pub(crate) fn check_interval(&self) -> Duration {
         (self.timeout / 10).max(Duration::from_millis(1))
     }
@@ -240,20 +247,27 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_broker_is_told_of_until_it_is_fenced() {
+    fn expired_broker_is_returned_until_it_is_fenced() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
         sessions.follow(Some(1), &image(false), start);
         sessions.touch(BROKER, EPOCH, start + TIMEOUT / 2);
         assert!(sessions.expire(&image(false), start + TIMEOUT).is_empty());
         let late = start + TIMEOUT * 3 / 2;
         assert_eq!(sessions.expire(&image(false), late), [(BROKER, EPOCH)]);
-        assert_eq!(sessions.expire(&image(false), late), [(BROKER, EPOCH)], "it may have failed");
+        assert_eq!(
+            sessions.expire(&image(false), late),
+            [(BROKER, EPOCH)],
+            "the fencing may have failed"
+        );
         assert!(sessions.expire(&image(true), late).is_empty());
-        assert!(sessions.expire(&image(false), late).is_empty(), "it's back, and was heard of");
+        assert!(
+            sessions.expire(&image(false), late).is_empty(),
+            "an unfenced broker gets a new session"
+        );
     }
 
     #[test]
-    fn who_is_not_reached_hears_nobody() {
+    fn detects_that_all_other_brokers_are_silent() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
         let mut image = image(false);
         let long = TIMEOUT / 2;
@@ -267,19 +281,19 @@ mod tests {
         sessions.follow(Some(1), &three, start);
         let is_deaf =
             |sessions: &Sessions, image, at| sessions.has_heard_nobody_but(BROKER, image, long, at);
-        assert!(!is_deaf(&sessions, &three, start), "it has only begun to listen");
+        assert!(!is_deaf(&sessions, &three, start), "the term has only just started");
         assert!(is_deaf(&sessions, &three, start + long));
-        assert!(!is_deaf(&sessions, &two, start + long), "the only other one may stand still");
+        assert!(!is_deaf(&sessions, &two, start + long), "a single other broker may be paused");
         sessions.touch(BrokerId(3), EPOCH, start + long);
         sessions.touch(BROKER, EPOCH, start + 2 * long);
         assert!(!is_deaf(&sessions, &three, start + long));
-        assert!(is_deaf(&sessions, &three, start + 2 * long), "its own broker doesn't count");
+        assert!(is_deaf(&sessions, &three, start + 2 * long), "the local broker does not count");
         sessions.follow(None, &three, start + 2 * long);
         assert!(!is_deaf(&sessions, &three, start + 2 * long));
     }
 
     #[test]
-    fn who_misses_heartbeats_is_silent_before_its_session_ends() {
+    fn missed_heartbeats_are_detected_before_the_session_expires() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
         sessions.follow(Some(1), &image(false), start);
         assert_eq!(sessions.silent_for(TIMEOUT / 4, start), [(BROKER, EPOCH)]);
@@ -292,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_is_as_far_as_it_says_and_had_everything_when_it_said_so() {
+    fn progress_tracks_the_applied_index_and_last_caught_up_time() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
         sessions.follow(Some(1), &image(false), start);
         assert_eq!(sessions.heard().count(), 0);
@@ -306,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fenced_broker_has_nothing_to_lose() {
+    fn fenced_broker_does_not_expire() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
         sessions.follow(Some(1), &image(true), start);
         sessions.touch(BROKER, EPOCH, start);
@@ -314,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_controller_waits_a_whole_session_before_it_fences_anybody() {
+    fn new_controller_waits_a_full_session_before_fencing() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
         sessions.follow(Some(1), &image(false), start);
         let later = start + TIMEOUT / 2;
@@ -324,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_unfenced_broker_that_was_heard_of_is_alive() {
+    fn only_an_unfenced_broker_with_a_heartbeat_is_alive() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
         sessions.follow(Some(1), &image(false), start);
         assert!(!sessions.is_alive(BROKER, &image(false), start));
@@ -335,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_that_waited_for_its_disk_goes_on_with_the_sessions() {
+    fn sessions_are_extended_by_the_inactive_time() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
         sessions.follow(Some(1), &image(false), start);
         sessions.touch(BROKER, EPOCH, start);
@@ -347,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_that_stood_still_gives_everybody_the_time_back() {
+    fn sessions_are_extended_after_a_process_pause() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
         sessions.follow(Some(1), &image(false), start);
         sessions.touch(BROKER, EPOCH, start);
@@ -356,7 +370,7 @@ mod tests {
         sessions.follow(Some(1), &image(false), end);
         assert!(sessions.expire(&image(false), end + TIMEOUT / 2).is_empty());
         assert_eq!(sessions.expire(&image(false), end + TIMEOUT), [(BROKER, EPOCH)]);
-        // Whoever spoke as soon as it went on has no longer than others.
+        // The extension is capped at one timeout, even for a heartbeat right after the pause.
         sessions.touch(BROKER, EPOCH, end);
         sessions.was_away_since(start);
         sessions.follow(Some(1), &image(false), end);
@@ -364,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_is_awaited_until_it_is_heard_of_or_its_session_ends() {
+    fn grace_period_ends_with_a_heartbeat_or_the_timeout() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
         assert!(!sessions.is_awaited(BROKER, &image(false), start));
         sessions.follow(Some(1), &image(false), start);
@@ -376,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_dies_as_soon_as_it_is_unfenced_is_silent_too() {
+    fn broker_that_dies_right_after_unfencing_expires() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
         sessions.follow(Some(1), &image(true), start);
         assert!(sessions.expire(&image(false), start).is_empty());
@@ -384,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_active_fences_nobody() {
+    fn standby_controller_expires_no_sessions() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
         sessions.follow(Some(1), &image(false), start);
         sessions.follow(None, &image(false), start);

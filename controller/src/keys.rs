@@ -1,15 +1,15 @@
-//! Where things are in the controller's store: every key of it, in one place.
+//! The key layout of the controller's store.
 //!
 //! ```text
-//! format              what `ottla format` wrote: who this node is, and who votes first
-//! raft/automatic      that this node formatted itself, so that no operator has said whether it is one of the first
-//! raft/founders       whom this voter has promised to begin the quorum with
-//! raft/unfilled       that this node's log began later than the quorum's, and lacks some of it
+//! format              written by `ottla format`: cluster id, voter key and initial voters
+//! raft/automatic      present if the node formatted itself, so it may or may not be an initial voter
+//! raft/founders       the initial voters pinned during the quorum bootstrap
+//! raft/unfilled       present while a newcomer lacks committed entries
 //! raft/vote           the last vote
-//! raft/committed      how far the log was known to be committed
-//! raft/purged         the last entry that isn't in the log any more
+//! raft/committed      the last entry known to be committed
+//! raft/purged         the last purged entry
 //! raft/snapshot       the image at one entry of the log
-//! raft/log/<index>    the log; the index in eight bytes, big-endian, so that keys are in its order
+//! raft/log/<index>    log entries; the index is eight bytes, big-endian, so keys sort by index
 //! ```
 
 use std::ops::Range;
@@ -24,7 +24,7 @@ pub(crate) const PURGED: &[u8] = b"raft/purged";
 pub(crate) const SNAPSHOT: &[u8] = b"raft/snapshot";
 
 const LOG: &[u8] = b"raft/log/";
-/// The byte after the slash that ends [`LOG`], so this is after every entry.
+/// Sorts after every entry key, because `0` is the byte after `/`.
 const LOG_END: &[u8] = b"raft/log0";
 
 /// The key of an entry.
@@ -38,7 +38,7 @@ pub(crate) fn log_index(key: &[u8]) -> u64 {
     u64::from_be_bytes(*index)
 }
 
-/// The keys of the entries from an index on, up to another one or to the end.
+/// The key range of the entries with these indexes.
 pub(crate) fn log_range(indexes: Range<u64>) -> Range<Vec<u8>> {
     log(indexes.start)..log(indexes.end)
 }
@@ -48,7 +48,7 @@ pub(crate) fn log_from(index: u64) -> Range<Vec<u8>> {
     log(index)..LOG_END.to_vec()
 }
 
-/// Borrows a range of keys, as the store's scan wants it.
+/// Borrows a key range for [`store::Store::scan`].
 pub(crate) fn borrowed(range: &Range<Vec<u8>>) -> Range<&[u8]> {
     &range.start..&range.end
 }
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_are_in_the_order_of_their_indexes() {
+    fn entry_keys_sort_by_index() {
         let indexes = [0, 1, 255, 256, 65_536, u64::MAX];
         let keys: Vec<_> = indexes.iter().map(|index| log(*index)).collect();
         assert!(keys.is_sorted());

@@ -1,9 +1,9 @@
-//! MetadataPoll (ours): how brokers learn what the cluster knows.
+//! MetadataPoll, the Ottla-specific API through which brokers fetch committed metadata.
 //!
-//! A broker asks any controller for what was committed after the index that it has applied, and is
-//! answered when there is something: records, or, where they aren't kept any more, the whole image
-//! as records that rebuild it. Controllers that aren't active answer too, with what they have
-//! applied; the answer says who is active, so that a poller whose controller lags can change it.
+//! A broker long-polls any controller for the entries after its applied index. The response has
+//! those entries or, if they are no longer retained, a snapshot of the image. Standby controllers
+//! respond too, from what they have applied. The response names the active controller, so that a
+//! broker can switch away from a lagging one.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -21,68 +21,69 @@ use crate::{
     published::{AppliedImage, News, Published},
 };
 
-/// How many polls wait at a time: more than a cluster has brokers. Beyond it they are answered at
-/// once, with nothing.
+/// The maximum number of waiting polls, which exceeds any cluster's broker count. Further polls get
+/// an immediate response.
 const WAITING_MAX: usize = 4096;
-/// How long a poll waits, whatever it asks for.
+/// The upper limit on a poll's `max_wait_ms`.
 const WAIT_MAX: Duration = Duration::from_secs(30);
-/// About how many bytes of records one answer has, whatever it asks for.
+/// The upper limit on a poll's `max_bytes`.
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
 
 protocol::api! {
     key MetadataPoll, versions 0..=1, flexible 0..;
 
-    /// Asks for what was committed after an index.
+    /// Requests the entries committed after an index.
     request MetadataPollRequest {
         cluster_id: String { 0.. },
-        /// Who asks.
+        /// The polling broker.
         broker_id: BrokerId { 0.. },
-        /// The last entry that it has applied; -1 = none.
+        /// The broker's last applied index; -1 if none.
         applied_index: i64 { 0.., default -1 },
-        /// How long to wait for the next, in milliseconds.
+        /// How long to wait for a new entry, in milliseconds.
         max_wait_ms: i32 { 0.. },
-        /// About how many bytes of records to answer with; one entry comes in any case, but none for 0.
+        /// The approximate size limit of the returned records. At least one entry is returned,
+        /// unless this is 0.
         max_bytes: i32 { 0.., default i32::MAX },
     }
 
-    /// What the asking broker lacks. Nothing at all when nothing came in time.
+    /// The metadata that the broker lacks. Empty if the wait timed out.
     response MetadataPollResponse {
         error_code: ErrorCode { 0.. },
-        /// The active controller as the answering one knows it; -1 = none.
+        /// The active controller known to the responder; -1 if none.
         active_controller: BrokerId { 0.. },
-        /// Where it is; null where it isn't known.
+        /// The active controller's endpoint; null if unknown.
         active_endpoint: Option<VoterEndpoint> { 0.. },
-        /// Whether it's the one that answers: then there is no news that it doesn't have.
+        /// Whether the responder is the active controller, and so has every committed entry.
         is_active: bool { 1.. },
-        /// Its term.
+        /// The active controller's term.
         term: i64 { 0.. },
-        /// The last entry that the answering controller has applied.
+        /// The responder's last applied index.
         controller_index: i64 { 0.., default -1 },
-        /// The index that the broker is at when it has applied this answer.
+        /// The broker's applied index after it has applied this response.
         index: i64 { 0.., default -1 },
-        /// Where not null: records that rebuild the image at the index, in place of all that the
-        /// broker knew; a stored record batch.
+        /// If not null, an encoded `RecordBatch` that rebuilds the image at `index` and replaces
+        /// the broker's image.
         snapshot: Option<Bytes> { 0.. },
-        /// Without snapshot: the entries up to the index that changed the image, in order.
+        /// If there is no snapshot, the entries up to `index` that changed the image, in order.
         entries: Vec<MetadataPollEntry> { 0.. },
-        /// What time it is to the answering controller; -1 = it doesn't say.
+        /// The responder's wall-clock time; -1 if not provided.
         wall_clock: Timestamp { 0.., tag 0 },
     }
 
     struct MetadataPollEntry {
         index: i64 { 0.. },
-        /// A stored record batch.
+        /// An encoded `RecordBatch`.
         batch: Bytes { 0.. },
     }
 }
 
-/// Answers polls.
+/// Serves MetadataPoll requests.
 #[derive(Debug)]
 pub(crate) struct MetadataPolls {
     published: Arc<Published>,
     clock: Arc<dyn Clock>,
     waiting: Semaphore,
-    /// The last snapshot that somebody needed, and its index.
+    /// The most recently encoded snapshot, and its index.
     snapshot: Mutex<Option<(i64, Bytes)>>,
 }
 
@@ -91,7 +92,7 @@ impl MetadataPolls {
         Self { published, clock, waiting: Semaphore::new(WAITING_MAX), snapshot: Mutex::default() }
     }
 
-    /// Waits until something is applied after the poll's index, or it has waited for long enough.
+    /// Waits until an entry after the poll's index is applied, or the poll times out.
     pub(crate) async fn until_news(&self, request: &MetadataPollRequest) {
         let Ok(_place) = self.waiting.try_acquire() else { return };
         let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
@@ -103,7 +104,7 @@ impl MetadataPolls {
         }
     }
 
-    /// What was applied after the poll's index.
+    /// Builds a response with the changes applied after the poll's index.
     pub(crate) fn answer(&self, request: &MetadataPollRequest) -> MetadataPollResponse {
         let index = request.applied_index;
         let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).min(RESPONSE_BYTES_MAX);
@@ -132,8 +133,9 @@ impl MetadataPolls {
         response
     }
 
-    /// A snapshot that the changes since are kept of. All brokers of a cluster that starts need one at the same time, and
-    /// making it takes the quorum's threads.
+    /// Returns an encoded snapshot, reusing the cached one while all later changes are retained.
+    /// When a cluster starts, all brokers need one at the same time, and encoding occupies the
+    /// quorum's threads.
     fn snapshot(&self, applied: &AppliedImage) -> (i64, Bytes) {
         let mut last = self.snapshot.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((index, bytes)) = &*last

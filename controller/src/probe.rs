@@ -1,21 +1,21 @@
-//! Probes: whether a broker that isn't heard of is gone, or only cut off.
+//! Fast failure detection: connection probes that distinguish a dead broker from an unreachable
+//! one.
 //!
-//! A heartbeat's connection that breaks says that something ended, not what. So the active controller
-//! tries to connect to where the broker has registered that it listens. A machine that answers
-//! "connection refused" is up and has nobody who listens there: that process is gone, and its
-//! registration is fenced at once. Whatever else comes of it, an answer, silence or no way there, says
-//! nothing of the process, and the session's timeout decides.
+//! A broken heartbeat connection does not prove that the broker has died, so the active controller
+//! connects to the broker's registered listeners. "Connection refused" means that the host is up
+//! and the process is gone, and the broker is fenced immediately. Any other result (success,
+//! timeout, no route) is inconclusive, and the session timeout decides.
 //!
-//! A process that dies closes its sockets one after the other, often the one it listens at after the
-//! one whose end is noticed here. So a connection that comes about is watched for a moment: somebody
-//! who lives keeps it, and one that breaks is tried again.
+//! A dying process closes its sockets one by one, often the listener after the heartbeat
+//! connection. A successful probe connection is therefore held briefly. A live broker keeps it
+//! open; if it breaks, the probe reconnects.
 //!
-//! Firewalls refuse connections too. One that keeps controllers from brokers refuses those to all of
-//! them, so a refusal counts only while another broker can be reached. Where there is no other, the end of
-//! a connection that stood until now has to do.
+//! Firewalls refuse connections too. A firewall between controllers and brokers affects all
+//! brokers, so a refusal counts only if another broker is reachable. If there is no other broker,
+//! it counts only after a broken heartbeat connection.
 //!
-//! A new active controller probes every broker that it hasn't heard of, and from then on those that
-//! miss their heartbeats.
+//! A newly active controller probes every broker that has not sent it a heartbeat, and afterwards
+//! those that miss heartbeats.
 
 use std::{
     collections::BTreeSet,
@@ -42,25 +42,26 @@ use crate::{
     raft::Quorum,
 };
 
-/// How many broken connections wait to be looked at. Of those beyond it the missing heartbeats tell.
+/// The maximum number of queued disconnects. Beyond it, brokers are probed when they miss
+/// heartbeats.
 pub(crate) const BREAKS_MAX: usize = 1024;
 
-/// How many probes are under way at a time.
+/// The maximum number of concurrent probes.
 const PROBES_MAX: usize = 128;
 
-/// How long a place is asked for. One that refuses does so at once.
+/// How long one endpoint is probed. A refusal arrives immediately.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// Before a connection that broke is tried again: a process may live, and want no more of them.
+/// The delay before reconnecting. A live broker may be closing new connections.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// How many heartbeats a broker may miss before it's probed.
+/// The number of missed heartbeats after which a broker is probed.
 const HEARTBEATS_MISSED: u32 = 2;
 
-/// A registration: which broker, in which of its lives.
+/// One registration of a broker: its id and broker epoch.
 pub(crate) type Registered = (BrokerId, BrokerEpoch);
 
-/// The task that probes, while this controller is the active one.
+/// The task that probes brokers while this node is the active controller.
 pub(crate) struct Prober {
     pub node: BrokerId,
     pub net: Arc<dyn Net>,
@@ -68,25 +69,25 @@ pub(crate) struct Prober {
     pub published: Arc<Published>,
     pub sessions: Arc<Mutex<Sessions>>,
     pub proposer: Proposer,
-    /// How often a broker says that it lives.
+    /// `broker.heartbeat.interval.ms`.
     pub heartbeat_interval: Duration,
-    /// Whose connections broke.
+    /// The brokers whose heartbeat connection broke.
     pub breaks: mpsc::Receiver<Registered>,
 }
 
 /// Why a broker is probed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Sign {
-    /// A connection from it broke.
+    /// The broker's heartbeat connection broke.
     Break,
-    /// It isn't heard of.
+    /// The broker has missed heartbeats.
     Silence,
 }
 
-/// What a probe has found.
+/// The result of a probe.
 struct Probed {
     whom: Registered,
-    /// When connections were tried that all places refused: the first of them.
+    /// If all endpoints refused, the start of the first refused attempt.
     refused: Option<Instant>,
 }
 
@@ -95,7 +96,7 @@ type Probes = FuturesUnordered<BoxFuture<'static, Probed>>;
 impl Prober {
     pub(crate) async fn run(mut self) {
         let quorum = self.quorum.clone();
-        let _needed = quorum.needs("the probing of brokers");
+        let _needed = quorum.needs("the broker prober");
         while quorum.activated().await.is_ok() {
             if let Some(term) = quorum.leads() {
                 self.probe_while_active(term).await;
@@ -134,7 +135,8 @@ impl Prober {
         }
     }
 
-    /// Starts a probe, unless there is one already, or nothing to be learnt.
+    /// Starts a probe, unless one is running, the limit is reached, or the broker is already fenced
+    /// or replaced.
     fn probe(
         &self,
         whom: Registered,
@@ -176,23 +178,23 @@ impl Prober {
         }
         tracing::info!(
             broker = %id, broker_epoch = %epoch,
-            "broker refuses connections: its process is gone, and it is fenced"
+            "fencing broker: its listeners refuse connections"
         );
         let sessions = self.sessions.clone();
         let fenced = self.proposer.submit(move |image, context| {
-            // It has spoken while this waited its turn.
+            // A heartbeat arrived while this decision was queued.
             if locked(&sessions).was_heard_since(id, epoch, tried) {
                 return Decision::unchanged(());
             }
             image.fence_broker(id, epoch, FenceReason::Gone, context.settings)
         });
         if let Err(error) = fenced.await {
-            tracing::warn!(broker = %id, %error, "broker could not be fenced");
+            tracing::warn!(broker = %id, %error, "failed to fence broker");
         }
     }
 }
 
-/// Whether anybody listens at one of the places.
+/// Whether any of the endpoints accepts a connection.
 async fn reaches_any(net: &dyn Net, endpoints: impl Iterator<Item = &BrokerEndpoint>) -> bool {
     let connect = async |at: &BrokerEndpoint| net.connect(&at.host, at.port).await.is_ok();
     let mut connecting: FuturesUnordered<_> = endpoints.map(connect).collect();
@@ -207,8 +209,8 @@ async fn reaches_any(net: &dyn Net, endpoints: impl Iterator<Item = &BrokerEndpo
     timeout(PROBE_TIME_MAX, any).await.unwrap_or(false)
 }
 
-/// When it was tried to connect to all the places, if nobody listens at any of them. One that isn't
-/// reached from here says nothing.
+/// If all endpoints refuse connections, returns the start of the first refused attempt. An
+/// unreachable endpoint makes the probe inconclusive.
 pub(crate) async fn when_refused(net: &dyn Net, endpoints: &[BrokerEndpoint]) -> Option<Instant> {
     let mut first = None;
     for endpoint in endpoints {
@@ -218,16 +220,16 @@ pub(crate) async fn when_refused(net: &dyn Net, endpoints: &[BrokerEndpoint]) ->
     first
 }
 
-/// When it was tried to connect to a place where nobody listens, or no longer. Doesn't end while a
-/// connection is kept there.
+/// Connects until the endpoint refuses, and returns the start of that attempt. Does not return
+/// while a connection stays open.
 async fn when_refused_at(net: &dyn Net, endpoint: &BrokerEndpoint) -> Instant {
     loop {
         let tried = Instant::now();
         match net.connect(&endpoint.host, endpoint.port).await {
-            // Nothing is asked, so that nothing comes but the end.
+            // No request is sent, so the read only returns when the connection closes.
             Ok(mut connection) => drop(connection.read_u8().await),
             Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => return tried,
-            // It may have been reset as soon as it came about.
+            // The connection may have been reset right after it was established.
             Err(_) => {}
         }
         sleep(RETRY_PAUSE).await;
@@ -247,7 +249,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_refused_connections_tell_that_a_process_is_gone() {
+    async fn only_a_refused_connection_means_the_process_is_gone() {
         let listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
         let port = listener.local_addr().port();
         assert_eq!(when_refused(&Tcp, &[endpoint(port)]).await, None);
@@ -257,12 +259,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_process_that_is_dying_is_asked_until_it_refuses() {
+    async fn dying_process_is_probed_until_it_refuses() {
         let mut listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
         let endpoints = [endpoint(listener.local_addr().port())];
         let dies = async move {
             let accepted = listener.accept().await.unwrap();
-            // Whatever it said until now, it says no more.
+            // The process cannot send a heartbeat after this instant.
             let last_words = Instant::now();
             drop(listener);
             drop(accepted);
@@ -273,16 +275,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn somebody_else_has_to_be_there_for_a_refusal_to_count() {
+    async fn refusal_counts_only_if_another_broker_is_reachable() {
         let gone = endpoint(Tcp.listen("127.0.0.1", 0).await.unwrap().local_addr().port());
         let listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
         let other = endpoint(listener.local_addr().port());
         assert!(!reaches_any(&Tcp, [].iter()).await);
-        assert!(!reaches_any(&Tcp, [&gone].into_iter()).await, "a firewall may refuse for both");
+        assert!(
+            !reaches_any(&Tcp, [&gone].into_iter()).await,
+            "a firewall could be refusing for both brokers"
+        );
         assert!(reaches_any(&Tcp, [&gone, &other].into_iter()).await);
     }
 
-    /// A machine on which the listener closes while the first connection comes about.
+    /// A network on which the listener closes while the first connection is being established.
     #[derive(Debug, Default)]
     struct Closing {
         has_closed: AtomicBool,
@@ -290,7 +295,7 @@ mod tests {
 
     impl Net for Closing {
         fn listen(&self, _: &str, _: u16) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
-            unreachable!("probes don't listen")
+            unreachable!("probes do not listen")
         }
 
         fn connect(&self, _: &str, _: u16) -> BoxFuture<'static, io::Result<Stream>> {
@@ -303,12 +308,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_that_is_reset_at_once_says_nothing_yet() {
+    async fn immediate_reset_is_retried() {
         assert!(when_refused(&Closing::default(), &[endpoint(9092)]).await.is_some());
     }
 
     #[tokio::test]
-    async fn a_process_that_listens_anywhere_is_there() {
+    async fn process_is_alive_if_any_listener_accepts() {
         let gone = Tcp.listen("127.0.0.1", 0).await.unwrap().local_addr().port();
         let listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
         let endpoints = [endpoint(gone), endpoint(listener.local_addr().port())];

@@ -1,7 +1,8 @@
-//! What the quorum has applied, for everyone else: the image, and the changes that led to it.
+//! Publishes the applied metadata to the rest of the node: the current image and the recent
+//! changes.
 //!
-//! The state machine is the only writer. Readers take the whole image without a lock; whoever waits
-//! for the next change is woken in the order of asking.
+//! The state machine is the only writer. Readers load the image without a lock. Tasks that wait for
+//! the next change are woken in FIFO order.
 
 use std::{
     collections::VecDeque,
@@ -14,8 +15,8 @@ use tokio::sync::Notify;
 
 use crate::raft::Position;
 
-/// How many changes are kept for those who lag behind, and about how many bytes of them. Whoever
-/// lags further gets a snapshot.
+/// The limits on the number and the approximate size of retained changes. A reader that lags
+/// further gets a snapshot.
 const CHANGES_KEPT_MAX: usize = 4096;
 const CHANGES_KEPT_BYTES_MAX: usize = 4 << 20;
 
@@ -26,7 +27,7 @@ pub(crate) struct AppliedImage {
     pub last: Option<Position>,
     /// The last entry that changed the image.
     pub changed: Option<Position>,
-    /// What the cluster knows then.
+    /// The image after `last`.
     pub image: Arc<ClusterImage>,
 }
 
@@ -44,12 +45,12 @@ pub(crate) struct Change {
     pub batch: RecordBatch,
 }
 
-/// What somebody who knows the image at one index lacks.
+/// The update for a reader at a given index.
 #[derive(Debug)]
 pub(crate) enum News {
-    /// The changes since, and the index that they lead to.
+    /// The changes after the reader's index, and the index that they lead to.
     Changes { changes: Vec<Change>, index: i64 },
-    /// The changes aren't kept any more: all of it.
+    /// The whole image, because the changes are no longer retained.
     Snapshot(Arc<AppliedImage>),
 }
 
@@ -60,7 +61,7 @@ pub(crate) struct Published {
     applied: Notify,
 }
 
-/// The last changes. `floor` is the index after which none is missing.
+/// The most recent changes. Every change after index `floor` is retained.
 #[derive(Debug)]
 struct Recent {
     changes: VecDeque<Change>,
@@ -75,26 +76,27 @@ impl Default for Recent {
 }
 
 impl Published {
-    /// The image as it is now.
+    /// The current image.
     pub(crate) fn current(&self) -> Arc<AppliedImage> {
         self.current.load_full()
     }
 
-    /// Shows what entries led to.
+    /// Publishes the image and the changes of newly applied entries.
     pub(crate) fn advance(&self, applied: AppliedImage, changes: Vec<Change>) {
         let mut recent = self.recent();
         changes.into_iter().for_each(|change| recent.keep(change));
         self.show(recent, applied);
     }
 
-    /// Shows an image that a snapshot led to.
+    /// Publishes an image from a snapshot, and drops the retained changes.
     pub(crate) fn restart(&self, applied: AppliedImage) {
         let mut recent = self.recent();
         *recent = Recent { floor: applied.index(), ..Recent::default() };
         self.show(recent, applied);
     }
 
-    /// The image changes under the lock, so that [`Published::news`] sees changes and image agree.
+    /// Swaps the image under the lock, so that [`Published::update_after`] sees a matching image
+    /// and changes.
     fn show(&self, recent: MutexGuard<'_, Recent>, applied: AppliedImage) {
         self.current.store(Arc::new(applied));
         drop(recent);
@@ -113,8 +115,8 @@ impl Published {
         }
     }
 
-    /// What was applied after an index; none if nothing was. Changes stop at about `bytes_max`
-    /// bytes, but there is at least one.
+    /// The update for a reader at `index`, or `None` if it is current. Changes are limited to about
+    /// `bytes_max` bytes, but the first is always included.
     pub(crate) fn news(&self, index: i64, bytes_max: usize) -> Option<News> {
         let recent = self.recent();
         let current = self.current();
@@ -138,7 +140,7 @@ impl Published {
         Some(News::Changes { changes, index: current.index() })
     }
 
-    /// Whether all changes after an index are kept.
+    /// Whether all changes after an index are retained.
     pub(crate) fn has_changes_after(&self, index: i64) -> bool {
         index >= self.recent().floor
     }
@@ -164,7 +166,7 @@ fn size(batch: &RecordBatch) -> usize {
     batch.records.iter().map(bytes::Bytes::len).sum()
 }
 
-/// An index as the wire has it.
+/// Converts a log index to its signed wire form.
 pub(crate) fn signed(index: u64) -> i64 {
     i64::try_from(index).expect("a log has fewer than 2^63 entries")
 }
@@ -193,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn news_are_the_changes_after_an_index() {
+    fn update_has_the_changes_after_an_index() {
         let published = Published::default();
         assert!(published.news(-1, 100).is_none());
         published.advance(applied(3), vec![change(1, 1), change(3, 1)]);
@@ -204,14 +206,14 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_without_changes_is_news_too() {
+    fn entry_without_changes_advances_the_index() {
         let published = Published::default();
         published.advance(applied(4), vec![]);
         assert_eq!(indexes(published.news(3, 100)), (vec![], 4));
     }
 
     #[test]
-    fn news_stop_at_the_size_asked_for_but_there_is_always_one() {
+    fn update_respects_the_size_limit_but_has_at_least_one_change() {
         let published = Published::default();
         published.advance(applied(9), vec![change(1, 60), change(2, 60), change(5, 60)]);
         assert_eq!(indexes(published.news(-1, 130)), (vec![1, 2], 2));
@@ -219,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn who_lags_behind_what_is_kept_gets_a_snapshot() {
+    fn reader_behind_the_retained_changes_gets_a_snapshot() {
         let published = Published::default();
         let large = CHANGES_KEPT_BYTES_MAX / 2;
         published.advance(applied(3), vec![change(1, large), change(2, large), change(3, large)]);
@@ -228,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_snapshot_nothing_before_it_is_known() {
+    fn snapshot_drops_earlier_changes() {
         let published = Published::default();
         published.advance(applied(3), vec![change(1, 1), change(3, 1)]);
         published.restart(applied(8));
@@ -238,7 +240,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_waits_is_woken_by_the_next_entry() {
+    async fn waiter_is_woken_by_the_next_entry() {
         let published = Arc::new(Published::default());
         let waiting = tokio::spawn({
             let published = published.clone();

@@ -1,13 +1,13 @@
-//! The quorum loop: takes requests from a queue, decides them, proposes, answers.
+//! The quorum loop: takes requests from a queue, decides them, proposes their records and responds.
 //!
-//! One proposal is open at a time. The loop drains its queue; each request is decided on a scratch
-//! image that holds what the earlier ones decided; all their records are one entry of the log, and
-//! all are answered when it's applied. So every decision sees exactly what was decided before it,
-//! and a slow disk makes larger batches instead of a longer queue.
+//! Only one proposal is in flight. The loop drains its queue and decides each request on a scratch
+//! image that includes the earlier decisions. All their records form one log entry, and all
+//! responses are sent once it is applied. Every decision thus sees exactly the decisions before it,
+//! and a slow disk leads to larger batches instead of a longer queue.
 //!
-//! An entry names the image that it was decided on. Should another leader have changed that image
-//! meanwhile, applying it does nothing, here and on every other node, and its callers hear
-//! NOT_CONTROLLER as if it had never been proposed.
+//! An entry names its base, the image that it was decided on. If another leader has changed the
+//! image since, applying the entry is a no-op on every node, and its callers get NOT_CONTROLLER as
+//! if it had never been proposed.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -27,31 +27,32 @@ use crate::{
     witness::Witness,
 };
 
-/// How many requests wait for the loop; whoever comes next waits for room.
+/// The capacity of the request queue. Further callers wait.
 const REQUESTS_QUEUED_MAX: usize = 1024;
-/// How many requests one entry of the log holds at most.
+/// The maximum number of requests in one log entry.
 const REQUESTS_PER_PROPOSAL_MAX: usize = 256;
-/// No further request joins an entry that has this many records: a large one delays all behind it.
+/// An entry with this many records takes no further requests, because a large entry delays all
+/// later ones.
 const RECORDS_PER_PROPOSAL_MAX: usize = 10_000;
-/// The same in bytes.
+/// The same limit in bytes.
 const BYTES_PER_PROPOSAL_MAX: usize = 8 << 20;
-/// The most that one request may add. Together they stay below what a follower takes in one piece: an entry that
-/// none of them takes would be the log's last.
+/// The maximum size of one request's records. With the limit above, it keeps an entry small enough
+/// for followers to accept; a larger one would block the log forever.
 const BYTES_PER_REQUEST_MAX: usize = 64 << 20;
 
-/// Where requests enter.
+/// The handle for submitting requests to the loop.
 #[derive(Clone, Debug)]
 pub(crate) struct Proposer {
     queue: mpsc::Sender<Box<dyn Pending>>,
 }
 
 impl Proposer {
-    /// Has something decided, and returns the answer once what was decided is committed and shows
-    /// in this node's image.
+    /// Submits a decision, and returns its response once the records are committed and visible in
+    /// this node's image.
     ///
     /// # Errors
-    /// NOT_CONTROLLER when this node isn't the active controller, or ceased to be meanwhile. Then
-    /// it isn't known whether the decision holds, and asking the next controller tells.
+    /// NOT_CONTROLLER if this node is not the active controller or loses leadership meanwhile. The
+    /// records may still be committed; a retry on the next controller shows the outcome.
     pub(crate) async fn submit<R, F>(&self, decide: F) -> Result<R, ErrorCode>
     where
         R: Send + 'static,
@@ -65,16 +66,16 @@ impl Proposer {
     }
 }
 
-/// A request in the queue, whatever it asks.
+/// A type-erased request in the queue.
 pub(crate) trait Pending: Send {
-    /// Decides, and keeps the response.
+    /// Decides the request, stores the response and returns the records.
     fn decide(
         &mut self,
         image: &ClusterImage,
         context: &mut DecideContext<'_>,
     ) -> Vec<MetadataRecord>;
 
-    /// Answers with the response, or with an error.
+    /// Sends the stored response, or the error.
     fn answer(self: Box<Self>, outcome: Result<(), ErrorCode>);
 }
 
@@ -102,13 +103,13 @@ where
 
     fn answer(self: Box<Self>, outcome: Result<(), ErrorCode>) {
         let Self { response, reply, .. } = *self;
-        let answer = outcome.map(|()| response.expect("what succeeded was decided"));
-        // Whoever asked may have gone.
+        let answer = outcome.map(|()| response.expect("a successful request has been decided"));
+        // The caller may have been cancelled.
         let _ = reply.send(answer);
     }
 }
 
-/// The loop's own side.
+/// The task that decides and proposes requests.
 #[derive(Debug)]
 pub(crate) struct QuorumLoop {
     pub quorum: Arc<Quorum>,
@@ -121,19 +122,19 @@ pub(crate) struct QuorumLoop {
     pub witness: Arc<dyn Witness>,
     pub cluster_id: Arc<str>,
     pub settings: Arc<Settings>,
-    /// What the first entry of a new cluster holds.
+    /// The records of a new cluster's first entry.
     pub bootstrap: Vec<MetadataRecord>,
 }
 
 type Queue = mpsc::Receiver<Box<dyn Pending>>;
 type Requests = VecDeque<Box<dyn Pending>>;
 
-/// An entry in the making.
+/// A log entry under construction.
 struct Draft {
-    /// What the cluster will know when it's applied.
+    /// The image with the entry's records applied.
     scratch: ClusterImage,
     batch: RecordBatch,
-    /// The size of its records.
+    /// The encoded size of the records.
     bytes: usize,
     events: Vec<Event>,
 }
@@ -147,10 +148,12 @@ impl Draft {
         self.batch.records.len() < RECORDS_PER_PROPOSAL_MAX && self.bytes < BYTES_PER_PROPOSAL_MAX
     }
 
-    /// Adds records, written at the level that they were decided at: they may change it.
+    /// Adds one decision's records. They are encoded at the `metadata.version` that they were
+    /// decided at, since they may change it.
     ///
     /// # Errors
-    /// POLICY_VIOLATION, as in Kafka, if they are too many for one request. Then none is added.
+    /// POLICY_VIOLATION, as in Kafka, if the records exceed the size limit of a request. None is
+    /// added then.
     fn add(&mut self, records: &[MetadataRecord]) -> Result<(), ErrorCode> {
         let packed = RecordBatch::pack(records, self.scratch.metadata_version());
         let bytes: usize = packed.records.iter().map(|record| record.len()).sum();
@@ -172,23 +175,23 @@ impl Draft {
     }
 }
 
-/// What one entry is about.
+/// A decided batch of requests with its proposal.
 struct Decided {
     requests: Requests,
     proposal: Proposal,
     events: Vec<Event>,
-    /// The last entry that was applied when it was decided; none if it changes nothing.
+    /// The applied index at the time of the decision; `None` if there are no records.
     after: Option<i64>,
 }
 
-/// The queue's two ends.
+/// Creates the request queue.
 pub(crate) fn queue() -> (Proposer, Queue) {
     let (sender, receiver) = mpsc::channel(REQUESTS_QUEUED_MAX);
     (Proposer { queue: sender }, receiver)
 }
 
 impl QuorumLoop {
-    /// Runs until nobody can ask any more.
+    /// Runs until every [`Proposer`] is dropped.
     pub(crate) async fn run(self, mut queue: Queue) {
         let _needed = self.quorum.needs("the quorum loop");
         let mut drained = Vec::new();
@@ -200,7 +203,7 @@ impl QuorumLoop {
         }
     }
 
-    /// Decides as many requests as one entry holds, proposes it, answers them.
+    /// Decides as many requests as fit in one entry, proposes the entry and responds.
     async fn round(&self, requests: &mut Requests) {
         if self.quorum.leads().is_none() {
             return answer(std::mem::take(requests), Err(ErrorCode::NotController));
@@ -230,10 +233,10 @@ impl QuorumLoop {
         let applied = self.published.current();
         let mut draft = Draft::on(ClusterImage::clone(&applied.image));
         if draft.scratch.features().level(MetadataVersion::FEATURE) == 0 {
-            draft.add(&self.bootstrap).expect("a few features");
+            draft.add(&self.bootstrap).expect("the bootstrap records are below the size limit");
         }
         let minimum = draft.scratch.agree_on_min_insync_replicas(&self.settings);
-        draft.add(minimum.as_slice()).expect("one value");
+        draft.add(minimum.as_slice()).expect("one config record is below the size limit");
 
         let mut context = DecideContext {
             applied: applied.index(),
@@ -260,21 +263,21 @@ impl QuorumLoop {
 
     async fn propose(&self, proposal: Proposal) -> Result<(), ErrorCode> {
         if proposal.batch.records.is_empty() {
-            // An answer from the image alone holds if this node is confirmed as the leader after it has looked: it may have
-            // stood still before.
+            // A read-only response is valid only if leadership is confirmed after the read, because
+            // the process may have been paused before it.
             return self.quorum.confirm().await.map(drop).ok_or(ErrorCode::NotController);
         }
         let outcome = tokio::select! {
             biased;
             outcome = self.quorum.propose(proposal) => outcome,
-            // A leader that is cut off might wait for ever. Should the entry be committed after all,
-            // its base decides what comes of it.
+            // An isolated leader could wait forever. If the entry is committed later, its base
+            // determines whether it applies.
             () = self.quorum.replaced() => Err(Rejected::NotLeader),
         };
         match outcome {
             Ok(Outcome::Replayed) => Ok(()),
             Ok(Outcome::Stale) => {
-                tracing::info!("a proposal met another image than it was decided on");
+                tracing::info!("proposal discarded: the metadata changed after it was decided");
                 Err(ErrorCode::NotController)
             }
             Ok(Outcome::Nothing) => unreachable!("a proposal has records"),

@@ -1,7 +1,7 @@
-//! The quorum: openraft behind adapters, and nothing of openraft in front of them.
+//! The Raft quorum. This module wraps openraft, and none of its types appear outside.
 //!
-//! What the rest of the crate sees: propose records, ask whether this node is the active
-//! controller, hand over what other voters send.
+//! The rest of the crate can propose records, check whether this node is the active controller, and
+//! pass in the other voters' requests.
 
 mod alarm;
 mod answers;
@@ -66,26 +66,26 @@ pub(crate) use self::{
 };
 use crate::{Error, Witness, blocking, events::EventLog, published::Published};
 
-/// How the quorum behaves.
+/// The configuration of the quorum.
 #[derive(Clone, Debug)]
 pub(crate) struct QuorumConfig {
     pub cluster_id: Arc<str>,
     /// This node.
     pub key: VoterKey,
-    /// Who votes in a log that is still empty. None: that is found out later.
+    /// The initial voters for an empty log. Empty if they are discovered by the quorum bootstrap.
     pub voters: BTreeMap<VoterKey, VoterEndpoint>,
-    /// Where the configuration says that voters are.
+    /// The voters' configured addresses.
     pub listed: BTreeMap<BrokerId, VoterEndpoint>,
     pub heartbeat_interval: Duration,
     /// The leader's lease, and the unit of all other timeouts: see [`timer`].
     pub election_timeout: Duration,
-    /// After how many entries a snapshot is made.
+    /// The number of log entries between snapshots.
     pub snapshot_entries: u64,
-    /// How many of them are kept all the same, for followers that lag a little.
+    /// The number of entries retained behind a snapshot, for slightly lagging followers.
     pub snapshot_entries_kept: u64,
 }
 
-/// What the quorum works with.
+/// The dependencies of the quorum.
 #[derive(Debug)]
 pub(crate) struct QuorumParts {
     pub store: Arc<dyn Store>,
@@ -97,16 +97,16 @@ pub(crate) struct QuorumParts {
 
 /// How long a snapshot may take to be built and stored.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a quorum of one may take to elect itself: no more than a few syncs of the disk.
+/// How long a single voter may take to elect itself, which needs only a few disk syncs.
 const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(30);
-/// Requests that wait for openraft's core; one proposal is open at a time, the rest are other
-/// voters' requests.
+/// The capacity of the request queue of openraft's core. It holds at most one proposal; the rest
+/// are other voters' requests.
 const CORE_QUEUE_MAX: u64 = 1024;
 /// Notifications from openraft's own tasks. The core sends to this queue itself, so it must never be full, however long
 /// the disk stalls.
 const CORE_NOTIFICATIONS_MAX: u64 = 1 << 24;
 
-/// This node's part in the quorum.
+/// This node's Raft instance.
 pub(crate) struct Quorum {
     raft: Raft<TypeConfig, StateMachine>,
     config: QuorumConfig,
@@ -115,30 +115,30 @@ pub(crate) struct Quorum {
     alarm: Arc<Alarm>,
     witness: Arc<dyn Witness>,
     incoming: Mutex<Incoming>,
-    /// Whom a voter has last taken this node for, if it was wrong.
+    /// The cluster id and target of the last misdirected request, so that it is logged only once.
     last_mistaken: Mutex<Option<(String, VoterKey)>>,
-    /// None: it has everything.
+    /// `None` unless this node started as a newcomer.
     newcomer: Option<Newcomer>,
     log: LogEnd,
     timer: Mutex<ElectionTimer>,
     latencies: Arc<Mutex<Latencies>>,
     /// Held exclusively while this node votes, and shared while it handles a leader's request.
     ballot_lock: RwLock<()>,
-    /// Whether it lets another one lead.
+    /// Whether this leader is resigning, so that another voter can be elected.
     gives_way: AtomicBool,
 }
 
-/// Why a proposal didn't change the image.
+/// Why a proposal failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rejected {
-    /// This node isn't the leader, or ceased to be; the proposal may still be committed, and its
-    /// base decides what comes of it then.
+    /// This node is not the leader or lost leadership. The proposal may still be committed, and its
+    /// base then determines whether it applies.
     NotLeader,
-    /// The quorum has stopped here.
+    /// The quorum has stopped on this node.
     Stopped,
 }
 
-/// The quorum as one of its nodes knows it.
+/// One node's view of the quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumInfo {
     /// The leader, if one is known.
@@ -151,24 +151,25 @@ pub struct QuorumInfo {
     pub voters: BTreeMap<VoterKey, QuorumVoter>,
 }
 
-/// A voter as one of the quorum's nodes knows it.
+/// One node's view of a voter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumVoter {
-    /// Where it is, as the log says.
+    /// The voter's endpoint in the log's membership.
     pub endpoint: VoterEndpoint,
-    /// The index after its last entry, where this node knows it: the leader knows all of them,
-    /// everybody their own. Kafka's log end offset.
+    /// The index after the voter's last entry; Kafka's log end offset. The leader has it for every
+    /// voter, and a follower only for itself.
     pub log_end: Option<i64>,
-    /// How long ago it last acknowledged the leader, as the leader knows it of the others.
+    /// The time since the voter last acknowledged the leader. Only the leader has it, for the other
+    /// voters.
     pub silent_for: Option<Duration>,
 }
 
 impl Quorum {
-    /// Starts this node's part: rebuilds the image and joins the quorum. A voter that is alone is
-    /// active when this returns; others elect a leader in their time.
+    /// Rebuilds the image from the store and joins the quorum. A single voter is active when this
+    /// returns; in a larger quorum, the leader is elected later.
     ///
     /// # Errors
-    /// A store that can't be read, or settings that don't fit together.
+    /// The store cannot be read, or the settings are inconsistent.
     pub(crate) async fn start(config: QuorumConfig, parts: QuorumParts) -> Result<Self, Error> {
         let QuorumParts { store, net, published, events, witness } = parts;
         let raft_config = raft_config(&config)?;
@@ -230,18 +231,19 @@ impl Quorum {
         Ok(quorum)
     }
 
-    /// Writes the first voters into an empty log; every one of them writes the same. A voter that is
-    /// alone has nobody to wait for, and is elected at once.
+    /// Writes the initial membership into an empty log; every initial voter writes the same one. A
+    /// single voter is elected immediately.
     async fn join(&self) -> Result<(), Error> {
         let has_voters = self.is_founded().await?;
         if !has_voters {
             if self.config.voters.is_empty() {
-                // They are yet to be found out, or this node waits to be spoken to.
+                // The voters are still to be discovered, or this node waits for a leader to contact
+                // it.
                 return Ok(());
             }
             self.found(self.config.voters.clone()).await?;
         }
-        // Asked of the core: metrics may not have been reported yet.
+        // Query the core, because metrics may not have been published yet.
         let key = self.config.key;
         let alone = self
             .raft
@@ -250,35 +252,35 @@ impl Quorum {
             return Ok(());
         }
         if has_voters {
-            // Whoever writes the first voters stands for election by that.
+            // Otherwise `initialize` has already started an election.
             self.raft.trigger().elect(false).await.map_err(stopped)?;
         }
         let activated = timeout(ACTIVATION_TIMEOUT, self.activated()).await;
         activated.unwrap_or(Err(Error::NotActive(ACTIVATION_TIMEOUT)))
     }
 
-    /// Whether the quorum has begun, as far as this node knows: its log isn't empty, or it was asked
-    /// for its vote.
+    /// Whether this node's Raft state is initialized: its log is not empty, or it has received a
+    /// vote request.
     pub(crate) async fn is_founded(&self) -> Result<bool, Error> {
         self.raft.is_initialized().await.map_err(stopped)
     }
 
-    /// Writes the first voters into the log, if it's still empty.
+    /// Writes the initial membership, if the log is still empty.
     pub(crate) async fn found(
         &self,
         voters: BTreeMap<VoterKey, VoterEndpoint>,
     ) -> Result<(), Error> {
-        // openraft starts an election with it.
+        // `Raft::initialize` also starts an election.
         crate::controller::locked(&self.timer).voted(Instant::now());
         match self.raft.initialize(voters).await {
-            // Another voter was faster, and this one has its entries already.
+            // Another voter initialized first, and this node has already received its entries.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(RaftError::APIError(error)) => Err(Error::Settings(error.to_string())),
             Err(RaftError::Fatal(fatal)) => Err(stopped(fatal)),
         }
     }
 
-    /// The voters of the log; none while it's empty.
+    /// The voters in the log's membership; empty while the log is empty.
     pub(crate) async fn voters(&self) -> Result<Vec<VoterKey>, Error> {
         let voters = |state: &openraft::RaftState<TypeConfig>| {
             state.membership_state.effective().voter_ids().collect()
@@ -286,7 +288,7 @@ impl Quorum {
         self.raft.with_raft_state(voters).await.map_err(stopped)
     }
 
-    /// Waits until the log has voters.
+    /// Waits until the log has a membership.
     pub(crate) async fn has_voters(&self) {
         let mut metrics = self.raft.metrics();
         while metrics.borrow_and_update().membership_config.voter_ids().next().is_none() {
@@ -296,12 +298,13 @@ impl Quorum {
         }
     }
 
-    /// Stops for a fault that no going on mends.
+    /// Stops the quorum because of an unrecoverable fault.
     pub(crate) fn give_up(&self, error: Error) {
         self.alarm.raise(error);
     }
 
-    /// Waits until the quorum stops here, which it does by itself only for a fault or a bug.
+    /// Waits until the quorum stops on this node. Apart from shutdown, that happens only on a fault
+    /// or a panic.
     pub(crate) async fn stopped(&self) -> Error {
         let mut metrics = self.raft.metrics();
         let core_ends = async {
@@ -318,8 +321,8 @@ impl Quorum {
         }
     }
 
-    /// Says that the quorum can't go on without what the caller does until it drops the answer: a
-    /// panic meanwhile stops it.
+    /// Returns a guard that stops the quorum if the caller panics while holding it. `place` names
+    /// the caller in the error.
     pub(crate) fn needs(&self, place: &str) -> Armed<'_> {
         self.alarm.arm(place.to_owned())
     }
@@ -329,7 +332,7 @@ impl Quorum {
         match (self.alarm.reason(), state) {
             (Some(reason), _) => reason.clone(),
             (None, Err(fatal)) => stopped(fatal),
-            (None, Ok(())) => Error::Stopped("its task ended".to_owned()),
+            (None, Ok(())) => Error::Stopped("the Raft task exited".to_owned()),
         }
     }
 
@@ -341,14 +344,14 @@ impl Quorum {
                 ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_),
             )) => Err(Rejected::NotLeader),
             Err(RaftError::APIError(error)) => {
-                unreachable!("records change no membership and have no precondition: {error}")
+                unreachable!("a proposal changes no membership and has no precondition: {error}")
             }
             Err(RaftError::Fatal(_)) => Err(Rejected::Stopped),
         }
     }
 
-    /// The term, who leads it, and where that voter is; none while no leader is known, or it's this
-    /// node and can't say that it still is.
+    /// The current term, leader and leader endpoint. `None` if no leader is known, or if this node
+    /// was elected but is not currently leading.
     pub(crate) fn leader(&self) -> Option<(u64, VoterKey, VoterEndpoint)> {
         let (term, leader, endpoint) = {
             let metrics = self.raft.metrics();
@@ -364,7 +367,7 @@ impl Quorum {
         Some((term, leader, moved_to.unwrap_or(endpoint)))
     }
 
-    /// The quorum as this node knows it.
+    /// This node's view of the quorum.
     pub(crate) fn info(&self) -> QuorumInfo {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -395,23 +398,23 @@ impl Quorum {
         }
     }
 
-    /// Makes a snapshot now, and purges what it holds from the log.
+    /// Takes a snapshot now, and purges the entries that it covers.
     pub(crate) async fn snapshot_and_purge(&self) -> Result<(), Error> {
         let Some(last) = self.published.current().last.map(LogId::from) else { return Ok(()) };
         self.raft.trigger().snapshot().await.map_err(stopped)?;
         let wait = self.raft.wait(Some(SNAPSHOT_TIMEOUT));
         let failed = |error: WaitError| Error::Snapshot(error.to_string());
-        let built = wait.metrics(|metrics| metrics.snapshot >= Some(last), "a snapshot").await;
+        let built = wait.metrics(|metrics| metrics.snapshot >= Some(last), "snapshot built").await;
         built.map_err(failed)?;
         self.raft.trigger().purge_log(last.index).await.map_err(stopped)?;
-        let purged = wait.metrics(|metrics| metrics.purged >= Some(last), "a purge").await;
+        let purged = wait.metrics(|metrics| metrics.purged >= Some(last), "log purged").await;
         purged.map(drop).map_err(failed)
     }
 
-    /// Leaves the quorum: no write is queued after this.
+    /// Shuts Raft down. No write is queued afterwards.
     pub(crate) async fn shut_down(&self) {
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(%error, "the quorum had ended before it was shut down");
+            tracing::warn!(%error, "Raft had already stopped before shutdown");
         }
     }
 }
@@ -433,7 +436,8 @@ fn raft_config(config: &QuorumConfig) -> Result<Config, Error> {
             config.heartbeat_interval, config.election_timeout
         )));
     }
-    // openraft's timers are off, but it also takes these three as the limits of its requests and of its own lease.
+    // openraft's timers are disabled, but it also uses these three values as its request timeouts
+    // and its lease.
     let unlimited = millis(CALL_TIME_MAX) + 1;
     let config = Config {
         cluster_name: config.cluster_id.to_string(),
@@ -450,11 +454,13 @@ fn raft_config(config: &QuorumConfig) -> Result<Config, Error> {
         enable_tick: false,
         enable_elect: false,
         enable_heartbeat: false,
-        // A leader that comes back in its old term would decide on an image that may lack what it
-        // had committed itself (KAFKA-10527); it is elected anew, and its first entry tells.
+        // A leader that resumed its old term after a restart could decide on an image that lacks
+        // entries it had committed (KAFKA-10527). It must win a new election, and applying its
+        // first entry proves that the image is complete.
         enable_leader_restore: Some(false),
-        // Only a voter that is being refilled has a shorter log than it acknowledged: a store that lost synced data does
-        // not open, and `newcomer` keeps the voter out of elections. Without this, the leader would never refill it.
+        // Lets the leader replicate to a newcomer whose log is shorter than it once acknowledged.
+        // No other voter can be in that state: a store that lost synced data does not open, and
+        // `newcomer` keeps the voter out of elections.
         allow_log_reversion: Some(true),
         ..Config::default()
     };

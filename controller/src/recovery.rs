@@ -1,9 +1,9 @@
-//! Opening the store, and recovery from one that has lost synced data.
+//! Opens the controller's store, and recovers from one that has lost synced data.
 //!
-//! Such a voter may have forgotten a vote or an acknowledged entry, so nothing that is left of its store is used. It
-//! replaces the store by an empty one and joins as a newcomer, which does not vote until the leader has refilled it. The
-//! damaged files are deleted only once a quorum of other voters is known to have the log: until then they may be the
-//! best copy there is.
+//! Such a voter may have lost a vote or an acknowledged entry, so none of its remaining data is
+//! used. It replaces the store with an empty one and joins as a newcomer, which does not vote until
+//! it has caught up. The damaged files are deleted only once a quorum of other voters is known to
+//! have the log, because until then they may be the best copy.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -21,10 +21,12 @@ use crate::{
 const QUORUM_WAIT_MAX: Duration = Duration::from_mins(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// Opens this node's store, after replacing it if it is damaged and other voters can refill it.
+/// Opens this node's store. A damaged or missing store is first replaced, if the other voters can
+/// restore it.
 ///
 /// # Errors
-/// A store that can't be opened, is another node's, or is damaged or missing with nobody to refill it.
+/// The store cannot be opened, belongs to another node, or is damaged or missing with no quorum to
+/// restore it from.
 pub(crate) async fn open_store(
     config: &ControllerConfig,
     doors: &ControllerDoors,
@@ -40,7 +42,8 @@ pub(crate) async fn open_store(
     tracing::warn!(
         path = %config.store_dir.display(),
         cause = %std::error::Error::source(&loss).map_or_else(|| "no store".to_owned(), ToString::to_string),
-        "the controller's store has lost synced data; waiting for a quorum of the other voters to refill it"
+        "controller store has lost synced data; waiting for a quorum of the other voters to \
+         recover from"
     );
     let Some(key) = own_key_from_quorum(config, doors).await else { return Err(loss) };
     let (stores, path) = (Arc::clone(&doors.stores), config.store_dir.clone());
@@ -66,7 +69,7 @@ async fn open(
     .await
 }
 
-/// Whether the store is this node's.
+/// Reads the store's format, and checks its cluster id and node id.
 fn check_format(store: &dyn Store, config: &ControllerConfig) -> Result<Formatted, Error> {
     let path = config.store_dir.clone();
     let Some(formatted) = format::read(store)? else { return Err(Error::Unformatted { path }) };
@@ -82,7 +85,8 @@ fn check_format(store: &dyn Store, config: &ControllerConfig) -> Result<Formatte
     Ok(formatted)
 }
 
-/// The key by which the quorum knows this node, once a majority of the voters is whole without it.
+/// Waits until a majority of the voters, excluding this node, is intact, and returns this node's
+/// key from their voter set.
 async fn own_key_from_quorum(
     config: &ControllerConfig,
     doors: &ControllerDoors,
@@ -106,7 +110,7 @@ async fn own_key_from_quorum(
     None
 }
 
-/// Counts the other voters that have the log.
+/// Counts the other voters that have an intact log.
 #[derive(Debug)]
 struct Census<'a> {
     cluster_id: &'a str,
@@ -118,7 +122,7 @@ struct Census<'a> {
 enum Finding {
     Undecided,
     Refillable(VoterKey),
-    /// This node is no voter, or no quorum exists without it.
+    /// This node is not a voter, or the others cannot form a quorum without it.
     NeverRefillable,
 }
 
@@ -161,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_is_replaced_only_when_a_majority_is_whole_without_it() {
+    fn store_is_replaced_only_when_a_majority_of_others_is_intact() {
         let mut census = Census::new("cluster", BrokerId(1));
         let not_whole = [
             VoterIdentityResponse { is_newcomer: true, ..voter(3, 3) },
@@ -175,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_two_voters_and_a_stranger_are_never_refilled() {
+    fn one_of_two_voters_and_a_non_voter_are_unrecoverable() {
         let finding = |own, of| Census::new("cluster", BrokerId(own)).count(&voter(2, of));
         assert_eq!(finding(1, 2), Finding::NeverRefillable);
         assert_eq!(finding(4, 3), Finding::NeverRefillable);

@@ -1,5 +1,5 @@
-//! The watch over brokers: follows whether this node is the active controller, and fences the brokers that fall
-//! silent. That a process is gone, which can be known sooner, [`crate::probe`] finds out.
+//! Fences brokers whose heartbeat session has expired, and tracks whether this node is the active
+//! controller. [`crate::probe`] detects dead broker processes sooner.
 
 use std::{
     sync::{Arc, Mutex},
@@ -16,19 +16,20 @@ use crate::{
     quorum_loop::Proposer, raft::Quorum,
 };
 
-/// A sleep that takes so much longer is no standstill, but a busy machine.
+/// A sleep must take at least this long to count as a process pause, and not as a busy machine.
 const STANDSTILL_MIN: Duration = Duration::from_millis(500);
 
-/// How soon a controller that has let others be active does so again, as too few of them may have been there; and at most,
-/// as all brokers may be off.
+/// The initial and maximum backoff between resignations of an unreachable controller. It retries
+/// because too few other voters may have been up, and backs off because all brokers may be down.
 const GIVES_WAY_AGAIN: Duration = Duration::from_secs(5);
 const GIVES_WAY_AGAIN_MAX: Duration = Duration::from_mins(5);
 
-/// The task that watches, on every controller.
+/// The task that fences brokers. It runs on every controller.
 pub(crate) struct Watchdog {
     /// This node.
     pub node: BrokerId,
-    /// For how long it may hear no broker.
+    /// How long the controller may go without any broker heartbeat before it considers itself
+    /// unreachable.
     pub patience: Duration,
     pub net: Arc<dyn Net>,
     pub quorum: Arc<Quorum>,
@@ -39,7 +40,7 @@ pub(crate) struct Watchdog {
 
 impl Watchdog {
     pub(crate) async fn run(self) {
-        let _needed = self.quorum.needs("the watch over brokers");
+        let _needed = self.quorum.needs("the broker fencing task");
         let interval = locked(&self.sessions).check_interval();
         let mut known = None;
         let (mut gives_way_from, mut pause) = (Instant::now(), GIVES_WAY_AGAIN);
@@ -49,8 +50,8 @@ impl Watchdog {
                 let is_done = match term {
                     Some(term) => {
                         tracing::info!(term, "this node is the active controller");
-                        // It may have been configured otherwise than the last one. Even where nothing follows
-                        // from that, this writes what a new cluster starts with.
+                        // This controller's configuration may differ from the previous one's. Even
+                        // an empty decision writes a new cluster's bootstrap records.
                         let electing = |image: &ClusterImage, context: &mut DecideContext<'_>| {
                             image.elect_by_the_rules(context.settings)
                         };
@@ -70,37 +71,39 @@ impl Watchdog {
                 pause = GIVES_WAY_AGAIN;
             }
             if term.is_some() && gives_way_from <= Instant::now() && self.is_unreachable().await {
-                // Kafka's voters ask their leader, and so notice that it isn't reached. Here they are asked.
-                tracing::warn!("no broker reaches this controller: another one should be active");
+                // KRaft followers fetch from the leader, and so notice if it is unreachable. Here
+                // the leader pushes, so it has to detect this itself.
+                tracing::warn!("no broker can reach this controller; resigning leadership");
                 self.quorum.give_way().await;
                 gives_way_from = Instant::now() + pause;
                 pause = GIVES_WAY_AGAIN_MAX.min(2 * pause);
                 continue;
             }
             for (id, epoch) in silent {
-                tracing::info!(broker = %id, broker_epoch = %epoch, "broker is silent, and fenced");
+                tracing::info!(broker = %id, broker_epoch = %epoch, "fencing broker: heartbeat session expired");
                 let (sessions, found) = (self.sessions.clone(), Instant::now());
                 let fenced = self.proposer.submit(move |image, context| {
-                    // It has spoken while this waited its turn.
+                    // A heartbeat arrived while this decision was queued.
                     if locked(&sessions).was_heard_since(id, epoch, found) {
                         return Decision::unchanged(());
                     }
                     image.fence_broker(id, epoch, FenceReason::Silent, context.settings)
                 });
                 if let Err(error) = fenced.await {
-                    tracing::warn!(broker = %id, %error, "broker could not be fenced");
+                    tracing::warn!(broker = %id, %error, "failed to fence broker");
                 }
             }
             let asleep_since = Instant::now();
             sleep(interval).await;
             if asleep_since.elapsed() > STANDSTILL_MIN.max(2 * interval) {
-                // The process stood still, and heard nobody: not only nobody spoke.
+                // The process was paused, so the missing heartbeats are not the brokers' fault.
                 locked(&self.sessions).was_away_since(asleep_since);
             }
         }
     }
 
-    /// Whether no broker reaches this node, though there may be some: their machines don't all say that nobody listens.
+    /// Whether no broker reaches this node although some may be running, because not all of their
+    /// endpoints refuse connections.
     async fn is_unreachable(&self) -> bool {
         let image = self.published.current().image.clone();
         let is_deaf = locked(&self.sessions).has_heard_nobody_but(

@@ -1,49 +1,49 @@
-//! Who looks on: hears of what the quorum does, at the moment it does it.
+//! Observer hooks, which are called synchronously as the quorum changes state.
 //!
-//! The simulator's observer is one. Nothing that a node does depends on it: a witness answers
-//! nothing, and must not block. In production nobody looks on.
+//! The simulator uses them to check invariants. A node's behaviour never depends on its observer:
+//! the hooks return nothing and must not block. Production uses [`NoopObserver`].
 
 use std::fmt::Debug;
 
 use metadata::{ClusterImage, MetadataRecord};
 use protocol::BrokerId;
 
-/// What a voter answers for: it must outlast the voter's power.
+/// Raft state that a voter has made durable, and that must survive a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Vow {
-    /// Whom it has voted for last.
+    /// The voter's last vote.
     Vote {
-        /// In which term.
+        /// The term of the vote.
         term: u64,
         /// The candidate.
         candidate: BrokerId,
-        /// Whether a quorum has voted so.
+        /// Whether a quorum has granted the vote.
         is_elected: bool,
     },
-    /// The end of its log, and all before.
+    /// The end of the voter's log. All earlier entries are durable too.
     LogEnd {
-        /// The last entry's term; 0 without one.
+        /// The last entry's term; 0 for an empty log.
         term: u64,
-        /// The index after it.
+        /// The index after the last entry.
         end: u64,
     },
 }
 
-/// How far something has come in a controller's log.
+/// A progress marker in a controller's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Milestone {
-    /// The last entry that it knows to be committed.
+    /// The last entry known to be committed.
     Committed,
-    /// The last entry that its snapshot holds.
+    /// The last entry covered by the snapshot.
     InSnapshot,
-    /// The last entry that it has deleted.
+    /// The last purged entry.
     Purged,
 }
 
-/// Hears of what the controllers do. `node` is the controller that does it.
+/// Receives the state changes of controllers. In every method, `node` is the reporting controller.
 pub trait Witness: Debug + Send + Sync + 'static {
-    /// An entry of the log was applied, and led to this image. `records` are empty where the entry
-    /// changed nothing.
+    /// A log entry was applied and produced this image. `records` is empty if the entry changed
+    /// nothing.
     fn applied(
         &self,
         node: BrokerId,
@@ -55,40 +55,39 @@ pub trait Witness: Debug + Send + Sync + 'static {
         let _ = (node, term, index, records, image);
     }
 
-    /// A controller starts from this image, or has received it: a snapshot, or what its store
-    /// holds.
+    /// The controller restored this image from its store at startup, or from the leader's snapshot.
     fn restored(&self, node: BrokerId, term: u64, index: u64, image: &ClusterImage) {
         let _ = (node, term, index, image);
     }
 
-    /// A voter has made something durable, and answers for it from now on.
+    /// The voter has made this state durable.
     fn vowed(&self, node: BrokerId, vow: Vow) {
         let _ = (node, vow);
     }
 
-    /// A voter has started, and this is all that its store remembers.
+    /// The voter has started and found this durable state in its store.
     fn remembered(&self, node: BrokerId, vows: &[Vow]) {
         let _ = (node, vows);
     }
 
-    /// Something has come as far as the entry of this index.
+    /// A milestone has advanced to this index.
     fn reached(&self, node: BrokerId, milestone: Milestone, index: u64) {
         let _ = (node, milestone, index);
     }
 
-    /// A controller takes itself for the active one.
+    /// The controller considers itself active in this term.
     fn active(&self, node: BrokerId, term: u64) {
         let _ = (node, term);
     }
 
-    /// A controller tells those who asked that a change is made. When it decided that change, it had applied the log up
-    /// to the entry `after`; -1 is none of it.
+    /// The controller is acknowledging a change to its callers. `after` is its applied index at the
+    /// time of the decision, or -1 if it had applied nothing.
     fn acknowledged(&self, node: BrokerId, after: i64) {
         let _ = (node, after);
     }
 }
 
-/// Looks on nothing.
+/// An observer that ignores every event.
 #[derive(Clone, Copy, Debug)]
 pub struct Nobody;
 

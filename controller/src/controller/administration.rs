@@ -1,4 +1,4 @@
-//! What administrators ask for; brokers forward it.
+//! The admin APIs, which brokers forward to the active controller.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ use tokio::time::Instant;
 use super::{Controller, locked};
 use crate::{QuorumInfo, QuorumVoter, VoterKey};
 
-/// The name of the listeners that voters are reached at, where a response wants one.
+/// The listener name reported for voters in DescribeQuorum.
 const CONTROLLER_LISTENER: &str = "CONTROLLER";
 
 impl Controller {
@@ -55,7 +55,7 @@ impl Controller {
         self.decide(move |image, context| image.delete_topics(&request, context.settings)).await
     }
 
-    /// Gives topics more partitions.
+    /// Adds partitions to topics.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
@@ -91,7 +91,7 @@ impl Controller {
         self.decide(move |image, context| image.alter_configs(&request, context.settings)).await
     }
 
-    /// Holds elections.
+    /// Runs preferred or unclean leader elections.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
@@ -102,7 +102,7 @@ impl Controller {
         self.decide(move |image, context| image.elect_leaders(&request, context.settings)).await
     }
 
-    /// Forgets a broker that is gone for good.
+    /// Permanently removes a broker.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
@@ -124,7 +124,7 @@ impl Controller {
         })
     }
 
-    /// Raises or lowers the levels of features. `version` is that of the request.
+    /// Upgrades or downgrades features. `version` is the request's version.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
@@ -150,19 +150,19 @@ impl Controller {
         self.decide(move |image, _| image.update_features(&request, version)).await
     }
 
-    /// The quorum, as its leader sees it at `now`.
+    /// Describes the quorum from the leader's point of view. `now` is the wall-clock time.
     ///
     /// # Errors
-    /// NOT_CONTROLLER: only the active controller knows how far the others are.
+    /// NOT_CONTROLLER: only the active controller tracks the other voters' progress.
     pub fn describe_quorum(
         &self,
         request: &DescribeQuorumRequest,
         now: Timestamp,
     ) -> Result<DescribeQuorumResponse, ErrorCode> {
         let info = self.quorum.info();
-        // What was looked at before holds.
+        // Check the lease after reading `info`, so that the values read are known to be current.
         let term = self.quorum.active().ok_or(ErrorCode::NotController)?;
-        // As in Kafka: it's there for one question, and knows nothing of anything else.
+        // As in Kafka, the request must name only partition 0 of the metadata topic.
         let is_about_metadata = matches!(&request.topics[..], [topic]
             if topic.topic_name.as_str() == METADATA_TOPIC
                 && matches!(&topic.partitions[..], [partition] if partition.partition_index.0 == 0));
@@ -188,7 +188,7 @@ impl Controller {
         })
     }
 
-    /// The brokers that don't vote, as they were when they were heard of last.
+    /// The non-voting brokers, with their progress at their last heartbeat.
     fn observers(&self, info: &QuorumInfo, term: u64, now: Timestamp) -> Vec<QuorumReplica> {
         let instant_now = Instant::now();
         let then = |instant: Instant| before(now, instant_now - instant);
@@ -208,7 +208,7 @@ impl Controller {
     }
 }
 
-/// The time that it was so long ago.
+/// The timestamp `ago` before `now`.
 fn before(now: Timestamp, ago: Duration) -> Timestamp {
     Timestamp(now.0.saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX)))
 }
@@ -219,7 +219,7 @@ fn describe(info: &QuorumInfo, now: Timestamp) -> DescribeQuorumPartitionResult 
         let fetched = voter.silent_for.map(|silence| before(now, silence));
         let (last_fetch_timestamp, last_caught_up_timestamp) = match fetched {
             _ if info.leader == Some(*key) => (None, Some(now)),
-            // When a voter that lags last had everything isn't kept.
+            // The last caught-up time of a lagging voter is not tracked.
             fetched => (fetched, fetched.filter(|_| voter.log_end >= leader_end)),
         };
         QuorumReplica {

@@ -1,4 +1,4 @@
-//! For those who watch over the cluster: what happened, and how often.
+//! Monitoring APIs: the event log and the decision counters.
 
 use protocol::ErrorCode;
 
@@ -9,8 +9,8 @@ use crate::{
 };
 
 impl Controller {
-    /// What happened to the cluster. Every controller could tell; the active one has heard of it
-    /// last.
+    /// Returns recent cluster events. Every controller has them, but only the active one is sure to
+    /// be up to date.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
@@ -22,7 +22,7 @@ impl Controller {
         Ok(self.events.answer(request))
     }
 
-    /// How often this node has decided what is counted, as the active controller.
+    /// The elections and fencings that this node has decided as the active controller.
     #[must_use]
     pub fn decision_counts(&self) -> DecisionCounts {
         self.decided.read()

@@ -43,7 +43,7 @@ fn config(dir: &Path) -> ControllerConfig {
     ControllerConfig::new(NODE, CLUSTER, dir.to_owned())
 }
 
-/// A formatted directory in RocksDB, and the controller on it.
+/// A formatted RocksDB store in a temporary directory.
 struct OnDisk {
     dir: TempDir,
 }
@@ -60,7 +60,7 @@ impl OnDisk {
     }
 }
 
-/// A controller in memory, for what has nothing to do with disks.
+/// Starts a controller on an in-memory store.
 async fn in_memory(change: impl FnOnce(&mut ControllerConfig)) -> Controller {
     let stores = MemoryStores::default();
     let mut config = config(Path::new("metadata"));
@@ -69,7 +69,7 @@ async fn in_memory(change: impl FnOnce(&mut ControllerConfig)) -> Controller {
     Controller::start(config, doors(stores)).await.unwrap()
 }
 
-/// A broker that is registered and unfenced.
+/// Registers and unfences a broker.
 async fn join(controller: &Controller) -> BrokerEpoch {
     let registration = registration(controller, [7; 16]).await.unwrap();
     assert_eq!(registration.error_code, ErrorCode::None);
@@ -133,7 +133,7 @@ mod founding;
 mod three_voters;
 
 #[tokio::test]
-async fn a_new_cluster_starts_with_its_features() {
+async fn new_cluster_starts_with_the_bootstrap_features() {
     let controller = in_memory(|_| {}).await;
     assert!(controller.is_active());
     assert_eq!(controller.image().metadata_version(), MetadataVersion::LATEST);
@@ -142,7 +142,7 @@ async fn a_new_cluster_starts_with_its_features() {
 }
 
 #[tokio::test]
-async fn topics_are_there_after_a_restart() {
+async fn topics_survive_a_restart() {
     let disk = OnDisk::formatted();
     let controller = disk.start().await;
     join(&controller).await;
@@ -153,7 +153,7 @@ async fn topics_are_there_after_a_restart() {
 
     let controller = disk.start().await;
     assert_eq!(controller.image(), image);
-    // KAFKA-10527: a leader that comes back leads a term of its own.
+    // KAFKA-10527: a restarted leader must be elected in a new term.
     assert!(controller.quorum().term > term);
     assert_eq!(create(&controller, "orders").await, ErrorCode::TopicAlreadyExists);
     assert_eq!(create(&controller, "payments").await, ErrorCode::None);
@@ -162,7 +162,7 @@ async fn topics_are_there_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_snapshot_stands_for_the_entries_that_are_purged() {
+async fn snapshot_replaces_purged_entries() {
     let disk = OnDisk::formatted();
     let controller = disk.start().await;
     join(&controller).await;
@@ -181,7 +181,7 @@ async fn a_snapshot_stands_for_the_entries_that_are_purged() {
 }
 
 #[tokio::test]
-async fn a_quorum_of_one_waits_for_no_election_timeout() {
+async fn single_voter_is_active_without_an_election_timeout() {
     let disk = OnDisk::formatted();
     let patient = ControllerConfig {
         quorum_heartbeat_interval: Duration::from_secs(5),
@@ -197,7 +197,7 @@ async fn a_quorum_of_one_waits_for_no_election_timeout() {
 }
 
 #[tokio::test]
-async fn a_proposal_that_was_decided_on_another_image_changes_nothing() {
+async fn proposal_with_a_stale_base_changes_nothing() {
     let controller = in_memory(|_| {}).await;
     join(&controller).await;
     let stale = controller.published.current();
@@ -214,7 +214,7 @@ async fn a_proposal_that_was_decided_on_another_image_changes_nothing() {
 }
 
 #[tokio::test]
-async fn requests_of_one_entry_see_what_the_earlier_ones_decided() {
+async fn batched_requests_see_earlier_decisions() {
     let controller = Arc::new(in_memory(|_| {}).await);
     join(&controller).await;
     let before = controller.applied_index();
@@ -237,7 +237,7 @@ async fn requests_of_one_entry_see_what_the_earlier_ones_decided() {
 }
 
 #[tokio::test]
-async fn blocks_of_producer_ids_are_disjoint_across_restarts() {
+async fn producer_id_blocks_are_disjoint_across_restarts() {
     let disk = OnDisk::formatted();
     let mut next = 0;
     for _ in 0..3 {
@@ -253,7 +253,7 @@ async fn blocks_of_producer_ids_are_disjoint_across_restarts() {
 }
 
 #[tokio::test]
-async fn a_silent_broker_is_fenced() {
+async fn broker_is_fenced_when_its_session_expires() {
     let controller =
         in_memory(|config| config.broker_session_timeout = Duration::from_millis(200)).await;
     let epoch = join(&controller).await;
@@ -268,7 +268,7 @@ async fn a_silent_broker_is_fenced() {
 }
 
 #[tokio::test]
-async fn a_second_process_with_the_same_id_waits_for_the_first_ones_session() {
+async fn duplicate_broker_id_is_accepted_after_the_session_expires() {
     let controller =
         in_memory(|config| config.broker_session_timeout = Duration::from_millis(200)).await;
     let epoch = join(&controller).await;
@@ -282,7 +282,7 @@ async fn a_second_process_with_the_same_id_waits_for_the_first_ones_session() {
 }
 
 #[tokio::test]
-async fn a_poll_waits_for_the_next_entry() {
+async fn poll_waits_for_the_next_entry() {
     let controller = Arc::new(in_memory(|_| {}).await);
     join(&controller).await;
     let index = controller.applied_index();
@@ -307,7 +307,7 @@ async fn a_poll_waits_for_the_next_entry() {
 }
 
 #[tokio::test]
-async fn polled_entries_and_a_polled_snapshot_lead_to_the_same_image() {
+async fn polled_entries_and_snapshot_yield_the_same_image() {
     let disk = OnDisk::formatted();
     let controller = disk.start().await;
     join(&controller).await;
@@ -323,7 +323,7 @@ async fn polled_entries_and_a_polled_snapshot_lead_to_the_same_image() {
     }
     assert_eq!(by_entries, *controller.image());
 
-    // What is purged is known from the snapshot alone, after a restart.
+    // After a restart, purged entries are available only as a snapshot.
     controller.quorum.snapshot_and_purge().await.unwrap();
     controller.shut_down().await;
     let controller = disk.start().await;
@@ -336,7 +336,7 @@ async fn polled_entries_and_a_polled_snapshot_lead_to_the_same_image() {
 }
 
 #[tokio::test]
-async fn a_poll_that_nothing_comes_for_is_answered_in_time() {
+async fn idle_poll_returns_empty_after_max_wait() {
     let controller = in_memory(|_| {}).await;
     let index = controller.applied_index();
     let request = MetadataPollRequest {
@@ -352,7 +352,7 @@ async fn a_poll_that_nothing_comes_for_is_answered_in_time() {
 }
 
 #[tokio::test]
-async fn a_poller_of_another_cluster_is_turned_away() {
+async fn poll_from_another_cluster_is_rejected() {
     let controller = in_memory(|_| {}).await;
     let request = MetadataPollRequest { cluster_id: "other".into(), ..Default::default() };
     assert_eq!(
@@ -363,13 +363,15 @@ async fn a_poller_of_another_cluster_is_turned_away() {
 }
 
 #[tokio::test]
-async fn a_bug_in_a_record_stops_the_quorum() {
+async fn panic_in_replay_stops_the_quorum() {
     let controller = in_memory(|_| {}).await;
     let record = metadata::record::RemoveTopicRecord { topic_id: Uuid([4; 16]) };
     let batch = RecordBatch::pack(&[record.into()], MetadataVersion::LATEST);
     let base = controller.published.current().changed;
-    let expected =
-        format!("a bug was met in entry {} of the metadata log", controller.applied_index() + 1);
+    let expected = format!(
+        "internal error: panic in entry {} of the metadata log",
+        controller.applied_index() + 1
+    );
     let proposal = Proposal { base, batch, stamp: Stamp::default() };
     assert!(controller.quorum.propose(proposal).await.is_err());
     let error = timeout(Duration::from_secs(5), controller.stopped()).await.unwrap();
@@ -379,24 +381,24 @@ async fn a_bug_in_a_record_stops_the_quorum() {
 }
 
 #[tokio::test]
-async fn a_bug_in_a_decision_stops_the_quorum() {
+async fn panic_in_a_decision_stops_the_quorum() {
     let controller = in_memory(|_| {}).await;
-    let decided = controller.decide::<(), _>(|_, _| panic!("a bug in a decision"));
+    let decided = controller.decide::<(), _>(|_, _| panic!("injected panic in a decision"));
     assert_eq!(decided.await, Err(ErrorCode::NotController));
     let error = timeout(Duration::from_secs(5), controller.stopped()).await.unwrap();
-    assert_eq!(error.to_string(), "a bug was met in the quorum loop");
+    assert_eq!(error.to_string(), "internal error: panic in the quorum loop");
     controller.shut_down().await;
 }
 
 #[tokio::test]
-async fn who_is_shut_down_is_no_controller() {
+async fn stopped_controller_returns_not_controller() {
     let controller = in_memory(|_| {}).await;
     controller.shut_down().await;
     assert_eq!(create(&controller, "orders").await, ErrorCode::NotController);
 }
 
 #[tokio::test]
-async fn a_store_that_is_not_this_nodes_is_refused_with_one_line() {
+async fn unformatted_or_foreign_store_is_rejected() {
     let stores = MemoryStores::default();
     let dir = Path::new("metadata");
     let refused = async |config: ControllerConfig| {
@@ -414,7 +416,7 @@ async fn a_store_that_is_not_this_nodes_is_refused_with_one_line() {
 }
 
 #[tokio::test]
-async fn a_store_in_use_is_refused_with_one_line() {
+async fn store_in_use_is_rejected() {
     let disk = OnDisk::formatted();
     let controller = disk.start().await;
     let second = Controller::start(config(disk.dir.path()), doors(RocksStores::default())).await;
@@ -424,7 +426,7 @@ async fn a_store_in_use_is_refused_with_one_line() {
 }
 
 #[tokio::test]
-async fn voters_of_other_clusters_and_for_other_voters_are_turned_away() {
+async fn raft_requests_for_another_cluster_or_voter_are_rejected() {
     let controller = in_memory(|_| {}).await;
     let key = VoterKey { node_id: NODE, directory_id: Uuid([1; 16]) };
     let wiped = VoterKey { directory_id: Uuid([5; 16]), ..key };

@@ -17,7 +17,7 @@ fn answer(key: VoterKey, voters: &[VoterKey]) -> VoterIdentityResponse {
     }
 }
 
-/// What voter 1 with directory 1 of the quorum 1, 2, 3 does; who isn't among the answers is silent.
+/// The next step of voter `own` in the quorum 1, 2, 3. Voters without a response are unreachable.
 fn step(
     own: VoterKey,
     promised: Option<&[VoterKey]>,
@@ -38,7 +38,7 @@ fn all() -> [VoterKey; 3] {
 }
 
 #[test]
-fn nobody_begins_before_all_have_answered() {
+fn bootstrap_waits_for_all_responses() {
     let [one, two, three] = all();
     let waits = step(one, None, &[answer(two, &[])]).unwrap();
     assert_eq!(waits, Step::Wait("controller 3".into()));
@@ -47,61 +47,61 @@ fn nobody_begins_before_all_have_answered() {
 }
 
 #[test]
-fn a_promise_comes_before_the_beginning() {
+fn voters_are_pinned_before_initialization() {
     let [one, two, three] = all();
     let empty = [answer(two, &[]), answer(three, &[])];
     assert_eq!(step(one, None, &empty), Ok(Step::Promise(all().into())));
     let waits = step(one, Some(&all()), &[answer(two, &all()), answer(three, &[])]).unwrap();
-    assert_eq!(waits, Step::Wait("controller 3 to have asked all others".into()));
+    assert_eq!(waits, Step::Wait("controller 3 to discover all other voters".into()));
 }
 
 #[test]
-fn one_begins_when_all_have_promised() {
+fn lowest_id_initializes_once_all_have_pinned() {
     let [one, two, three] = all();
     let promised = |first, second| [answer(first, &all()), answer(second, &all())];
     assert_eq!(step(one, Some(&all()), &promised(two, three)), Ok(Step::Found(all().into())));
     let waits = step(two, Some(&all()), &promised(one, three)).unwrap();
-    assert_eq!(waits, Step::Wait("controller 1 to begin it".into()));
+    assert_eq!(waits, Step::Wait("controller 1 to write the initial membership".into()));
 }
 
 #[test]
-fn a_quorum_that_has_begun_is_waited_for() {
+fn voter_waits_for_the_leader_of_an_initialized_quorum() {
     let [one, two, three] = all();
     let founded = VoterIdentityResponse { founded: true, ..answer(two, &all()) };
     let waits = step(one, Some(&all()), &[founded, answer(three, &all())]).unwrap();
-    assert!(matches!(waits, Step::Wait(reason) if reason.contains("have begun it")));
+    assert!(matches!(waits, Step::Wait(reason) if reason.contains("the existing quorum")));
 }
 
 #[test]
-fn a_wiped_disk_is_refused_by_whoever_has_promised_otherwise() {
+fn wiped_voter_is_rejected_by_a_pinned_set() {
     let [_, two, _] = all();
     let wiped = voter(1, 9);
     let refusal = step(wiped, None, &[answer(two, &all())]).unwrap_err();
-    assert!(refusal.contains("this node's directory isn't the voter that the quorum knows"));
+    assert!(refusal.contains("this node's directory id does not match the quorum's"));
     assert!(!refusal.contains('\n'));
 }
 
 #[test]
-fn two_wiped_disks_do_not_begin_anew_with_one_that_remembers() {
+fn two_wiped_voters_cannot_bootstrap_again() {
     let [.., three] = all();
     let (one, two) = (voter(1, 9), voter(2, 9));
     assert!(step(one, None, &[answer(two, &[]), answer(three, &all())]).is_err());
-    // Nor does the one that remembers, whoever answers.
+    // The intact voter does not bootstrap with the wiped ones either.
     let waits = step(three, Some(&all()), &[answer(one, &[]), answer(two, &[])]).unwrap();
     assert!(matches!(waits, Step::Wait(reason) if reason.contains("has lost its directory")));
 }
 
 #[test]
-fn a_voter_that_the_quorum_does_not_know_is_refused() {
+fn unknown_voter_is_rejected() {
     let [one, two, three] = all();
     let stranger = voter(4, 4);
     let refusal = step(stranger, None, &[answer(one, &[one, two, three])]).unwrap_err();
-    assert!(refusal.contains("node 4 is no voter"), "{refusal}");
+    assert!(refusal.contains("node 4 is not a voter"), "{refusal}");
     assert!(refusal.contains("1, 2, 3"), "{refusal}");
 }
 
 #[test]
-fn a_voter_of_another_cluster_is_refused() {
+fn voter_of_another_cluster_is_rejected() {
     let [one, two, _] = all();
     let other = VoterIdentityResponse { cluster_id: "other".into(), ..answer(two, &[]) };
     let refusal = step(one, None, &[other]).unwrap_err();
@@ -109,20 +109,20 @@ fn a_voter_of_another_cluster_is_refused() {
 }
 
 #[test]
-fn a_taken_node_id_is_refused() {
+fn duplicate_node_id_is_rejected() {
     let refusal = step(voter(1, 1), None, &[answer(voter(1, 7), &[])]).unwrap_err();
     assert!(refusal.contains("two nodes have node.id=1"), "{refusal}");
 }
 
 #[test]
-fn a_voter_at_anothers_address_is_refused() {
+fn voter_at_the_wrong_address_is_rejected() {
     let answers = BTreeMap::from([(BrokerId(2), answer(voter(3, 3), &[]))]);
     let refused = next_step(CLUSTER, voter(1, 1), None, &answers, BTreeSet::new()).unwrap_err();
-    assert!(refused.to_string().contains("controller 3 answers where controller.quorum.voters"));
+    assert!(refused.to_string().contains("found controller 3 at the address of controller 2"));
 }
 
 #[test]
-fn a_promise_is_found_again() {
+fn pinned_voters_round_trip() {
     let stores = store::MemoryStores::default();
     let store = store::Stores::open(&stores, std::path::Path::new("store")).unwrap();
     assert_eq!(promised(&*store).unwrap(), None);

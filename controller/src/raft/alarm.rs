@@ -1,7 +1,7 @@
-//! The alarm: a bug in a task that the quorum needs, where openraft wouldn't notice.
+//! Fatal faults that openraft would not notice, such as a panic in a task that the quorum needs.
 //!
-//! openraft's core goes on when the task that applies entries has panicked, and waits for it for
-//! ever. So such work arms the alarm before and disarms it after.
+//! If the task that applies entries panics, openraft's core keeps waiting for it forever. Such work
+//! therefore runs under a [`PanicGuard`].
 
 use std::sync::OnceLock;
 
@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 
 use crate::Error;
 
-/// Raised once, for good.
+/// Holds the first fatal fault. It is never cleared.
 #[derive(Debug, Default)]
 pub(crate) struct Alarm {
     raised: OnceLock<Error>,
@@ -17,24 +17,24 @@ pub(crate) struct Alarm {
 }
 
 impl Alarm {
-    /// Arms it, until what is returned is dropped. Dropped by a panic, it raises it, and the place
-    /// is what there is to start from.
+    /// Returns a guard that raises a fault if it is dropped by a panic. `place` names the work in
+    /// the error.
     pub(crate) fn arm(&self, place: String) -> Armed<'_> {
         Armed { alarm: self, place }
     }
 
-    /// Raises it for a fault after which nothing goes on. Only the first reason counts.
+    /// Raises a fatal fault. Only the first one is kept.
     pub(crate) fn raise(&self, reason: Error) {
         let _ = self.raised.set(reason);
         self.changed.notify_waiters();
     }
 
-    /// Why it was raised, if it was.
+    /// The fault, if one was raised.
     pub(crate) fn reason(&self) -> Option<&Error> {
         self.raised.get()
     }
 
-    /// Waits until it's raised.
+    /// Waits until a fault is raised.
     pub(crate) async fn raised(&self) -> Error {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
@@ -47,7 +47,7 @@ impl Alarm {
     }
 }
 
-/// An alarm that a panic raises.
+/// Raises a fault when dropped during a panic.
 #[derive(Debug)]
 pub(crate) struct Armed<'a> {
     alarm: &'a Alarm,

@@ -1,5 +1,5 @@
-//! What other voters ask of this one, and what it answers: openraft decides, but for what a voter that comes back has
-//! to keep to.
+//! Handlers for the other voters' Raft requests. They check the target, apply the lease and
+//! newcomer rules, and delegate to openraft.
 
 use std::sync::PoisonError;
 
@@ -40,7 +40,7 @@ impl Quorum {
         let entries: Result<Vec<Entry>, _> =
             request.entries.into_iter().map(decode_entry).collect();
         let entries = entries.map_err(|error| {
-            tracing::error!(%error, "the leader sent an entry that cannot be read");
+            tracing::error!(%error, "cannot decode a log entry from the leader");
             ErrorCode::UnsupportedVersion
         })?;
         let request = AppendEntriesRequest {
@@ -127,7 +127,8 @@ impl Quorum {
         Ok(answer)
     }
 
-    /// Whether this node listens to a leader yet: a quorum may have to follow it.
+    /// Rejects the leader's request if this node is a newcomer that does not accept that leader
+    /// yet.
     fn hear(&self, is_followed: bool) -> Result<(), ErrorCode> {
         match &self.newcomer {
             Some(newcomer) if !newcomer.hears(is_followed) => Err(ErrorCode::BrokerNotAvailable),
@@ -135,7 +136,7 @@ impl Quorum {
         }
     }
 
-    /// Whether a request is meant for this voter of this cluster.
+    /// Checks that a request is addressed to this voter and this cluster.
     fn check(&self, cluster_id: &str, target: VoterKey) -> Result<(), ErrorCode> {
         let error = if *cluster_id != *self.config.cluster_id {
             ErrorCode::InconsistentClusterId
@@ -144,24 +145,24 @@ impl Quorum {
         } else {
             return Ok(());
         };
-        // A leader asks many times a second, and goes on for as long as that is so.
+        // The leader retries many times per second, so log only when the target changes.
         let asked_for = Some((cluster_id.to_owned(), target));
         let mut last = self.last_mistaken.lock().unwrap_or_else(PoisonError::into_inner);
         if *last != asked_for {
             *last = asked_for;
-            tracing::warn!(cluster_id, %target, "a voter asks here for another one, or another cluster's");
+            tracing::warn!(cluster_id, %target, "rejected a Raft request addressed to another voter or cluster");
         }
         Err(error)
     }
 }
 
-/// The quorum has stopped here; the other voter tries again when this node is back.
+/// The quorum has stopped on this node. The sender retries until the node is back.
 fn unavailable<E: std::fmt::Debug>(error: RaftError<TypeConfig, E>) -> ErrorCode {
-    tracing::debug!(?error, "a voter was not answered");
+    tracing::debug!(?error, "Raft request failed: the quorum has stopped");
     ErrorCode::BrokerNotAvailable
 }
 
 fn unavailable_core(error: Fatal<TypeConfig>) -> ErrorCode {
-    tracing::debug!(%error, "a voter was not answered");
+    tracing::debug!(%error, "Raft request failed: the quorum has stopped");
     ErrorCode::BrokerNotAvailable
 }

@@ -1,8 +1,10 @@
-//! Elections: the election timer's driver, pre-votes, and the decision whether to consider a vote request.
+//! Raft leader election: drives the election timer, runs pre-votes, and decides whether to consider
+//! a vote request.
 //!
-//! openraft's timers are fixed when it starts, and one number bounds both failover and the time that a vote may take. So
-//! they are switched off, and openraft only keeps terms, votes and the log. Every vote passes [`Quorum::ballot_lock`]
-//! exclusively and every request of a leader shares it, so no vote slips in between an acknowledgement and its promise.
+//! openraft's timers are fixed at startup, and one value bounds both the failover time and the time
+//! that a vote may take. They are therefore disabled, and openraft only manages terms, votes and
+//! the log. Every vote holds [`Quorum::ballot_lock`] exclusively and every leader request holds it
+//! shared, so no vote can be cast between acknowledging a leader and extending its lease.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -49,11 +51,12 @@ impl Quorum {
         loop {
             let left = self.time_to_campaign(jitter);
             if !left.is_zero() {
-                // Latency samples expire, which may bring the moment closer.
+                // Latency samples expire, which can move the deadline earlier.
                 sleep(left.min(2 * self.config.election_timeout)).await;
                 continue;
             }
-            // A leader whose request waits for this node's disk is not silent.
+            // Wait for any leader request that is blocked on this node's disk: that leader is still
+            // alive.
             let _exclusive = self.ballot_lock.write().await;
             if self.time_to_campaign(jitter).is_zero() {
                 return;
@@ -79,8 +82,8 @@ impl Quorum {
         locked(&self.timer).campaign_at(step, jitter).saturating_duration_since(Instant::now())
     }
 
-    /// Waits until a quorum would vote for this node. Each voter is asked again and again at its own pace, so neither a
-    /// silent nor a slow one needs a timeout for the round.
+    /// Waits until a quorum grants a pre-vote. Each voter is polled repeatedly and independently,
+    /// so a slow or unreachable voter needs no timeout for the round.
     async fn win_pre_vote(&self) {
         let voters = self.voter_endpoints();
         let others = voters.iter().filter(|(key, _)| *key != self.config.key);
@@ -126,7 +129,7 @@ impl Quorum {
         }
     }
 
-    /// Responds to a candidate.
+    /// Handles a vote or pre-vote request.
     pub(super) async fn consider_vote(
         &self,
         request: VoteRequest<TypeConfig>,
@@ -134,7 +137,7 @@ impl Quorum {
     ) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>> {
         let own_vote = || self.raft.metrics().borrow_watched().vote;
         let respond = |granted| Ok(VoteResponse::new(own_vote(), self.log.last_log_id(), granted));
-        // Checked before the lock too: a leader has no lease while the lock is held.
+        // Also checked before locking, because a leader has no lease while the lock is held.
         if !self.is_free_to_vote(is_pre_vote) {
             return respond(false);
         }
@@ -146,7 +149,7 @@ impl Quorum {
             let is_later = request.vote.leader_id().term > own_vote().leader_id().term;
             return respond(is_later && request.last_log_id >= self.log.last_log_id());
         }
-        // The flag skips openraft's own check of the leader's lease, which was made above.
+        // The flag skips openraft's own lease check, which is replaced by the one above.
         let response = self.raft.vote(VoteRequest { leadership_transfer: true, ..request }).await?;
         if response.vote_granted {
             locked(&self.timer).voted(Instant::now());

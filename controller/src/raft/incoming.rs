@@ -1,4 +1,4 @@
-//! A snapshot on its way from the leader: its parts, until the last is there.
+//! Reassembles a snapshot from the chunks that the leader sends.
 
 use bytes::{Bytes, BytesMut};
 use protocol::ErrorCode;
@@ -8,10 +8,10 @@ use super::{
     stored::{Ballot, SnapshotDescription},
 };
 
-/// A snapshot beyond this is refused: it fits no memory that a controller is given.
+/// The maximum size of a snapshot. A larger one would not fit in a controller's memory.
 const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
 
-/// At most one snapshot, unfinished. A new one replaces it.
+/// At most one partially received snapshot. A new transfer replaces it.
 #[derive(Debug, Default)]
 pub(crate) struct Incoming {
     parts: Option<Parts>,
@@ -25,10 +25,11 @@ struct Parts {
 }
 
 impl Incoming {
-    /// Takes a part. Returns the bytes of the whole when it was the last.
+    /// Adds a chunk. Returns the complete snapshot after the last chunk.
     ///
     /// # Errors
-    /// A part that doesn't follow the one before, or too many bytes; the sender starts again.
+    /// POSITION_OUT_OF_RANGE if the chunk does not follow the previous one or exceeds the size
+    /// limit. The sender then restarts the transfer.
     pub(crate) fn take(&mut self, part: &RaftSnapshotRequest) -> Result<Option<Bytes>, ErrorCode> {
         if part.position == 0 {
             self.parts = Some(Parts {
@@ -65,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_in_order_make_a_whole() {
+    fn chunks_in_order_form_the_snapshot() {
         let mut incoming = Incoming::default();
         assert_eq!(incoming.take(&part(0, "ab", false)), Ok(None));
         assert_eq!(incoming.take(&part(2, "c", false)), Ok(None));
@@ -74,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_repeats_or_skips_is_refused() {
+    fn repeated_or_skipped_chunk_is_rejected() {
         for position in [1, 4] {
             let mut incoming = Incoming::default();
             incoming.take(&part(0, "ab", false)).unwrap();
@@ -86,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_of_another_leaders_snapshot_is_refused() {
+    fn chunk_from_another_leader_is_rejected() {
         let mut incoming = Incoming::default();
         incoming.take(&part(0, "ab", false)).unwrap();
         let mut other = part(2, "c", true);
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_first_part_starts_again() {
+    fn first_chunk_restarts_the_transfer() {
         let mut incoming = Incoming::default();
         incoming.take(&part(0, "ab", false)).unwrap();
         assert_eq!(incoming.take(&part(0, "x", true)), Ok(Some(Bytes::from_static(b"x"))));

@@ -8,7 +8,8 @@ use super::VoterKey;
 
 /// The longest latency that a timeout allows for.
 const LATENCY_MAX: Duration = Duration::from_secs(10);
-/// A sample counts for this multiple of itself, so that one stall does not slow failover for long.
+/// A sample expires after this multiple of its own value, so that one stall does not slow failover
+/// for long.
 const SAMPLE_LIFETIMES: u32 = 4;
 const SAMPLE_LIFETIME_MIN: Duration = Duration::from_secs(4);
 
@@ -31,7 +32,7 @@ impl Peak {
     }
 }
 
-/// The samples of one node.
+/// The latency samples that this node has measured.
 #[derive(Debug, Default)]
 pub(crate) struct Latencies {
     store: Option<Peak>,
@@ -50,24 +51,25 @@ impl Latencies {
         }
     }
 
-    /// A voter responded. The time includes its sync, and the connection if one had to be opened.
+    /// Records a voter's response time, which includes its sync and any connection setup.
     pub(super) fn responded(&mut self, peer: VoterKey, sent: Instant, now: Instant) {
         self.peers.insert(peer, Peak::updated(self.peers.get(&peer).copied(), sent, now));
     }
 
-    /// For how long the store's current write has been running.
+    /// How long the store's current write has been running.
     pub(super) fn pending_write(&self, now: Instant) -> Duration {
         self.write_began.map_or(Duration::ZERO, |began| now - began)
     }
 
-    /// How long the slowest voter of the fastest quorum takes. A slow minority lengthens nothing.
+    /// The latency of the slowest voter in the fastest quorum. A slow minority has no effect.
     pub(super) fn of_quorum(&self, voters: usize, now: Instant) -> Duration {
         let mut known: Vec<_> = self.peers.values().filter_map(|peak| peak.at(now)).collect();
         known.sort_unstable();
         known.into_iter().take(voters / 2).next_back().unwrap_or_default()
     }
 
-    /// How long one step of an election or a commit takes: a sync here, or a round trip to a quorum.
+    /// The latency of one step of an election or a commit: the longer of a local sync and a quorum
+    /// round trip.
     pub(super) fn of_step(&self, voters: usize, now: Instant) -> Duration {
         let synced = self.store.and_then(|peak| peak.at(now)).unwrap_or_default();
         synced.max(self.pending_write(now)).max(self.of_quorum(voters, now)).min(LATENCY_MAX)
@@ -81,7 +83,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
-    fn a_write_counts_while_it_runs_and_for_a_while_after() {
+    fn write_latency_counts_while_pending_and_until_it_expires() {
         let (mut latencies, start) = (Latencies::default(), Instant::now());
         latencies.write_began(start);
         assert_eq!(latencies.of_step(3, start + SECOND), SECOND);
@@ -93,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_minority_lengthens_nothing() {
+    fn slow_minority_does_not_raise_quorum_latency() {
         let (mut latencies, start) = (Latencies::default(), Instant::now());
         let now = start + 3 * SECOND;
         latencies.responded(VoterKey::from(2), start, now);

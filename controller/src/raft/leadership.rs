@@ -1,8 +1,9 @@
 //! The leader's side of the quorum: heartbeats, CheckQuorum, and the lease.
 //!
-//! A node that *leads* may propose: the commit proves that it did. A response that rests on its image alone needs more,
-//! because another leader may exist: either the lease ([`Quorum::active`]), or a quorum's acknowledgement of a heartbeat
-//! that was sent after the request came ([`Quorum::confirm`], Raft's ReadIndex).
+//! A node that is *leading* may propose, because a successful commit proves its leadership. A
+//! response based only on its image needs more, since another leader may exist: either the lease
+//! ([`Quorum::lease_term`]), or a quorum's acknowledgement of a heartbeat sent after the request
+//! arrived ([`Quorum::confirm_leadership`], Raft's ReadIndex).
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -14,20 +15,22 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Quorum, RuntimeInstant};
 use crate::{Error, controller::locked};
 
-/// For how many election timeouts a proposal waits for a leader without a quorum: the others have elected another by then.
+/// How many election timeouts a proposal waits on a leader without a quorum. The other voters have
+/// elected a new leader by then.
 const PROPOSAL_WAIT_TIMEOUTS: u32 = 3;
-/// How long a leader that gives way lets the others elect: their promise, the longest wait for an election, and the votes.
+/// How many election timeouts a resigning leader stays silent: enough for the followers' no-vote
+/// period, the longest election delay, and the votes.
 const GIVEN_WAY_TIMEOUTS: u32 = 5;
 
-/// This node as the elected leader, whether or not it still has a quorum.
+/// The state of this node as the elected leader, whether or not it still has a quorum.
 #[derive(Clone, Copy, Debug)]
 struct Elected {
     term: u64,
-    /// When it sent the last request that a quorum acknowledged.
+    /// The send time of the last request that a quorum acknowledged.
     acknowledged: Option<RuntimeInstant>,
-    /// None: it has a quorum.
+    /// `None` while the leader has a quorum.
     without_quorum_for: Option<Duration>,
-    /// It wants another voter to lead.
+    /// Whether the leader is resigning in favour of another voter.
     resigns: bool,
 }
 
@@ -36,7 +39,8 @@ impl Quorum {
         let (term, voters, acknowledged) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
-            // The vote alone doesn't tell: that of a leader that has just restarted is still its own.
+            // The vote alone is not enough: a leader that has just restarted still has its own
+            // committed vote.
             if metrics.state != ServerState::Leader || !metrics.vote.committed {
                 return None;
             }
@@ -60,23 +64,26 @@ impl Quorum {
         self.elected().filter(|elected| elected.without_quorum_for.is_none() && !elected.resigns)
     }
 
-    /// The term in which this node was elected, as long as it has a quorum. It votes for no other meanwhile.
+    /// The term in which this node is the leader with a quorum. It grants no votes during that
+    /// time.
     pub(super) fn term_in_office(&self) -> Option<u64> {
         self.in_office().map(|elected| elected.term)
     }
 
-    /// In office, with its own first entry applied: its image holds everything that was committed before.
+    /// The leader's state if it has a quorum and has applied an entry of its own term, so that its
+    /// image has everything committed earlier.
     fn leadership(&self) -> Option<Elected> {
         let applied_term = self.published.current().last?.term;
         self.in_office().filter(|own| own.term == applied_term && self.alarm.reason().is_none())
     }
 
-    /// The term that this node leads. It may propose, and watches over brokers.
+    /// The term in which this node is leading, and so may propose and track broker sessions.
     pub(crate) fn leads(&self) -> Option<u64> {
         self.leadership().map(|leadership| leadership.term)
     }
 
-    /// The term that this node leads, if it holds the lease: no other leader can exist.
+    /// The term in which this node is leading, if it also holds the lease, so that no other leader
+    /// can exist.
     pub(crate) fn active(&self) -> Option<u64> {
         let _not_voting = self.ballot_lock.try_read().ok()?;
         let Elected { term, acknowledged, .. } = self.leadership()?;
@@ -87,8 +94,9 @@ impl Quorum {
         Some(term)
     }
 
-    /// Proves that no other leader existed when this was called, and returns the term. Returns at once under the lease;
-    /// otherwise it waits for a heartbeat, for as long as this node leads.
+    /// Proves that no other leader existed at the time of the call, and returns the term. Returns
+    /// immediately under the lease. Otherwise waits for a heartbeat to be acknowledged, as long as
+    /// this node is leading.
     pub(crate) async fn confirm(&self) -> Option<u64> {
         let (term, called) = (self.leads()?, RuntimeInstant::now());
         let mut metrics = self.raft.metrics();
@@ -106,7 +114,7 @@ impl Quorum {
 
     /// Sends heartbeats whenever this node is the leader, until the quorum stops.
     pub(crate) async fn run_heartbeats(&self) {
-        let _needed = self.needs("the leader's heartbeats");
+        let _needed = self.needs("the Raft heartbeat task");
         loop {
             let step = self.step_latency();
             let is_due =
@@ -117,13 +125,13 @@ impl Quorum {
             if is_due && self.raft.trigger().heartbeat().await.is_err() {
                 return;
             }
-            // Reports the lease to the observer, also when no request needs it.
+            // Report the lease to the observer even if no request needs it.
             self.active();
             sleep(self.config.heartbeat_interval).await;
         }
     }
 
-    /// How long one sync here, or one round trip to a quorum, has lately taken.
+    /// The recent latency of one local sync or one quorum round trip.
     pub(super) fn step_latency(&self) -> Duration {
         locked(&self.latencies).of_step(self.voter_count(), Instant::now())
     }
@@ -132,19 +140,20 @@ impl Quorum {
         self.raft.metrics().borrow_watched().membership_config.voter_ids().count()
     }
 
-    /// Whether the others could elect a leader without this node.
+    /// Whether the other voters can elect a leader without this node.
     pub(crate) fn may_be_replaced(&self) -> bool {
         self.voter_count() >= 3
     }
 
-    /// Stops heartbeats for so long that the others elect another leader. Goes on leading if they can't.
+    /// Suspends heartbeats long enough for the other voters to elect a new leader. Resumes leading
+    /// if they do not.
     pub(crate) async fn give_way(&self) {
         self.gives_way.store(true, Ordering::Release);
         sleep(GIVEN_WAY_TIMEOUTS * (self.config.election_timeout + self.step_latency())).await;
         self.gives_way.store(false, Ordering::Release);
     }
 
-    /// Waits until this node leads.
+    /// Waits until this node is leading.
     pub(crate) async fn activated(&self) -> Result<(), Error> {
         let mut metrics = self.raft.metrics();
         while self.leads().is_none() {
@@ -155,16 +164,16 @@ impl Quorum {
         Ok(())
     }
 
-    /// Waits until this node does not lead.
+    /// Waits until this node is no longer leading.
     pub(crate) async fn deposed(&self) {
-        // Losing the quorum is no event that could be waited for.
+        // Losing the quorum raises no event, so poll.
         while self.leads().is_some() {
             sleep(self.config.heartbeat_interval).await;
         }
     }
 
-    /// Waits until another node leads, or probably does. A leader whose followers have just become slow is without a
-    /// quorum for a moment, and goes on.
+    /// Waits until another node is, or probably is, the leader. A brief loss of the quorum, as when
+    /// followers slow down, does not count.
     pub(crate) async fn replaced(&self) {
         let interval = self.config.heartbeat_interval;
         let mut waited = Duration::ZERO;

@@ -1,7 +1,8 @@
-//! Whether the other voters can follow the cluster to a higher level of `metadata.version`.
+//! Checks that the other voters support a higher `metadata.version` before it is finalised.
 //!
-//! Brokers say which levels they have when they register. Voters say it to nobody, so they are asked when it
-//! matters: one that doesn't have the level can't apply what is written at it, and stops.
+//! Brokers report their supported levels when they register. Voters do not register, so they are
+//! queried before an upgrade: a voter without the level would stop at the first record written at
+//! it.
 
 use metadata::MetadataVersion;
 
@@ -9,7 +10,7 @@ use super::{Quorum, connect, network::Network};
 use crate::founding::REQUEST_TIMEOUT;
 
 impl Quorum {
-    /// Which voter can't follow, and why: it's too old, or doesn't say.
+    /// Returns an error message if a voter does not support `level` or cannot be reached.
     pub(crate) async fn obstacle_to(&self, level: MetadataVersion) -> Option<String> {
         for (key, voter) in self.info().voters {
             if key == self.config.key {
@@ -22,7 +23,9 @@ impl Quorum {
                 Ok(voter) if voter.has_feature(MetadataVersion::FEATURE, level.level()) => {}
                 Ok(_) => return Some(format!("Controller {id} does not support this version.")),
                 Err(error) => {
-                    return Some(format!("Controller {id} does not say what it supports: {error}"));
+                    return Some(format!(
+                        "Unable to get the supported versions of controller {id}: {error}"
+                    ));
                 }
             }
         }

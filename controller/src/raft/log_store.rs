@@ -1,13 +1,13 @@
-//! The raft log and the vote, in the store.
+//! The Raft log and vote, persisted in the store.
 //!
-//! Both are synced before they are reported (a vote or an entry that is forgotten after it was
-//! answered lets two leaders win one term, or loses what was committed). What only saves work is
-//! buffered: the committed position is learnt again from the next leader, and a purge that is
-//! forgotten leaves entries that nobody asks for. The store has one write-ahead log, so a purge is
-//! never durable before the snapshot that allows it.
+//! Both are synced before they are acknowledged: losing a vote could elect two leaders in one term,
+//! and losing an entry could lose committed data. Writes that only save work are buffered. The
+//! commit index is learned again from the next leader, and a lost purge only leaves unneeded
+//! entries. The store has a single write-ahead log, so a purge is never durable before the snapshot
+//! that covers it.
 //!
-//! Writes go through the [`Writer`], and only those that openraft's contract wants durable on return are waited for.
-//! Readers find entries that are not written yet in the tail, in memory.
+//! Writes go through the [`Writer`], and are awaited only where openraft requires durability on
+//! return. Entries that are not written yet are read from the in-memory tail.
 
 use std::{
     collections::VecDeque,
@@ -35,7 +35,7 @@ use super::{
 };
 use crate::{Error, Milestone, Vow, Witness, blocking, controller::locked, keys};
 
-/// How many entries, and about how many bytes of them, go into one message to a follower.
+/// The limits on the number and the approximate size of entries in one message to a follower.
 const ENTRIES_PER_MESSAGE_MAX: u64 = 256;
 const BYTES_PER_MESSAGE_MAX: usize = 1 << 20;
 /// How many written entries stay in the tail, so that replication and the state machine rarely read the store.
@@ -52,9 +52,9 @@ struct State {
     tail: VecDeque<Entry>,
     /// The index after the last entry that is durable.
     durable_end: u64,
-    /// Wakes when it moves.
+    /// Notified when `durable_end` advances.
     durable: Arc<Notify>,
-    /// The last entry that the observer knows as committed here.
+    /// The last commit index reported to the observer.
     reported_committed: Option<u64>,
     truncations: u64,
 }
@@ -76,7 +76,8 @@ impl State {
         self.durable.notify_waiters();
     }
 
-    /// Reports how far the log is both committed and durable here. The commit index may be ahead of this node's disk.
+    /// Reports the last entry that is both committed and locally durable. The commit index may be
+    /// ahead of this node's disk.
     fn report_committed(&mut self, witness: &dyn Witness, node: BrokerId) {
         let end = index_after(self.committed).min(self.durable_end);
         if let Some(index) = end.checked_sub(1).filter(|last| Some(*last) > self.reported_committed)
@@ -125,10 +126,10 @@ pub(crate) struct LogStore {
 }
 
 impl LogStore {
-    /// Those of a node, as its store remembers them. Blocks.
+    /// Loads the log state and the vote from the store. Blocks.
     ///
     /// # Errors
-    /// The store's; a vote or a last entry that can't be read.
+    /// A store error, or a vote or last entry that cannot be decoded.
     pub(crate) fn open(
         store: Arc<dyn Store>,
         node: BrokerId,
@@ -156,10 +157,10 @@ impl LogStore {
         Ok(this)
     }
 
-    /// The entries with these indexes that the log has.
+    /// Reads the entries in this range that are in the log.
     ///
     /// # Errors
-    /// The store's; an entry that can't be read; a hole.
+    /// A store error, an entry that cannot be decoded, or a gap in the log.
     async fn entries(&self, indexes: Range<u64>) -> Result<Vec<Entry>, Error> {
         let (stored, cached) = locked(&self.state).split(&indexes);
         if stored.is_empty() {
@@ -174,7 +175,7 @@ impl LogStore {
     /// All stored entries from an index on. Blocks.
     ///
     /// # Errors
-    /// The store's; an entry that can't be read; a hole.
+    /// A store error, an entry that cannot be decoded, or a gap in the log.
     pub(crate) fn entries_from(&self, index: u64) -> Result<Vec<Entry>, Error> {
         self.read(&keys::log_from(index))
     }
@@ -229,7 +230,7 @@ impl LogStore {
         T::from_bytes(Bytes::from(bytes)).map(Some).map_err(|source| Error::Value { what, source })
     }
 
-    /// A write that the observer hears of, if the voter answers for it.
+    /// Builds a write that reports `hard_state` to the observer once it has succeeded.
     fn write(&self, batch: Batch, durability: Durability, vow: Option<Vow>) -> Write {
         let (witness, node) = (Arc::clone(&self.witness), self.node);
         let on_written = Box::new(move || vow.into_iter().for_each(|vow| witness.vowed(node, vow)));
@@ -237,7 +238,7 @@ impl LogStore {
     }
 }
 
-/// About how many bytes an entry takes in a message.
+/// The approximate size of an entry in a message.
 fn size(entry: &Entry) -> usize {
     match &entry.payload {
         Payload::Normal(proposal) => proposal.batch.records.iter().map(Bytes::len).sum(),
@@ -249,7 +250,7 @@ fn decode(index: u64, value: Vec<u8>) -> Result<Entry, Error> {
     let entry =
         decode_entry(Bytes::from(value)).map_err(|source| Error::Entry { index, source })?;
     if entry.log_id.index != index {
-        let source = DecodeError::Invalid("it is another entry, under this one's key");
+        let source = DecodeError::Invalid("the entry's index does not match its key");
         return Err(Error::Entry { index, source });
     }
     Ok(entry)
@@ -295,7 +296,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let truncations = locked(&self.state).truncations;
         let mut entries = self.entries(start..end.min(start + ENTRIES_PER_MESSAGE_MAX)).await?;
         if locked(&self.state).truncations != truncations {
-            // The caller no longer leads, and must not send the next leader's entries under its own vote.
+            // The caller has lost leadership, and must not send the next leader's entries under its
+            // own vote.
             return Ok(Vec::new());
         }
         let mut bytes = 0;
@@ -385,8 +387,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Synced: an entry that comes back after others were appended in its place would be taken for
-    /// one of the current leader's.
+    /// Synced, because a truncated entry that reappeared after a crash would be mistaken for one of
+    /// the current leader's.
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         let gone = keys::log_from(index_after(last));
         let mut batch = Batch::new();
@@ -406,7 +408,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// In one batch, so that the log never starts after what is said to be purged.
+    /// Uses one batch, so that the purge marker and the start of the log always agree.
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         let gone = keys::log_range(0..upto.index + 1);
         let mut batch = Batch::new();
@@ -416,7 +418,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let mut state = locked(&self.state);
             state.tail.retain(|entry| entry.log_id.index > upto.index);
             state.purged = Some(upto);
-            // The snapshot holds them.
+            // The snapshot has made these entries durable.
             state.written_up_to(upto.index);
             if index_after(state.last) <= upto.index + 1 {
                 state.last = Some(upto);

@@ -1,9 +1,9 @@
-//! What voters say to each other, on the controller listener alone.
+//! The Raft messages between voters, which are served only on the controller listener.
 //!
-//! Each request names the cluster and the voter it's meant for: an address may meanwhile belong to
-//! somebody else, and a vote counted for the wrong voter elects two leaders.
+//! Each request names its cluster and target voter. An address can be taken over by another node,
+//! and a vote counted for the wrong voter could elect two leaders.
 
-/// RaftAppend (ours): a leader's entries, or none, as a heartbeat.
+/// RaftAppend (Ottla-specific): Raft's AppendEntries. Without entries, it is a heartbeat.
 pub mod append {
     use bytes::Bytes;
     use protocol::ErrorCode;
@@ -16,19 +16,20 @@ pub mod append {
     protocol::api! {
         key RaftAppend, versions 0..=0, flexible 0..;
 
-        /// Entries that follow another one.
+        /// Appends entries after `previous`.
         request RaftAppendRequest {
             cluster_id: String { 0.. },
             target: VoterKey { 0.. },
-            /// The leader's.
+            /// The leader's vote.
             ballot: Ballot { 0.. },
             /// The entry before the first of these.
             previous: Option<Position> { 0.. },
             /// The last entry that the leader knows to be committed.
             committed: Option<Position> { 0.. },
-            /// Each as it's stored.
+            /// The entries, in their stored encoding.
             entries: Vec<Bytes> { 0.. },
-            /// Whether a quorum has acknowledged the leader since this voter didn't listen to it.
+            /// Whether a quorum has acknowledged the leader since this voter, as a newcomer, first
+            /// rejected it.
             is_followed: bool { 0.., tag 0 },
         }
 
@@ -36,15 +37,15 @@ pub mod append {
             error_code: ErrorCode { 0.. },
             /// One of the constants of [`Verdict`](super::Verdict).
             verdict: i8 { 0.. },
-            /// The last entry accepted, where only some were.
+            /// The last accepted entry, if only some were accepted.
             accepted: Option<Position> { 0.. },
-            /// The higher vote for which the entries were refused.
+            /// The higher vote that caused the entries to be rejected.
             higher: Option<Ballot> { 0.. },
         }
     }
 }
 
-/// RaftVote (ours): a candidate's request.
+/// RaftVote (Ottla-specific): Raft's RequestVote.
 pub mod vote {
     use protocol::ErrorCode;
 
@@ -59,12 +60,12 @@ pub mod vote {
         request RaftVoteRequest {
             cluster_id: String { 0.. },
             target: VoterKey { 0.. },
-            /// Only asks what the answer would be; nothing is promised.
+            /// Whether this is a pre-vote, which changes no state on the voter.
             pre_vote: bool { 0.. },
             ballot: Ballot { 0.. },
             /// The candidate's last entry.
             last: Option<Position> { 0.. },
-            /// The leader itself asked the candidate to take over.
+            /// Whether the leader is transferring its leadership to the candidate.
             leadership_transfer: bool { 0.. },
         }
 
@@ -79,7 +80,8 @@ pub mod vote {
     }
 }
 
-/// RaftSnapshot (ours): a part of a snapshot, for a follower that lacks entries that are purged.
+/// RaftSnapshot (Ottla-specific): one chunk of a snapshot, for a follower that needs purged
+/// entries.
 pub mod snapshot {
     use bytes::Bytes;
     use protocol::ErrorCode;
@@ -95,13 +97,13 @@ pub mod snapshot {
         request RaftSnapshotRequest {
             cluster_id: String { 0.. },
             target: VoterKey { 0.. },
-            /// The leader's.
+            /// The leader's vote.
             ballot: Ballot { 0.. },
             description: SnapshotDescription { 0.. },
-            /// How many bytes were sent before these.
+            /// The byte offset of this chunk in the snapshot.
             position: u64 { 0.. },
             bytes: Bytes { 0.. },
-            /// No more follow.
+            /// Whether this is the last chunk.
             last: bool { 0.. },
         }
 
@@ -113,16 +115,16 @@ pub mod snapshot {
     }
 }
 
-/// What a follower makes of entries.
+/// The result codes of RaftAppend.
 pub(crate) struct Verdict;
 
 impl Verdict {
-    /// All accepted.
+    /// All entries were accepted.
     pub(crate) const SUCCESS: i8 = 0;
-    /// Some accepted, up to the one named.
+    /// The entries up to `accepted` were accepted.
     pub(crate) const PARTIAL: i8 = 1;
-    /// The entry before them is another one here.
+    /// The follower's log does not match at `previous`.
     pub(crate) const CONFLICT: i8 = 2;
-    /// The leader is no leader any more.
+    /// The follower has a higher vote, so the sender is no longer the leader.
     pub(crate) const HIGHER_VOTE: i8 = 3;
 }

@@ -1,4 +1,4 @@
-//! openraft's network: its requests as our messages to the other voters.
+//! The network adapter: sends openraft's RPCs to the other voters as Ottla's Raft messages.
 
 use std::{
     collections::BTreeMap,
@@ -34,14 +34,15 @@ use super::{
     watch::Receiver,
 };
 
-/// How much of a snapshot one request carries.
+/// The size of a snapshot chunk.
 const SNAPSHOT_PART_BYTES: usize = 1 << 20;
-/// When a part of a snapshot is hedged. A duplicate makes the transfer start again, so this is late.
+/// The delay before a snapshot chunk is hedged. It is long, because a duplicate restarts the
+/// transfer.
 const SNAPSHOT_HEDGE_AFTER: Duration = Duration::from_secs(20);
-/// A request is hedged one election timeout later for every so many bytes of entries.
+/// The hedge delay grows by one election timeout for each this many bytes of entries.
 const BYTES_PER_HEDGE_INTERVAL: usize = 128 << 10;
 
-/// Creates the peers.
+/// openraft's factory for [`Peer`] clients.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
     pub(super) links: Arc<Links>,
@@ -49,19 +50,19 @@ pub(crate) struct Network {
     /// The voters' configured addresses, which override those in the log.
     pub(super) listed: Arc<BTreeMap<BrokerId, VoterEndpoint>>,
     pub(super) election_timeout: Duration,
-    /// This node's state, once openraft has started.
+    /// This node's Raft metrics, set once openraft has started.
     pub(super) metrics: Arc<OnceLock<Receiver<RaftMetrics<TypeConfig>>>>,
 }
 
 impl Network {
-    /// Whether a quorum has acknowledged this node, as the leader with this vote, after a moment.
+    /// Whether a quorum has acknowledged this node, as the leader with this vote, after `then`.
     fn is_followed_since(&self, vote: &Vote, then: RuntimeInstant) -> bool {
         self.metrics.get().map(WatchReceiver::borrow_watched).is_some_and(|metrics| {
             metrics.vote == *vote && metrics.last_quorum_acked.is_some_and(|last| *last > then)
         })
     }
 
-    /// Whether this node has left the term of a vote, or has stopped.
+    /// Whether this node has moved past the vote's term, or has stopped.
     fn has_left(&self, vote: &Vote) -> bool {
         self.metrics.get().map(WatchReceiver::borrow_watched).is_some_and(|metrics| {
             metrics.current_term > vote.leader_id().term || metrics.running_state.is_err()
@@ -69,7 +70,7 @@ impl Network {
     }
 }
 
-/// Another voter.
+/// The RPC client for one other voter.
 #[derive(Debug)]
 pub(crate) struct Peer {
     network: Network,
@@ -89,7 +90,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 impl From<CallError> for RPCError<TypeConfig> {
     fn from(error: CallError) -> Self {
         match error {
-            // The voter exists, and is only slow or cut off for now.
+            // The voter may only be slow or temporarily partitioned.
             CallError::TimedOut(_) | CallError::Client(client::Error::Disconnected { .. }) => {
                 Self::Network(NetworkError::new(&error))
             }
@@ -138,7 +139,7 @@ impl Peer {
         Ok(VoteResponse::new(Vote::from(response.ballot), last, response.granted))
     }
 
-    /// Sends a snapshot part by part.
+    /// Sends a snapshot in chunks.
     async fn send_snapshot(&self, vote: &Vote, snapshot: &Snapshot) -> Result<Vote, CallError> {
         let bytes = &snapshot.snapshot;
         let mut position = 0;

@@ -1,8 +1,10 @@
-//! A controller whose log begins when the quorum's has long begun: it lost its disk, or isn't one of the first.
+//! The rules for a *newcomer*: a controller that joins an existing quorum with an empty log,
+//! because it lost its disk or is not an initial voter.
 //!
-//! What it had acknowledged it has forgotten, and others may rely on it. So it neither votes nor stands for election
-//! before it has all that was committed. And the first that it listens to is a leader whom a quorum follows without it:
-//! another one may have been replaced with its forgotten vote.
+//! It may have lost votes and acknowledged entries that other voters rely on. It therefore neither
+//! votes nor campaigns until it has caught up with the committed log. The first leader that it
+//! accepts must be one that a quorum follows without it, because any other may have been replaced
+//! in an election that counted its lost vote.
 
 use std::{
     sync::{
@@ -19,11 +21,12 @@ use tokio::time::Instant;
 use super::Quorum;
 use crate::{Error, blocking, keys};
 
-/// For how many election timeouts it hears nobody at first: a vote that it gave before may still be on its way, and
-/// whoever follows a leader has shown it since.
+/// For how many election timeouts a newcomer rejects all leaders after starting. A vote that it
+/// cast earlier may still be in flight; by then, the other voters have shown which leader they
+/// follow.
 const DEAF_TIMEOUTS: u32 = 5;
 
-/// What this node keeps to until it has everything.
+/// The restrictions on this node until it has caught up.
 #[derive(Debug)]
 pub(super) struct Newcomer {
     is_waiting: AtomicBool,
@@ -32,10 +35,10 @@ pub(super) struct Newcomer {
 }
 
 impl Newcomer {
-    /// None: it has been one of the quorum from the first, or has everything by now.
+    /// Returns `None` if this node is an initial voter or has already caught up.
     ///
     /// # Errors
-    /// The store's.
+    /// A store error.
     pub(super) fn load(
         store: &dyn Store,
         has_voted: bool,
@@ -51,34 +54,36 @@ impl Newcomer {
         }))
     }
 
-    /// Whether it listens to a leader.
+    /// Whether to accept a leader's request. `is_followed` is whether a quorum follows that leader
+    /// without this node.
     pub(super) fn hears(&self, is_followed: bool) -> bool {
         let has_heard = self.has_heard.load(Ordering::Acquire);
         has_heard || is_followed && Instant::now() >= self.hears_from
     }
 
-    /// It follows a leader, whose vote is stored: from now on it remembers.
+    /// Records that this node has accepted a leader. Its vote is now stored, so the normal Raft
+    /// rules apply.
     pub(super) fn has_heard(&self) {
         self.has_heard.store(true, Ordering::Release);
     }
 }
 
 impl Quorum {
-    /// Whether this node can't vote yet.
+    /// Whether this node is a newcomer that may not vote yet.
     pub(crate) fn is_waiting(&self) -> bool {
         self.newcomer.as_ref().is_some_and(|newcomer| newcomer.is_waiting.load(Ordering::Acquire))
     }
 
-    /// Has this node vote and stand for election once it has all that was committed.
+    /// Waits until this newcomer has applied the committed log, and then lets it vote and campaign.
     pub(crate) async fn take_part_once_filled(&self, store: Arc<dyn Store>) {
         let Some(newcomer) = &self.newcomer else { return };
-        tracing::info!("this controller doesn't vote before the others have filled its log");
+        tracing::info!("controller is catching up with the quorum and does not vote yet");
         let mut metrics = self.raft.metrics();
         loop {
             let is_filled = {
                 let metrics = metrics.borrow_and_update();
-                // An entry of the leader's own term tells that nothing is missing before it. What a deposed leader says
-                // is noted too.
+                // A committed entry of the current term proves that no earlier entry is missing.
+                // The term is checked because a deposed leader's commit index is recorded too.
                 let committed = metrics
                     .cluster_committed
                     .filter(|end| end.committed_leader_id().term == metrics.current_term);
@@ -97,6 +102,6 @@ impl Quorum {
             return self.give_up(error.into());
         }
         newcomer.is_waiting.store(false, Ordering::Release);
-        tracing::info!("this controller has all that was committed, and votes from now on");
+        tracing::info!("controller has caught up and votes from now on");
     }
 }

@@ -1,8 +1,8 @@
-//! The connection to each other voter, and requests over it.
+//! Connections to the other voters, and hedged requests over them.
 //!
-//! A response that is late may come from a slow disk, or never, over a connection that has silently died. No timeout
-//! tells the two apart, so a late request is hedged: it is sent again on a new connection, and the first response counts.
-//! Raft tolerates duplicates.
+//! A late response can mean a slow disk or a connection that has silently died, and no timeout
+//! distinguishes the two. A late request is therefore hedged: it is sent again on a new connection,
+//! and the first response wins. Raft tolerates duplicates.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -20,14 +20,14 @@ use tokio::time::{Instant, sleep};
 use super::{RuntimeInstant, VoterEndpoint, VoterKey, latency::Latencies};
 use crate::controller::locked;
 
-/// The longest wait for a response, with all its hedges.
+/// The maximum wait for a response, including all hedges.
 pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(60);
-/// How many hedges of a request are open. A further one replaces the oldest.
+/// The maximum number of open hedges of a request. A further one replaces the oldest.
 const HEDGES_MAX: usize = 3;
 /// The interval between hedges doubles up to this multiple.
 const HEDGE_BACKOFF_MAX: u32 = 4;
 
-/// Why a voter did not respond, or not with success.
+/// Why a request to a voter failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CallError {
     #[error(transparent)]
@@ -36,15 +36,15 @@ pub(super) enum CallError {
     TimedOut(Duration),
     #[error("the voter responded with {0}")]
     Refused(ErrorCode),
-    #[error("the voter responded with an unknown verdict")]
+    #[error("the voter responded with an unknown RaftAppend result")]
     UnknownVerdict,
 }
 
-/// One connection, and so one process of a voter.
+/// A connection to a voter, and thus to one incarnation of its process.
 #[derive(Debug)]
 pub(super) struct Link {
     connection: Connection,
-    /// When that process first refused to listen to a leader.
+    /// When that process, as a newcomer, first rejected this leader.
     pub refused_at: OnceLock<RuntimeInstant>,
 }
 
@@ -64,7 +64,7 @@ pub(super) struct Call<'a, R> {
     /// Builds the request for the link that carries it.
     pub request: &'a (dyn Fn(&Link) -> R + Sync),
     pub hedge_after: Duration,
-    /// Whether the response is of no use any more.
+    /// Whether the response is no longer needed.
     pub is_obsolete: &'a (dyn Fn() -> bool + Sync),
 }
 
@@ -75,7 +75,7 @@ impl Links {
         Self { net, latencies, open: Mutex::default(), unreachable: Mutex::default() }
     }
 
-    /// Sends a request, and returns the response with the link that it came over.
+    /// Sends a request, and returns the response with the link that carried it.
     pub(super) async fn call<R>(&self, call: Call<'_, R>) -> Responded<R>
     where
         R: Request + Send + Sync,
@@ -102,7 +102,7 @@ impl Links {
             }
             if attempts.len() > HEDGES_MAX {
                 self.log_reachability(&call, Some(&CallError::TimedOut(began.elapsed())));
-                // The first attempt stays: it is the one that a slow voter responds to.
+                // Keep the first attempt, because a slow voter responds to it first.
                 attempts.remove(1);
             }
             attempts.push_back(self.attempt(&call, None).boxed());
@@ -134,7 +134,7 @@ impl Links {
         Ok((link, response))
     }
 
-    /// Logs once that a voter is unreachable, and once that it is back.
+    /// Logs once when a voter becomes unreachable, and once when it is reachable again.
     fn log_reachability<R>(&self, call: &Call<'_, R>, error: Option<&CallError>) {
         let (voter, endpoint) = (call.target.node_id, call.endpoint);
         let mut unreachable = locked(&self.unreachable);

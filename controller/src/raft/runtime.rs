@@ -1,5 +1,5 @@
-//! openraft's way to tasks, time, chance and channels: all of it over `tokio`, which the simulator
-//! swaps, so that the same quorum runs in both worlds.
+//! openraft's async runtime: tasks, time, randomness and channels. It is built on `tokio`, which
+//! the simulator replaces, so the same quorum code runs in production and in simulation.
 
 use std::{
     fmt,
@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::watch::FifoWatch;
 
-/// The runtime that openraft runs on: whichever it's started in.
+/// Runs openraft on the current tokio runtime.
 #[derive(Debug)]
 pub(crate) struct Runtime;
 
@@ -69,15 +69,15 @@ impl AsyncRuntime for Runtime {
         error.is_panic()
     }
 
-    /// A new generator for each call; openraft draws election timeouts from it.
+    /// Creates a new generator on each call. It supplies the jitter of election timeouts.
     ///
-    /// `RandomState` is the one source of chance that needs no door: the system seeds it in
-    /// production, and the simulator answers that same call from its own seed.
+    /// `RandomState` needs no injected entropy: the OS seeds it in production, and the simulator
+    /// serves the same system call from its own seed.
     fn thread_rng() -> SmallRng {
         SmallRng::seed_from_u64(RandomState::new().hash_one(0))
     }
 
-    /// Only openraft's own tests ask for a runtime of their own.
+    /// Only openraft's test suite creates a runtime.
     fn new(_threads: usize) -> Self {
         Self
     }
@@ -87,10 +87,13 @@ impl AsyncRuntime for Runtime {
         F: Future<Output = T>,
     {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.expect("a runtime for a test").block_on(future)
+        runtime.expect("the test runtime builds").block_on(future)
     }
 
-    #[allow(deprecated, reason = "in the simulator alone, which does it at once")]
+    #[allow(
+        deprecated,
+        reason = "deprecated only in the simulator, which runs the work immediately"
+    )]
     async fn spawn_blocking<F, T>(work: F) -> Result<T, io::Error>
     where
         F: FnOnce() -> T + Send + 'static,
@@ -100,7 +103,7 @@ impl AsyncRuntime for Runtime {
     }
 }
 
-/// A moment of the monotonic clock.
+/// An instant of the monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Instant(tokio::time::Instant);
 
@@ -146,7 +149,7 @@ impl Sub for Instant {
     }
 }
 
-/// The deadline passed first.
+/// The error of a future that timed out.
 #[derive(Debug)]
 pub(crate) struct Elapsed;
 
@@ -159,8 +162,8 @@ impl fmt::Display for Elapsed {
 impl std::error::Error for Elapsed {}
 
 pin_project_lite::pin_project! {
-    /// A future with a deadline. What is ready at the deadline is in time. An own type, because the
-    /// simulator's tokio gives its timeout no name.
+    /// A future with a deadline. A result that is ready at the deadline wins. This is a custom type
+    /// because the simulator's tokio does not name its timeout future.
     pub(crate) struct Timeout<F> {
         #[pin]
         future: F,
@@ -181,7 +184,7 @@ impl<F: Future> Future for Timeout<F> {
     }
 }
 
-/// tokio's bounded queue.
+/// tokio's bounded channel.
 pub(crate) struct Mpsc;
 pub(crate) struct MpscSender<T>(mpsc::Sender<T>);
 pub(crate) struct MpscReceiver<T>(mpsc::Receiver<T>);
@@ -239,7 +242,7 @@ impl<T: OptionalSend> openraft_rt::MpscWeakSender<Mpsc, T> for MpscWeakSender<T>
     }
 }
 
-/// tokio's channel for one value.
+/// tokio's oneshot channel.
 pub(crate) struct Oneshot;
 pub(crate) struct OneshotSender<T>(oneshot::Sender<T>);
 
@@ -280,12 +283,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_passes_openrafts_own_suite() {
+    fn passes_openraft_runtime_suite() {
         openraft_rt::testing::Suite::<Runtime>::test_all();
     }
 
     #[test]
-    fn two_generators_differ() {
+    fn each_generator_has_its_own_seed() {
         use rand::Rng;
         assert_ne!(Runtime::thread_rng().next_u64(), Runtime::thread_rng().next_u64());
     }

@@ -1,4 +1,4 @@
-//! The current snapshot, in the store: the image at one entry, as records.
+//! Snapshot storage and encoding. A snapshot is the image at one log entry, encoded as records.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -15,11 +15,11 @@ use super::{
 };
 use crate::{Error, blocking, keys, published::AppliedImage};
 
-/// Keeps the latest snapshot.
+/// Stores the latest snapshot.
 #[derive(Debug)]
 pub(crate) struct Snapshots {
     store: Arc<dyn Store>,
-    /// Held from the look at the current snapshot until it's replaced.
+    /// Held from reading the current snapshot until it is replaced.
     saving: Mutex<()>,
 }
 
@@ -28,10 +28,10 @@ impl Snapshots {
         Self { store, saving: Mutex::default() }
     }
 
-    /// The current snapshot, if there was one yet.
+    /// Loads the current snapshot, if there is one.
     ///
     /// # Errors
-    /// The store's, or bytes that are no snapshot.
+    /// A store error, or a snapshot that cannot be decoded.
     pub(crate) fn load(&self) -> Result<Option<Snapshot>, Error> {
         let Some(bytes) = self.store.get(keys::SNAPSHOT)? else { return Ok(None) };
         let stored = StoredSnapshot::from_bytes(Bytes::from(bytes));
@@ -42,13 +42,13 @@ impl Snapshots {
         snapshot.map(Some).map_err(|source| Error::Value { what: "snapshot", source })
     }
 
-    /// Makes this the current snapshot, unless that is later already: one may be built here while a
-    /// later one arrives from the leader, whose entries are then purged.
+    /// Stores this snapshot, unless the current one is newer. A local snapshot can finish after a
+    /// newer one from the leader was installed and its entries were purged.
     ///
-    /// Synced, because a snapshot from the leader is acknowledged.
+    /// The write is synced, because a snapshot from the leader is acknowledged.
     ///
     /// # Errors
-    /// The store's, or a current snapshot that can't be read.
+    /// A store error, or a current snapshot that cannot be decoded.
     pub(crate) async fn save(
         self: &Arc<Self>,
         meta: SnapshotMeta,
@@ -70,17 +70,18 @@ impl Snapshots {
     }
 }
 
-/// The bytes of an image. Where it stands in the log is in the snapshot's description.
+/// Encodes an image. Its log position is stored separately, in the snapshot's description.
 pub(crate) fn encode(applied: &AppliedImage) -> Bytes {
     let records = applied.image.to_records();
     let batch = RecordBatch::pack(&records, applied.image.metadata_version());
     SnapshotImage { changed: applied.changed, batch: batch.to_bytes() }.to_bytes()
 }
 
-/// The image of a snapshot.
+/// Decodes the image of a snapshot.
 ///
 /// # Errors
-/// Bytes that are no snapshot, or a record or a level that this build doesn't know.
+/// The snapshot is malformed, or has a record or a `metadata.version` that this build does not
+/// support.
 pub(crate) fn decode(snapshot: Snapshot) -> Result<AppliedImage, Error> {
     let read = SnapshotImage::from_bytes(snapshot.snapshot).and_then(|stored| {
         let records = RecordBatch::from_bytes(stored.batch)?.unpack()?;
@@ -94,7 +95,7 @@ pub(crate) fn decode(snapshot: Snapshot) -> Result<AppliedImage, Error> {
     Ok(AppliedImage { last, changed, image: Arc::new(image) })
 }
 
-/// Whether this build has the level that a record finalises.
+/// Checks that a record does not finalise a `metadata.version` that this build does not support.
 ///
 /// # Errors
 /// [`Error::Level`].

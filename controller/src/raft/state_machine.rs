@@ -1,8 +1,8 @@
 //! The state machine: applies committed entries to the image.
 //!
-//! The image is never stored by itself. It's a function of the snapshot and of the log's entries up
-//! to the last one applied, both of which are in the store, so state and last-applied can't come
-//! apart: not by a crash between two writes, because there is only one.
+//! The image is never stored on its own. It is derived from the snapshot and the log up to the last
+//! applied entry, both of which are in the store. The state and the applied index are thus not
+//! separate writes, and a crash cannot make them disagree.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -30,7 +30,7 @@ use crate::{
     published::{AppliedImage, Change, Published, signed},
 };
 
-/// The state machine.
+/// openraft's state machine over the metadata image.
 #[derive(Debug)]
 pub(crate) struct StateMachine {
     log: LogEnd,
@@ -41,7 +41,7 @@ pub(crate) struct StateMachine {
     membership: StoredMembership,
 }
 
-/// To whom the state machine shows what it has applied.
+/// Passes applied state to the published image, the event log and the observer.
 #[derive(Clone, Debug)]
 pub(crate) struct Shown {
     /// This node.
@@ -57,9 +57,8 @@ impl Shown {
         self.witness.applied(self.node, term, index, records, &applied.image);
     }
 
-    /// Shows what entries led to, one of which may have lowered the level of `metadata.version`. A
-    /// broker of an older build, for which that is done, could not read the changes before it: it
-    /// gets the image instead.
+    /// Publishes newly applied entries. After a `metadata.version` downgrade, pollers get a
+    /// snapshot instead, because a broker of an older build could not decode the earlier changes.
     fn advanced(&self, applied: &AppliedImage, changes: Vec<Change>, was_lowered: bool) {
         if was_lowered {
             self.published.restart(applied.clone());
@@ -68,20 +67,20 @@ impl Shown {
         }
     }
 
-    /// Shows an image that a snapshot led to.
+    /// Publishes an image loaded from a snapshot.
     fn restarted(&self, applied: &AppliedImage) {
         self.published.restart(applied.clone());
         self.events.begin_after(applied.last);
     }
 
-    /// Tells how far the snapshot goes.
+    /// Reports the snapshot's last index to the observer.
     fn has_snapshot(&self, last: Option<Position>) {
         if let Some(Position { index, .. }) = last {
             self.witness.reached(self.node, Milestone::InSnapshot, index);
         }
     }
 
-    /// Tells of an image that doesn't come from the one before by entries.
+    /// Reports an image that was restored, not reached by applying entries, to the observer.
     fn restored(&self, applied: &AppliedImage) {
         if let Some(Position { term, index }) = applied.last {
             self.witness.restored(self.node, term, index, &applied.image);
@@ -90,12 +89,12 @@ impl Shown {
 }
 
 impl StateMachine {
-    /// Rebuilds the image: the snapshot, and the entries after it that are known to be committed.
-    /// Every later entry is looked at too, because a node that can't read what it may have to apply
-    /// must not start.
+    /// Rebuilds the image from the snapshot and the committed entries after it. Uncommitted entries
+    /// are decoded too, because a node must not start if it cannot read entries that it may have to
+    /// apply.
     ///
     /// # Errors
-    /// The store's; a value, an entry or a record that can't be read; a hole in the log.
+    /// A store error, a value, entry or record that cannot be decoded, or a gap in the log.
     pub(crate) fn load(
         log: &LogStore,
         snapshots: Arc<Snapshots>,
@@ -148,7 +147,7 @@ impl StateMachine {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
                 Applied::without_effect(Outcome::Nothing)
             }
-            // Decided on another image than it meets: the same no-op on every node.
+            // The entry was decided on another image, so it is a no-op on every node.
             EntryPayload::Normal(proposal) if proposal.base != self.applied.changed => {
                 Applied::without_effect(Outcome::Stale)
             }
@@ -181,12 +180,12 @@ impl StateMachine {
     }
 }
 
-/// What came of an entry.
+/// The result of applying an entry.
 struct Applied {
     outcome: Outcome,
     records: Vec<MetadataRecord>,
     change: Option<Change>,
-    /// Whether it takes `metadata.version` down.
+    /// Whether the entry downgrades `metadata.version`.
     lowers_level: bool,
 }
 
@@ -196,11 +195,11 @@ impl Applied {
     }
 }
 
-/// The records of an entry.
+/// Decodes the records of an entry.
 ///
 /// # Errors
-/// One that this build doesn't know, or a level of `metadata.version` that it doesn't have: from
-/// there on the log may hold what it would misunderstand.
+/// A record or a `metadata.version` is unknown to this build, which could then misinterpret the
+/// rest of the log.
 fn unpack(entry: &Entry, proposal: &Proposal) -> Result<Vec<MetadataRecord>, Error> {
     let index = entry.log_id.index;
     let records = proposal.batch.unpack().map_err(|source| Error::Entry { index, source })?;
@@ -222,7 +221,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         let (mut changes, mut answers, mut was_lowered) = (Vec::new(), Vec::new(), false);
         while let Some((entry, responder)) = entries.try_next().await? {
-            // Others may commit an entry before this node has synced it. The image must not get ahead of its own log.
+            // Other voters can commit an entry before this node has synced it. The image must not
+            // get ahead of the local log.
             tokio::select! {
                 biased;
                 () = self.log.until_durable(entry.log_id.index) => {}
@@ -234,7 +234,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             was_lowered |= lowers_level;
             answers.extend(responder.map(|responder| (responder, outcome)));
         }
-        // Shown before it's answered: who learns that a topic was created finds it.
+        // Publish before responding, so that a caller that created a topic finds it in the image.
         self.shown.advanced(&self.applied, changes, was_lowered);
         for (responder, outcome) in answers {
             responder.send(outcome);
@@ -273,7 +273,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-/// Builds a snapshot of the moment it was made at, while the state machine goes on.
+/// Builds a snapshot of the state at the builder's creation, while the state machine continues.
 #[derive(Debug)]
 pub(crate) struct SnapshotBuilder {
     snapshots: Arc<Snapshots>,
@@ -287,7 +287,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         if bug!(AppliedIndexWrittenSeparately) {
-            // What is shown goes on meanwhile.
+            // The published image advances during this sleep.
             tokio::time::sleep(Duration::from_millis(500)).await;
             self.applied.image = self.shown.published.current().image.clone();
         }

@@ -1,9 +1,8 @@
-//! How raft's own state is written: into the store, and, in parts, into messages.
+//! The encoding of Raft state, for the store and for messages.
 //!
-//! Types and versions of the family "raft" (its numbers are apart from those of metadata records,
-//! which travel inside as bytes):
+//! These type numbers are independent of those of metadata records, which are embedded as bytes:
 //!
-//! | type | what |
+//! | type | content |
 //! |---|---|
 //! | 1 | a vote |
 //! | 2 | a position in the log |
@@ -11,8 +10,8 @@
 //! | 4 | an entry with records |
 //! | 5 | an entry with a membership |
 //! | 6 | a snapshot's description and its bytes |
-//! | 7 | a snapshot's bytes: the image as records, and which entry changed it last |
-// The notation declares its structs `pub`; what they convert to and from isn't.
+//! | 7 | a snapshot's bytes: the image as records, and the entry that last changed it |
+// The macros declare their structs `pub`, but the types that they convert to and from are not.
 #![allow(unreachable_pub, private_interfaces)]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +27,7 @@ use super::type_config::{
 };
 
 protocol::wire_struct! {
-    /// An entry's place: its index, and the term of the leader that put it there.
+    /// A log id: an entry's index, and the term of the leader that appended it.
     #[derive(Copy, Eq)]
     Position {
         term: u64 { 0.. },
@@ -37,7 +36,7 @@ protocol::wire_struct! {
 }
 
 protocol::wire_struct! {
-    /// Who is voted for in a term, and whether a quorum did.
+    /// A Raft vote: the term, the candidate, and whether a quorum has granted it.
     #[derive(Copy, Eq)]
     Ballot {
         term: u64 { 0.. },
@@ -47,7 +46,7 @@ protocol::wire_struct! {
 }
 
 protocol::wire_struct! {
-    /// Who votes: one set, or two while one is being exchanged for the other.
+    /// A Raft membership: one voter set, or two during joint consensus.
     Members {
         configs: Vec<VoterSet> { 0.. },
         nodes: Vec<Member> { 0.. },
@@ -68,7 +67,7 @@ protocol::wire_struct! {
 }
 
 protocol::wire_struct! {
-    /// A snapshot without its bytes.
+    /// The metadata of a snapshot.
     SnapshotDescription {
         last: Option<Position> { 0.. },
         members_since: Option<Position> { 0.. },
@@ -96,11 +95,11 @@ protocol::stored! {
     RecordsEntry {
         position: Position { 0.. },
         base: Option<Position> { 0.. },
-        /// A stored [`RecordBatch`].
+        /// An encoded [`RecordBatch`].
         batch: Bytes { 0.. },
-        /// When it was decided, for people to read. Older builds skip it.
+        /// The time of the decision; informational. Older builds skip it.
         decided_at: Timestamp { 0.., tag 0 },
-        /// Which controller decided it, for people to read.
+        /// The deciding controller; informational.
         decided_by: BrokerId { 0.., tag 1 },
     }
 
@@ -113,7 +112,7 @@ protocol::stored! {
     type 6, versions 0..=0;
     StoredSnapshot {
         description: SnapshotDescription { 0.. },
-        /// A stored [`SnapshotImage`].
+        /// An encoded [`SnapshotImage`].
         image: Bytes { 0.. },
     }
 
@@ -121,7 +120,7 @@ protocol::stored! {
     SnapshotImage {
         /// The last entry that changed the image; see [`Proposal::base`].
         changed: Option<Position> { 0.. },
-        /// A stored [`RecordBatch`].
+        /// An encoded [`RecordBatch`].
         batch: Bytes { 0.. },
     }
 }
@@ -175,8 +174,9 @@ impl TryFrom<Members> for Membership {
             members.configs.into_iter().map(|set| set.voters.into_iter().collect()).collect();
         let nodes: BTreeMap<VoterKey, VoterEndpoint> =
             members.nodes.into_iter().map(|member| (member.key, member.endpoint)).collect();
-        Self::new(configs, nodes)
-            .map_err(|_| DecodeError::Invalid("a membership has voters, each with an endpoint"))
+        Self::new(configs, nodes).map_err(|_| {
+            DecodeError::Invalid("a membership must have voters, each with an endpoint")
+        })
     }
 }
 
@@ -202,7 +202,7 @@ impl TryFrom<SnapshotDescription> for SnapshotMeta {
     }
 }
 
-/// The bytes of an entry.
+/// Encodes a log entry.
 pub(crate) fn encode_entry(entry: &Entry) -> Bytes {
     let position = entry.log_id.into();
     match &entry.payload {
@@ -219,10 +219,10 @@ pub(crate) fn encode_entry(entry: &Entry) -> Bytes {
     }
 }
 
-/// An entry from its bytes. The records inside are not looked at.
+/// Decodes a log entry, without decoding its records.
 ///
 /// # Errors
-/// Bytes that are no entry, or one of a type or version that this build doesn't know.
+/// The entry is malformed, or its type or version is unknown to this build.
 pub(crate) fn decode_entry(bytes: Bytes) -> Result<Entry, DecodeError> {
     let (position, payload) = match Reader::new(bytes.clone()).uvarint()? {
         BlankEntry::TYPE => (BlankEntry::from_bytes(bytes)?.position, Payload::Blank),
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_entry_comes_back() {
+    fn every_entry_type_round_trips() {
         let proposal = Proposal {
             base: Some(Position { term: 2, index: 6 }),
             batch: RecordBatch { records: vec![Bytes::from_static(b"record")] },
@@ -277,32 +277,32 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_an_earlier_build_has_no_stamp() {
+    fn entry_of_an_older_build_has_no_stamp() {
         // Type, version, position, no base, an empty batch, no tags.
         let batch = RecordBatch::default().to_bytes();
         let entry = RecordsEntry { batch, ..RecordsEntry::default() };
         let bytes = entry.to_bytes();
-        assert_eq!(bytes.last(), Some(&0), "what is not known takes no room");
+        assert_eq!(bytes.last(), Some(&0), "an unset stamp adds no tagged fields");
         let Payload::Normal(proposal) = decode_entry(bytes).unwrap().payload else {
-            panic!("it has records")
+            panic!("expected an entry with records")
         };
         assert_eq!(proposal.stamp, Stamp::default());
     }
 
     #[test]
-    fn an_entry_of_a_later_build_is_refused_by_its_type() {
+    fn unknown_entry_type_is_rejected() {
         let error = decode_entry(Bytes::from_static(&[99, 0, 0])).unwrap_err();
         assert_eq!(error, DecodeError::UnknownType(99));
     }
 
     #[test]
-    fn a_vote_comes_back() {
+    fn vote_round_trips() {
         let vote = Vote::new_committed(5, key(3));
         assert_eq!(Vote::from(Ballot::from(&vote)), vote);
     }
 
     #[test]
-    fn a_snapshots_description_comes_back() {
+    fn snapshot_description_round_trips() {
         let since = Some(LogId::new_term_index(1, 1));
         let meta = SnapshotMeta {
             last_log_id: Some(LogId::new_term_index(4, 9)),
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_without_an_endpoint_is_no_membership() {
+    fn membership_without_an_endpoint_is_rejected() {
         let mut members = Members::from(&membership());
         members.nodes.pop();
         assert!(Membership::try_from(members).is_err());

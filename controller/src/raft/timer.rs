@@ -1,41 +1,47 @@
-//! When a voter may vote, when it campaigns, and when a leader stops leading. Sans-IO.
+//! The election timer: when a voter may vote, when it campaigns, and when a leader steps down.
+//! Sans-IO.
 //!
-//! Safety rests on the configured election timeout alone: a leader's lease lasts one timeout from the moment that it sent
-//! a request, and a follower that acknowledged the request does not vote for two. Measured latency only lengthens the
-//! other timeouts, so a slow disk, link or DNS server delays an election but never prevents it.
+//! Safety depends only on the configured election timeout. A leader's lease lasts one timeout from
+//! when it sent a request, and a follower that acknowledged the request does not vote for two
+//! timeouts. Measured latency only lengthens the other timeouts, so a slow disk, link or DNS server
+//! delays an election but never prevents it.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// For how many election timeouts a follower does not vote after it has acknowledged a leader. The second one is the
-/// margin for clock drift, and for a leader that is configured with up to twice the timeout.
+/// For how many election timeouts a follower does not vote after acknowledging a leader. The second
+/// is a margin for clock drift, and for a leader configured with up to twice the timeout.
 const PROMISE_TIMEOUTS: u32 = 2;
-/// Steps from a vote until the winner's first request: the responses, the winner's sync, the request.
+/// The steps from a vote to the winner's first request: the responses, the winner's sync, and the
+/// request.
 const STEPS_AFTER_VOTE: u32 = 3;
-/// Steps that a leader's latest acknowledgement may be old: a follower syncs the vote and then the first entry, while the
-/// next heartbeat waits.
+/// How many steps old a leader's latest acknowledgement may be: a follower syncs the vote and then
+/// the first entry, while the next heartbeat waits.
 const STEPS_UNACKNOWLEDGED: u32 = 4;
-/// For how many election timeouts a leader without a quorum is silent, and then sends heartbeats again. The followers that
-/// it still reaches need the silence to elect another one (KAFKA-15489).
+/// For how many election timeouts a leader without a quorum suspends its heartbeats before it sends
+/// them again. Followers that it can still reach need the pause to elect a new leader
+/// (KAFKA-15489).
 const SILENCE_TIMEOUTS: u32 = 4;
-/// For how many election timeouts a leader's write may lag behind those of a quorum.
+/// By how many election timeouts a leader's local write may lag behind the quorum before the leader
+/// resigns.
 const HUNG_WRITE_TIMEOUTS: u32 = 12;
 
 /// The election state of one voter. `step` is the latency of one sync or round trip.
 #[derive(Debug)]
 pub(super) struct ElectionTimer {
     timeout: Duration,
-    /// A leader's lease may rest on this node until then.
+    /// This node does not vote before this time, because a leader's lease may depend on it.
     promised_until: Instant,
-    /// The last vote, for itself or another, unless its election is decided.
+    /// The time of the last vote, for this node or another. Cleared when a leader is acknowledged.
     voted_at: Option<Instant>,
-    /// The last term that this node led, and when it first knew.
+    /// The last term in which this node was the leader, and when it first noticed.
     elected: Option<(u64, Instant)>,
 }
 
 impl ElectionTimer {
-    /// `may_have_promised`: an earlier process may have acknowledged a leader, whose lease then still runs.
+    /// `may_have_granted_lease` is whether the previous process may have acknowledged a leader
+    /// whose lease is still running.
     pub(super) fn new(timeout: Duration, may_have_promised: bool, now: Instant) -> Self {
         let promised_until = if may_have_promised { now + timeout } else { now };
         Self { timeout, promised_until, voted_at: Some(now), elected: None }
@@ -54,12 +60,13 @@ impl ElectionTimer {
         now >= self.promised_until
     }
 
-    /// Refusing pre-votes gives the election that this node has voted in the time to finish.
+    /// Pre-votes are refused for a while after a vote, so that its election has time to finish.
     pub(super) fn may_pre_vote(&self, step: Duration, now: Instant) -> bool {
         self.may_vote(now) && self.voted_at.is_none_or(|at| now >= at + STEPS_AFTER_VOTE * step)
     }
 
-    /// When this node starts a pre-vote. `jitter`, from 0 to 1, keeps voters from doing so together.
+    /// When this node starts a pre-vote. `jitter`, from 0 to 1, keeps voters from starting
+    /// together.
     pub(super) fn campaign_at(&self, step: Duration, jitter: f64) -> Instant {
         let leader_is_silent = self.promised_until + self.timeout.mul_f64(jitter);
         let election_time = self.timeout + STEPS_AFTER_VOTE * step;
@@ -67,7 +74,8 @@ impl ElectionTimer {
         election_failed.map_or(leader_is_silent, |at| at.max(leader_is_silent))
     }
 
-    /// For how long a leader has been without a quorum (CheckQuorum); none while it has one, or was just elected.
+    /// How long a leader has been without a quorum (CheckQuorum). `None` while it has one, or was
+    /// just elected.
     pub(super) fn without_quorum_for(
         &mut self,
         term: u64,
@@ -81,7 +89,8 @@ impl ElectionTimer {
         silence.checked_sub(PROMISE_TIMEOUTS * self.timeout + STEPS_UNACKNOWLEDGED * step)
     }
 
-    /// Whether a leader that has been without a quorum for so long probes for one now.
+    /// Whether a leader that has been without a quorum for this long is in a phase of sending
+    /// heartbeats.
     pub(super) fn probes(&self, without_quorum_for: Duration, step: Duration) -> bool {
         let phase = SILENCE_TIMEOUTS * (self.timeout + step);
         (without_quorum_for.as_nanos() / phase.as_nanos().max(1)) % 2 == 1
@@ -102,7 +111,7 @@ mod tests {
     const SLOW: Duration = Duration::from_secs(2);
 
     #[test]
-    fn a_follower_outlasts_the_lease_and_then_campaigns_soon_whatever_the_latency() {
+    fn follower_waits_out_the_lease_and_campaigns_regardless_of_latency() {
         let now = Instant::now();
         let mut timer = ElectionTimer::new(TIMEOUT, false, now);
         timer.acknowledged_leader(now);
@@ -114,14 +123,14 @@ mod tests {
     }
 
     #[test]
-    fn a_restarted_voter_waits_for_the_lease_that_it_may_have_granted() {
+    fn restarted_voter_waits_for_a_lease_it_may_have_granted() {
         let now = Instant::now();
         let timer = ElectionTimer::new(TIMEOUT, true, now);
         assert!(!timer.may_vote(now + TIMEOUT / 2) && timer.may_vote(now + TIMEOUT));
     }
 
     #[test]
-    fn a_slow_election_is_not_interrupted() {
+    fn slow_election_is_not_interrupted() {
         let now = Instant::now();
         let mut timer = ElectionTimer::new(TIMEOUT, false, now);
         timer.voted(now);
@@ -130,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_without_a_quorum_is_silent_first_and_probes_later() {
+    fn leader_without_a_quorum_pauses_heartbeats_then_probes() {
         let now = Instant::now();
         let mut timer = ElectionTimer::new(TIMEOUT, false, now);
         assert_eq!(timer.without_quorum_for(7, None, FAST, now), None);

@@ -1,4 +1,4 @@
-//! What openraft is made of here: who votes, what an entry carries, what applying one answers.
+//! openraft's type configuration: node ids, entry payloads and apply results.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ use protocol::{BrokerId, DirectoryId, Timestamp};
 use super::{runtime::Runtime, stored::Position};
 
 openraft::declare_raft_types!(
-    /// The quorum's types. One leader per term, as Raft has it.
+    /// The quorum's types, with standard Raft's single leader per term.
     pub(crate) TypeConfig:
         D = Proposal,
         R = Outcome,
@@ -33,10 +33,10 @@ pub(crate) type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 pub(crate) type Snapshot = SnapshotOf<TypeConfig, bytes::Bytes>;
 
 protocol::wire_struct! {
-    /// Who votes: a node together with the directory that its raft log is in (KIP-853). A node that
-    /// comes back with an empty disk has another directory id and so another key: it has forgotten
-    /// what it voted, and must not be taken for the voter that it was. Only an operator can have it so, who
-    /// formats it once more with the id that the list of initial controllers has.
+    /// A voter's identity: its node id and the id of the directory that holds its Raft log
+    /// (KIP-853). A node that returns with an empty disk has a new directory id and thus a new key,
+    /// because it has lost its votes and must not count as the old voter. An operator can override
+    /// this by formatting it with the directory id from the list of initial controllers.
     #[derive(Copy, Eq, PartialOrd, Ord, Hash)]
     VoterKey {
         node_id: BrokerId { 0.. },
@@ -45,7 +45,7 @@ protocol::wire_struct! {
 }
 
 protocol::wire_struct! {
-    /// Where a voter's controller listener is.
+    /// The address of a voter's controller listener.
     #[derive(Eq)]
     VoterEndpoint {
         host: String { 0.. },
@@ -65,24 +65,24 @@ impl fmt::Display for VoterEndpoint {
     }
 }
 
-/// What an entry carries: decided records, and what they were decided on.
+/// The payload of a log entry: the records, and the image that they were decided on.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Proposal {
-    /// The last entry that had changed the image when this was decided; none for an empty image.
-    /// If another has changed it since, this one changes nothing.
+    /// The last entry that had changed the image at the time of the decision; `None` for an empty
+    /// image. If another entry has changed the image since, this proposal is a no-op.
     pub base: Option<Position>,
-    /// The records.
+    /// The encoded records.
     pub batch: RecordBatch,
-    /// When and by whom it was decided.
+    /// When and by which controller the proposal was decided.
     pub stamp: Stamp,
 }
 
-/// When and by whom something was decided, for people to read: nothing goes by it.
+/// The time and the controller of a decision. Informational only.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Stamp {
-    /// By the decider's wall clock; -1 = not known.
+    /// The deciding controller's wall-clock time; -1 if unknown.
     pub at: Timestamp,
-    /// Which controller; -1 = not known.
+    /// The deciding controller; -1 if unknown.
     pub by: BrokerId,
 }
 
@@ -92,12 +92,12 @@ impl fmt::Display for Proposal {
     }
 }
 
-/// What came of an entry when it was applied.
+/// The result of applying an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// The image is as the proposal wanted it.
+    /// The records were applied.
     Replayed,
-    /// The image had changed since the proposal was decided, so it changed nothing.
+    /// The image had changed since the proposal was decided, so the records were ignored.
     Stale,
     /// The entry carried no records.
     Nothing,

@@ -1,8 +1,8 @@
-//! A channel that keeps the last value only, and wakes its receivers in the order they came.
+//! A watch channel that wakes its receivers in FIFO order.
 //!
-//! tokio's own spreads its receivers over shards by a counter that all runtimes of the process
-//! share, so the order in which they wake isn't a function of the seed. Here it's first come, first
-//! served. openraft awaits these channels in a handful of tasks; a list of wakers is enough.
+//! tokio's watch shards its receivers by a counter that all runtimes in the process share, so its
+//! wake order is not determined by the simulation seed. openraft awaits these channels in only a
+//! few tasks, so a list of wakers is enough.
 
 use std::{
     sync::{
@@ -14,17 +14,17 @@ use std::{
 
 use openraft_rt::{OptionalSend, OptionalSync, RecvError, watch::SendError};
 
-/// The channel's kind, for openraft.
+/// The watch implementation for openraft.
 #[derive(Debug)]
 pub(crate) struct FifoWatch;
 
-/// The writing end.
+/// The sending half.
 #[derive(Debug)]
 pub(crate) struct Sender<T> {
     shared: Arc<Shared<T>>,
 }
 
-/// A reading end, which remembers what it has seen.
+/// A receiving half, which tracks the last version that it has seen.
 #[derive(Debug)]
 pub(crate) struct Receiver<T> {
     shared: Arc<Shared<T>>,
@@ -41,9 +41,9 @@ struct Shared<T> {
 
 #[derive(Debug, Default)]
 struct Waiting {
-    /// Grows with every value.
+    /// Incremented on every change.
     version: u64,
-    /// Who wants to know of the next one, in the order they asked.
+    /// The tasks waiting for the next change, in arrival order.
     wakers: Vec<Waker>,
 }
 
@@ -141,7 +141,7 @@ impl<T: OptionalSend + OptionalSync> openraft_rt::WatchReceiver<FifoWatch, T> fo
     }
 
     fn borrow_and_update(&mut self) -> RwLockReadGuard<'_, T> {
-        // The value first: a version that's newer than the value read would hide the next change.
+        // Lock the value first: a version newer than the value read would hide the next change.
         let value = self.shared.value.read().unwrap_or_else(PoisonError::into_inner);
         self.seen = self.shared.waiting().version;
         value
@@ -183,9 +183,9 @@ mod tests {
 
     use super::*;
 
-    // What else a watch must do is in openraft's suite, which the runtime's tests run.
+    // openraft's suite, run by the runtime's tests, covers the rest of the watch contract.
     #[tokio::test]
-    async fn receivers_wake_in_the_order_they_came() {
+    async fn receivers_wake_in_fifo_order() {
         let (sender, receiver) = FifoWatch::channel(0);
         let woken = Arc::new(Mutex::new(Vec::new()));
         let tasks: Vec<_> = (0..20)

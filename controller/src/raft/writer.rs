@@ -1,5 +1,5 @@
-//! Writes to the store in order, on the blocking pool, so that openraft's core goes on during a sync. Writes that queue
-//! up meanwhile share the next one.
+//! Writes to the store in order, on the blocking pool, so that openraft's core keeps running during
+//! a sync. Writes that queue up meanwhile share the next sync.
 
 use std::sync::{Arc, Mutex};
 
@@ -19,7 +19,7 @@ const WRITES_PENDING_MAX: usize = 1024;
 pub(super) struct Write {
     pub batch: Batch,
     pub durability: Durability,
-    /// Runs on the blocking pool, in the instant that the write has succeeded.
+    /// Runs on the blocking pool, immediately after the write has succeeded.
     pub on_written: Box<dyn FnOnce() + Send>,
 }
 
@@ -56,7 +56,8 @@ impl Writer {
         write: Write,
         done: impl FnOnce(Result<(), Error>) + Send + 'static,
     ) {
-        let permit = Arc::clone(&self.permits).acquire_owned().await.expect("never closed");
+        let permit =
+            Arc::clone(&self.permits).acquire_owned().await.expect("the semaphore is never closed");
         let mut queue = locked(&self.queue);
         queue.writes.push((write, (Box::new(done), permit)));
         if !std::mem::replace(&mut queue.is_flushing, true) {
@@ -64,15 +65,17 @@ impl Writer {
         }
     }
 
-    /// Queues a write, and waits for it and so for all before it.
+    /// Queues a write, and waits until it and all earlier writes are done.
     pub(super) async fn write(self: &Arc<Self>, write: Write) -> Result<(), Error> {
         let (sender, result) = oneshot::channel();
         self.submit(write, move |written| drop(sender.send(written))).await;
-        result.await.unwrap_or_else(|_| Err(Error::Stopped("its writer ended".to_owned())))
+        result
+            .await
+            .unwrap_or_else(|_| Err(Error::Stopped("the Raft log writer exited".to_owned())))
     }
 
     async fn flush(self: Arc<Self>) {
-        let _needed = self.alarm.arm("the writer of the raft log".to_owned());
+        let _needed = self.alarm.arm("the Raft log writer".to_owned());
         loop {
             let (writes, completions): (Vec<_>, Vec<_>) = {
                 let mut queue = locked(&self.queue);
@@ -90,7 +93,7 @@ impl Writer {
     }
 
     async fn write_together(&self, writes: Vec<Write>) -> Result<(), Error> {
-        // Nothing is written behind a failed write: the store would hold a log with a hole.
+        // Write nothing after a failed write, which would leave a gap in the log.
         if let Some(failure) = self.alarm.reason() {
             return Err(failure.clone());
         }

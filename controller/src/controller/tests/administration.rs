@@ -1,4 +1,4 @@
-//! Elections, features and the quorum, as they are asked for.
+//! Tests of ElectLeaders, UpdateFeatures, DescribeQuorum and the observer hooks.
 
 use metadata::{ClusterImage, MetadataRecord};
 use protocol::{
@@ -50,7 +50,8 @@ async fn beat(controller: &Controller, id: BrokerId, epoch: BrokerEpoch, want_fe
     assert_eq!((response.error_code, response.is_fenced), (ErrorCode::None, want_fence));
 }
 
-/// Topic `t` of one partition on brokers 1 and 2, led by 2, with 1 back in sync.
+/// Creates topic `t` with one partition on brokers 1 and 2. Broker 2 leads, and the preferred
+/// broker 1 is back in the ISR.
 async fn led_by_the_other(controller: &Controller) -> TopicId {
     let (one, two) = (join(controller).await, join_other(controller).await);
     let assignment = CreatableReplicaAssignment {
@@ -97,7 +98,7 @@ fn leader(controller: &Controller, topic_id: TopicId) -> (Option<BrokerId>, Lead
 }
 
 #[tokio::test]
-async fn leadership_returns_when_it_is_asked_for() {
+async fn elect_leaders_restores_the_preferred_leader() {
     let controller = in_memory(|_| {}).await;
     let topic_id = led_by_the_other(&controller).await;
     let none = ElectLeadersRequest { topic_partitions: Some(Vec::new()), ..Default::default() };
@@ -111,7 +112,7 @@ async fn leadership_returns_when_it_is_asked_for() {
 }
 
 #[tokio::test]
-async fn leadership_returns_by_itself() {
+async fn balancer_restores_the_preferred_leader() {
     let interval = Some(Duration::from_millis(20));
     let controller = in_memory(|config| config.leader_balance_interval = interval).await;
     let topic_id = led_by_the_other(&controller).await;
@@ -122,7 +123,7 @@ async fn leadership_returns_by_itself() {
 }
 
 #[tokio::test]
-async fn the_quorum_is_described() {
+async fn describe_quorum_lists_voters_and_observers() {
     let controller = in_memory(|_| {}).await;
     let about = |name: &str, partitions: &[i32]| {
         let partition =
@@ -143,7 +144,7 @@ async fn the_quorum_is_described() {
     assert_eq!((voter.last_fetch_timestamp.0, voter.last_caught_up_timestamp), (-1, now));
     let listener = &response.nodes[0].listeners[0];
     assert_eq!((listener.name.as_str(), listener.port), ("CONTROLLER", 9093));
-    assert_eq!(described.observers, [], "nobody else was heard of, and this node votes");
+    assert_eq!(described.observers, [], "no broker has sent a heartbeat yet");
     join(&controller).await;
     join_other(&controller).await;
     let response = controller.describe_quorum(&request, now).unwrap();
@@ -167,9 +168,9 @@ async fn the_quorum_is_described() {
     assert_eq!(refused, ErrorCode::NotController);
 }
 
-/// A follower would never take an entry of that size, and so nothing behind it.
+/// Followers would never accept an entry of this size, which would block the log.
 #[tokio::test]
-async fn a_decision_that_is_too_large_for_the_quorum_is_refused() {
+async fn oversized_decision_is_rejected() {
     let controller = in_memory(|_| {}).await;
     let value = MetadataRecord::from(metadata::record::ConfigRecord {
         resource_type: 4,
@@ -200,7 +201,7 @@ async fn set_level(controller: &Controller, level: i16, upgrade_type: i8) {
 }
 
 #[tokio::test]
-async fn what_a_lower_level_cannot_read_is_gone_from_log_and_polls() {
+async fn downgrade_replaces_the_log_and_polled_entries_with_a_snapshot() {
     let disk = OnDisk::formatted();
     let controller = disk.start().await;
     join(&controller).await;
@@ -229,7 +230,7 @@ async fn what_a_lower_level_cannot_read_is_gone_from_log_and_polls() {
     controller.shut_down().await;
 }
 
-/// What a witness was told, in order.
+/// An observer that records its calls in order.
 #[derive(Debug, Default)]
 struct Told(Mutex<Vec<String>>);
 
@@ -260,7 +261,7 @@ impl Witness for Told {
 }
 
 #[tokio::test]
-async fn a_witness_hears_of_every_entry_in_order() {
+async fn observer_sees_every_applied_entry_in_order() {
     let disk = OnDisk::formatted();
     let told = Arc::new(Told::default());
     let start = || async {

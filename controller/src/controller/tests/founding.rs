@@ -1,4 +1,4 @@
-//! Three controllers that begin a quorum without knowing each other's directories.
+//! Tests of the quorum bootstrap: three controllers that start without each other's directory ids.
 
 use super::{
     three_voters::{Three, eventually},
@@ -12,7 +12,7 @@ async fn shut_down(three: &Three) {
 }
 
 #[tokio::test]
-async fn voters_that_know_addresses_only_begin_one_quorum() {
+async fn voters_bootstrap_a_quorum_from_addresses_alone() {
     let three = Three::listed().await;
     for number in 0..3 {
         three.up(number).await;
@@ -24,7 +24,7 @@ async fn voters_that_know_addresses_only_begin_one_quorum() {
 }
 
 #[tokio::test]
-async fn a_voter_that_starts_late_is_waited_for() {
+async fn bootstrap_waits_for_a_late_voter() {
     let three = Three::listed().await;
     three.up(0).await;
     three.up(1).await;
@@ -37,7 +37,7 @@ async fn a_voter_that_starts_late_is_waited_for() {
 }
 
 #[tokio::test]
-async fn the_same_configuration_restarts_without_asking_anybody() {
+async fn bootstrapped_quorum_restarts_with_only_a_majority() {
     let three = Three::listed().await;
     for number in 0..3 {
         three.up(number).await;
@@ -47,7 +47,7 @@ async fn the_same_configuration_restarts_without_asking_anybody() {
     for number in 0..3 {
         three.down(number).await;
     }
-    // Two of three are a quorum from now on.
+    // After the bootstrap, two of three voters are enough.
     three.up(1).await;
     three.up(2).await;
     three.create("payments").await;
@@ -56,7 +56,7 @@ async fn the_same_configuration_restarts_without_asking_anybody() {
 }
 
 #[tokio::test]
-async fn voters_that_stop_amid_the_beginning_go_on_with_it() {
+async fn bootstrap_resumes_after_a_restart() {
     let three = Three::listed().await;
     let promise = |number: usize| {
         let controller = three.at(number);
@@ -67,7 +67,7 @@ async fn voters_that_stop_amid_the_beginning_go_on_with_it() {
         three.up(number).await;
     }
     eventually(|| promise(1)).await;
-    // Whatever the others have got to by now.
+    // Stop all voters, whichever step the other two have reached.
     for number in [0, 1, 2] {
         three.down(number).await;
     }
@@ -80,7 +80,7 @@ async fn voters_that_stop_amid_the_beginning_go_on_with_it() {
 }
 
 #[tokio::test]
-async fn a_voter_with_a_wiped_disk_is_refused() {
+async fn voter_with_a_wiped_disk_is_rejected() {
     let mut three = Three::listed().await;
     for number in 0..3 {
         three.up(number).await;
@@ -90,13 +90,13 @@ async fn a_voter_with_a_wiped_disk_is_refused() {
     three.format_listed(2, 9);
     three.up(2).await;
     let reason = three.at(2).stopped().await.to_string();
-    assert!(reason.contains("isn't the voter that the quorum knows"), "{reason}");
+    assert!(reason.contains("directory id does not match the quorum's"), "{reason}");
     three.create("payments").await;
     shut_down(&three).await;
 }
 
 #[tokio::test]
-async fn two_wiped_disks_elect_no_empty_cluster() {
+async fn two_wiped_voters_do_not_elect_an_empty_cluster() {
     let mut three = Three::listed().await;
     for number in 0..3 {
         three.up(number).await;
@@ -112,7 +112,7 @@ async fn two_wiped_disks_elect_no_empty_cluster() {
     }
     for number in [0, 1] {
         let reason = three.at(number).stopped().await.to_string();
-        assert!(reason.contains("isn't the voter that the quorum knows"), "{reason}");
+        assert!(reason.contains("directory id does not match the quorum's"), "{reason}");
     }
     assert!(!three.at(2).is_active());
     shut_down(&three).await;

@@ -1,4 +1,4 @@
-//! Three controllers in one process, over real TCP: the same messages that separate nodes send.
+//! Tests with three controllers in one process, which exchange the real messages over TCP.
 
 use client::{
     frame::{FrameReader, write_frame},
@@ -15,7 +15,7 @@ use protocol::{
 
 use super::*;
 
-/// What answers at one voter's address: a controller, or nobody while it's down.
+/// The controller behind one voter's address, or `None` while it is down.
 type Seat = Arc<Mutex<Option<Arc<Controller>>>>;
 
 pub(super) struct Three {
@@ -34,7 +34,7 @@ impl Three {
         three
     }
 
-    /// Three that know each other's addresses only, and don't run yet.
+    /// Three formatted, stopped voters that are configured only with each other's addresses.
     pub(super) async fn listed() -> Self {
         let mut three = Self::formatted(|_| {}).await;
         three.stores = MemoryStores::default();
@@ -48,7 +48,7 @@ impl Three {
         three
     }
 
-    /// Gives a voter an empty disk, the how-manieth it is.
+    /// Formats an empty store for a voter. `disk` determines its directory id.
     pub(super) fn format_listed(&mut self, number: usize, disk: u8) {
         let node_id = self.configs[number].node_id;
         let key = VoterKey { node_id, directory_id: Uuid([disk; 16]) };
@@ -100,7 +100,7 @@ impl Three {
         self.seats.iter().filter_map(|seat| locked(seat).clone()).collect()
     }
 
-    /// The number of the active controller, as soon as there is one.
+    /// Waits for an active controller and returns its index.
     pub(super) async fn active(&self) -> usize {
         eventually(|| {
             let is_active = |seat: &Seat| locked(seat).as_ref().is_some_and(|it| it.is_active());
@@ -113,7 +113,7 @@ impl Three {
         locked(&self.seats[number]).clone().unwrap()
     }
 
-    /// Creates a topic at whichever controller is active, however often that changes.
+    /// Creates a topic on the active controller, retrying across leader changes.
     pub(super) async fn create(&self, name: &str) {
         for _ in 0..100 {
             let active = self.at(self.active().await);
@@ -130,7 +130,7 @@ impl Three {
         panic!("no controller created {name}");
     }
 
-    /// Waits until all that run know these topics, and the same of everything.
+    /// Waits until all running controllers have equal images with exactly these topics.
     pub(super) async fn agree_on(&self, names: &[&str]) {
         eventually(|| {
             let running = self.running();
@@ -142,7 +142,7 @@ impl Three {
     }
 }
 
-/// Registers a broker where there is none yet.
+/// Registers and unfences a broker, unless one is already unfenced.
 async fn heartbeat_of_a_broker(active: &Controller) -> Result<(), ErrorCode> {
     if active.image().brokers().get(NODE).is_some_and(|broker| !broker.fenced) {
         return Ok(());
@@ -166,7 +166,7 @@ pub(super) async fn eventually<T>(mut look: impl FnMut() -> Option<T>) -> T {
             }
         }
     };
-    timeout(Duration::from_secs(20), looking).await.expect("it came to pass")
+    timeout(Duration::from_secs(20), looking).await.expect("the condition is met within 20 s")
 }
 
 async fn serve(mut listener: Box<dyn Listener>, seat: Seat) {
@@ -176,7 +176,7 @@ async fn serve(mut listener: Box<dyn Listener>, seat: Seat) {
     }
 }
 
-/// Answers requests as a node's controller listener does, until nobody sits there.
+/// Serves one connection like a node's controller listener, until the controller is down.
 async fn answer_all(mut stream: Stream, seat: Seat) {
     let mut frames = FrameReader::new(64 << 20);
     while let Ok(Some(frame)) = frames.next(&mut stream).await {
@@ -246,7 +246,7 @@ fn versions() -> ApiVersionsResponse {
 }
 
 #[tokio::test]
-async fn one_of_three_is_active_and_all_of_them_know_the_same() {
+async fn one_voter_is_active_and_all_images_agree() {
     let three = Three::start(|_| {}).await;
     three.create("orders").await;
     three.agree_on(&["orders"]).await;
@@ -261,7 +261,7 @@ async fn one_of_three_is_active_and_all_of_them_know_the_same() {
 }
 
 #[tokio::test]
-async fn another_takes_over_and_the_first_catches_up() {
+async fn standby_takes_over_and_the_old_leader_catches_up() {
     let three = Three::start(|_| {}).await;
     three.create("one").await;
     let first = three.active().await;
@@ -278,7 +278,7 @@ async fn another_takes_over_and_the_first_catches_up() {
 }
 
 #[tokio::test]
-async fn the_level_of_the_metadata_is_raised_when_every_voter_says_that_it_has_it() {
+async fn metadata_version_upgrade_requires_every_voter() {
     let three = Three::start(|_| {}).await;
     three.create("orders").await;
     let active = three.active().await;
@@ -299,7 +299,7 @@ async fn the_level_of_the_metadata_is_raised_when_every_voter_says_that_it_has_i
     three.down(away).await;
     let (code, message) = finalise(MetadataVersion::LATEST, UPGRADE).await;
     assert_eq!(code, ErrorCode::InvalidUpdateVersion);
-    assert!(message.contains(&format!("Controller {} does not say", away + 1)), "{message}");
+    assert!(message.contains(&format!("versions of controller {}", away + 1)), "{message}");
     three.up(away).await;
     assert_eq!(finalise(MetadataVersion::LATEST, UPGRADE).await, fine);
     for controller in three.running() {
@@ -308,7 +308,7 @@ async fn the_level_of_the_metadata_is_raised_when_every_voter_says_that_it_has_i
 }
 
 #[tokio::test]
-async fn without_a_quorum_nobody_is_active() {
+async fn leader_without_a_quorum_steps_down() {
     let three = Three::start(|_| {}).await;
     let active = three.active().await;
     three.down((active + 1) % 3).await;
@@ -320,7 +320,7 @@ async fn without_a_quorum_nobody_is_active() {
 }
 
 #[tokio::test]
-async fn a_voter_that_lags_behind_a_purge_gets_a_snapshot() {
+async fn voter_behind_the_purged_log_gets_a_snapshot() {
     let three = Three::start(|_| {}).await;
     three.create("before").await;
     three.agree_on(&["before"]).await;

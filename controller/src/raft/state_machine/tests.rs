@@ -21,7 +21,7 @@ use crate::{
     },
 };
 
-/// openraft's suite numbers its voters.
+/// openraft's test suite uses numeric node ids.
 impl From<u64> for VoterKey {
     fn from(number: u64) -> Self {
         let node_id = BrokerId(i32::try_from(number).unwrap());
@@ -52,7 +52,8 @@ fn memory() -> Arc<dyn Store> {
     MemoryStores::default().open(Path::new("metadata")).unwrap()
 }
 
-/// The twin conforms to the same suite as RocksDB does, and opens a thousand times faster.
+/// Runs the suite on the in-memory store, which passes the same conformance tests as RocksDB and
+/// opens much faster.
 struct InMemory;
 
 impl StoreBuilder<TypeConfig, LogStore, StateMachine> for InMemory {
@@ -63,7 +64,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine> for InMemory {
 }
 
 #[tokio::test]
-async fn log_and_state_machine_pass_openrafts_own_suite() {
+async fn log_and_state_machine_pass_the_openraft_suite() {
     Suite::<TypeConfig, _, _, _, _>::test_all(InMemory).await.unwrap();
 }
 
@@ -82,7 +83,7 @@ fn entry(index: u64, base: Option<u64>, records: &[MetadataRecord]) -> Entry {
     Entry { log_id: LogId::new_term_index(1, index), payload }
 }
 
-/// Puts entries into the log, and says how far they are committed.
+/// Writes entries and the commit index to the store.
 fn write(store: &dyn Store, entries: &[Entry], committed: u64) {
     let mut batch = Batch::new();
     for entry in entries {
@@ -94,7 +95,7 @@ fn write(store: &dyn Store, entries: &[Entry], committed: u64) {
 }
 
 #[test]
-fn a_start_replays_what_is_committed_and_no_more() {
+fn startup_replays_only_committed_entries() {
     let store = memory();
     let entries = [
         entry(0, None, &[topic("a", 1)]),
@@ -110,7 +111,7 @@ fn a_start_replays_what_is_committed_and_no_more() {
 }
 
 #[test]
-fn an_entry_that_was_decided_on_another_image_changes_nothing() {
+fn entry_with_a_stale_base_changes_nothing() {
     let store = memory();
     let entries = [
         entry(0, None, &[next_id(1000)]),
@@ -126,7 +127,7 @@ fn an_entry_that_was_decided_on_another_image_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_snapshot_and_the_entries_after_it_make_the_same_image() {
+async fn snapshot_and_later_entries_rebuild_the_image() {
     let store = memory();
     let entries = [
         entry(0, None, &[topic("a", 1)]),
@@ -148,7 +149,7 @@ async fn a_snapshot_and_the_entries_after_it_make_the_same_image() {
 }
 
 #[tokio::test]
-async fn a_late_snapshot_does_not_replace_a_later_one() {
+async fn older_snapshot_does_not_replace_a_newer_one() {
     let store = memory();
     write(&*store, &[entry(0, None, &[topic("a", 1)])], 0);
     let (_, mut early) = open(store.clone()).unwrap();
@@ -164,7 +165,7 @@ async fn a_late_snapshot_does_not_replace_a_later_one() {
 }
 
 #[test]
-fn an_unknown_record_refuses_the_start_with_one_line_committed_or_not() {
+fn unknown_record_fails_startup_even_if_uncommitted() {
     for committed in [0, 1] {
         let store = memory();
         write(&*store, &[entry(0, None, &[topic("a", 1)])], committed);
@@ -182,28 +183,28 @@ fn an_unknown_record_refuses_the_start_with_one_line_committed_or_not() {
         let error = open(store).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "entry 1 of the metadata log cannot be read: unknown record type 16383 \
-             (a newer version of ottla wrote it: start that one)"
+            "entry 1 of the metadata log cannot be read: unknown record type 16383 (written by \
+             a newer version of ottla: start that version)"
         );
     }
 }
 
 #[test]
-fn a_metadata_version_of_a_later_build_refuses_the_start_with_one_line() {
+fn unsupported_metadata_version_fails_startup() {
     let store = memory();
     let level = MetadataVersion::LATEST.level() + 1;
     let record = FeatureLevelRecord { name: MetadataVersion::FEATURE.into(), level };
     write(&*store, &[entry(0, None, &[record.into()])], 0);
     let error = open(store).unwrap_err();
     let expected = format!(
-        "the cluster's metadata.version is {level}, and this version of ottla knows none above {}",
+        "the cluster's metadata.version is {level}, but this version of ottla supports at most {}",
         MetadataVersion::LATEST
     );
     assert_eq!(error.to_string(), expected);
 }
 
 #[test]
-fn a_hole_in_the_log_refuses_the_start() {
+fn gap_in_the_log_fails_startup() {
     for (entries, missing) in [
         (vec![entry(1, None, &[topic("a", 1)])], 0),
         (vec![entry(0, None, &[topic("a", 1)]), entry(2, Some(0), &[topic("b", 2)])], 1),
@@ -216,7 +217,7 @@ fn a_hole_in_the_log_refuses_the_start() {
 }
 
 #[test]
-fn an_entry_under_another_ones_key_is_noticed() {
+fn entry_under_the_wrong_key_is_detected() {
     let store = memory();
     let mut batch = Batch::new();
     batch.put(keys::log(0), encode_entry(&entry(5, None, &[])));
@@ -226,7 +227,7 @@ fn an_entry_under_another_ones_key_is_noticed() {
 }
 
 #[tokio::test]
-async fn a_vote_is_there_after_the_process_died() {
+async fn vote_survives_reopening_the_store() {
     let dir = tempfile::tempdir().unwrap();
     let vote = Vote::new(7, VoterKey::from(3));
     let (mut log, _) = open(RocksStores::default().open(dir.path()).unwrap()).unwrap();
