@@ -1,5 +1,5 @@
-//! Batches that are none, or that the topic doesn't take: refused with Kafka's error, and the log is
-//! as it was.
+//! Batches that are malformed or violate the topic's configuration: each is rejected with Kafka's
+//! error code and leaves the log unchanged.
 
 use bytes::Bytes;
 use protocol::{
@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-/// Produces each batch and expects its error, then that a good one still gets offset 0.
+/// Produces each batch and expects its error, then checks that a valid batch still gets offset 0.
 async fn assert_refused(client: &mut Client, topic: &Topic, cases: Vec<(&str, Bytes, ErrorCode)>) {
     for (what, batch, expected) in cases {
         let response = client.produce(topic, batch).await;
@@ -29,7 +29,7 @@ async fn assert_refused(client: &mut Client, topic: &Topic, cases: Vec<(&str, By
 }
 
 #[tokio::test]
-async fn a_malformed_batch_is_refused_and_leaves_no_trace() {
+async fn malformed_batch_is_rejected_and_not_appended() {
     let node = TestNode::start(&[]).await;
     let (mut client, mut other) = (node.connect().await, node.connect().await);
     let topic = client.create_topic("t", 1, &[]).await;
@@ -47,14 +47,18 @@ async fn a_malformed_batch_is_refused_and_leaves_no_trace() {
     let cases = vec![
         ("wrong checksum", overwrite(&good, CRC, &[0; 4]), CorruptMessage),
         ("damaged record", overwrite(&good, last, &[0x55]), CorruptMessage),
-        ("count without offsets", forge(&good, RECORD_COUNT, &7_i32.to_be_bytes()), InvalidRecord),
-        ("more than there are", with_counts(3), InvalidRecord),
-        ("fewer than there are", with_counts(1), InvalidRecord),
+        (
+            "count disagrees with last offset delta",
+            forge(&good, RECORD_COUNT, &7_i32.to_be_bytes()),
+            InvalidRecord,
+        ),
+        ("record count too high", with_counts(3), InvalidRecord),
+        ("record count too low", with_counts(1), InvalidRecord),
         ("negative count", forge(&good, RECORD_COUNT, &(-1_i32).to_be_bytes()), InvalidRecord),
         ("length too large", with_length(length + 1), InvalidRecord),
         ("length too small", with_length(length - 1), InvalidRecord),
         ("length negative", with_length(-1), CorruptMessage),
-        ("length below a header", with_length(10), CorruptMessage),
+        ("length below the header size", with_length(10), CorruptMessage),
         ("trailing bytes", trailing, InvalidRecord),
         ("two batches", twice, InvalidRecord),
         ("no bytes", Bytes::new(), InvalidRecord),
@@ -65,7 +69,7 @@ async fn a_malformed_batch_is_refused_and_leaves_no_trace() {
         ("unknown codec", forge(&good, ATTRIBUTES, &[0, 5]), UnsupportedCompressionType),
         ("LogAppendTime", forge(&good, ATTRIBUTES, &[0, 0x08]), InvalidTimestamp),
         ("control batch", forge(&good, ATTRIBUTES, &[0, 0x20]), InvalidRecord),
-        ("offset of its own", overwrite(&good, 0, &5_i64.to_be_bytes()), InvalidRecord),
+        ("nonzero base offset", overwrite(&good, 0, &5_i64.to_be_bytes()), InvalidRecord),
         ("garbage", Bytes::from(vec![0xaa; 200]), CorruptMessage),
     ];
     assert_refused(&mut client, &topic, cases).await;
@@ -73,7 +77,7 @@ async fn a_malformed_batch_is_refused_and_leaves_no_trace() {
 }
 
 #[tokio::test]
-async fn the_records_of_a_compressed_batch_are_validated() {
+async fn compressed_records_are_validated() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -88,8 +92,8 @@ async fn the_records_of_a_compressed_batch_are_validated() {
             };
             let length = i32::try_from(good.len() - 12 - 3).unwrap();
             let truncated = forge(&good.slice(..good.len() - 3), LENGTH, &length.to_be_bytes());
-            cases.push(("more than there are", with_count(3), ErrorCode::InvalidRecord));
-            cases.push(("fewer than there are", with_count(1), ErrorCode::InvalidRecord));
+            cases.push(("record count too high", with_count(3), ErrorCode::InvalidRecord));
+            cases.push(("record count too low", with_count(1), ErrorCode::InvalidRecord));
             cases.push(("truncated stream", truncated, ErrorCode::InvalidRecord));
         }
     }
@@ -97,7 +101,7 @@ async fn the_records_of_a_compressed_batch_are_validated() {
 }
 
 #[tokio::test]
-async fn a_topic_overrides_the_brokers_limit_of_decompressed_records() {
+async fn topic_overrides_the_decompressed_size_limit() {
     let node = TestNode::start(&["max.decompressed.message.bytes=1000"]).await;
     let mut client = node.connect().await;
     let large = compressed(&[&"x".repeat(500_000)], Compression::Zstd);
@@ -110,7 +114,7 @@ async fn a_topic_overrides_the_brokers_limit_of_decompressed_records() {
 }
 
 #[tokio::test]
-async fn validation_of_compressed_batches_can_be_turned_off() {
+async fn compressed_batch_validation_can_be_disabled() {
     let node = TestNode::start(&["ottla.compressed.batch.validation.enable=false"]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -119,7 +123,7 @@ async fn validation_of_compressed_batches_can_be_turned_off() {
 }
 
 #[tokio::test]
-async fn a_request_without_records_is_refused() {
+async fn null_records_are_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -131,7 +135,7 @@ async fn a_request_without_records_is_refused() {
 }
 
 #[tokio::test]
-async fn one_bad_batch_of_a_request_spoils_no_other() {
+async fn bad_batch_does_not_affect_other_partitions() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 3, &[]).await;
@@ -155,7 +159,7 @@ async fn one_bad_batch_of_a_request_spoils_no_other() {
 }
 
 #[tokio::test]
-async fn a_compacted_topic_takes_only_what_it_can_read_and_has_keys() {
+async fn compacted_topic_rejects_keyless_and_undecodable_batches() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[("cleanup.policy", "compact")]).await;
@@ -163,10 +167,10 @@ async fn a_compacted_topic_takes_only_what_it_can_read_and_has_keys() {
     for codec in Compression::ALL {
         cases.push(("no key", batch_without_key(codec), ErrorCode::InvalidRecord));
     }
-    // A codec in the header, and bytes that are nothing of the kind.
+    // The header names a codec, but the records are not compressed.
     for codec in 1..=4 {
         let lie = forge(&batch(&["plain"]), ATTRIBUTES, &[0, codec]);
-        cases.push(("not compressed so", lie, ErrorCode::InvalidRecord));
+        cases.push(("wrong codec in the header", lie, ErrorCode::InvalidRecord));
     }
     assert_refused(&mut client, &topic, cases).await;
     for codec in Compression::ALL {
@@ -175,7 +179,7 @@ async fn a_compacted_topic_takes_only_what_it_can_read_and_has_keys() {
 }
 
 #[tokio::test]
-async fn a_batch_larger_than_the_topic_allows_is_refused() {
+async fn oversized_batch_is_rejected() {
     let node = TestNode::start(&["message.max.bytes=2000"]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("own-limit", 1, &[("max.message.bytes", "1000")]).await;
@@ -188,7 +192,7 @@ async fn a_batch_larger_than_the_topic_allows_is_refused() {
 }
 
 #[tokio::test]
-async fn zstd_needs_produce_7_and_any_fetch() {
+async fn zstd_needs_produce_v7_but_any_fetch_version() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -196,7 +200,7 @@ async fn zstd_needs_produce_7_and_any_fetch() {
     let early = client.produce_at(6, 1, &topic, zstd.clone()).await;
     assert_eq!(early.error_code, ErrorCode::UnsupportedCompressionType);
     assert_eq!(client.produce_at(7, 1, &topic, zstd).await.error_code, ErrorCode::None);
-    // Old clients may know it all the same, such as kafka-python 2.0, which fetches at version 4.
+    // Old clients may support zstd too, such as kafka-python 2.0, which sends Fetch v4.
     for version in [4, 9, 10] {
         let fetched = client.fetch_at(version, &topic, 0).await;
         assert_eq!(values(fetched.records.as_ref()), [(Offset(0), "value".to_owned())]);
@@ -204,7 +208,7 @@ async fn zstd_needs_produce_7_and_any_fetch() {
 }
 
 #[tokio::test]
-async fn a_timestamp_out_of_the_topics_range_is_refused() {
+async fn out_of_range_timestamp_is_rejected() {
     const HOUR_MS: i64 = 3_600_000;
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
@@ -214,8 +218,8 @@ async fn a_timestamp_out_of_the_topics_range_is_refused() {
     let cases = vec![
         ("two hours ago", at(-2 * HOUR_MS), ErrorCode::InvalidTimestamp),
         ("in two hours", at(2 * HOUR_MS), ErrorCode::InvalidTimestamp),
-        ("long ago", batch_at(Timestamp(0), "value"), ErrorCode::InvalidTimestamp),
-        ("never", batch_at(Timestamp(i64::MAX), "value"), ErrorCode::InvalidTimestamp),
+        ("Unix epoch", batch_at(Timestamp(0), "value"), ErrorCode::InvalidTimestamp),
+        ("maximum timestamp", batch_at(Timestamp(i64::MAX), "value"), ErrorCode::InvalidTimestamp),
     ];
     assert_refused(&mut client, &topic, cases).await;
     client.append(&topic, at(-HOUR_MS / 2)).await;
@@ -223,7 +227,7 @@ async fn a_timestamp_out_of_the_topics_range_is_refused() {
 }
 
 #[tokio::test]
-async fn acks_other_than_0_1_and_all_are_refused() {
+async fn invalid_acks_are_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -235,12 +239,12 @@ async fn acks_other_than_0_1_and_all_are_refused() {
 }
 
 #[tokio::test]
-async fn acks_0_is_answered_by_nothing_and_an_error_by_the_connections_end() {
+async fn acks_0_has_no_response_and_an_error_closes_the_connection() {
     let node = TestNode::start(&[]).await;
     let (mut client, mut other) = (node.connect().await, node.connect().await);
     let topic = client.create_topic("t", 1, &[]).await;
     client.send(13, &produce_request(0, &topic, &[(0, batch(&["kept"]))])).await;
-    // The next answer is the next request's: the first one had none.
+    // The produce gets no response, so the next response belongs to the fetch.
     let fetched = client.fetch(&topic, 0).await;
     assert_eq!(values(fetched.records.as_ref()), [(Offset(0), "kept".to_owned())]);
 
@@ -250,7 +254,7 @@ async fn acks_0_is_answered_by_nothing_and_an_error_by_the_connections_end() {
 }
 
 #[tokio::test]
-async fn a_producer_id_without_a_sequence_is_refused() {
+async fn producer_id_without_sequence_is_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -264,7 +268,7 @@ async fn a_producer_id_without_a_sequence_is_refused() {
 }
 
 #[tokio::test]
-async fn an_empty_produce_request_has_an_empty_answer() {
+async fn empty_produce_request_gets_an_empty_response() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let response = client.call(13, &ProduceRequest { acks: 1, ..ProduceRequest::default() }).await;

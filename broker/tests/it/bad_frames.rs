@@ -1,4 +1,4 @@
-//! Bytes that are no request: the connection ends, and no other one notices.
+//! Malformed frames: the broker closes the offending connection and keeps serving the others.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::{
     node::TestNode,
 };
 
-/// A node, a connection to misuse, and another one.
+/// Starts a node and opens two connections: one for bad input, one for valid requests.
 async fn setting() -> (TestNode, Client, Client) {
     let node = TestNode::start(&[]).await;
     let (bad, mut good) = (node.connect().await, node.connect().await);
@@ -25,7 +25,7 @@ async fn setting() -> (TestNode, Client, Client) {
     (node, bad, good)
 }
 
-/// Sends bytes that must end their connection and nothing else.
+/// Sends `bytes` on a new connection, and asserts that the broker closes only that connection.
 async fn assert_closes(node: &TestNode, good: &mut Client, bytes: &[u8]) {
     let mut bad = node.connect().await;
     bad.send_bytes(bytes).await;
@@ -38,37 +38,37 @@ fn metadata_frame() -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn garbage_ends_its_connection_and_no_other() {
+async fn garbage_closes_only_its_connection() {
     let (node, _, mut good) = setting().await;
     assert_closes(&node, &mut good, &[0xff; 4096]).await;
     assert_closes(&node, &mut good, b"GET / HTTP/1.1\r\nHost: broker\r\n\r\n").await;
-    // A TLS client's hello.
+    // The start of a TLS ClientHello.
     assert_closes(&node, &mut good, &[0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01]).await;
-    // Well framed, but no header in it.
+    // Valid frames without a valid request header.
     assert_closes(&node, &mut good, &frame(&[])).await;
     assert_closes(&node, &mut good, &frame(&[1, 2, 3])).await;
     assert_closes(&node, &mut good, &frame(&[0; 8])).await;
 }
 
 #[tokio::test]
-async fn a_negative_or_oversized_length_ends_the_connection_before_a_byte_is_read_for_it() {
+async fn negative_or_oversized_frame_length_closes_the_connection() {
     let (node, _, mut good) = setting().await;
     assert_closes(&node, &mut good, &(-1_i32).to_be_bytes()).await;
     assert_closes(&node, &mut good, &i32::MIN.to_be_bytes()).await;
     assert_closes(&node, &mut good, &i32::MAX.to_be_bytes()).await;
-    // One more than socket.request.max.bytes allows.
+    // One byte more than `socket.request.max.bytes` allows.
     assert_closes(&node, &mut good, &(100 * 1024 * 1024 + 1_i32).to_be_bytes()).await;
 }
 
 #[tokio::test]
-async fn the_size_limit_of_requests_is_exact() {
+async fn request_size_limit_is_exact() {
     const MAX: usize = 4096;
     let node = TestNode::start(&[&format!("socket.request.max.bytes={MAX}")]).await;
     let mut client = node.connect().await;
     let request = header::<ApiVersionsRequest>(0, CorrelationId(5));
     let mut content = bytes::BytesMut::new();
     request.write::<ApiVersionsRequest>(&mut content);
-    // What follows the body is nobody's business, as in Kafka.
+    // Bytes after the request body are ignored, as in Kafka.
     content.resize(MAX, 0);
     client.send_frame(&content).await;
     assert!(client.receive_frame().await.is_some());
@@ -78,20 +78,20 @@ async fn the_size_limit_of_requests_is_exact() {
 }
 
 #[tokio::test]
-async fn a_frame_cut_short_by_the_senders_end_is_no_request() {
+async fn frame_truncated_by_eof_gets_no_response() {
     let (node, _, mut good) = setting().await;
     let whole = metadata_frame();
     for length in [1, 3, 4, 5, whole.len() - 1] {
         let mut bad = node.connect().await;
         bad.send_bytes(&whole[..length]).await;
         bad.finish_sending().await;
-        assert!(bad.is_closed().await, "cut after {length} bytes");
+        assert!(bad.is_closed().await, "truncated after {length} bytes");
     }
     good.assert_served().await;
 }
 
 #[tokio::test]
-async fn requests_sent_before_the_senders_end_are_answered() {
+async fn request_before_half_close_gets_a_response() {
     let (_node, mut client, _) = setting().await;
     client.send_bytes(&metadata_frame()).await;
     client.finish_sending().await;
@@ -100,7 +100,7 @@ async fn requests_sent_before_the_senders_end_are_answered() {
 }
 
 #[tokio::test]
-async fn a_frame_in_single_bytes_is_a_frame_and_holds_up_nobody() {
+async fn frame_sent_byte_by_byte_is_served_and_blocks_no_other_connection() {
     let (_node, mut slow, mut good) = setting().await;
     let whole = metadata_frame();
     let (first, rest) = whole.split_at(whole.len() / 2);
@@ -116,7 +116,7 @@ async fn a_frame_in_single_bytes_is_a_frame_and_holds_up_nobody() {
 }
 
 #[tokio::test]
-async fn an_unknown_api_or_version_ends_the_connection() {
+async fn unknown_api_or_version_closes_the_connection() {
     let (node, _, mut good) = setting().await;
     let mut content = encode(13, CorrelationId(1), &MetadataRequest::default());
     for key in [-1, 4, 999, i16::MAX] {
@@ -128,7 +128,7 @@ async fn an_unknown_api_or_version_ends_the_connection() {
         (ApiKey::Metadata, -1),
         (ApiKey::Fetch, 3),
         (ApiKey::Fetch, 19),
-        // Advertised and refused.
+        // Advertised but not served, as in Kafka.
         (ApiKey::Produce, 2),
         (ApiKey::Produce, 14),
         (ApiKey::ListOffsets, 0),
@@ -144,7 +144,7 @@ async fn an_unknown_api_or_version_ends_the_connection() {
 }
 
 #[tokio::test]
-async fn what_only_controllers_answer_ends_a_clients_connection() {
+async fn controller_api_on_a_broker_listener_closes_the_connection() {
     let (node, _, mut good) = setting().await;
     let mut content = encode(0, CorrelationId(1), &MetadataRequest::default());
     let keys = [
@@ -165,7 +165,7 @@ async fn what_only_controllers_answer_ends_a_clients_connection() {
 }
 
 #[tokio::test]
-async fn a_controllers_listener_answers_no_produce_and_no_fetch() {
+async fn controller_listener_does_not_serve_produce_or_fetch() {
     let node = TestNode::start(&[]).await;
     for frame in [
         encode(13, CorrelationId(1), &ProduceRequest::default()),
@@ -181,7 +181,7 @@ async fn a_controllers_listener_answers_no_produce_and_no_fetch() {
 }
 
 #[tokio::test]
-async fn an_unknown_version_of_api_versions_is_answered_at_version_0_with_its_own_range() {
+async fn unsupported_api_versions_request_gets_a_v0_response_with_the_range() {
     let (_node, mut client, _) = setting().await;
     for version in [5, 99, -1] {
         let mut content = encode(4, CorrelationId(0x01020304), &ApiVersionsRequest::default());
@@ -198,11 +198,11 @@ async fn an_unknown_version_of_api_versions_is_answered_at_version_0_with_its_ow
         assert_eq!(answer[..], expected, "KIP-511, for version {version}");
     }
     let response = client.call(0, &ApiVersionsRequest::default()).await;
-    assert_eq!(response.error_code, ErrorCode::None, "the connection goes on");
+    assert_eq!(response.error_code, ErrorCode::None, "the connection should stay usable");
 }
 
 #[tokio::test]
-async fn software_without_a_proper_name_is_refused() {
+async fn invalid_client_software_name_is_rejected() {
     let (_node, mut client, _) = setting().await;
     let mut ask = async |name: &str, version: &str| -> ApiVersionsResponse {
         let request = ApiVersionsRequest {
@@ -219,16 +219,16 @@ async fn software_without_a_proper_name_is_refused() {
 }
 
 #[tokio::test]
-async fn a_lying_length_inside_a_request_ends_the_connection() {
+async fn invalid_length_inside_a_request_closes_the_connection() {
     let (node, _, mut good) = setting().await;
     let id = CorrelationId(1);
-    // The client id: longer than the frame, and negative beyond null.
+    // Client id lengths: longer than the frame, and below -1 (null).
     for length in [i16::MAX, -2] {
         let mut content = encode(13, id, &MetadataRequest::default());
         content[8..10].copy_from_slice(&length.to_be_bytes());
         assert_closes(&node, &mut good, &frame(&content)).await;
     }
-    // Arrays of more elements than there are bytes, in the classic and the compact form.
+    // Invalid array lengths, in the classic and then the compact encoding.
     for length in [i32::MAX, 1 << 20, -2] {
         let mut content = bytes::BytesMut::new();
         header::<MetadataRequest>(1, id).write::<MetadataRequest>(&mut content);
@@ -245,7 +245,7 @@ async fn a_lying_length_inside_a_request_ends_the_connection() {
 }
 
 #[tokio::test]
-async fn every_request_cut_short_anywhere_ends_its_connection() {
+async fn request_truncated_at_any_byte_closes_the_connection() {
     let (node, _, mut good) = setting().await;
     let mut request = bytes::BytesMut::new();
     header::<FetchRequest>(12, CorrelationId(1)).write::<FetchRequest>(&mut request);

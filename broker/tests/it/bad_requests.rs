@@ -1,4 +1,5 @@
-//! Requests for what isn't there, or may not be: Kafka's error for each, and nothing happens.
+//! Requests for missing resources or with invalid values: each gets Kafka's error code and changes
+//! nothing.
 
 use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp,
@@ -26,7 +27,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn an_unknown_topic_has_an_error_of_its_own_in_every_api() {
+async fn unknown_topic_gets_the_right_error_in_every_api() {
     let node = TestNode::start(&["auto.create.topics.enable=false"]).await;
     let mut client = node.connect().await;
     let unknown = Topic::unknown();
@@ -52,7 +53,7 @@ async fn an_unknown_topic_has_an_error_of_its_own_in_every_api() {
 }
 
 #[tokio::test]
-async fn an_unknown_partition_of_a_known_topic_is_refused() {
+async fn unknown_partition_is_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -69,7 +70,7 @@ async fn an_unknown_partition_of_a_known_topic_is_refused() {
 }
 
 #[tokio::test]
-async fn an_offset_outside_of_the_log_is_out_of_range() {
+async fn offset_outside_the_log_is_out_of_range() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -79,11 +80,15 @@ async fn an_offset_outside_of_the_log_is_out_of_range() {
         assert_eq!(data.error_code, ErrorCode::OffsetOutOfRange, "{offset}");
         assert!(data.records.unwrap().is_empty());
     }
-    assert_eq!(client.fetch(&topic, 2).await.error_code, ErrorCode::None, "the end is no error");
+    assert_eq!(
+        client.fetch(&topic, 2).await.error_code,
+        ErrorCode::None,
+        "the log end offset is in range"
+    );
 }
 
 #[tokio::test]
-async fn a_leader_epoch_from_the_future_is_not_known() {
+async fn future_leader_epoch_is_unknown() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -94,14 +99,15 @@ async fn a_leader_epoch_from_the_future_is_not_known() {
         assert_eq!(data.error_code, ErrorCode::UnknownLeaderEpoch);
     }
     let data = only_partition(client.call(8, &request).await);
-    assert_eq!(data.error_code, ErrorCode::None, "version 8 doesn't know of epochs");
+    assert_eq!(data.error_code, ErrorCode::None, "Fetch v8 has no leader epoch");
     let found = epoch_end(&mut client, 4, &topic, 99, 0).await;
     assert_eq!(found.0, ErrorCode::UnknownLeaderEpoch);
 }
 
-/// A leader that was restarted is in another epoch: who believes in the one before is told so.
+/// A restart bumps the leader epoch. A fetch with the old epoch gets the current leader and epoch
+/// back.
 #[tokio::test]
-async fn a_leader_epoch_of_the_past_is_fenced() {
+async fn stale_leader_epoch_is_fenced() {
     let node = TestNode::start(&[]).await;
     let topic = node.connect().await.create_topic("t", 1, &[]).await;
     let node = node.restart().await;
@@ -117,7 +123,7 @@ async fn a_leader_epoch_of_the_past_is_fenced() {
 }
 
 #[tokio::test]
-async fn a_sentinel_that_a_version_lacks_is_refused() {
+async fn timestamp_sentinel_needs_its_list_offsets_version() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -148,13 +154,13 @@ async fn create(client: &mut Client, topic: CreatableTopic) -> ErrorCode {
     let mut response = client.call(7, &request).await;
     let result = response.topics.remove(0);
     if !result.error_code.is_none() {
-        assert!(result.error_message.is_some(), "people read it: {:?}", result.error_code);
+        assert!(result.error_message.is_some(), "no error message for {:?}", result.error_code);
     }
     result.error_code
 }
 
 #[tokio::test]
-async fn a_topic_with_an_invalid_name_is_not_created() {
+async fn invalid_topic_name_is_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let long = "a".repeat(250);
@@ -164,14 +170,14 @@ async fn a_topic_with_an_invalid_name_is_not_created() {
     assert_eq!(create(&mut client, topic(&long[1..])).await, ErrorCode::None);
     assert_eq!(create(&mut client, topic("a.b")).await, ErrorCode::None);
     let collides = create(&mut client, topic("a_b")).await;
-    assert_eq!(collides, ErrorCode::InvalidTopicException, "the names of metrics would collide");
+    assert_eq!(collides, ErrorCode::InvalidTopicException, "metric names would collide");
     assert_eq!(create(&mut client, topic("a.b")).await, ErrorCode::TopicAlreadyExists);
     let all = client.call(13, &MetadataRequest::default()).await;
     assert_eq!(all.topics.len(), 2);
 }
 
 #[tokio::test]
-async fn a_topic_with_an_invalid_config_is_not_created() {
+async fn invalid_topic_config_is_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let configs = [
@@ -194,7 +200,7 @@ async fn a_topic_with_an_invalid_config_is_not_created() {
 }
 
 #[tokio::test]
-async fn a_topic_that_the_cluster_cannot_hold_is_not_created() {
+async fn invalid_partition_count_or_replicas_are_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let wanted = |num_partitions, replication_factor| CreatableTopic {
@@ -222,9 +228,9 @@ async fn a_topic_that_the_cluster_cannot_hold_is_not_created() {
     assert_eq!(create(&mut client, assigned(&[1])).await, ErrorCode::None);
 }
 
-/// Kafka's limit: ten thousand partitions in one request.
+/// Kafka's limit is 10,000 partitions per request.
 #[tokio::test]
-async fn a_request_for_absurdly_many_partitions_is_refused_at_once() {
+async fn excessive_partition_count_is_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let wanted = CreatableTopic { num_partitions: 1_000_000, ..topic("t") };
@@ -238,7 +244,7 @@ async fn a_request_for_absurdly_many_partitions_is_refused_at_once() {
 }
 
 #[tokio::test]
-async fn a_topic_named_twice_in_one_request_is_refused_both_times() {
+async fn duplicate_topic_in_one_request_is_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topics = vec![topic("twice"), topic("once"), topic("twice")];
@@ -251,7 +257,7 @@ async fn a_topic_named_twice_in_one_request_is_refused_both_times() {
 }
 
 #[tokio::test]
-async fn partitions_are_never_taken_away() {
+async fn partition_count_can_only_increase() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     client.create_topic("t", 3, &[]).await;
@@ -268,7 +274,7 @@ async fn partitions_are_never_taken_away() {
 }
 
 #[tokio::test]
-async fn what_does_not_exist_cannot_be_deleted() {
+async fn deleting_an_unknown_topic_fails() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let unknown = Topic::unknown();
@@ -283,7 +289,7 @@ async fn what_does_not_exist_cannot_be_deleted() {
     assert_eq!(response.responses[0].error_code, ErrorCode::UnknownTopicId);
 }
 
-/// (error, epoch, end offset) of an epoch of partition 0.
+/// Sends OffsetForLeaderEpoch for partition 0. Returns the error code, leader epoch and end offset.
 pub(crate) async fn epoch_end(
     client: &mut Client,
     version: i16,

@@ -1,5 +1,5 @@
-//! A broker that some of the cluster doesn't reach: it's left out where it's missed, and the others
-//! go on.
+//! Partial network partitions: the isolated broker leaves the ISR or is fenced, and the other
+//! brokers keep serving.
 
 use std::time::Duration;
 
@@ -15,17 +15,17 @@ use crate::{
     node::TestNode,
 };
 
-/// How long a produce waits that nobody should acknowledge.
+/// The timeout of a produce request that is expected to fail.
 const SHORTLY: Duration = Duration::from_secs(1);
 
-/// Who doesn't answer is given up sooner than by default.
+/// Timeouts below the defaults, so that an unreachable peer is detected quickly.
 const SETTINGS: [&str; 3] = [
     "replica.lag.time.max.ms=3000",
     "replica.socket.timeout.ms=2000",
     "socket.connection.setup.timeout.ms=2000",
 ];
 
-/// Three nodes and their links.
+/// Starts three nodes whose links the test can block.
 async fn three_linked() -> (Vec<TestNode>, Links) {
     let links = Links::default();
     let mut sites = cluster::formatted(&SETTINGS);
@@ -38,7 +38,7 @@ async fn three_linked() -> (Vec<TestNode>, Links) {
     (nodes, links)
 }
 
-/// Two partitions of three replicas, led by brokers 1 and 3, of which two have to be in sync.
+/// Creates two partitions led by brokers 1 and 3, with three replicas and `min.insync.replicas=2`.
 async fn two_partitions(nodes: &[TestNode]) -> Topic {
     let replicas: [&[i32]; 2] = [&[1, 2, 3], &[3, 1, 2]];
     let topic = create_on(&nodes[0], "t", &replicas, &[("min.insync.replicas", "2")]).await;
@@ -47,11 +47,11 @@ async fn two_partitions(nodes: &[TestNode]) -> Topic {
     topic
 }
 
-/// All three serve as if nothing had been.
+/// Asserts that both partitions regain a full ISR, accept writes and still have their first record.
 async fn assert_healed(nodes: &[TestNode], topic: &Topic) {
     for index in 0..2 {
         until_isr_is(&nodes[1], topic, index, &[1, 2, 3]).await;
-        let leader = until("somebody leads", async || {
+        let leader = until("the partition has a leader", async || {
             let (leader, _) = leader_and_isr(&nodes[1], topic, index).await?;
             usize::try_from(leader - 1).ok()
         });
@@ -64,7 +64,7 @@ async fn assert_healed(nodes: &[TestNode], topic: &Topic) {
 }
 
 #[tokio::test]
-async fn a_broker_without_its_peers_is_left_out_and_acknowledges_nothing_alone() {
+async fn broker_isolated_from_its_peers_leaves_the_isr_and_cannot_commit() {
     let (nodes, links) = three_linked().await;
     let topic = two_partitions(&nodes).await;
     let lonely = &nodes[2];
@@ -73,12 +73,12 @@ async fn a_broker_without_its_peers_is_left_out_and_acknowledges_nothing_alone()
         links.cut(id, lonely.site().broker_port());
     }
 
-    // What it doesn't fetch is missed as soon as there is something: it's dropped from where it
-    // follows, and what the others lead goes on.
+    // Broker 3 falls behind with the first new record and leaves the ISR of the partition that it
+    // follows.
     produce_until_acknowledged(&nodes[0], &topic, 0, "without 3").await;
     until_isr_is(&nodes[0], &topic, 0, &[1, 2]).await;
-    // Nobody follows it, so it waits in vain; and alone, as it hears from the controllers, it's too
-    // few.
+    // Broker 3's own partition has no followers, so the produce times out. The controllers are
+    // reachable, so the ISR then shrinks below the minimum.
     let waits_in_vain = produce(lonely, &topic, 1, "unanswered", SHORTLY).await;
     assert_eq!(waits_in_vain.error_code, ErrorCode::RequestTimedOut);
     until_isr_is(lonely, &topic, 1, &[3]).await;
@@ -86,11 +86,11 @@ async fn a_broker_without_its_peers_is_left_out_and_acknowledges_nothing_alone()
         let answer = produce(lonely, &topic, 1, "alone", SHORTLY).await;
         assert_eq!(answer.error_code, ErrorCode::NotEnoughReplicas);
     }
-    // The controllers hear of it, so it stays what it is.
+    // Its heartbeats still reach the controller, so it stays unfenced and remains the leader.
     until_brokers_are(&nodes[0], &[1, 2, 3]).await;
     assert_eq!(leader_and_isr(&nodes[0], &topic, 1).await, Some((3, vec![3])));
     nodes.iter().for_each(|node| node.log().assert_nobody_was_fenced());
-    // Its operator and theirs are told whom they miss.
+    // Both sides log the leader that they cannot reach.
     let own = format!("127.0.0.1:{}", nodes[0].site().broker_port());
     lonely.log().line(&["WARN", "fetching failed", "leader=1", &own]).await;
     let theirs = format!("127.0.0.1:{}", lonely.site().broker_port());
@@ -99,11 +99,11 @@ async fn a_broker_without_its_peers_is_left_out_and_acknowledges_nothing_alone()
     links.mend_all();
     assert_healed(&nodes, &topic).await;
     let alone = read(lonely, &topic, 1).await;
-    assert!(!alone.contains(&"alone".to_owned()), "refused, and there all the same: {alone:?}");
+    assert!(!alone.contains(&"alone".to_owned()), "a rejected record is in the log: {alone:?}");
 }
 
 #[tokio::test]
-async fn a_broker_without_the_controllers_is_fenced_and_a_zombie_acknowledges_nothing() {
+async fn broker_isolated_from_the_controllers_is_fenced_and_cannot_commit() {
     let (nodes, links) = three_linked().await;
     let topic = two_partitions(&nodes).await;
     let zombie = &nodes[2];
@@ -118,7 +118,7 @@ async fn a_broker_without_the_controllers_is_fenced_and_a_zombie_acknowledges_no
     nodes[active - 1].log().line(&["broker is silent, and fenced", "broker=3"]).await;
     zombie.log().line(&["WARN", "heartbeat not answered"]).await;
 
-    // It doesn't know, and nobody follows it any more.
+    // The zombie's metadata is stale, and its followers have moved to the new leader.
     assert_eq!(leader_and_isr(zombie, &topic, 1).await, Some((3, vec![1, 2, 3])));
     for _ in 0..3 {
         let answer = produce(zombie, &topic, 1, "zombie", SHORTLY).await;

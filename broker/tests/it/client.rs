@@ -1,4 +1,4 @@
-//! A client that says exactly what a test wants said: any bytes, any message at any version.
+//! A low-level test client that sends arbitrary bytes, or any request at any version.
 
 use std::time::Duration;
 
@@ -26,10 +26,10 @@ use tokio::{
     time::timeout,
 };
 
-/// How long an answer may take on a busy machine.
+/// The response timeout, generous enough for a busy machine.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(20);
 
-/// A topic, by both of its names.
+/// A topic's name and id.
 #[derive(Clone, Debug)]
 pub(crate) struct Topic {
     pub(crate) name: TopicName,
@@ -37,13 +37,13 @@ pub(crate) struct Topic {
 }
 
 impl Topic {
-    /// One that nobody created.
+    /// A topic that does not exist.
     pub(crate) fn unknown() -> Self {
         Self { name: "nobody-created-this".into(), id: protocol::Uuid([7; 16]) }
     }
 }
 
-/// One connection.
+/// One connection to a node.
 #[derive(Debug)]
 pub(crate) struct Client {
     stream: TcpStream,
@@ -57,13 +57,13 @@ impl Client {
         Self { stream, next_id: 100 }
     }
 
-    /// Sends bytes as they are.
+    /// Sends raw bytes, without framing.
     pub(crate) async fn send_bytes(&mut self, bytes: &[u8]) {
-        // A peer that has closed already is what some tests wait for.
+        // Some tests expect the broker to have closed the connection already.
         let _ = self.stream.write_all(bytes).await;
     }
 
-    /// Tells the broker that nothing more will be sent.
+    /// Shuts down the write half of the connection.
     pub(crate) async fn finish_sending(&mut self) {
         self.stream.shutdown().await.unwrap();
     }
@@ -80,18 +80,18 @@ impl Client {
         id
     }
 
-    /// The next answer, which must be the one to this request.
+    /// Reads the next response, which must have correlation id `id`.
     pub(crate) async fn receive<R: Request>(
         &mut self,
         version: i16,
         id: CorrelationId,
     ) -> R::Response {
-        let frame = self.receive_frame().await.expect("an answer, not the connection's end");
+        let frame = self.receive_frame().await.expect("connection closed before the response");
         let mut reader = Reader::new(frame);
         let header = ResponseHeader::read::<R::Response>(&mut reader, version).unwrap();
-        assert_eq!(header.correlation_id, id, "answers are in the order of their requests");
+        assert_eq!(header.correlation_id, id, "response out of request order");
         let response = R::Response::read(&mut reader, version).unwrap();
-        assert_eq!(reader.remaining(), 0, "bytes after {} v{version}", R::Response::NAME);
+        assert_eq!(reader.remaining(), 0, "trailing bytes after {} v{version}", R::Response::NAME);
         response
     }
 
@@ -100,9 +100,9 @@ impl Client {
         self.receive::<R>(version, id).await
     }
 
-    /// The next frame's content; none if the connection ended before it began.
+    /// Reads the content of the next frame, or `None` if the connection closes first.
     pub(crate) async fn receive_frame(&mut self) -> Option<Bytes> {
-        timeout(ANSWER_TIME_MAX, self.read_frame()).await.expect("an answer in time")
+        timeout(ANSWER_TIME_MAX, self.read_frame()).await.expect("timed out waiting for a response")
     }
 
     async fn read_frame(&mut self) -> Option<Bytes> {
@@ -112,18 +112,18 @@ impl Client {
         Some(content.freeze())
     }
 
-    /// Whether the broker ends the connection without another word.
+    /// Whether the broker closes the connection without sending another frame.
     pub(crate) async fn is_closed(&mut self) -> bool {
         self.receive_frame().await.is_none()
     }
 
-    /// Whether no answer is there yet.
+    /// Whether the connection stays open and receives nothing for `time`.
     pub(crate) async fn is_silent_for(&mut self, time: Duration) -> bool {
         let mut byte = [0];
         timeout(time, self.stream.peek(&mut byte)).await.is_err()
     }
 
-    /// Proves that the node still serves this connection.
+    /// Asserts that the node still serves this connection.
     pub(crate) async fn assert_served(&mut self) {
         let request = MetadataRequest { topics: Some(vec![]), ..MetadataRequest::default() };
         assert_eq!(self.call(13, &request).await.brokers.len(), 1);
@@ -162,7 +162,7 @@ impl Client {
         self.produce_at(13, -1, topic, batch).await
     }
 
-    /// Produces what must be taken, and returns the offset it got.
+    /// Produces a batch that must be accepted, and returns its base offset.
     pub(crate) async fn append(&mut self, topic: &Topic, batch: Bytes) -> Offset {
         let response = self.produce(topic, batch).await;
         assert_eq!(response.error_code, ErrorCode::None, "{:?}", response.error_message);
@@ -181,7 +181,7 @@ impl Client {
         response.responses.remove(0).partition_responses.remove(0)
     }
 
-    /// Fetches what there is in partition 0, without waiting, at the latest version.
+    /// Fetches partition 0 at the latest version, without waiting for new data.
     pub(crate) async fn fetch(&mut self, topic: &Topic, offset: i64) -> PartitionData {
         self.fetch_at(18, topic, offset).await
     }
@@ -223,7 +223,7 @@ impl Client {
     }
 }
 
-/// Header and body of a request.
+/// Encodes a request's header and body.
 pub(crate) fn encode<R: Request>(version: i16, id: CorrelationId, request: &R) -> BytesMut {
     let mut content = BytesMut::new();
     header::<R>(version, id).write::<R>(&mut content);
@@ -240,7 +240,7 @@ pub(crate) fn header<R: Request>(version: i16, id: CorrelationId) -> RequestHead
     }
 }
 
-/// A frame: the length, then the content.
+/// Prefixes `content` with its length.
 pub(crate) fn frame(content: &[u8]) -> Vec<u8> {
     let length = i32::try_from(content.len()).unwrap();
     [&length.to_be_bytes(), content].concat()
@@ -267,7 +267,7 @@ pub(crate) fn produce_request(
     }
 }
 
-/// Asks for (partition, offset), without a session and without waiting.
+/// Builds a sessionless Fetch request for (partition, offset) pairs that does not wait for data.
 pub(crate) fn fetch_request(topic: &Topic, partitions: &[(i32, i64)]) -> FetchRequest {
     let partitions = partitions.iter().map(|(index, offset)| FetchPartition {
         partition: PartitionIndex(*index),
@@ -292,5 +292,5 @@ pub(crate) fn only_partition(mut response: FetchResponse) -> PartitionData {
     response.responses.remove(0).partitions.remove(0)
 }
 
-/// The epoch that a partition which never moved is in.
+/// The leader epoch of a newly created partition.
 pub(crate) const FIRST_EPOCH: LeaderEpoch = LeaderEpoch(0);

@@ -1,5 +1,5 @@
-//! Wall clocks that are wrong by ten minutes, or jump: timestamps are as wrong as they are, and
-//! nothing else goes by them. Who is alive, who leads and who is in sync is measured in durations.
+//! Wall clocks that are skewed by ten minutes, or jump. Only timestamps are affected: liveness,
+//! leadership and ISR membership use the monotonic clock.
 
 use std::{
     sync::{
@@ -24,7 +24,7 @@ use crate::{
 
 const TEN_MINUTES_MS: i64 = 600_000;
 
-/// The system's clock, and by how much it is wrong.
+/// The system clock plus an adjustable offset.
 #[derive(Clone, Debug, Default)]
 struct WrongClock {
     offset_ms: Arc<AtomicI64>,
@@ -42,7 +42,8 @@ impl Clock for WrongClock {
     }
 }
 
-/// Three nodes: the first is ten minutes ahead of the third, and the second as far behind it.
+/// Starts three nodes. Node 1's clock is ten minutes ahead, node 2's ten minutes behind, and node
+/// 3's correct.
 async fn three_wrong(settings: &[&str]) -> (Vec<TestNode>, Vec<WrongClock>) {
     let mut sites = cluster::formatted(settings);
     let mut clocks = Vec::new();
@@ -57,7 +58,7 @@ async fn three_wrong(settings: &[&str]) -> (Vec<TestNode>, Vec<WrongClock>) {
     (nodes, clocks)
 }
 
-/// Partitions that all have, led by brokers 1, 2 and 3.
+/// Creates three partitions with three replicas each, led by brokers 1, 2 and 3.
 async fn led_by_each(nodes: &[TestNode], name: &str, configs: &[(&str, &str)]) -> Topic {
     let replicas: [&[i32]; 3] = [&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
     let topic = create_on(&nodes[0], name, &replicas, configs).await;
@@ -80,17 +81,17 @@ async fn produce_at(
 }
 
 #[tokio::test]
-async fn clocks_that_are_wrong_or_jump_fence_nobody_and_lose_nothing() {
+async fn clock_skew_and_jumps_fence_no_broker_and_lose_no_record() {
     let settings = ["log.retention.check.interval.ms=100", "log.retention.hours=1"];
     let (nodes, clocks) = three_wrong(&settings).await;
     let topic = led_by_each(&nodes, "t", &[]).await;
     let active = active_controller(&nodes[0]).await;
     for (id, node) in (1..).zip(&nodes).filter(|(id, _)| *id != active) {
-        // The first is ahead of both others, and the second behind them.
+        // Node 1 is ahead of both other nodes, and node 2 is behind both.
         let expected = if id == 1 || active == 2 { "ahead of" } else { "behind" };
         node.log().line(&["WARN", "clock is", expected]).await;
     }
-    // Half an hour in two jumps, back and forth, wherever the active controller is.
+    // Every clock jumps forward and back, including the active controller's.
     for offset_ms in [TEN_MINUTES_MS, -TEN_MINUTES_MS, 0] {
         for clock in &clocks {
             clock.set(offset_ms);
@@ -111,7 +112,7 @@ async fn clocks_that_are_wrong_or_jump_fence_nobody_and_lose_nothing() {
 }
 
 #[tokio::test]
-async fn a_leader_that_dies_is_followed_by_one_whose_clock_is_behind() {
+async fn failover_to_a_leader_whose_clock_is_behind() {
     let (mut nodes, _) = three_wrong(&[]).await;
     let configs = [("message.timestamp.type", "LogAppendTime")];
     let topic = create_on(&nodes[0], "t", &[&[1, 2]], &configs).await;
@@ -120,7 +121,7 @@ async fn a_leader_that_dies_is_followed_by_one_whose_clock_is_behind() {
     assert_eq!(until_led_by_another(&nodes[0], &topic, 0, 1).await, 2);
     produce_until_acknowledged(&nodes[0], &topic, 0, "behind").await;
 
-    // As each leader's clock said, and in the order of their offsets all the same.
+    // Each batch has its leader's time, so timestamps go backwards while offsets increase.
     let fetched = nodes[0].connect().await.fetch(&topic, 0).await;
     let batches = headers(fetched.records.as_ref());
     let (first, last) = (batches.first().unwrap(), batches.last().unwrap());
@@ -134,9 +135,9 @@ async fn a_leader_that_dies_is_followed_by_one_whose_clock_is_behind() {
 }
 
 #[tokio::test]
-async fn a_leader_judges_timestamps_by_its_own_clock_and_says_so() {
+async fn leader_validates_timestamps_against_its_own_clock() {
     let (nodes, _) = three_wrong(&[]).await;
-    // An hour ahead is allowed by default: ten minutes are no trouble.
+    // The default allows timestamps up to an hour ahead, so a skew of ten minutes passes.
     let lenient = led_by_each(&nodes, "lenient", &[]).await;
     let strict = [("message.timestamp.after.max.ms", "60000")];
     let strict = create_on(&nodes[0], "strict", &[&[1, 2, 3], &[2, 3, 1]], &strict).await;
@@ -149,7 +150,7 @@ async fn a_leader_judges_timestamps_by_its_own_clock_and_says_so() {
     let expected = format!("Timestamp {sent_at} of the message is out of range.");
     assert!(message.starts_with(&expected), "{message}");
 
-    // What the leader took, its followers take, whatever their clocks say.
+    // Followers replicate the leader's batches without validating timestamps.
     until_isr_is(&nodes[0], &strict, 0, &[1, 2, 3]).await;
     let answer = produce(&nodes[0], &strict, 0, "again", Duration::from_secs(20)).await;
     assert_eq!(answer.error_code, ErrorCode::None);

@@ -1,4 +1,4 @@
-//! Several nodes that make one cluster, each with its own runtime, ports and directory.
+//! Helpers for a cluster of in-process nodes, each with its own runtimes, ports and directory.
 
 use std::time::Duration;
 
@@ -26,14 +26,14 @@ use crate::{
 
 pub(crate) const CLUSTER: &str = "4L6g3nShT-eMCtK--X86sw";
 
-/// How long a change of the cluster may take on a busy machine, several sessions included.
+/// The limit for a cluster change on a busy machine. It spans several broker session timeouts.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(90);
 
-/// How long brokers may take to come or go.
+/// The limit for brokers to be fenced or unfenced.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// Sites of nodes 1, 2, 3, which are brokers and controllers and know each other's addresses, with
-/// settings over those that every test has. Not formatted yet.
+/// Creates unformatted hosts for the combined broker/controller nodes 1, 2 and 3. `settings`
+/// override the test defaults.
 pub(crate) fn sites(settings: &[&str]) -> Vec<Site> {
     let mut sites: Vec<_> = (0..3).map(|_| Site::new(settings)).collect();
     let voters: Vec<_> = (1..).zip(&sites).map(|(id, site)| voter(id, site)).collect();
@@ -45,12 +45,12 @@ pub(crate) fn sites(settings: &[&str]) -> Vec<Site> {
     sites
 }
 
-/// A voter, as `controller.quorum.voters` has it.
+/// Formats one entry of `controller.quorum.voters`.
 pub(crate) fn voter(id: i32, site: &Site) -> String {
     format!("{id}@127.0.0.1:{}", site.controller_port())
 }
 
-/// The same, formatted.
+/// Creates three hosts and formats them.
 pub(crate) fn formatted(settings: &[&str]) -> Vec<Site> {
     let sites = sites(settings);
     format(&sites);
@@ -63,7 +63,7 @@ pub(crate) fn format(sites: &[Site]) {
     }
 }
 
-/// Starts nodes together, as many of them only start when the others do.
+/// Starts nodes concurrently, because a node's start waits for the quorum.
 pub(crate) async fn start(sites: Vec<Site>) -> Vec<TestNode> {
     let starting: Vec<_> = sites.into_iter().map(|site| tokio::spawn(site.start())).collect();
     let mut nodes = Vec::new();
@@ -77,7 +77,7 @@ pub(crate) async fn three(settings: &[&str]) -> Vec<TestNode> {
     start(formatted(settings)).await
 }
 
-/// Waits until a node answers Metadata with these brokers, and returns how long that took.
+/// Waits until the node's Metadata response lists exactly `brokers`. Returns the time waited.
 pub(crate) async fn until_brokers_are(node: &TestNode, brokers: &[i32]) -> Duration {
     let began = Instant::now();
     let mut client = node.connect().await;
@@ -87,24 +87,27 @@ pub(crate) async fn until_brokers_are(node: &TestNode, brokers: &[i32]) -> Durat
         if live == brokers.iter().copied().map(BrokerId).collect::<Vec<_>>() {
             return began.elapsed();
         }
-        assert!(began.elapsed() < WAIT_MAX, "brokers {brokers:?} expected, {live:?} are there");
+        assert!(began.elapsed() < WAIT_MAX, "expected brokers {brokers:?}, found {live:?}");
         sleep(Duration::from_millis(5)).await;
     }
 }
 
-/// Asks until there is an answer.
+/// Calls `poll` until it returns a value. Panics after `CHANGE_TIME_MAX`.
 pub(crate) async fn until<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + CHANGE_TIME_MAX;
     loop {
         if let Some(answer) = ask().await {
             return answer;
         }
-        assert!(Instant::now() < deadline, "not within {CHANGE_TIME_MAX:?}: {what}");
+        assert!(
+            Instant::now() < deadline,
+            "timed out after {CHANGE_TIME_MAX:?} waiting until {what}"
+        );
         sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// Creates a topic with its partitions on these brokers, the preferred leader first.
+/// Creates a topic with an explicit replica assignment, the preferred leader first.
 pub(crate) async fn create_on(
     node: &TestNode,
     name: &str,
@@ -131,7 +134,7 @@ pub(crate) async fn create_on(
         let created = node.connect().await.call(7, &request).await.topics.remove(0);
         match created.error_code {
             ErrorCode::None => Some(Topic { name: created.name, id: created.topic_id }),
-            // The controller changed meanwhile, and the one before had created it.
+            // An earlier attempt created the topic just before a controller failover.
             ErrorCode::TopicAlreadyExists => find(node, name).await,
             ErrorCode::NotController | ErrorCode::RequestTimedOut => None,
             error => panic!("{error}: {:?}", created.error_message),
@@ -140,7 +143,7 @@ pub(crate) async fn create_on(
     .await
 }
 
-/// A topic by its name, if a node knows it.
+/// Looks up a topic by name in the node's metadata.
 async fn find(node: &TestNode, name: &str) -> Option<Topic> {
     let topic = MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
     let request = MetadataRequest {
@@ -152,7 +155,7 @@ async fn find(node: &TestNode, name: &str) -> Option<Topic> {
     found.error_code.is_none().then(|| Topic { name: name.into(), id: found.topic_id })
 }
 
-/// Who leads a partition, and who is in sync in ascending order, as a node knows it.
+/// Returns a partition's leader and sorted ISR from the node's metadata.
 pub(crate) async fn leader_and_isr(
     node: &TestNode,
     topic: &Topic,
@@ -168,30 +171,30 @@ pub(crate) async fn leader_and_isr(
     Some((partition.leader_id.0, isr))
 }
 
-/// Waits until these are in sync, as a node knows it.
+/// Waits until the node's metadata has the expected ISR.
 pub(crate) async fn until_isr_is(node: &TestNode, topic: &Topic, index: i32, expected: &[i32]) {
-    until(&format!("{expected:?} are in sync for {}-{index}", topic.name), async || {
+    until(&format!("{expected:?} is the ISR of {}-{index}", topic.name), async || {
         let (_, isr) = leader_and_isr(node, topic, index).await?;
         (isr == expected).then_some(())
     })
     .await;
 }
 
-/// Waits until another broker leads, as a node knows it. Returns who.
+/// Waits until the node's metadata has a leader other than `old_leader`, and returns its id.
 pub(crate) async fn until_led_by_another(
     node: &TestNode,
     topic: &Topic,
     index: i32,
     than: i32,
 ) -> i32 {
-    until(&format!("{}-{index} is led by another broker than {than}", topic.name), async || {
+    until(&format!("{}-{index} has a leader other than {than}", topic.name), async || {
         let (leader, _) = leader_and_isr(node, topic, index).await?;
         (leader >= 0 && leader != than).then_some(leader)
     })
     .await
 }
 
-/// Produces one record with acks=all, and gives it this time to be acknowledged.
+/// Produces one record with acks=all and a request timeout of `time`.
 pub(crate) async fn produce(
     node: &TestNode,
     topic: &Topic,
@@ -205,7 +208,7 @@ pub(crate) async fn produce(
     answer.responses.remove(0).partition_responses.remove(0)
 }
 
-/// Produces with acks=all until that is acknowledged: what isn't may be there all the same.
+/// Retries an acks=all produce until it succeeds. Failed attempts may leave duplicates in the log.
 pub(crate) async fn produce_until_acknowledged(
     node: &TestNode,
     topic: &Topic,
@@ -222,7 +225,8 @@ pub(crate) async fn produce_until_acknowledged(
     .await;
 }
 
-/// The same, at whichever broker leads, as one of them knows it. Returns its id.
+/// Like `produce_until_acknowledged`, but looks up the leader on `metadata_node` before each
+/// attempt. Returns the leader's id.
 pub(crate) async fn produce_to_whoever_leads(
     nodes: &[TestNode],
     known_by: &TestNode,
@@ -239,7 +243,7 @@ pub(crate) async fn produce_to_whoever_leads(
     .await
 }
 
-/// The values that a node, which leads the partition, shows to consumers.
+/// Fetches a partition's values from its leader, as a consumer.
 pub(crate) async fn read(node: &TestNode, topic: &Topic, index: i32) -> Vec<String> {
     let request = fetch_request(topic, &[(index, 0)]);
     let data = only_partition(node.connect().await.call(18, &request).await);
@@ -247,7 +251,7 @@ pub(crate) async fn read(node: &TestNode, topic: &Topic, index: i32) -> Vec<Stri
     values(data.records.as_ref()).into_iter().map(|(_, value)| value).collect()
 }
 
-/// The node id of the active controller, as a node is told.
+/// Returns the active controller's node id, from a DescribeQuorum request to `node`.
 pub(crate) async fn active_controller(node: &TestNode) -> i32 {
     let topic = DescribeQuorumTopic {
         topic_name: METADATA_TOPIC.into(),

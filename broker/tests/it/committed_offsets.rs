@@ -1,5 +1,5 @@
-//! What groups have committed, over the wire: of several groups at once, with all that came along, and
-//! forgotten when somebody asks for it.
+//! OffsetFetch, OffsetDelete and DeleteGroups: batched lookups, commit metadata and deletion of
+//! committed offsets.
 
 use protocol::{
     ErrorCode, GroupId, LeaderEpoch, Offset, PartitionIndex,
@@ -22,7 +22,7 @@ use crate::{
     node::TestNode,
 };
 
-/// Commits the same of some partitions, with all that may come along.
+/// Commits the same offset for each partition, with a leader epoch and metadata.
 async fn commit(client: &mut Client, group: &str, topic: &Topic, partitions: &[i32], offset: i64) {
     let partition = |index: &i32| OffsetCommitRequestPartition {
         partition_index: PartitionIndex(*index),
@@ -35,7 +35,7 @@ async fn commit(client: &mut Client, group: &str, topic: &Topic, partitions: &[i
     assert!(answered.iter().all(|partition| partition.error_code.is_none()), "{answered:?}");
 }
 
-/// What is told of partitions: offset, leader epoch, and what was said.
+/// Returns each partition's index, committed offset, leader epoch and metadata.
 fn told(group: &OffsetFetchResponseGroup) -> Vec<(i32, i64, i32, &str)> {
     assert_eq!(group.error_code, ErrorCode::None);
     let partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
@@ -48,7 +48,7 @@ fn told(group: &OffsetFetchResponseGroup) -> Vec<(i32, i64, i32, &str)> {
 }
 
 #[tokio::test]
-async fn several_groups_are_asked_for_at_once_and_all_is_told_that_they_committed() {
+async fn offset_fetch_returns_offsets_and_metadata_of_several_groups() {
     let node = TestNode::start(ALONE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 2, &[]).await;
@@ -71,7 +71,7 @@ async fn several_groups_are_asked_for_at_once_and_all_is_told_that_they_committe
         ..Default::default()
     };
     let found = client.call(9, &request).await.groups;
-    // Who is named twice is answered once.
+    // A group that is requested twice appears once in the response.
     let names: Vec<_> = found.iter().map(|group| group.group_id.as_str()).collect();
     assert_eq!(names, ["g", "h"]);
     assert_eq!(told(&found[0]), [(0, -1, -1, ""), (1, 7, 0, "said by g")]);
@@ -79,7 +79,7 @@ async fn several_groups_are_asked_for_at_once_and_all_is_told_that_they_committe
 }
 
 #[tokio::test]
-async fn a_group_is_deleted_whose_offsets_do_not_fit_into_a_batch() {
+async fn group_is_deleted_when_its_tombstones_exceed_one_batch() {
     const PARTITIONS: i32 = 60;
     let node = TestNode::start(&[ALONE, &["message.max.bytes=1000"]].concat()).await;
     let mut client = node.connect().await;
@@ -97,7 +97,7 @@ async fn a_group_is_deleted_whose_offsets_do_not_fit_into_a_batch() {
 }
 
 #[tokio::test]
-async fn a_group_forgets_the_partitions_that_are_named_and_no_others() {
+async fn offset_delete_removes_only_the_requested_partitions() {
     let node = TestNode::start(ALONE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 3, &[]).await;

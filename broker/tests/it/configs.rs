@@ -1,4 +1,4 @@
-//! Configurations over the wire: described with their sources, changed, and with effect.
+//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs: sources, changes and their effect.
 
 use std::time::Duration;
 
@@ -72,8 +72,8 @@ pub(crate) async fn alter(
     client.call(version, &request).await.responses[0].error_code
 }
 
-/// Produces until the answer is this one: a change is answered when it's decided, and in force soon
-/// after.
+/// Produces until the response has the expected error code. A config change is acknowledged when it
+/// commits, and the broker applies it shortly after.
 async fn until_answered(client: &mut Client, topic: &Topic, bytes: usize, expected: ErrorCode) {
     let answered = async {
         while client.produce(topic, batch_of_size(bytes)).await.error_code != expected {
@@ -84,14 +84,14 @@ async fn until_answered(client: &mut Client, topic: &Topic, bytes: usize, expect
 }
 
 #[tokio::test]
-async fn a_topics_configs_are_described_with_their_sources_at_every_version() {
+async fn topic_configs_are_described_with_sources_at_every_version() {
     let node = TestNode::start(&["log.retention.ms=7777"]).await;
     let mut client = node.connect().await;
     client.create_topic("t", 1, &[("max.message.bytes", "5000")]).await;
     for version in 1..=4 {
         let result = describe(&mut client, version, RESOURCE_TOPIC, "t", None).await;
         assert_eq!(result.error_code, ErrorCode::None);
-        assert!(result.configs.len() > 20, "clients show them all");
+        assert!(result.configs.len() > 20, "every topic config should be listed");
 
         let own = entry(&result, "max.message.bytes");
         assert_eq!(own.value.as_deref(), Some("5000"));
@@ -116,7 +116,7 @@ async fn a_topics_configs_are_described_with_their_sources_at_every_version() {
 }
 
 #[tokio::test]
-async fn a_brokers_configs_are_described() {
+async fn broker_configs_are_described() {
     let node = TestNode::start(&["num.partitions=3"]).await;
     let mut client = node.connect().await;
     let result = describe(&mut client, 4, RESOURCE_BROKER, "1", None).await;
@@ -130,7 +130,7 @@ async fn a_brokers_configs_are_described() {
 }
 
 #[tokio::test]
-async fn what_does_not_exist_has_no_configs() {
+async fn describing_an_unknown_or_invalid_resource_fails() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let cases = [
@@ -148,7 +148,7 @@ async fn what_does_not_exist_has_no_configs() {
 }
 
 #[tokio::test]
-async fn a_changed_config_has_effect_and_survives_a_restart() {
+async fn altered_config_takes_effect_and_survives_a_restart() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -170,7 +170,7 @@ async fn a_changed_config_has_effect_and_survives_a_restart() {
 }
 
 #[tokio::test]
-async fn a_config_of_all_brokers_is_every_topics_default() {
+async fn cluster_wide_broker_config_is_the_topic_default() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -180,7 +180,7 @@ async fn a_config_of_all_brokers_is_every_topics_default() {
 }
 
 #[tokio::test]
-async fn an_invalid_change_is_refused() {
+async fn invalid_config_change_is_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     client.create_topic("t", 1, &[]).await;
@@ -197,7 +197,7 @@ async fn an_invalid_change_is_refused() {
 }
 
 #[tokio::test]
-async fn a_whole_configuration_replaces_what_there_was() {
+async fn alter_configs_replaces_all_overrides() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     client.create_topic("t", 1, &[("max.message.bytes", "5000"), ("retention.ms", "7")]).await;

@@ -1,5 +1,4 @@
-//! Connections come and go: how many there may be, how long they may be silent, and how they end
-//! with the node.
+//! Connection limits, the idle timeout, and open connections during shutdown.
 
 use std::time::Duration;
 
@@ -16,8 +15,8 @@ use crate::{
 };
 
 #[tokio::test]
-async fn one_address_has_no_more_connections_than_it_may() {
-    // The controller's listener counts its own.
+async fn connections_per_ip_are_limited() {
+    // The controller listener counts its connections separately.
     let node = TestNode::start(&["max.connections.per.ip=2"]).await;
     let (mut first, mut second) = (node.connect().await, node.connect().await);
     first.assert_served().await;
@@ -26,7 +25,7 @@ async fn one_address_has_no_more_connections_than_it_may() {
     node.log().line(&["WARN", "limit=2", "max.connections.per.ip"]).await;
     first.assert_served().await;
     drop(second);
-    // Its end is noticed soon, and not at once.
+    // The broker notices the closed connection asynchronously, so retry.
     let deadline = Instant::now() + Duration::from_secs(10);
     loop {
         let mut third = node.connect().await;
@@ -40,7 +39,7 @@ async fn one_address_has_no_more_connections_than_it_may() {
 }
 
 #[tokio::test]
-async fn beyond_the_limit_of_all_connections_new_ones_wait() {
+async fn new_connections_wait_at_max_connections() {
     let node = TestNode::start(&["max.connections=2"]).await;
     let (mut first, mut second) = (node.connect().await, node.connect().await);
     first.assert_served().await;
@@ -55,7 +54,7 @@ async fn beyond_the_limit_of_all_connections_new_ones_wait() {
 }
 
 #[tokio::test]
-async fn a_silent_connection_is_closed_and_a_waiting_one_is_not() {
+async fn idle_connection_is_closed_unless_a_request_is_pending() {
     let settings = [
         "connections.max.idle.ms=400",
         "offsets.topic.replication.factor=1",
@@ -66,7 +65,7 @@ async fn a_silent_connection_is_closed_and_a_waiting_one_is_not() {
     silent.assert_served().await;
     let mut waits = node.connect().await;
     until_coordinated(&mut waits, "g").await;
-    // The last version that needs no member id first.
+    // JoinGroup v3 is the last version without the MEMBER_ID_REQUIRED round trip.
     let id = waits.send(3, &join("g")).await;
     assert!(silent.is_closed().await);
     let joined = waits.receive::<JoinGroupRequest>(3, id).await;
@@ -74,7 +73,7 @@ async fn a_silent_connection_is_closed_and_a_waiting_one_is_not() {
 }
 
 #[tokio::test]
-async fn a_node_that_stops_answers_who_waits_and_ends_soon() {
+async fn shutdown_completes_pending_fetches_promptly() {
     let node = TestNode::start(&[]).await;
     let (mut silent, mut waits) = (node.connect().await, node.connect().await);
     let topic = waits.create_topic("t", 1, &[]).await;

@@ -1,4 +1,4 @@
-//! Groups of the consumer protocol over the wire (KIP-848).
+//! The consumer group protocol (KIP-848) over the wire.
 
 use protocol::{
     ErrorCode, GroupId, MemberEpoch, MemberId, PartitionIndex,
@@ -31,7 +31,7 @@ fn joining(member_id: &str) -> ConsumerGroupHeartbeatRequest {
     }
 }
 
-/// Says that nothing has changed, but for what it owns.
+/// Builds a follow-up heartbeat that reports no change except the owned partitions.
 fn staying(
     before: &ConsumerGroupHeartbeatResponse,
     owned: Option<Vec<TopicPartitions>>,
@@ -62,7 +62,7 @@ async fn describe(client: &mut Client) -> DescribedGroup {
 }
 
 #[tokio::test]
-async fn members_divide_the_partitions_one_heartbeat_after_the_other() {
+async fn heartbeats_reconcile_the_assignment() {
     let node = TestNode::start(ALONE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 4, &[]).await;
@@ -71,12 +71,12 @@ async fn members_divide_the_partitions_one_heartbeat_after_the_other() {
     let first = client.call(1, &joining("first")).await;
     assert_eq!(first.error_code, ErrorCode::None, "{:?}", first.error_message);
     assert_eq!(partitions(&first), Some(vec![0, 1, 2, 3]));
-    // Before version 1 the coordinator makes the id.
+    // In version 0 the coordinator generates the member id.
     let second = client.call(0, &joining("")).await;
     assert_ne!(second.member_id.clone().unwrap(), MemberId::default());
     assert_eq!(partitions(&second), Some(vec![]));
 
-    // Who has everything is asked for half of it, and gives it up.
+    // The first member owns every partition, and must revoke half of them.
     let all = owned(&topic, &[0, 1, 2, 3]);
     let first = client.call(1, &staying(&first, all)).await;
     let kept = partitions(&first).unwrap();
@@ -97,7 +97,7 @@ async fn members_divide_the_partitions_one_heartbeat_after_the_other() {
 }
 
 #[tokio::test]
-async fn a_partition_that_is_added_is_given_to_somebody_who_beats_on() {
+async fn added_partition_is_assigned_in_a_later_heartbeat() {
     let node = TestNode::start(ALONE).await;
     let mut client = node.connect().await;
     client.create_topic("t", 1, &[]).await;
@@ -114,11 +114,11 @@ async fn a_partition_that_is_added_is_given_to_somebody_who_beats_on() {
             return;
         }
     }
-    panic!("nobody hears of the second partition");
+    panic!("the new partition was never assigned");
 }
 
 #[tokio::test]
-async fn only_a_member_in_its_present_epoch_reads_what_its_group_has_committed_as_one() {
+async fn offset_fetch_validates_member_id_and_epoch() {
     let node = TestNode::start(ALONE).await;
     let mut client = node.connect().await;
     client.create_topic("t", 1, &[]).await;
@@ -143,7 +143,7 @@ async fn only_a_member_in_its_present_epoch_reads_what_its_group_has_committed_a
 }
 
 #[tokio::test]
-async fn the_protocol_is_served_where_the_cluster_has_agreed_on_it() {
+async fn consumer_protocol_needs_the_feature_and_the_broker_config() {
     let node = TestNode::start(ALONE).await;
     let mut client = node.connect().await;
     client.create_topic("t", 1, &[]).await;

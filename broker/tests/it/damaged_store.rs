@@ -1,4 +1,4 @@
-//! A controller whose store has lost synced data never serves what is left of it.
+//! A controller whose store has lost synced data never serves the remainder.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,7 @@ use crate::{
     node::{TestNode, files},
 };
 
-/// Flips a bit where the write-ahead log has a topic's name, in front of later synced batches.
+/// Flips a bit of the topic's name in the write-ahead log, before later synced batches.
 fn flip_bit_in_topic(metadata_dir: &Path, name: &str) {
     let holds_name = |log: PathBuf| {
         let bytes = std::fs::read(&log).unwrap();
@@ -21,7 +21,7 @@ fn flip_bit_in_topic(metadata_dir: &Path, name: &str) {
 }
 
 #[tokio::test]
-async fn a_sole_controller_refuses_to_start_every_time() {
+async fn sole_controller_with_a_damaged_store_never_starts() {
     let node = TestNode::start(&[]).await;
     for name in ["damaged", "later"] {
         node.connect().await.create_topic(name, 1, &[]).await;
@@ -29,14 +29,16 @@ async fn a_sole_controller_refuses_to_start_every_time() {
     let mut site = node.kill().await;
     flip_bit_in_topic(&site.metadata_dir(), "damaged");
     for _ in 0..2 {
-        let Err((same, error)) = site.try_start().await else { panic!("it serves") };
+        let Err((same, error)) = site.try_start().await else {
+            panic!("the node started on a damaged store")
+        };
         assert!(error.to_string().contains("restore the directory from a backup"), "{error}");
         site = same;
     }
 }
 
 #[tokio::test]
-async fn a_voter_is_refilled_and_votes_again() {
+async fn voter_with_a_damaged_store_catches_up_and_votes_again() {
     let mut nodes = three(&[]).await;
     until_brokers_are(&nodes[0], &[1, 2, 3]).await;
     let topic = create_on(&nodes[0], "damaged", &[&[1, 2, 3]], &[]).await;
@@ -46,7 +48,7 @@ async fn a_voter_is_refilled_and_votes_again() {
     nodes.push(site.start().await);
     nodes[2].log().line(&["votes from now on"]).await;
 
-    // The next quorum needs it.
+    // With node 1 down, the majority needs the repaired voter.
     let _down = nodes.remove(0).kill().await;
     create_on(&nodes[1], "afterwards", &[&[2, 3]], &[]).await;
     assert!(leader_and_isr(&nodes[1], &topic, 0).await.is_some());

@@ -1,4 +1,4 @@
-//! Records that clients delete.
+//! DeleteRecords, and its effect on Fetch and ListOffsets.
 
 use protocol::{
     ErrorCode, Offset, PartitionIndex, Timestamp,
@@ -27,14 +27,14 @@ async fn delete(client: &mut Client, version: i16, name: &str, before: i64) -> (
 }
 
 #[tokio::test]
-async fn records_are_deleted_up_to_an_offset_and_stay_deleted() {
+async fn deleted_records_stay_deleted_after_a_restart() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
     for _ in 0..3 {
         client.append(&topic, batch(&["a", "b"])).await;
     }
-    // The middle of a batch, an offset that is gone already, the same again.
+    // An offset inside a batch, an offset below the log start, then the first offset again.
     for (version, before, begins_at) in [(0, 3, 3), (1, 1, 3), (2, 3, 3)] {
         let deleted = delete(&mut client, version, "t", before).await;
         assert_eq!(deleted, (ErrorCode::None, Offset(begins_at)));
@@ -53,7 +53,7 @@ async fn records_are_deleted_up_to_an_offset_and_stay_deleted() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_deleted_is_answered_with_kafkas_errors() {
+async fn invalid_delete_records_gets_kafkas_errors() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     client.create_topic("t", 1, &[]).await;
@@ -71,9 +71,9 @@ async fn what_cannot_be_deleted_is_answered_with_kafkas_errors() {
     }
 }
 
-/// What was deleted stays on the disk for a while.
+/// Deleted records stay on disk until their segment is removed.
 #[tokio::test]
-async fn a_time_leads_to_no_deleted_record() {
+async fn timestamp_lookup_skips_deleted_records() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -91,9 +91,9 @@ async fn a_time_leads_to_no_deleted_record() {
     assert_eq!((none.error_code, none.offset), (ErrorCode::None, Offset(-1)));
 }
 
-/// The latest record of a batch may be deleted, and others of it not.
+/// The log start offset falls inside a batch, after the record with the largest timestamp.
 #[tokio::test]
-async fn the_latest_record_is_none_that_was_deleted_of_its_batch() {
+async fn max_timestamp_skips_deleted_records_within_a_batch() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;

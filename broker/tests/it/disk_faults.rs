@@ -1,5 +1,5 @@
-//! Disks that are full, fail or forget: what was acknowledged is kept, what can't be kept isn't
-//! acknowledged, and what isn't concerned goes on.
+//! Full disks, I/O errors and power loss: acknowledged records survive, failed writes are not
+//! acknowledged, and unaffected partitions stay available.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,11 +21,11 @@ async fn produce_to(client: &mut Client, topic: &Topic, partition: i32) -> Error
 async fn fetch_from(client: &mut Client, topic: &Topic, partition: i32) -> ErrorCode {
     let data = only_partition(client.call(18, &fetch_request(topic, &[(partition, 0)])).await);
     let is_empty = data.records.is_none_or(|records| records.is_empty());
-    assert_eq!(is_empty, !data.error_code.is_none(), "records, or an error");
+    assert_eq!(is_empty, !data.error_code.is_none(), "expected either records or an error");
     data.error_code
 }
 
-/// Produces until the answer is this one.
+/// Produces until the response has the expected error code.
 async fn until_answered(client: &mut Client, topic: &Topic, expected: ErrorCode) {
     let answered = async {
         while client.produce(topic, batch(&["again"])).await.error_code != expected {
@@ -36,7 +36,7 @@ async fn until_answered(client: &mut Client, topic: &Topic, expected: ErrorCode)
 }
 
 #[tokio::test]
-async fn a_full_disk_refuses_produce_and_serves_reads_until_there_is_space() {
+async fn full_disk_rejects_produce_but_serves_fetch() {
     let disk = SimDisk::new(1);
     let node = Site::on(Arc::new(disk.clone()), &[]).start().await;
     let mut client = node.connect().await;
@@ -60,7 +60,7 @@ async fn a_full_disk_refuses_produce_and_serves_reads_until_there_is_space() {
 }
 
 #[tokio::test]
-async fn below_the_mark_of_free_space_produce_is_refused_before_the_disk_is_full() {
+async fn produce_is_rejected_below_the_free_space_threshold() {
     let disk = SimDisk::new(2);
     let settings = ["ottla.log.dir.free.bytes.min=1000000"];
     let node = Site::on(Arc::new(disk.clone()), &settings).start().await;
@@ -75,7 +75,7 @@ async fn below_the_mark_of_free_space_produce_is_refused_before_the_disk_is_full
 }
 
 #[tokio::test]
-async fn a_failed_sync_acknowledges_nothing_and_stops_its_directory() {
+async fn failed_sync_is_not_acknowledged_and_fails_the_log_directory() {
     let disk = SimDisk::new(3);
     let node = Site::on(Arc::new(disk.clone()), &[]).start().await;
     let (mut client, mut other) = (node.connect().await, node.connect().await);
@@ -92,7 +92,7 @@ async fn a_failed_sync_acknowledges_nothing_and_stops_its_directory() {
 }
 
 #[tokio::test]
-async fn a_failed_directory_takes_only_its_own_partitions_offline() {
+async fn failed_log_directory_takes_only_its_partitions_offline() {
     let disk = SimDisk::new(4);
     let mut site = Site::on(Arc::new(disk.clone()), &[]);
     let dirs = ["a", "b"].map(|name| site.log_dir().join(name).display().to_string());
@@ -111,11 +111,11 @@ async fn a_failed_directory_takes_only_its_own_partitions_offline() {
         assert_eq!(produce_to(&mut client, &topic, partition).await, fetched);
         offline += i32::from(!fetched.is_none());
     }
-    assert_eq!(offline, 2, "half of them were in the directory that failed");
+    assert_eq!(offline, 2, "the failed directory held two of the four partitions");
 }
 
 #[tokio::test]
-async fn with_flush_messages_1_what_was_acknowledged_survives_a_power_failure() {
+async fn acknowledged_records_survive_power_loss_with_flush_messages_1() {
     for acks in [1, -1] {
         let disk = SimDisk::new(5);
         let node = Site::on(Arc::new(disk.clone()), &[]).start().await;
@@ -136,7 +136,7 @@ async fn with_flush_messages_1_what_was_acknowledged_survives_a_power_failure() 
 }
 
 #[tokio::test]
-async fn a_killed_node_has_kept_what_it_acknowledged() {
+async fn acknowledged_records_survive_a_process_crash() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -152,7 +152,7 @@ async fn a_killed_node_has_kept_what_it_acknowledged() {
 }
 
 #[tokio::test]
-async fn a_damaged_segment_is_never_served_and_others_are() {
+async fn corrupt_segment_is_not_served_but_other_partitions_are() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 2, &[]).await;

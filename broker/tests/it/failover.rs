@@ -1,4 +1,4 @@
-//! Nodes of a cluster die, stop and come back: who notices, and how soon.
+//! How quickly a broker is fenced after a crash or a controlled shutdown.
 
 use std::time::Duration;
 
@@ -6,16 +6,17 @@ use tokio::time::Instant;
 
 use crate::cluster::{three, until_brokers_are};
 
-/// Less than the session of a broker: whoever is fenced sooner was probed.
+/// Shorter than the broker session timeout, so fencing within this time cannot come from session
+/// expiry.
 const SOON: Duration = Duration::from_secs(5);
 
 #[tokio::test]
-async fn a_killed_broker_is_fenced_at_once() {
+async fn killed_broker_is_fenced_before_its_session_expires() {
     let mut nodes = three(&[]).await;
     for node in &nodes {
         until_brokers_are(node, &[1, 2, 3]).await;
     }
-    // Each in its turn, so that the active controller is once among them.
+    // Kill each node in turn, so that one of the victims is the active controller.
     for victim in 0..3 {
         let site = nodes.remove(victim).kill().await;
         let id = i32::try_from(victim).unwrap() + 1;
@@ -32,12 +33,12 @@ async fn a_killed_broker_is_fenced_at_once() {
 }
 
 #[tokio::test]
-async fn a_node_that_stops_in_good_order_is_fenced_before_it_is_gone() {
+async fn controlled_shutdown_fences_the_broker_promptly() {
     let mut nodes = three(&[]).await;
     until_brokers_are(&nodes[0], &[1, 2, 3]).await;
     let began = Instant::now();
     let site = nodes.pop().unwrap().stop().await;
-    assert!(began.elapsed() < SOON, "it had nothing to wait for");
+    assert!(began.elapsed() < SOON, "controlled shutdown was slow with no partitions to move");
     until_brokers_are(&nodes[0], &[1, 2]).await;
     nodes.push(site.start().await);
     until_brokers_are(&nodes[0], &[1, 2, 3]).await;

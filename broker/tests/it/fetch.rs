@@ -1,4 +1,4 @@
-//! How much a fetch is answered with, and when.
+//! Fetch: size limits, long polling and response contents.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::{
     records::{batch, batch_of_size, headers, values},
 };
 
-/// Long enough to show that something waits.
+/// Long enough to show that a request is waiting.
 const A_WHILE: Duration = Duration::from_millis(60);
 
 async fn append_to(client: &mut Client, topic: &Topic, partition: i32, bytes: usize) {
@@ -23,7 +23,7 @@ async fn append_to(client: &mut Client, topic: &Topic, partition: i32, bytes: us
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::None);
 }
 
-/// A fetch of partition 0 that may wait for long.
+/// Builds a fetch of partition 0 that waits up to 15 seconds for data.
 fn waiting(topic: &Topic, offset: i64) -> FetchRequest {
     FetchRequest { max_wait_ms: 15_000, min_bytes: 1, ..fetch_request(topic, &[(0, offset)]) }
 }
@@ -39,7 +39,7 @@ fn sizes(response: &FetchResponse) -> Vec<(i32, usize)> {
 }
 
 #[tokio::test]
-async fn a_waiting_fetch_is_woken_by_an_append() {
+async fn append_wakes_a_waiting_fetch() {
     let node = TestNode::start(&[]).await;
     let (mut reader, mut writer) = (node.connect().await, node.connect().await);
     let topic = writer.create_topic("t", 1, &[]).await;
@@ -53,7 +53,7 @@ async fn a_waiting_fetch_is_woken_by_an_append() {
 }
 
 #[tokio::test]
-async fn a_fetch_waits_for_its_time_and_no_longer() {
+async fn empty_fetch_returns_after_max_wait() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -62,11 +62,11 @@ async fn a_fetch_waits_for_its_time_and_no_longer() {
     let data = only_partition(client.call(18, &request).await);
     assert!(begun.elapsed() >= Duration::from_millis(150));
     assert_eq!(data.error_code, ErrorCode::None);
-    assert!(data.records.unwrap().is_empty(), "empty, but not null");
+    assert!(data.records.unwrap().is_empty(), "records should be empty, not null");
 }
 
 #[tokio::test]
-async fn a_fetch_waits_until_there_are_min_bytes_over_all_its_partitions() {
+async fn min_bytes_counts_across_partitions() {
     let node = TestNode::start(&[]).await;
     let (mut reader, mut writer) = (node.connect().await, node.connect().await);
     let topic = writer.create_topic("t", 2, &[]).await;
@@ -78,13 +78,13 @@ async fn a_fetch_waits_until_there_are_min_bytes_over_all_its_partitions() {
     let id = reader.send(18, &request).await;
     append_to(&mut writer, &topic, 0, 1000).await;
     append_to(&mut writer, &topic, 1, 1000).await;
-    assert!(reader.is_silent_for(A_WHILE).await, "2000 bytes are too few");
+    assert!(reader.is_silent_for(A_WHILE).await, "2000 bytes are below min_bytes");
     append_to(&mut writer, &topic, 0, 1000).await;
     assert_eq!(sizes(&receive(&mut reader, 18, id).await), [(0, 2), (1, 1)]);
 }
 
 #[tokio::test]
-async fn an_error_is_answered_at_once() {
+async fn fetch_error_is_returned_without_waiting() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -92,11 +92,11 @@ async fn an_error_is_answered_at_once() {
     for request in [waiting(&topic, 7), waiting(&Topic::unknown(), 0)] {
         assert_ne!(only_partition(client.call(18, &request).await).error_code, ErrorCode::None);
     }
-    assert!(begun.elapsed() < Duration::from_secs(10), "nobody waits for {:?}", begun.elapsed());
+    assert!(begun.elapsed() < Duration::from_secs(10), "the errors took {:?}", begun.elapsed());
 }
 
 #[tokio::test]
-async fn a_deleted_topic_wakes_who_waits_for_it() {
+async fn topic_deletion_wakes_a_waiting_fetch() {
     let node = TestNode::start(&[]).await;
     let (mut reader, mut admin) = (node.connect().await, node.connect().await);
     let topic = admin.create_topic("t", 1, &[]).await;
@@ -104,14 +104,14 @@ async fn a_deleted_topic_wakes_who_waits_for_it() {
     assert!(reader.is_silent_for(A_WHILE).await);
     crate::topics::delete(&mut admin, &topic).await;
     let error = only_partition(receive(&mut reader, 18, id).await).error_code;
-    // The broker may have given up the partition before the image shows that the topic is gone.
-    // Clients ask for metadata after both.
+    // The broker may remove the partition before it publishes the image without the topic. Clients
+    // refresh their metadata after either error.
     let expected = [ErrorCode::UnknownTopicId, ErrorCode::NotLeaderOrFollower];
     assert!(expected.contains(&error), "{error:?}");
 }
 
 #[tokio::test]
-async fn the_first_batch_comes_whole_whatever_the_limits_and_no_second_one_with_it() {
+async fn only_the_first_batch_may_exceed_the_size_limits() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 3, &[]).await;
@@ -119,7 +119,7 @@ async fn the_first_batch_comes_whole_whatever_the_limits_and_no_second_one_with_
         append_to(&mut client, &topic, partition, 5000).await;
         append_to(&mut client, &topic, partition, 5000).await;
     }
-    // Partition 0 is empty: the first one that has any is what counts.
+    // Partition 0 is empty, so the exception applies to the first partition with data.
     let mut request = fetch_request(&topic, &[(0, 0), (1, 0), (2, 0)]);
     request.max_bytes = 1;
     assert_eq!(sizes(&client.call(18, &request).await), [(0, 0), (1, 1), (2, 0)]);
@@ -131,7 +131,7 @@ async fn the_first_batch_comes_whole_whatever_the_limits_and_no_second_one_with_
 }
 
 #[tokio::test]
-async fn limits_cut_between_batches() {
+async fn size_limits_apply_at_batch_boundaries() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 2, &[]).await;
@@ -146,7 +146,7 @@ async fn limits_cut_between_batches() {
 }
 
 #[tokio::test]
-async fn the_brokers_own_limit_holds_whatever_a_client_asks_for() {
+async fn fetch_max_bytes_caps_the_response() {
     let node = TestNode::start(&["fetch.max.bytes=2500"]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -155,16 +155,17 @@ async fn the_brokers_own_limit_holds_whatever_a_client_asks_for() {
     }
     let response = client.call(18, &fetch_request(&topic, &[(0, 0)])).await;
     assert_eq!(sizes(&response), [(0, 2)]);
-    // And a client that waits for more than it may get isn't kept waiting.
+    // A `min_bytes` above the broker's limit does not delay the response.
     let request = FetchRequest { min_bytes: 1 << 20, ..waiting(&topic, 0) };
     let begun = Instant::now();
     assert_eq!(sizes(&client.call(18, &request).await), [(0, 2)]);
     assert!(begun.elapsed() < Duration::from_secs(10));
 }
 
-/// However much a client wants at least: what a limit cuts off, or a segment's end, is there already.
+/// A read that stops at a size limit or a segment's end has more data behind it, so `min_bytes`
+/// must not delay it.
 #[tokio::test]
-async fn nobody_waits_for_what_is_there() {
+async fn fetch_does_not_wait_when_more_data_is_available() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[("segment.bytes", "1048576")]).await;
@@ -174,14 +175,18 @@ async fn nobody_waits_for_what_is_there() {
     let begun = Instant::now();
     let mut request = FetchRequest { min_bytes: 1 << 20, ..waiting(&topic, 0) };
     let response = client.call(18, &request).await;
-    assert_eq!(sizes(&response), [(0, 1)], "the rest is in other segments, or above the limit");
+    assert_eq!(
+        sizes(&response),
+        [(0, 1)],
+        "later batches are in other segments or above the limit"
+    );
     request.topics[0].partitions[0].partition_max_bytes = 1000;
     assert_eq!(sizes(&client.call(18, &request).await), [(0, 1)]);
     assert!(begun.elapsed() < Duration::from_secs(10));
 }
 
 #[tokio::test]
-async fn an_offset_within_a_batch_gets_the_whole_batch() {
+async fn offset_within_a_batch_returns_the_whole_batch() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -193,7 +198,7 @@ async fn an_offset_within_a_batch_gets_the_whole_batch() {
 }
 
 #[tokio::test]
-async fn a_reader_of_committed_records_is_told_of_aborted_transactions_even_if_there_are_none() {
+async fn aborted_transactions_is_non_null_only_for_read_committed() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -209,9 +214,10 @@ async fn a_reader_of_committed_records_is_told_of_aborted_transactions_even_if_t
     }
 }
 
-/// KIP-595: a reader whose last record is of an epoch that ended earlier here has another log.
+/// KIP-595: a fetcher has diverged if its last fetched epoch ends before its fetch offset in the
+/// leader's log.
 #[tokio::test]
-async fn a_reader_with_another_history_is_told_where_it_ends() {
+async fn diverged_fetcher_gets_the_diverging_epoch() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -229,7 +235,7 @@ async fn a_reader_with_another_history_is_told_where_it_ends() {
 }
 
 #[tokio::test]
-async fn partitions_are_answered_once_in_the_order_in_which_they_are_asked_for() {
+async fn response_lists_partitions_once_in_request_order() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 2, &[]).await;
@@ -238,14 +244,15 @@ async fn partitions_are_answered_once_in_the_order_in_which_they_are_asked_for()
     assert_eq!(indexes.collect::<Vec<_>>(), [PartitionIndex(1), PartitionIndex(0)]);
 }
 
-/// KafkaJS goes on behind the last record that it was given, and asks for the same for ever if there is none.
+/// KafkaJS resumes after the last record that it received, so a response without records makes it
+/// repeat the same fetch forever.
 #[tokio::test]
-async fn a_consumer_gets_beyond_what_compaction_has_left_empty() {
+async fn consumer_advances_past_offsets_removed_by_compaction() {
     let node = TestNode::start(&["log.cleaner.backoff.ms=50"]).await;
     let mut client = node.connect().await;
     let configs = [("cleanup.policy", "compact"), ("segment.bytes", "1048576")];
     let topic = client.create_topic("t", 1, &configs).await;
-    // All of one key.
+    // All records have the same key.
     for _ in 0..50 {
         client.append(&topic, batch_of_size(100_000)).await;
     }

@@ -1,4 +1,4 @@
-//! Fetch sessions over the wire (KIP-227): a response tells only what is new.
+//! Incremental fetch sessions (KIP-227): a response lists only the partitions that changed.
 
 use protocol::{
     ErrorCode, PartitionIndex,
@@ -11,7 +11,7 @@ use crate::{
     records::batch,
 };
 
-/// A session over three partitions, and all it needs.
+/// A fetch session over three partitions, with its node and client.
 struct Session {
     node: TestNode,
     client: Client,
@@ -29,7 +29,7 @@ impl Session {
         let mut request = fetch_request(&topic, &[(0, 0), (1, 0), (2, 0)]);
         request.session_epoch = 0;
         let response = client.call(version, &request).await;
-        assert_eq!(indexes(&response), [0, 1, 2], "the first response tells everything");
+        assert_eq!(indexes(&response), [0, 1, 2], "a full fetch lists every partition");
         assert!(response.session_id > 0);
         Self { node, client, topic, version, id: response.session_id, epoch: 1 }
     }
@@ -39,7 +39,8 @@ impl Session {
         self.client.call(13, &request).await;
     }
 
-    /// Goes on with these (partition, offset) changed, and these partitions forgotten.
+    /// Sends the next incremental fetch, with changed (partition, offset) pairs and forgotten
+    /// partitions.
     async fn next(&mut self, changed: &[(i32, i64)], forgotten: &[i32]) -> FetchResponse {
         let mut request = fetch_request(&self.topic, changed);
         request.topics.retain(|topic| !topic.partitions.is_empty());
@@ -64,7 +65,7 @@ fn indexes(response: &FetchResponse) -> Vec<i32> {
 }
 
 #[tokio::test]
-async fn a_partition_without_news_is_not_mentioned() {
+async fn unchanged_partition_is_omitted() {
     for version in [7, 12, 13, 18] {
         let mut session = Session::open(version).await;
         assert_eq!(indexes(&session.next(&[], &[]).await), [0_i32; 0]);
@@ -72,22 +73,22 @@ async fn a_partition_without_news_is_not_mentioned() {
         let response = session.next(&[], &[]).await;
         assert_eq!(indexes(&response), [1], "fetched at {version}");
         assert_eq!(response.session_id, session.id);
-        // The reader goes on behind what it got: there is nothing new then.
+        // The consumer advances past the fetched record, so nothing is new.
         assert_eq!(indexes(&session.next(&[(1, 1)], &[]).await), [0_i32; 0]);
     }
 }
 
 #[tokio::test]
-async fn a_forgotten_partition_is_not_read() {
+async fn forgotten_partition_is_not_read() {
     let mut session = Session::open(18).await;
     session.append(1).await;
     session.append(2).await;
     assert_eq!(indexes(&session.next(&[], &[1]).await), [2]);
-    assert_eq!(indexes(&session.next(&[(1, 0)], &[2]).await), [1], "it may come back");
+    assert_eq!(indexes(&session.next(&[(1, 0)], &[2]).await), [1], "it can be added again");
 }
 
 #[tokio::test]
-async fn a_wrong_epoch_or_session_is_refused_and_an_ended_one_is_gone() {
+async fn wrong_epoch_unknown_session_and_closed_session_are_rejected() {
     let mut session = Session::open(18).await;
     let refused = |epoch, id| FetchRequest {
         session_id: id,
@@ -101,7 +102,7 @@ async fn a_wrong_epoch_or_session_is_refused_and_an_ended_one_is_gone() {
     let response = session.client.call(12, &refused(1, session.id)).await;
     assert_eq!(response.error_code, ErrorCode::FetchSessionTopicIdError);
 
-    assert_eq!(indexes(&session.next(&[], &[]).await), [0_i32; 0], "none of it did harm");
+    assert_eq!(indexes(&session.next(&[], &[]).await), [0_i32; 0], "the session should survive");
     let response = session.client.call(18, &refused(-1, session.id)).await;
     assert_eq!((response.error_code, response.session_id), (ErrorCode::None, 0));
     let response = session.next(&[], &[]).await;
@@ -109,7 +110,7 @@ async fn a_wrong_epoch_or_session_is_refused_and_an_ended_one_is_gone() {
 }
 
 #[tokio::test]
-async fn a_session_belongs_to_its_id_and_not_to_its_connection() {
+async fn session_survives_a_reconnect() {
     let mut session = Session::open(18).await;
     session.client = session.node.connect().await;
     session.append(0).await;
@@ -117,7 +118,7 @@ async fn a_session_belongs_to_its_id_and_not_to_its_connection() {
 }
 
 #[tokio::test]
-async fn an_error_of_a_partition_is_told_each_time_until_it_is_over() {
+async fn partition_error_is_repeated_until_it_clears() {
     let mut session = Session::open(18).await;
     for _ in 0..2 {
         let response = session.next(&[(0, 99)], &[]).await;
@@ -125,12 +126,12 @@ async fn an_error_of_a_partition_is_told_each_time_until_it_is_over() {
         let error = response.responses[0].partitions[0].error_code;
         assert_eq!(error, ErrorCode::OffsetOutOfRange);
     }
-    assert_eq!(indexes(&session.next(&[(0, 0)], &[]).await), [0], "that it is over is news");
+    assert_eq!(indexes(&session.next(&[(0, 0)], &[]).await), [0], "a cleared error is a change");
     assert_eq!(indexes(&session.next(&[], &[]).await), [0_i32; 0]);
 }
 
 #[tokio::test]
-async fn without_slots_clients_fetch_without_sessions() {
+async fn zero_cache_slots_disable_sessions() {
     let node = TestNode::start(&["max.incremental.fetch.session.cache.slots=0"]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;

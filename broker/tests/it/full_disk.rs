@@ -1,5 +1,5 @@
-//! A disk that fills on one broker of three: what would have to be written there is refused or
-//! waits, what is there is served, and the others go on.
+//! A full disk on one of three brokers: writes to it are rejected or delayed, its records stay
+//! readable, and the other brokers keep serving.
 
 use std::{
     io,
@@ -26,13 +26,13 @@ use crate::{
     node::TestNode,
 };
 
-/// How long a produce waits that is refused at once.
+/// The timeout of a produce request that is expected to be rejected immediately.
 const SHORTLY: Duration = Duration::from_secs(5);
 
 /// No test lasts this long, so only a follower's own report can shrink the ISR.
 const ENDLESS_LAG: &str = "replica.lag.time.max.ms=3600000";
 
-/// Three nodes; the logs of the second are on a disk of a test's.
+/// Starts three nodes, with the logs of node 2 on the returned simulated disk.
 async fn three_with(settings: &[&str]) -> (Vec<TestNode>, SimDisk) {
     let disk = SimDisk::new(1);
     let mut sites = cluster::sites(settings);
@@ -43,7 +43,7 @@ async fn three_with(settings: &[&str]) -> (Vec<TestNode>, SimDisk) {
     (nodes, disk)
 }
 
-/// Three partitions that all have, led by brokers 1, 2 and 3.
+/// Creates three partitions with three replicas each, led by brokers 1, 2 and 3.
 async fn three_partitions(nodes: &[TestNode]) -> Topic {
     let replicas: [&[i32]; 3] = [&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
     let topic = create_on(&nodes[0], "t", &replicas, &[("min.insync.replicas", "2")]).await;
@@ -53,7 +53,7 @@ async fn three_partitions(nodes: &[TestNode]) -> Topic {
     topic
 }
 
-/// Everybody has everything, led by these.
+/// Asserts that every partition regains a full ISR and accepts writes on the given leader.
 async fn assert_healed(nodes: &[TestNode], topic: &Topic, leaders: [usize; 3]) {
     for (index, leader) in (0..).zip(leaders) {
         let leader = &nodes[leader - 1];
@@ -67,12 +67,12 @@ async fn assert_healed(nodes: &[TestNode], topic: &Topic, leaders: [usize; 3]) {
 }
 
 #[tokio::test]
-async fn a_disk_that_fills_on_one_broker_stops_what_it_leads_and_nothing_else() {
+async fn full_disk_blocks_writes_only_to_partitions_that_its_broker_leads() {
     let (nodes, disk) = three_with(&[ENDLESS_LAG]).await;
     let topic = three_partitions(&nodes).await;
     disk.leave_room(0);
 
-    // Refused, as often as it's tried, and not half there. What was there is read.
+    // Every attempt is rejected and leaves no partial batch. Existing records stay readable.
     for _ in 0..3 {
         let answer = produce(&nodes[1], &topic, 1, "refused", SHORTLY).await;
         assert_eq!(answer.error_code, ErrorCode::KafkaStorageError);
@@ -80,7 +80,7 @@ async fn a_disk_that_fills_on_one_broker_stops_what_it_leads_and_nothing_else() 
     assert_eq!(read(&nodes[1], &topic, 1).await, ["before"]);
     nodes[1].log().line(&["ERROR", "t-1", "storage failed", "no storage space"]).await;
 
-    // Where it follows, the leaders go on with those who can.
+    // The other leaders remove broker 2 from the ISR and continue.
     for (index, leader) in [(0, &nodes[0]), (2, &nodes[2])] {
         produce_until_acknowledged(leader, &topic, index, "during").await;
         until_isr_is(&nodes[0], &topic, index, &[1, 3]).await;
@@ -95,7 +95,7 @@ async fn a_disk_that_fills_on_one_broker_stops_what_it_leads_and_nothing_else() 
 }
 
 #[tokio::test]
-async fn a_broker_that_is_almost_full_goes_on_following_and_lets_others_lead() {
+async fn almost_full_broker_gives_up_leadership_but_keeps_following() {
     let mark = 1_000_000;
     let settings = [format!("ottla.log.dir.free.bytes.min={mark}")];
     let (nodes, disk) = three_with(&settings.each_ref().map(String::as_str)).await;
@@ -104,7 +104,7 @@ async fn a_broker_that_is_almost_full_goes_on_following_and_lets_others_lead() {
     produce_until_acknowledged(&nodes[1], &alone, 0, "before").await;
     disk.leave_room(mark - 1);
 
-    // What nobody else has waits for room.
+    // A partition with a single replica cannot move, so it rejects writes.
     let refused = until("produce is refused", async || {
         let answer = produce(&nodes[1], &alone, 0, "refused", SHORTLY).await;
         (!answer.error_code.is_none()).then_some(answer)
@@ -118,7 +118,7 @@ async fn a_broker_that_is_almost_full_goes_on_following_and_lets_others_lead() {
     );
     nodes[1].log().line(&["WARN", "almost full: refusing produce requests", "free="]).await;
 
-    // It leads nothing else any more, and is in sync all the same.
+    // Its replicated partition gets a new leader, and it stays in every ISR.
     assert_eq!(until_led_by_another(&nodes[0], &topic, 1, 2).await, 3);
     for (index, leader) in [(0, 1), (1, 3), (2, 3)] {
         produce_until_acknowledged(&nodes[leader - 1], &topic, index, "during").await;
@@ -133,9 +133,9 @@ async fn a_broker_that_is_almost_full_goes_on_following_and_lets_others_lead() {
     produce_until_acknowledged(&nodes[1], &alone, 0, "after").await;
 }
 
-/// The metadata may be on the same disk, and a node that can't write it ends.
+/// The metadata store may share the disk, and a node that cannot write metadata stops.
 #[tokio::test]
-async fn a_follower_leaves_the_last_of_the_room_to_the_metadata() {
+async fn follower_reserves_the_last_free_space_for_metadata() {
     let mark = 1_000_000;
     let settings = [format!("ottla.log.dir.free.bytes.min={mark}"), ENDLESS_LAG.to_owned()];
     let (nodes, disk) = three_with(&settings.each_ref().map(String::as_str)).await;
@@ -204,7 +204,7 @@ async fn full_log_directory_shrinks_only_the_isr_of_its_own_partitions() {
     until_isr_is(&nodes[0], &topic, full, &[1, 2, 3]).await;
 }
 
-/// A second disk, mounted in a directory of the first.
+/// Two disks, the second mounted at a directory of the first.
 #[derive(Debug)]
 struct TwoDisks {
     first: SimDisk,
@@ -264,7 +264,7 @@ impl Disk for TwoDisks {
     }
 }
 
-/// RocksDB on a disk that a test fills.
+/// RocksDB stores whose writes fail with ENOSPC while `is_full` is set.
 #[derive(Clone, Debug, Default)]
 struct FillingStores {
     is_full: Arc<AtomicBool>,
@@ -311,7 +311,7 @@ impl Store for FillingStore {
 }
 
 #[tokio::test]
-async fn a_disk_too_full_for_metadata_ends_its_node_and_no_other() {
+async fn full_metadata_disk_stops_only_its_node() {
     let stores = FillingStores::default();
     let mut sites = cluster::formatted(&[]);
     let door = stores.clone();
@@ -321,11 +321,11 @@ async fn a_disk_too_full_for_metadata_ends_its_node_and_no_other() {
     let topic = three_partitions(&nodes).await;
 
     stores.is_full.store(true, Ordering::Relaxed);
-    // A change of the metadata, which has to be written on every node.
+    // Every node has to write this metadata change.
     create_on(&nodes[0], "meanwhile", &[&[1, 3]], &[]).await;
     let last_words = nodes[1].node().failed().await.to_string();
     assert!(last_words.contains("No space left on device"), "{last_words}");
-    assert!(!last_words.contains('\n'), "one line: {last_words}");
+    assert!(!last_words.contains('\n'), "expected a single line: {last_words}");
     let site = nodes.remove(1).stop().await;
     until_brokers_are(&nodes[0], &[1, 3]).await;
     let leader = until_led_by_another(&nodes[0], &topic, 1, 2).await;

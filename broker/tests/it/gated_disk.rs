@@ -1,4 +1,4 @@
-//! A disk whose calls wait at a gate, as those of a stalled device do; and a store on that device.
+//! A disk and a store whose calls block while a gate is closed, to imitate a stalled device.
 
 use std::{
     io,
@@ -14,13 +14,14 @@ use protocol::Timestamp;
 use storage::disk::{Disk, Entry, File, Lock, Mode, OsDisk, Space};
 use store::{Batch, Durability, Order, RocksStores, Store, Stores};
 
-/// The system's disk behind a gate. A test opens the gate before it ends.
+/// The OS disk behind a gate. A test must open the gate before it ends.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GatedDisk {
     gate: Arc<Gate>,
-    /// Whether all calls wait there, not syncs alone.
+    /// Whether every call blocks at the gate, not only syncs.
     is_whole: bool,
-    /// If set, only calls on paths that contain it wait, and no page-cache read or write does.
+    /// If set, only calls on paths that contain this pattern block, and page-cache reads and writes
+    /// never do.
     pattern: Option<&'static str>,
 }
 
@@ -44,12 +45,12 @@ struct Gate {
 }
 
 impl GatedDisk {
-    /// One that all calls wait for.
+    /// Creates a disk on which every call blocks.
     pub(crate) fn whole() -> Self {
         Self { is_whole: true, ..Self::default() }
     }
 
-    /// One that stalls only for the paths that contain `pattern`.
+    /// Creates a disk that blocks only for paths that contain `pattern`.
     pub(crate) fn for_paths_with(pattern: &'static str) -> Self {
         Self { pattern: Some(pattern), ..Self::default() }
     }
@@ -59,7 +60,7 @@ impl GatedDisk {
         self.gate.waiters.load(Ordering::SeqCst) > 0
     }
 
-    /// Stores on the same device.
+    /// Returns stores that share this disk's gate.
     pub(crate) fn stores(&self) -> Arc<dyn Stores> {
         Arc::new(GatedStores { gate: Arc::clone(&self.gate) })
     }

@@ -1,4 +1,5 @@
-//! Consumer groups over the wire: who coordinates them, and that what they commit stays.
+//! Classic consumer groups over the wire: coordinator lookup, membership and durability of
+//! committed offsets.
 
 use std::{ops::Range, path::Path, time::Duration};
 
@@ -28,7 +29,7 @@ use crate::{
 pub(crate) const ALONE: &[&str] =
     &["offsets.topic.replication.factor=1", "group.initial.rebalance.delay.ms=0"];
 
-/// Asks until somebody coordinates the group: its partition is loaded in a moment.
+/// Waits until the group has a coordinator that has loaded its `__consumer_offsets` partition.
 pub(crate) async fn until_coordinated(client: &mut Client, group: &str) {
     let request = FindCoordinatorRequest {
         key_type: KEY_GROUP,
@@ -42,14 +43,14 @@ pub(crate) async fn until_coordinated(client: &mut Client, group: &str) {
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    panic!("nobody coordinates {group}");
+    panic!("no coordinator for group {group}");
 }
 
 async fn commit(client: &mut Client, group: &str, topic: &Topic, offset: i64) -> ErrorCode {
     commit_partitions(client, group, topic, 0..1, offset).await
 }
 
-/// Commits the same offset of each partition.
+/// Commits the same offset for each partition.
 async fn commit_partitions(
     client: &mut Client,
     group: &str,
@@ -66,7 +67,7 @@ async fn commit_partitions(
     commit_as_nobody(client, group, topic, partitions).await.partitions[0].error_code
 }
 
-/// Commits for some partitions, as somebody who is no member.
+/// Commits offsets without a member id or generation.
 pub(crate) async fn commit_as_nobody(
     client: &mut Client,
     group: &str,
@@ -96,7 +97,7 @@ async fn fetch(client: &mut Client, group: &str) -> Result<Vec<i64>, ErrorCode> 
 }
 
 #[tokio::test]
-async fn what_is_committed_is_there_after_a_crash_and_after_a_stop() {
+async fn committed_offsets_survive_a_crash_and_a_restart() {
     let node = TestNode::start(ALONE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -117,7 +118,8 @@ async fn what_is_committed_is_there_after_a_crash_and_after_a_stop() {
     assert_eq!(fetch(&mut client, "g").await, Ok(vec![8]));
 }
 
-/// Something happens to the view's files between two starts: they're only the log in another form.
+/// Applies `damage` to the offsets view between two starts. The view is derived from the log, so no
+/// offset may be lost.
 async fn read_anew_after(accident: impl FnOnce(&Path)) {
     let node = TestNode::start(ALONE).await;
     let mut client = node.connect().await;
@@ -133,17 +135,17 @@ async fn read_anew_after(accident: impl FnOnce(&Path)) {
 }
 
 #[tokio::test]
-async fn a_view_that_is_lost_is_read_from_the_log_anew() {
+async fn lost_view_is_rebuilt_from_the_log() {
     read_anew_after(|view| std::fs::remove_dir_all(view).unwrap()).await;
 }
 
 #[tokio::test]
-async fn a_view_that_is_damaged_is_read_from_the_log_anew() {
+async fn corrupt_view_is_rebuilt_from_the_log() {
     read_anew_after(|view| std::fs::write(view.join("CURRENT"), "nothing\n").unwrap()).await;
 }
 
 #[tokio::test]
-async fn a_million_commits_to_a_thousand_keys_leave_a_small_log() {
+async fn offsets_log_is_compacted() {
     let settings = [
         ALONE,
         &[
@@ -161,7 +163,7 @@ async fn a_million_commits_to_a_thousand_keys_leave_a_small_log() {
         assert_eq!(error, ErrorCode::None);
     }
     let size = || node.log_size("__consumer_offsets", 0);
-    // The active segment isn't compacted, nor the others until half of what they hold is new.
+    // The cleaner skips the active segment, and waits for a dirty ratio of one half.
     for _ in 0..1000 {
         if size() < 3 * 1_048_576 {
             break;
@@ -172,9 +174,10 @@ async fn a_million_commits_to_a_thousand_keys_leave_a_small_log() {
     assert_eq!(fetch(&mut client, "g").await, Ok(vec![1000; 1000]));
 }
 
-/// A short request that names a long group for each of many partitions asks for gigabytes.
+/// Every offset record repeats the group id, so a small request with a long group id and many
+/// partitions expands to gigabytes.
 #[tokio::test]
-async fn a_commit_that_grows_beyond_what_the_log_takes_is_refused() {
+async fn commit_that_expands_beyond_the_batch_limit_is_rejected() {
     let node = TestNode::start(ALONE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -202,7 +205,7 @@ async fn a_commit_that_grows_beyond_what_the_log_takes_is_refused() {
 }
 
 #[tokio::test]
-async fn with_fewer_brokers_than_replicas_there_is_no_coordinator_and_no_smaller_topic() {
+async fn offsets_topic_is_not_created_with_too_few_brokers() {
     let node = TestNode::start(&["offsets.topic.replication.factor=3"]).await;
     let mut client = node.connect().await;
     let request = FindCoordinatorRequest { key: "g".to_owned(), ..Default::default() };
@@ -212,7 +215,7 @@ async fn with_fewer_brokers_than_replicas_there_is_no_coordinator_and_no_smaller
     assert!(!node.site().log_dir().join("__consumer_offsets-0").exists());
 }
 
-/// A request to become the only member of a group.
+/// Builds the JoinGroup request of a new consumer.
 pub(crate) fn join(group: &str) -> JoinGroupRequest {
     JoinGroupRequest {
         group_id: GroupId::from(group),
@@ -227,13 +230,13 @@ pub(crate) fn join(group: &str) -> JoinGroupRequest {
     }
 }
 
-/// The highest version up to that one.
+/// Sends the request at the supported version closest to `max_version`.
 async fn call<R: Request>(client: &mut Client, up_to: i16, request: &R) -> R::Response {
     client.call(up_to.clamp(*R::VERSIONS.start(), *R::VERSIONS.end()), request).await
 }
 
 #[tokio::test]
-async fn a_member_joins_commits_and_leaves_at_every_version() {
+async fn member_joins_commits_and_leaves_at_every_version() {
     let node = TestNode::start(ALONE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -327,9 +330,10 @@ async fn a_member_joins_commits_and_leaves_at_every_version() {
     }
 }
 
-/// Two members wait for each other, and the node stops: nobody is kept waiting, and it stops soon.
+/// A JoinGroup request that waits out the initial rebalance delay must not hang or delay the
+/// shutdown.
 #[tokio::test]
-async fn who_waits_for_other_members_is_told_when_the_node_stops() {
+async fn pending_join_gets_not_coordinator_on_shutdown() {
     let settings = ["offsets.topic.replication.factor=1", "group.initial.rebalance.delay.ms=60000"];
     let node = TestNode::start(&settings).await;
     let mut client = node.connect().await;
@@ -340,14 +344,14 @@ async fn who_waits_for_other_members_is_told_when_the_node_stops() {
     assert_ne!(member_id, MemberId::default());
     request.member_id = member_id;
     let id = client.send(9, &request).await;
-    // It has to be there before the stop begins.
+    // Let the request reach the coordinator before the shutdown starts.
     tokio::time::sleep(Duration::from_millis(200)).await;
     let (response, _site) = tokio::join!(client.receive::<JoinGroupRequest>(9, id), node.stop());
     assert_eq!(response.error_code, ErrorCode::NotCoordinator);
 }
 
 #[tokio::test]
-async fn nobody_else_writes_to_what_groups_have_committed() {
+async fn clients_cannot_produce_to_the_offsets_topic() {
     let node = TestNode::start(ALONE).await;
     let mut client = node.connect().await;
     until_coordinated(&mut client, "g").await;

@@ -1,7 +1,7 @@
-//! Links between nodes that a test cuts and mends.
+//! Network links between nodes that a test can block and restore.
 //!
-//! What is under way on a cut link stays where it is, both ways, as where a firewall drops packets:
-//! nobody is told. Connections that outlast the cut go on as if it had not been there.
+//! A blocked link holds traffic in both directions without any error, like a firewall that drops
+//! packets. Connections that are still open when the link is restored resume where they stopped.
 
 use std::{
     collections::BTreeSet,
@@ -16,7 +16,7 @@ use client::net::{Listener, Net, Stream, Tcp};
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// All links of a cluster. A link leads from a node to a port of another.
+/// All links of a cluster. A link goes from a node to a port of another node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Links {
     cuts: Arc<Mutex<Cuts>>,
@@ -27,7 +27,7 @@ type Link = (i32, u16);
 #[derive(Debug, Default)]
 struct Cuts {
     links: BTreeSet<Link>,
-    /// Whoever waits on any of them.
+    /// Tasks waiting on a blocked link.
     waiting: Vec<Waker>,
 }
 
@@ -41,7 +41,7 @@ impl Links {
         cuts.waiting.into_iter().for_each(Waker::wake);
     }
 
-    /// The network as a node has it.
+    /// Returns the network to inject into `node`.
     pub(crate) fn of(&self, node: i32) -> Arc<dyn Net> {
         Arc::new(LinkedNet { node, links: self.clone() })
     }
@@ -85,7 +85,7 @@ struct LinkedStream {
 }
 
 impl LinkedStream {
-    /// The stream, once its link is open.
+    /// Returns the stream once its link is open.
     fn poll_stream(&mut self, context: &Context<'_>) -> Poll<Pin<&mut Stream>> {
         ready!(self.links.poll_open(self.link, context));
         Poll::Ready(Pin::new(&mut self.stream))

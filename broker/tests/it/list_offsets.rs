@@ -1,4 +1,4 @@
-//! ListOffsets over the wire: the ends by name, and the first record at or after a time.
+//! ListOffsets: the earliest and latest offsets, and lookup by timestamp.
 
 use bytes::Bytes;
 use protocol::{
@@ -17,7 +17,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn the_ends_are_found_at_every_version() {
+async fn earliest_and_latest_offsets_at_every_version() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -37,12 +37,12 @@ async fn the_ends_are_found_at_every_version() {
 }
 
 #[tokio::test]
-async fn a_time_leads_to_the_first_record_at_or_after_it() {
+async fn timestamp_lookup_returns_the_first_record_at_or_after_it() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
     let base = 1_700_000_000_000;
-    // Offset 2 is older than the one before it: the first one counts, not the closest.
+    // Offset 2 is older than offset 1. The lookup returns the first match, not the closest.
     for (delta, value) in [(0, "a"), (200, "b"), (100, "c"), (300, "d")] {
         client.append(&topic, batch_at(Timestamp(base + delta), value)).await;
     }
@@ -61,7 +61,7 @@ async fn a_time_leads_to_the_first_record_at_or_after_it() {
 }
 
 #[tokio::test]
-async fn a_time_leads_into_compressed_batches() {
+async fn timestamp_lookup_reads_compressed_batches() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -75,7 +75,7 @@ async fn a_time_leads_into_compressed_batches() {
 
 /// A malformed batch that was stored without validation does not break the search.
 #[tokio::test]
-async fn a_time_leads_to_a_batch_that_cannot_be_decompressed() {
+async fn timestamp_lookup_tolerates_a_batch_that_cannot_be_decompressed() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -96,7 +96,7 @@ async fn a_time_leads_to_a_batch_that_cannot_be_decompressed() {
 }
 
 #[tokio::test]
-async fn an_empty_log_has_ends_but_no_record() {
+async fn empty_log_has_start_and_end_offsets_but_no_timestamp_match() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -109,7 +109,7 @@ async fn an_empty_log_has_ends_but_no_record() {
 }
 
 #[tokio::test]
-async fn a_partition_that_is_named_twice_is_refused_and_the_others_are_not() {
+async fn only_a_duplicated_partition_is_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 2, &[]).await;

@@ -1,4 +1,4 @@
-//! What a broker tells of its log directories.
+//! DescribeLogDirs over the wire.
 
 use protocol::{
     ErrorCode, PartitionIndex,
@@ -24,7 +24,7 @@ async fn describe(
 }
 
 #[tokio::test]
-async fn every_directory_is_told_with_the_sizes_of_its_logs() {
+async fn every_log_directory_is_described_with_partition_sizes() {
     let (node, _topic) = with_two_directories().await;
     let mut client = node.connect().await;
     for version in 1..=4 {

@@ -1,4 +1,4 @@
-//! A node's log at the default level: routine events are no warnings, and take few lines.
+//! A node's log at the default level: routine events produce few lines and no warnings.
 
 use protocol::{CorrelationId, api::metadata::MetadataRequest};
 use tokio::{io::AsyncWriteExt as _, net::TcpStream};
@@ -27,7 +27,7 @@ async fn topic_creation_client_resets_and_a_clean_stop_are_quiet() {
 }
 
 #[tokio::test]
-async fn tls_and_http_clients_are_named() {
+async fn tls_and_http_clients_are_identified_in_the_log() {
     let node = TestNode::start(&[]).await;
     for (bytes, name) in [(&b"\x16\x03\x01\x02\x00"[..], "TLS"), (b"GET / HTTP/1.1\r\n", "HTTP")] {
         let mut client = node.connect().await;

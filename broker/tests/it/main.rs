@@ -1,9 +1,9 @@
-//! A node and its clients over real sockets: what it answers, what it refuses, what it survives.
+//! Integration tests of in-process nodes over real sockets: responses, rejected input and faults.
 //!
-//! Each test has a node of its own. A test of bad input holds a second connection, which must not
-//! notice anything.
-#![allow(clippy::unwrap_used)] // A test ends where something is missing.
-#![allow(clippy::disallowed_methods)] // Some tests damage a node's files behind its back.
+//! Each test starts its own nodes. Tests of bad input keep a second connection open, which must be
+//! unaffected.
+#![allow(clippy::unwrap_used)] // A failed unwrap is a failed test.
+#![allow(clippy::disallowed_methods)] // Some tests corrupt a node's files directly.
 
 mod client;
 mod cluster;

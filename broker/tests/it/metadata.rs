@@ -1,5 +1,4 @@
-//! Metadata over the wire: what each version means by all, none and by id, and topics that come into
-//! being because somebody asks.
+//! The Metadata API: how each version selects topics, and automatic topic creation.
 
 use protocol::{
     BrokerId, ErrorCode, Message, TopicName, Uuid,
@@ -29,14 +28,14 @@ fn names(response: &MetadataResponse) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn all_and_none_are_said_as_each_version_says_them() {
+async fn all_topics_and_no_topics_at_every_version() {
     let node = TestNode::start(OFF).await;
     let mut client = node.connect().await;
     for name in ["b", "a"] {
         client.create_topic(name, 1, &[]).await;
     }
     for version in MetadataRequest::VERSIONS {
-        // A null is written as an empty list in version 0, which means all there.
+        // Version 0 encodes null as an empty list, which selects all topics.
         let all = client.call(version, &MetadataRequest::default()).await;
         assert_eq!(names(&all), ["a", "b"], "all at {version}");
         let none = client.call(version, &named(&[])).await;
@@ -47,7 +46,7 @@ async fn all_and_none_are_said_as_each_version_says_them() {
 }
 
 #[tokio::test]
-async fn the_cluster_is_described_completely_at_every_version() {
+async fn cluster_is_fully_described_at_every_version() {
     let node = TestNode::start(&["broker.rack=r1"]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 2, &[]).await;
@@ -61,7 +60,11 @@ async fn the_cluster_is_described_completely_at_every_version() {
         assert_eq!(broker.port, i32::from(node.site().broker_port()));
         assert_eq!(broker.rack.as_deref(), (version >= 1).then_some("r1"));
         if version >= 1 {
-            assert_eq!(response.controller_id, BrokerId(1), "librdkafka waits for a live one");
+            assert_eq!(
+                response.controller_id,
+                BrokerId(1),
+                "librdkafka needs a live controller id"
+            );
         }
         if version >= 2 {
             assert_eq!(response.cluster_id.as_deref(), Some(node.node().cluster_id()));
@@ -83,12 +86,12 @@ async fn the_cluster_is_described_completely_at_every_version() {
 }
 
 #[tokio::test]
-async fn a_topic_is_found_by_its_id() {
+async fn topic_is_found_by_id() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
     for version in 12..=13 {
-        // Java says an empty name.
+        // The Java client sends an empty name instead of null.
         for name in [None, Some("".into())] {
             let found = client.call(version, &by_id(topic.id, name)).await;
             assert_eq!(names(&found), ["t"]);
@@ -101,7 +104,7 @@ async fn a_topic_is_found_by_its_id() {
 }
 
 #[tokio::test]
-async fn a_topic_is_created_when_client_and_broker_both_want_it() {
+async fn topic_is_auto_created_when_client_and_broker_allow_it() {
     let node = TestNode::start(&["num.partitions=3"]).await;
     let mut client = node.connect().await;
     for version in MetadataRequest::VERSIONS {
@@ -120,7 +123,7 @@ async fn a_topic_is_created_when_client_and_broker_both_want_it() {
 }
 
 #[tokio::test]
-async fn whoever_asks_first_for_the_topic_of_the_groups_has_it_created_as_such() {
+async fn offsets_topic_is_auto_created_with_its_own_settings() {
     let settings = ["offsets.topic.num.partitions=7", "offsets.topic.replication.factor=1"];
     let node = TestNode::start(&settings).await;
     let mut client = node.connect().await;
@@ -131,7 +134,7 @@ async fn whoever_asks_first_for_the_topic_of_the_groups_has_it_created_as_such()
 }
 
 #[tokio::test]
-async fn no_topic_is_created_where_the_broker_does_not_want_it() {
+async fn topic_is_not_auto_created_when_the_broker_disables_it() {
     let node = TestNode::start(OFF).await;
     let mut client = node.connect().await;
     for version in MetadataRequest::VERSIONS {
@@ -141,7 +144,7 @@ async fn no_topic_is_created_where_the_broker_does_not_want_it() {
 }
 
 #[tokio::test]
-async fn an_invalid_name_is_said_to_be_one_and_creates_nothing() {
+async fn invalid_topic_name_is_reported_and_not_created() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     for version in [0, 4, 13] {

@@ -1,7 +1,7 @@
-//! A real node in this process, on loopback ports of its own and in a directory of its own.
+//! A real node in the test process, with its own loopback ports and temporary directory.
 //!
-//! It has its own runtimes, as in production one of them for the quorum and the heartbeats alone, so
-//! that a test can end it as a crash would: with no word of goodbye.
+//! As in production, the node has two runtimes, one of them reserved for the quorum and heartbeats.
+//! A test imitates a crash by shutting down both without a controlled shutdown.
 
 use std::{
     net::TcpListener,
@@ -26,16 +26,16 @@ use tokio::{
 
 use crate::{client::Client, node_log::NodeLog};
 
-/// How long a start may take on a busy machine.
+/// The limit for a node's start on a busy machine.
 const START_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// How long the tasks of a node that is killed may take to be gone.
+/// The limit for a killed node's tasks to finish.
 const KILL_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// Puts a test's own door in the place of a real one.
+/// Replaces part of the node's production I/O with a test's own.
 type ChangeDoors = Box<dyn Fn(&mut Doors) + Send + Sync>;
 
-/// Where a node runs and what it's told: it outlives the processes it stands for.
+/// A node's directory, ports and configuration, which persist across its restarts.
 pub(crate) struct Site {
     directory: TempDir,
     doors: Vec<ChangeDoors>,
@@ -48,7 +48,7 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    /// A fresh one, with `key=value` settings over those that every test has.
+    /// Creates a host whose `key=value` settings override the test defaults.
     pub(crate) fn new(settings: &[&str]) -> Self {
         Self {
             directory: tempfile::tempdir().unwrap(),
@@ -62,14 +62,14 @@ impl Site {
         }
     }
 
-    /// The same, with its logs on another disk.
+    /// Like `new`, with the partition logs on `disk`.
     pub(crate) fn on(disk: Arc<dyn Disk>, settings: &[&str]) -> Self {
         let mut site = Self::new(settings);
         site.set_disk(disk);
         site
     }
 
-    /// Has the settings in a `server.properties`, as where somebody operates a node.
+    /// Passes the settings as a `server.properties` file, as in a production deployment.
     pub(crate) fn with_file(mut self) -> Self {
         let roles = ["process.roles=broker,controller", "node.id=1"];
         let names = "controller.listener.names=CONTROLLER";
@@ -80,22 +80,22 @@ impl Site {
         self
     }
 
-    /// Changes the settings for the next start.
+    /// Adds a setting for the next start.
     pub(crate) fn set(&mut self, setting: &str) {
         self.settings.push(setting.to_owned());
     }
 
-    /// Changes the disk for the next start.
+    /// Replaces the disk for the next start.
     pub(crate) fn set_disk(&mut self, disk: Arc<dyn Disk>) {
         self.set_doors(move |doors| doors.disk = Arc::clone(&disk));
     }
 
-    /// Changes its doors from the next start on.
+    /// Adds an override of the injected I/O for every later start.
     pub(crate) fn set_doors(&mut self, change: impl Fn(&mut Doors) + Send + Sync + 'static) {
         self.doors.push(Box::new(change));
     }
 
-    /// What is logged here.
+    /// Sets an environment variable for the next start.
     pub(crate) fn set_variable(&mut self, name: &str, value: &str) {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
@@ -132,7 +132,7 @@ impl Site {
             format!("listeners=PLAINTEXT://127.0.0.1:{broker},CONTROLLER://127.0.0.1:{controller}"),
             format!("log.dirs={}", self.log_dir().display()),
             format!("metadata.log.dir={}", self.metadata_dir().display()),
-            // Whatever the machine has left is enough for a test.
+            // Tests must not depend on the machine's free disk space.
             "ottla.log.dir.free.bytes.min=0".to_owned(),
         ];
         sets.extend(self.settings.iter().cloned());
@@ -147,7 +147,7 @@ impl Site {
         BrokerConfig::load(&sources).unwrap().config
     }
 
-    /// Formats the directories, as `ottla format` does. Errors: the line that an operator reads.
+    /// Formats the directories like `ottla format`. The error is the message shown to the operator.
     pub(crate) fn format(
         &self,
         cluster_id: &str,
@@ -156,7 +156,7 @@ impl Site {
         self.format_as(FormatMode::All, cluster_id, initial)
     }
 
-    /// The same, with `--ignore-formatted`: what is left is left as it is.
+    /// Formats only the unformatted directories, like `ottla format --ignore-formatted`.
     pub(crate) fn format_what_is_missing(&self, cluster_id: &str) -> Result<(), String> {
         self.format_as(FormatMode::MissingOnly, cluster_id, &InitialControllers::Configured)
     }
@@ -173,7 +173,7 @@ impl Site {
         formatted.map(drop).map_err(|error| error.to_string())
     }
 
-    /// Loses all that the node had on its disks.
+    /// Deletes the node's log and metadata directories.
     pub(crate) fn wipe(&self) {
         for dir in [self.log_dir(), self.metadata_dir()] {
             if dir.exists() {
@@ -182,13 +182,16 @@ impl Site {
         }
     }
 
-    /// Starts a node here.
+    /// Starts a node on this host. On failure, returns the host with the error.
     pub(crate) async fn try_start(self) -> Result<TestNode, (Self, Error)> {
         let config = self.config();
         let runtimes = Runtimes::new(&self.log);
         let doors = self.doors(runtimes.quorum.handle().clone());
         let started = runtimes.main.spawn(Box::pin(Node::start(config, doors)));
-        let started = timeout(START_TIME_MAX, started).await.expect("a start in time").unwrap();
+        let started = timeout(START_TIME_MAX, started)
+            .await
+            .expect("timed out waiting for the node to start")
+            .unwrap();
         match started {
             Ok(node) => {
                 Ok(TestNode { node: Some(node), runtimes: Some(runtimes), site: Some(self) })
@@ -204,7 +207,7 @@ impl Site {
         self.try_start().await.map_err(|(_, error)| error.to_string()).unwrap()
     }
 
-    /// Why no node starts here: the line that an operator reads.
+    /// Expects the start to fail, and returns the error message.
     pub(crate) async fn refusal(self) -> String {
         match self.try_start().await {
             Ok(_) => panic!("the node should have refused to start"),
@@ -246,13 +249,13 @@ impl TestNode {
         self.site().log_dir().join(format!("{topic}-{partition}"))
     }
 
-    /// How many bytes a partition's segments have.
+    /// The total size of a partition's `.log` files, in bytes.
     pub(crate) fn log_size(&self, topic: &str, partition: i32) -> u64 {
         let segments = files(&self.partition_dir(topic, partition), ".log");
         segments.iter().map(|path| path.metadata().map_or(0, |file| file.len())).sum()
     }
 
-    /// Stops the node in good order.
+    /// Stops the node with a controlled shutdown.
     pub(crate) async fn stop(mut self) -> Site {
         let node = self.node.take().unwrap();
         let runtimes = self.runtimes.as_ref().unwrap();
@@ -260,7 +263,7 @@ impl TestNode {
         self.end().await
     }
 
-    /// Ends the node in the middle of whatever it does.
+    /// Stops the node abruptly, as a crash would.
     pub(crate) async fn kill(mut self) -> Site {
         self.end().await
     }
@@ -278,7 +281,7 @@ impl TestNode {
 }
 
 impl Drop for TestNode {
-    #[allow(clippy::print_stderr)] // Where a test's own words go too.
+    #[allow(clippy::print_stderr)] // The test harness captures stderr.
     fn drop(&mut self) {
         if std::thread::panicking()
             && let Some(site) = &self.site
@@ -291,7 +294,7 @@ impl Drop for TestNode {
     }
 }
 
-/// What a process has two of.
+/// The two runtimes of a node.
 struct Runtimes {
     main: Runtime,
     quorum: Runtime,
@@ -307,9 +310,10 @@ impl Runtimes {
         Self { main: runtime(), quorum: runtime() }
     }
 
-    /// Ends both and waits for it: a store that is still open when the process exits aborts it. Who
-    /// notices that heartbeats end finds nobody who listens any more.
-    #[allow(clippy::disallowed_methods)] // A test's thread is nobody's to simulate.
+    /// Shuts down both runtimes and waits, because a store that is still open at exit aborts the
+    /// process. The main runtime goes first, so its listeners are closed by the time that
+    /// heartbeats stop.
+    #[allow(clippy::disallowed_methods)] // These tests never run in the simulator.
     fn end(self) {
         let ending = std::thread::spawn(move || {
             self.main.shutdown_timeout(KILL_TIME_MAX);
@@ -319,24 +323,24 @@ impl Runtimes {
     }
 }
 
-/// The ports of all tests: outside of what systems give to outgoing connections.
+/// The ports for all tests, below the ephemeral port range.
 const PORTS: std::ops::Range<u16> = 10_000..32_000;
 
-/// How many of them one process has: more than twice as many as there are tests.
+/// The size of one test process's block of ports: more than twice the number of tests.
 const PORTS_PER_PROCESS: u16 = 1000;
 
-/// A port that nobody listens on, and that no other test gets. A process that runs tests has a block
-/// of ports for as long as it listens on the first of them.
+/// Returns an unused port that no other test gets. A test process reserves a block of ports by
+/// listening on the first one.
 pub(crate) fn free_port() -> u16 {
     static BLOCK: LazyLock<TcpListener> = LazyLock::new(|| {
         let mut firsts = PORTS.step_by(PORTS_PER_PROCESS.into());
         let block = firsts.find_map(|first| TcpListener::bind(("127.0.0.1", first)).ok());
-        block.expect("not all blocks are in use")
+        block.expect("every block of test ports is in use")
     });
     static NEXT: AtomicU16 = AtomicU16::new(1);
     loop {
         let offset = NEXT.fetch_add(1, Ordering::Relaxed);
-        assert!(offset < PORTS_PER_PROCESS, "more nodes than ports");
+        assert!(offset < PORTS_PER_PROCESS, "out of test ports: raise PORTS_PER_PROCESS");
         let port = BLOCK.local_addr().unwrap().port() + offset;
         if TcpListener::bind(("127.0.0.1", port)).is_ok() {
             return port;
@@ -344,7 +348,7 @@ pub(crate) fn free_port() -> u16 {
     }
 }
 
-/// The files of a partition's log with an ending, by name.
+/// The files in `directory` whose names end with `suffix`, sorted by name.
 pub(crate) fn files(directory: &Path, ending: &str) -> Vec<PathBuf> {
     let entries = OsDisk.list(directory).unwrap();
     let names = entries.into_iter().map(|entry| entry.name);

@@ -1,4 +1,4 @@
-//! What a node logs, as its operator reads it.
+//! Captures a node's log output for assertions.
 
 use std::{
     fmt,
@@ -10,17 +10,17 @@ use std::{
 use tokio::time::{Instant, sleep};
 use tracing::Dispatch;
 
-/// How long a line may take that a test waits for.
+/// The limit for an expected log line to appear.
 const LINE_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// The lines of all processes of one node.
+/// The log output of one node, across its restarts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeLog {
     text: Arc<Mutex<String>>,
 }
 
 impl NodeLog {
-    /// Has a thread log here that calls this as it starts.
+    /// Returns a thread-start hook that sends the thread's log output here.
     pub(crate) fn taken_by_threads(&self) -> impl Fn() + Send + Sync + 'static {
         let log = self.clone();
         let subscriber = tracing_subscriber::fmt()
@@ -29,11 +29,11 @@ impl NodeLog {
             .with_writer(move || log.clone())
             .finish();
         let dispatch = Dispatch::new(subscriber);
-        // Until the thread ends.
+        // Leak the guard, so that the subscriber stays set until the thread exits.
         move || std::mem::forget(tracing::dispatcher::set_default(&dispatch))
     }
 
-    /// The first line with all of these words, as soon as it's there.
+    /// Waits for a line that contains all of `words`, and returns it.
     pub(crate) async fn line(&self, words: &[&str]) -> String {
         let deadline = Instant::now() + LINE_TIME_MAX;
         loop {
@@ -45,14 +45,14 @@ impl NodeLog {
         }
     }
 
-    /// The first line with all of these words, if there is one.
+    /// Returns the first line that contains all of `words`.
     pub(crate) fn has(&self, words: &[&str]) -> Option<String> {
         let text = self.text.lock().unwrap();
         let line = text.lines().find(|line| words.iter().all(|word| line.contains(word)));
         line.map(str::to_owned)
     }
 
-    /// Nobody was fenced, as far as this node has decided it.
+    /// Asserts that this node has not logged any fencing.
     pub(crate) fn assert_nobody_was_fenced(&self) {
         assert_eq!(self.has(&["fenced"]), None);
     }

@@ -1,4 +1,4 @@
-//! A node with more segment files than it may have open.
+//! A node with more segment files than its limit of open files.
 #![cfg(target_os = "linux")]
 
 use std::{fs, sync::Arc};

@@ -1,4 +1,4 @@
-//! What operators see: metrics that are true while brokers go and come, and the story of it.
+//! Metrics, the admin port and cluster events while brokers fail and recover.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -24,10 +24,10 @@ use crate::{
     records::batch,
 };
 
-/// How long the numbers may take to be as expected.
+/// The limit for metrics to reach their expected values.
 const TIME_MAX: Duration = Duration::from_secs(60);
 
-/// What a node answers on its admin port, headers and all.
+/// Sends a raw request to the admin port and returns the whole response, headers included.
 async fn http(port: u16, request: &str) -> String {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     stream.write_all(request.as_bytes()).await.unwrap();
@@ -36,7 +36,7 @@ async fn http(port: u16, request: &str) -> String {
     answer
 }
 
-/// All numbers of some nodes, added up.
+/// The metrics of several nodes, summed by series.
 #[derive(Debug)]
 struct Numbers(BTreeMap<String, i64>);
 
@@ -59,7 +59,7 @@ impl Numbers {
         *self.0.get(name).unwrap_or_else(|| panic!("no {name} in {:#?}", self.0))
     }
 
-    /// The first of these that isn't as expected.
+    /// Returns the first series that differs from its expected value, with its actual value.
     fn other_than(&self, expected: &[(&str, i64)]) -> Option<(String, i64)> {
         let wrong = expected.iter().find(|(name, value)| self.get(name) != *value);
         wrong.map(|(name, _)| ((*name).to_owned(), self.get(name)))
@@ -69,7 +69,7 @@ impl Numbers {
 async fn until_numbers_are(ports: &[u16], expected: &[(&str, i64)]) {
     let deadline = Instant::now() + TIME_MAX;
     while let Some(other) = Numbers::of(ports).await.other_than(expected) {
-        assert!(Instant::now() < deadline, "{other:?} is not as expected: {expected:?}");
+        assert!(Instant::now() < deadline, "found {other:?}, expected {expected:?}");
         sleep(Duration::from_millis(20)).await;
     }
 }
@@ -101,7 +101,7 @@ const REPLICATION_IN: &str = "kafka_server_brokertopicmetrics_replicationbytesin
 const REPLICATION_OUT: &str = "kafka_server_brokertopicmetrics_replicationbytesout_total";
 const PRODUCE: &str = "kafka_network_requestmetrics_requests_total{request=\"Produce\"}";
 
-/// Three nodes, and the ports of their metrics.
+/// Starts three nodes, and returns them with their admin ports.
 async fn three() -> (Vec<TestNode>, Vec<u16>) {
     let mut sites = formatted(&[]);
     let ports: Vec<_> = sites.iter_mut().map(open_admin_port).collect();
@@ -118,7 +118,7 @@ fn open_admin_port(site: &mut Site) -> u16 {
     port
 }
 
-/// With acks=1: a leader takes it whoever is in sync.
+/// Produces with acks=1, which succeeds regardless of the ISR size.
 async fn produce_to_leader(node: &TestNode, topic: &Topic, index: i32, values: &[&str]) {
     let request = produce_request(1, topic, &[(index, batch(values))]);
     let ProduceResponse { responses, .. } = node.connect().await.call(13, &request).await;
@@ -127,7 +127,7 @@ async fn produce_to_leader(node: &TestNode, topic: &Topic, index: i32, values: &
 }
 
 #[tokio::test]
-async fn a_groups_coordinator_tells_how_far_behind_it_is() {
+async fn coordinator_exports_consumer_group_lag() {
     let (nodes, ports) = three().await;
     let topic = create_on(&nodes[0], "orders", &[&[1], &[2], &[3]], &[]).await;
     for (index, node) in nodes.iter().enumerate() {
@@ -141,7 +141,7 @@ async fn a_groups_coordinator_tells_how_far_behind_it_is() {
     let admin = Admin::new(connecting.await.unwrap());
     admin.alter_consumer_group_offsets(&"billing".into(), &offsets.collect()).await.unwrap();
 
-    // Each partition is led by another broker, and one of them coordinates the group.
+    // Each partition has a different leader, and one of those brokers coordinates the group.
     let lag = |index: i32| {
         let labels = format!("consumergroup=\"billing\",topic=\"orders\",partition=\"{index}\"");
         format!("kafka_consumergroup_lag{{{labels}}}")
@@ -161,7 +161,7 @@ async fn a_groups_coordinator_tells_how_far_behind_it_is() {
 }
 
 #[tokio::test]
-async fn the_numbers_tell_of_a_broker_that_dies_and_comes_back() {
+async fn metrics_track_a_broker_failure_and_recovery() {
     let (mut nodes, ports) = three().await;
     let replicas: [&[i32]; 3] = [&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
     let topic = create_on(&nodes[0], "orders", &replicas, &[("min.insync.replicas", "3")]).await;
@@ -179,7 +179,7 @@ async fn the_numbers_tell_of_a_broker_that_dies_and_comes_back() {
             (ACTIVE, 1),
             (UNDER_REPLICATED, 0),
             (UNDER_MIN_ISR, 0),
-            // The three of one topic, and the one that is alone.
+            // The three partitions of `orders`, and the single-replica partition.
             (AT_MIN_ISR, 4),
             (OFFLINE, 0),
             (SHRINKS, 0),
@@ -203,7 +203,8 @@ async fn the_numbers_tell_of_a_broker_that_dies_and_comes_back() {
     assert_eq!(read(&nodes[0], &topic, 0).await, ["a"]);
     until_numbers_are(&ports, &[(BYTES_OUT, one)]).await;
 
-    // The last entries of the two others that count what was decided are gone with it, if it decided.
+    // Take the baseline from nodes 1 and 2 only: if node 3 is the active controller, its election
+    // counters are lost with it.
     let before = Numbers::of(&ports[..2]).await;
     let site = nodes.pop().unwrap().kill().await;
     let rest = &ports[..2];
@@ -255,7 +256,7 @@ async fn the_numbers_tell_of_a_broker_that_dies_and_comes_back() {
 }
 
 #[tokio::test]
-async fn bad_requests_on_the_admin_port_harm_nobody() {
+async fn bad_admin_requests_do_not_affect_the_node() {
     let mut site = Site::new(&[]);
     let port = open_admin_port(&mut site);
     let node = site.start().await;
@@ -267,7 +268,7 @@ async fn bad_requests_on_the_admin_port_harm_nobody() {
     assert_eq!(status("\r\nnonsense\r\n\r\n").await, "HTTP/1.1 400 Bad Request");
     let long = format!("GET /metrics HTTP/1.1\r\nx: {}", "x".repeat((8 << 10) - 26));
     assert_eq!(status(&long).await, "HTTP/1.1 431 Request Header Fields Too Large");
-    // Some who say nothing leave room for others.
+    // Idle connections do not block other requests.
     let mut silent = Vec::new();
     for _ in 0..15 {
         silent.push(TcpStream::connect(("127.0.0.1", port)).await.unwrap());
@@ -282,9 +283,9 @@ async fn bad_requests_on_the_admin_port_harm_nobody() {
     node.stop().await;
 }
 
-/// What one node is told of what happened.
+/// Fetches the cluster events through `node`.
 async fn events(node: &TestNode) -> Vec<ClusterEvent> {
-    until("a controller tells of events", async || {
+    until("a controller returns the cluster events", async || {
         let answer = node.connect().await.call(0, &ClusterEventsRequest::default()).await;
         answer.error_code.is_none().then_some(answer.events)
     })
@@ -297,7 +298,7 @@ fn of_broker(events: &[ClusterEvent], id: i32) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn the_next_controller_tells_the_same_story() {
+async fn cluster_events_survive_a_controller_failover() {
     let (mut nodes, _) = three().await;
     let topic = create_on(&nodes[0], "orders", &[&[3, 1, 2]], &[]).await;
     until_isr_is(&nodes[0], &topic, 0, &[1, 2, 3]).await;
@@ -321,7 +322,7 @@ async fn the_next_controller_tells_the_same_story() {
     assert!(told.iter().all(|event| event.timestamp.0 > 0), "{told:#?}");
     assert!(told.iter().any(|event| event.kind == "controller-changed"), "{told:#?}");
 
-    // Another controller has the story from its own log, as has one that is started again.
+    // The next controller has the same events from its own log, and so does a restarted one.
     let active = active_controller(&nodes[0]).await;
     let victim = usize::try_from(active - 1).unwrap();
     let site = nodes.remove(victim).kill().await;

@@ -1,5 +1,4 @@
-//! Peers of other versions: they work together where they can, and say what is missing where they
-//! can't.
+//! Mixed-version clusters: nodes negotiate a common version, or report the incompatibility.
 
 use std::{io, sync::Arc};
 
@@ -32,13 +31,13 @@ use crate::{
     node::{Site, TestNode},
 };
 
-/// Changes what a peer says of its versions.
+/// Rewrites a peer's ApiVersions response.
 type Change = fn(&mut ApiVersionsResponse);
 
-/// The network of a node one of whose peers is of another version.
+/// A network on which one peer appears to run a different version.
 #[derive(Clone, Copy, Debug)]
 struct WithOtherPeer {
-    /// Where that peer is a broker.
+    /// The peer's broker port.
     port: u16,
     change: Change,
 }
@@ -62,7 +61,7 @@ impl Net for WithOtherPeer {
     }
 }
 
-/// Passes on everything, and the first answer, which says what versions there are, with a change.
+/// Proxies a connection, applying `change` to the first response, which is ApiVersions.
 async fn relay(
     mut near: impl AsyncRead + AsyncWrite + Unpin,
     mut peer: impl AsyncRead + AsyncWrite + Unpin,
@@ -72,7 +71,7 @@ async fn relay(
     let version = i16::from_be_bytes([question[2], question[3]]);
     peer.write_all(&frame(&question)).await?;
     let answer = read_frame(&mut peer).await?;
-    // The header is the correlation id alone, whatever the version.
+    // An ApiVersions response header is only the correlation id, at every version.
     let (id, body) = (answer.slice(..4), answer.slice(4..));
     let mut versions = ApiVersionsResponse::read(&mut Reader::new(body), version).unwrap();
     change(&mut versions);
@@ -98,7 +97,7 @@ fn fetch_up_to(versions: &mut ApiVersionsResponse, max_version: i16) {
     fetch.unwrap().max_version = max_version;
 }
 
-/// Three nodes, of which the others see the second as one of another version.
+/// Starts three nodes. Nodes 1 and 3 see the API versions of node 2 rewritten by `change`.
 async fn three_with_other(change: Change) -> (Vec<TestNode>, Topic) {
     let mut sites = cluster::formatted(&["replica.lag.time.max.ms=3000"]);
     let port = sites[1].broker_port();
@@ -115,8 +114,8 @@ async fn three_with_other(change: Change) -> (Vec<TestNode>, Topic) {
 }
 
 #[tokio::test]
-async fn a_leader_too_old_to_be_followed_is_named_and_acknowledges_nothing_alone() {
-    // It knows topics by name only, and followers without their epochs.
+async fn leader_too_old_to_follow_is_logged_and_cannot_commit() {
+    // Fetch v12 has neither topic ids nor the follower's broker epoch.
     let (nodes, topic) = three_with_other(|versions| fetch_up_to(versions, 12)).await;
     let old = format!("127.0.0.1:{}", nodes[1].site().broker_port());
     let words = ["WARN", "fetching failed", "leader=2", &old, "serves no version of Fetch"];
@@ -127,13 +126,13 @@ async fn a_leader_too_old_to_be_followed_is_named_and_acknowledges_nothing_alone
     let time = std::time::Duration::from_secs(1);
     let answer = produce(&nodes[1], &topic, 1, "alone", time).await;
     assert_eq!(answer.error_code, ErrorCode::NotEnoughReplicas);
-    // It follows the others as ever, and nobody else is concerned.
+    // Broker 2 still follows the other leaders, whose partitions are unaffected.
     produce_until_acknowledged(&nodes[0], &topic, 0, "served").await;
     until_isr_is(&nodes[0], &topic, 0, &[1, 2, 3]).await;
 }
 
 #[tokio::test]
-async fn older_and_newer_leaders_are_followed_at_the_versions_that_both_have() {
+async fn followers_negotiate_a_version_with_older_and_newer_leaders() {
     let older: Change = |versions| fetch_up_to(versions, 15);
     let newer: Change = |versions| {
         versions.api_keys.iter_mut().for_each(|range| range.max_version += 10);
@@ -163,7 +162,7 @@ fn registration(id: i32, features: Vec<Feature>) -> BrokerRegistrationRequest {
 }
 
 #[tokio::test]
-async fn a_broker_without_the_clusters_metadata_version_is_not_registered() {
+async fn broker_without_the_finalized_metadata_version_is_rejected() {
     let nodes = cluster::three(&[]).await;
     until_brokers_are(&nodes[0], &[1, 2, 3]).await;
     let active = usize::try_from(active_controller(&nodes[0]).await).unwrap() - 1;
@@ -179,7 +178,7 @@ async fn a_broker_without_the_clusters_metadata_version_is_not_registered() {
         max_supported_version,
     };
     let mut controller = Client::connect(nodes[active].site().controller_port()).await;
-    // One that is too old, one that is too new, and one that knows of no such thing.
+    // A broker that is too old, one that is too new, and one that reports no features.
     let with_groups = |range| vec![groups(), range];
     for features in
         [with_groups(range(1, latest - 1)), with_groups(range(latest + 1, latest + 5)), vec![]]
@@ -190,16 +189,16 @@ async fn a_broker_without_the_clusters_metadata_version_is_not_registered() {
     let finalized = format!("finalized=\"group.version=1, metadata.version={latest}\"");
     let words = ["WARN", "broker=42", "a broker of another version is refused", &finalized];
     nodes[active].log().line(&words).await;
-    // A newer one that still knows the level is welcome.
+    // A newer broker that still supports the finalized level is accepted.
     let answer = controller.call(4, &registration(42, with_groups(range(1, latest + 5)))).await;
     assert_eq!(answer.error_code, ErrorCode::None);
     until_brokers_are(&nodes[1], &[1, 2, 3]).await;
 }
 
-/// What a controller of another version says to a request of a kind and a version: a header's id goes before it.
+/// Returns a fake controller's response for an API key and version, without the correlation id.
 type Answers = fn(ApiKey, i16) -> Option<BytesMut>;
 
-/// It answers what it is asked about versions as an Ottla would.
+/// Runs a controller that serves ApiVersions itself and passes other requests to `responder`.
 async fn other_controller(listener: TcpListener, answers: Answers) -> io::Result<()> {
     loop {
         let (mut stream, _) = listener.accept().await?;
@@ -208,7 +207,7 @@ async fn other_controller(listener: TcpListener, answers: Answers) -> io::Result
                 let request = read_frame(&mut stream).await?;
                 answer(&mut stream, &request, answers).await?;
             }
-            #[allow(unreachable_code)] // It says what the block returns.
+            #[allow(unreachable_code)] // Fixes the return type of the async block.
             io::Result::Ok(())
         });
     }
@@ -236,10 +235,10 @@ async fn answer(stream: &mut TcpStream, request: &[u8], answers: Answers) -> io:
     stream.write_all(&frame(&[id, &answer].concat())).await
 }
 
-/// A flexible header has tagged fields behind its id: none.
+/// The empty tagged fields that follow the correlation id in a flexible header.
 const NO_TAGS: &[u8] = &[0];
 
-/// Why a broker doesn't start that has such a controller.
+/// Starts a broker against a fake controller, and returns its start error.
 async fn refusal_with(answers: Answers) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let controller = listener.local_addr().unwrap();
@@ -254,7 +253,7 @@ async fn refusal_with(answers: Answers) -> String {
 }
 
 #[tokio::test]
-async fn a_broker_that_is_refused_for_its_version_says_what_it_lacks() {
+async fn broker_rejected_for_its_version_reports_its_feature_ranges() {
     let line = refusal_with(|key, version| {
         let error_code = ErrorCode::UnsupportedVersion;
         let refusal = BrokerRegistrationResponse { error_code, ..Default::default() };
@@ -270,9 +269,9 @@ async fn a_broker_that_is_refused_for_its_version_says_what_it_lacks() {
 }
 
 #[tokio::test]
-async fn a_broker_that_cannot_read_the_metadata_does_not_start() {
+async fn broker_that_cannot_decode_the_metadata_does_not_start() {
     let line = refusal_with(|key, version| {
-        // Of a type that there is none of.
+        // A record of an unknown type.
         let snapshot = Some(Bytes::from_static(&[0x7f; 8]));
         let news = MetadataPollResponse { index: 7, snapshot, ..Default::default() };
         (key == ApiKey::MetadataPoll).then(|| with_header(NO_TAGS, version, &news))

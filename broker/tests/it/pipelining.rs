@@ -1,4 +1,4 @@
-//! Requests that don't wait for each other's answers.
+//! Pipelined requests: several in flight on one connection.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn twenty_requests_written_at_once_are_answered_in_their_order() {
+async fn pipelined_responses_are_in_request_order() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -48,7 +48,7 @@ async fn twenty_requests_written_at_once_are_answered_in_their_order() {
             2 => {
                 let data = only_partition(client.receive::<FetchRequest>(18, id).await);
                 let seen = i64::try_from(values(data.records.as_ref()).len()).unwrap();
-                assert_eq!(seen, appended, "a connection reads what it has written before");
+                assert_eq!(seen, appended, "a fetch should see earlier produces on its connection");
             }
             _ => {
                 client.receive::<ApiVersionsRequest>(0, id).await;
@@ -58,7 +58,7 @@ async fn twenty_requests_written_at_once_are_answered_in_their_order() {
 }
 
 #[tokio::test]
-async fn requests_behind_a_waiting_fetch_are_answered_after_it() {
+async fn responses_queue_behind_a_waiting_fetch() {
     const BEHIND: i32 = 20;
     let node = TestNode::start(&[]).await;
     let (mut client, mut writer) = (node.connect().await, node.connect().await);
@@ -80,7 +80,7 @@ async fn requests_behind_a_waiting_fetch_are_answered_after_it() {
 }
 
 #[tokio::test]
-async fn five_idempotent_batches_in_flight_are_appended_in_their_order() {
+async fn five_idempotent_batches_in_flight_are_appended_in_order() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[("flush.messages", "1")]).await;
@@ -101,7 +101,7 @@ async fn five_idempotent_batches_in_flight_are_appended_in_their_order() {
 }
 
 #[tokio::test]
-async fn a_client_that_never_reads_its_answers_stops_nobody_else() {
+async fn client_that_never_reads_blocks_no_other_client() {
     let node = TestNode::start(&[]).await;
     let (mut deaf, mut good) = (node.connect().await, node.connect().await);
     let topic = good.create_topic("t", 1, &[]).await;

@@ -1,4 +1,4 @@
-//! What becomes of a batch on its way through a topic, and when it is acknowledged.
+//! Produce: how a batch is stored, recompressed, timestamped and acknowledged.
 
 use bytes::Bytes;
 use protocol::{
@@ -13,7 +13,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn a_batch_is_stored_as_it_was_sent_but_for_twelve_bytes() {
+async fn batch_is_stored_unchanged_except_for_offset_and_epoch() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -31,13 +31,13 @@ async fn a_batch_is_stored_as_it_was_sent_but_for_twelve_bytes() {
 }
 
 #[tokio::test]
-async fn under_log_append_time_records_have_the_brokers_time() {
+async fn log_append_time_uses_the_broker_clock() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let configs = [("message.timestamp.type", "LogAppendTime")];
     let topic = client.create_topic("t", 1, &configs).await;
     let before = now();
-    // The producer's own time is of no interest, however wrong.
+    // The producer's timestamp is ignored, even when it is far out of range.
     let response = client.produce(&topic, batch_at(Timestamp(5), "value")).await;
     assert_eq!(response.error_code, ErrorCode::None);
     assert!((before..=now()).contains(&response.log_append_time_ms));
@@ -49,7 +49,7 @@ async fn under_log_append_time_records_have_the_brokers_time() {
 }
 
 #[tokio::test]
-async fn a_topic_with_a_codec_stores_with_that_codec() {
+async fn topic_compression_type_recompresses_batches() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let targets = [
@@ -76,19 +76,19 @@ async fn a_topic_with_a_codec_stores_with_that_codec() {
 }
 
 #[tokio::test]
-async fn a_batch_that_has_the_topics_codec_already_is_left_alone() {
+async fn batch_with_the_topics_codec_is_not_recompressed() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[("compression.type", "gzip")]).await;
     let sent = compressed(&["value"], Compression::Gzip);
     client.append(&topic, sent.clone()).await;
     let fetched = client.fetch(&topic, 0).await.records.unwrap();
-    assert_eq!(fetched[17..], sent[17..], "from the checksum on");
+    assert_eq!(fetched[17..], sent[17..], "bytes from the CRC on should be unchanged");
 }
 
-/// A topic can't demand more replicas than it has: the effective minimum is the smaller of the two.
+/// The effective minimum ISR is min(`min.insync.replicas`, replication factor).
 #[tokio::test]
-async fn a_minimum_beyond_the_replication_factor_stops_nobody() {
+async fn min_isr_above_the_replication_factor_does_not_block_writes() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[("min.insync.replicas", "2")]).await;
@@ -96,7 +96,7 @@ async fn a_minimum_beyond_the_replication_factor_stops_nobody() {
 }
 
 #[tokio::test]
-async fn every_acks_keeps_the_record() {
+async fn record_is_appended_at_every_acks_level() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -112,7 +112,7 @@ async fn every_acks_keeps_the_record() {
 }
 
 #[tokio::test]
-async fn records_carry_the_epoch_of_the_leader_that_appended_them() {
+async fn batches_carry_the_leader_epoch_of_their_append() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;

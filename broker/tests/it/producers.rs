@@ -1,5 +1,4 @@
-//! Idempotent producers over the wire: what is sent again is stored once, in order, whatever
-//! happened to the broker in between.
+//! Idempotent producers: retried batches are stored once and in order, also across broker restarts.
 
 use protocol::{
     ErrorCode, Offset, ProducerId, TopicId,
@@ -30,7 +29,7 @@ fn refused(error: ErrorCode) -> (ErrorCode, Offset) {
     (error, Offset(-1))
 }
 
-/// A node, a client, a topic, and a producer that has sent seven batches of one record.
+/// Starts a node with a topic and a producer that has sent seven single-record batches.
 async fn setting() -> (TestNode, Client, Topic, ProducerId) {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
@@ -42,7 +41,8 @@ async fn setting() -> (TestNode, Client, Topic, ProducerId) {
     (node, client, topic, id)
 }
 
-/// The last five are known; what came before them is out of order, and so is a gap.
+/// Asserts that the last five batches are duplicates, and that older batches and gaps are out of
+/// order.
 async fn assert_window(client: &mut Client, topic: &Topic, id: ProducerId) {
     for sequence in 2..7 {
         assert_eq!(send(client, topic, id, (0, sequence)).await, at(sequence.into()));
@@ -54,7 +54,7 @@ async fn assert_window(client: &mut Client, topic: &Topic, id: ProducerId) {
 }
 
 #[tokio::test]
-async fn the_last_five_batches_are_known_and_a_gap_is_refused() {
+async fn last_five_batches_are_deduplicated_and_a_gap_is_rejected() {
     let (_node, mut client, topic, id) = setting().await;
     assert_window(&mut client, &topic, id).await;
     assert_eq!(send(&mut client, &topic, id, (0, 7)).await, at(7));
@@ -63,10 +63,10 @@ async fn the_last_five_batches_are_known_and_a_gap_is_refused() {
     assert_eq!(sequences.collect::<Vec<_>>(), [0, 1, 2, 3, 4, 5, 6, 7]);
 }
 
-/// Found by a simulated clean restart: a batch of the window that was forgotten was taken for a gap,
-/// and sent again under a new epoch.
+/// If a restart lost part of the duplicate window, a retry would look like a gap and the client
+/// would send it again under a new epoch.
 #[tokio::test]
-async fn what_is_known_of_producers_survives_a_clean_restart() {
+async fn producer_state_survives_a_clean_restart() {
     let (node, client, topic, id) = setting().await;
     drop(client);
     let node = node.restart().await;
@@ -76,7 +76,7 @@ async fn what_is_known_of_producers_survives_a_clean_restart() {
 }
 
 #[tokio::test]
-async fn what_is_known_of_producers_survives_a_crash() {
+async fn producer_state_survives_a_crash() {
     let (node, client, topic, id) = setting().await;
     drop(client);
     let node = node.kill().await.start().await;
@@ -86,25 +86,26 @@ async fn what_is_known_of_producers_survives_a_crash() {
 }
 
 #[tokio::test]
-async fn a_new_epoch_starts_at_0_and_fences_the_old_one() {
+async fn new_epoch_starts_at_sequence_0_and_fences_the_old_epoch() {
     let (_node, mut client, topic, id) = setting().await;
     let gap = refused(ErrorCode::OutOfOrderSequenceNumber);
     assert_eq!(send(&mut client, &topic, id, (1, 5)).await, gap);
     assert_eq!(send(&mut client, &topic, id, (1, 0)).await, at(7));
     let fenced = refused(ErrorCode::InvalidProducerEpoch);
     assert_eq!(send(&mut client, &topic, id, (0, 7)).await, fenced);
-    assert_eq!(send(&mut client, &topic, id, (1, 0)).await, at(7), "sent again");
+    assert_eq!(send(&mut client, &topic, id, (1, 0)).await, at(7), "a retry is a duplicate");
     assert_eq!(send(&mut client, &topic, id, (1, 1)).await, at(8));
 }
 
-/// Its client doesn't wait for the first answer. If the second were taken for the first, nobody would miss it.
+/// A client pipelines its batches. If the broker accepted the second as the producer's first, the
+/// rejected batch would be lost silently.
 #[tokio::test]
-async fn a_batch_behind_a_refused_one_waits_for_it() {
+async fn batch_after_a_rejected_first_batch_is_out_of_order() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let id = client.producer_id().await;
     let topic = Topic { name: "t".into(), id: TopicId::ZERO };
-    // The last version that names topics.
+    // Produce v12 is the last version that identifies topics by name.
     let mut sent = Vec::new();
     for sequence in [0, 1, 0, 1] {
         let batch = sequenced(id, 0, sequence);
@@ -124,14 +125,14 @@ async fn sequences_wrap_around() {
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
     let id = client.producer_id().await;
-    // Of a producer that isn't known any more, any sequence is taken.
+    // This producer has no state on the partition, so its first sequence need not be 0.
     assert_eq!(send(&mut client, &topic, id, (0, i32::MAX)).await, at(0));
     assert_eq!(send(&mut client, &topic, id, (0, 0)).await, at(1));
-    assert_eq!(send(&mut client, &topic, id, (0, i32::MAX)).await, at(0), "sent again");
+    assert_eq!(send(&mut client, &topic, id, (0, i32::MAX)).await, at(0), "a retry is a duplicate");
 }
 
 #[tokio::test]
-async fn producers_do_not_disturb_each_other() {
+async fn producers_have_independent_sequences() {
     let (_node, mut client, topic, _) = setting().await;
     let other = client.producer_id().await;
     assert_eq!(send(&mut client, &topic, other, (0, 0)).await, at(7));
@@ -139,7 +140,7 @@ async fn producers_do_not_disturb_each_other() {
 }
 
 #[tokio::test]
-async fn a_recompressed_batch_is_still_its_producers() {
+async fn recompressed_batch_keeps_its_producer_id_and_sequence() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[("compression.type", "lz4")]).await;
@@ -162,7 +163,7 @@ async fn a_recompressed_batch_is_still_its_producers() {
 }
 
 #[tokio::test]
-async fn idle_producers_are_forgotten() {
+async fn idle_producers_expire() {
     let settings = ["producer.id.expiration.ms=1", "producer.id.expiration.check.interval.ms=20"];
     let node = TestNode::start(&settings).await;
     let mut client = node.connect().await;
@@ -170,7 +171,7 @@ async fn idle_producers_are_forgotten() {
     let id = client.producer_id().await;
     assert_eq!(send(&mut client, &topic, id, (0, 0)).await, at(0));
     let forgotten = async {
-        // A gap is taken once nothing is known any more.
+        // A gap is accepted once the producer's state has expired.
         while send(&mut client, &topic, id, (0, 50)).await != at(1) {
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }

@@ -1,4 +1,5 @@
-//! A quorum of three begins: with whom, when, and what keeps it from it.
+//! Bootstrap of a three-voter quorum, replacement of a voter's disk, and misconfigurations that
+//! prevent a start.
 
 use std::time::Duration;
 
@@ -29,27 +30,27 @@ async fn create(node: &TestNode, name: &str) -> ErrorCode {
     node.connect().await.call(7, &request).await.topics[0].error_code
 }
 
-/// The line with which a node ends that takes part in no quorum.
+/// Expects the start to fail with a single-line error, and returns that line.
 async fn refusal(site: Site) -> String {
     let line = site.refusal().await;
-    assert!(!line.contains('\n'), "one line: {line}");
+    assert!(!line.contains('\n'), "expected a single line: {line}");
     line
 }
 
 #[tokio::test]
-async fn three_nodes_that_know_addresses_only_make_one_cluster() {
+async fn static_voters_bootstrap_one_cluster() {
     let nodes = three(&[]).await;
     for node in &nodes {
         assert_eq!(node.node().cluster_id(), CLUSTER);
         until_brokers_are(node, &[1, 2, 3]).await;
     }
-    // Whoever is asked forwards to the active controller.
+    // Every broker forwards to the active controller.
     for (node, name) in nodes.iter().zip(["a", "b", "c"]) {
         assert_eq!(create(node, name).await, ErrorCode::None);
     }
 }
 
-/// Three controllers that were formatted with the list of all, and the list.
+/// Returns three hosts formatted with an explicit list of initial controllers, and that list.
 fn listed() -> (Vec<Site>, InitialControllers) {
     let mut sites: Vec<_> = (0..3).map(|_| Site::new(&[])).collect();
     let directories =
@@ -71,9 +72,9 @@ fn listed() -> (Vec<Site>, InitialControllers) {
 }
 
 #[tokio::test]
-async fn initial_controllers_are_known_at_once() {
+async fn majority_of_initial_controllers_bootstraps_the_quorum() {
     let (mut sites, _) = listed();
-    // Two of three are enough, since nobody has to be asked.
+    // Two of three suffice, because the list already has every directory id.
     let third = sites.pop().unwrap();
     let mut nodes = start(sites).await;
     assert_eq!(create(&nodes[0], "early").await, ErrorCode::None);
@@ -82,7 +83,7 @@ async fn initial_controllers_are_known_at_once() {
 }
 
 #[tokio::test]
-async fn a_controller_that_was_replaced_takes_part_again() {
+async fn replaced_controller_rejoins_the_quorum() {
     let (sites, initial) = listed();
     let mut nodes = start(sites).await;
     assert_eq!(create(&nodes[0], "before").await, ErrorCode::None);
@@ -95,20 +96,22 @@ async fn a_controller_that_was_replaced_takes_part_again() {
     let replaced = replaced.start().await;
     log.line(&["this controller has all that was committed, and votes from now on"]).await;
     let _stopped = other.kill().await;
-    // Only with what the replaced one acknowledges.
+    // This commit needs the replaced controller's acknowledgement.
     assert_eq!(create(&active, "after").await, ErrorCode::None);
     drop(replaced);
 }
 
-/// How to format a controller whose disk is gone.
+/// Returns the format option that replaces this host's lost disk.
 fn as_replaced(site: &Site, initial: &InitialControllers) -> InitialControllers {
-    let InitialControllers::Known(all) = initial else { panic!("they are listed") };
+    let InitialControllers::Known(all) = initial else {
+        panic!("expected an explicit list of initial controllers")
+    };
     let is_it = |one: &&InitialController| one.address.port == site.controller_port();
     InitialControllers::Replaced(all.iter().find(is_it).unwrap().directory_id)
 }
 
 #[tokio::test]
-async fn a_controller_that_was_replaced_takes_part_again_where_the_configuration_lists_it() {
+async fn replaced_controller_rejoins_a_quorum_of_static_voters() {
     let mut nodes = three(&[]).await;
     assert_eq!(create(&nodes[0], "before").await, ErrorCode::None);
     let active = usize::try_from(active_controller(&nodes[0]).await).unwrap() - 1;
@@ -124,16 +127,16 @@ async fn a_controller_that_was_replaced_takes_part_again_where_the_configuration
     let replaced = replaced.start().await;
     log.line(&["this controller has all that was committed, and votes from now on"]).await;
     let _stopped = other.kill().await;
-    // Only with what the replaced one acknowledges.
+    // This commit needs the replaced controller's acknowledgement.
     assert_eq!(create(&active, "after").await, ErrorCode::None);
-    // It's one of them also after a restart.
+    // The replaced controller is still a voter after a restart.
     let replaced = replaced.restart().await;
     assert_eq!(create(&replaced, "later").await, ErrorCode::None);
 }
 
-/// Brokers compare the ids of directories to see whose logs are gone. The quorum's id is for the quorum.
+/// Brokers compare directory ids to detect lost logs, so only the quorum may keep using the old id.
 #[tokio::test]
-async fn the_new_disk_of_a_controller_does_not_pass_for_the_old_one() {
+async fn replaced_controller_disk_gets_a_new_directory_id() {
     let (sites, initial) = listed();
     let site = &sites[0];
     let properties = site.metadata_dir().join("meta.properties");
@@ -146,9 +149,10 @@ async fn the_new_disk_of_a_controller_does_not_pass_for_the_old_one() {
     assert!(!is_old());
 }
 
-/// Two of three had a change, and one of these two forgets it. The third must not win by its vote.
+/// Two of three voters hold a committed change, and one of the two loses its disk. Its vote must
+/// not elect the third voter, which lacks the change.
 #[tokio::test]
-async fn a_controller_that_lost_its_disk_elects_nobody_who_lacks_what_it_had() {
+async fn replaced_controller_does_not_elect_a_voter_that_lacks_committed_entries() {
     let (sites, initial) = listed();
     let mut nodes = start(sites).await;
     let behind = nodes.pop().unwrap().kill().await;
@@ -159,7 +163,7 @@ async fn a_controller_that_lost_its_disk_elects_nobody_who_lacks_what_it_had() {
     replaced.format(CLUSTER, &as_replaced(&replaced, &initial)).unwrap();
     let two = tokio::spawn(start(vec![replaced, behind]));
     sleep(Duration::from_secs(3)).await;
-    assert!(!two.is_finished(), "nobody can be active");
+    assert!(!two.is_finished(), "a leader was elected without the committed entry");
     let away = away.start().await;
     let two = two.await.unwrap();
     for node in two.iter().chain([&away]) {
@@ -168,7 +172,7 @@ async fn a_controller_that_lost_its_disk_elects_nobody_who_lacks_what_it_had() {
 }
 
 #[tokio::test]
-async fn a_voter_that_starts_late_is_waited_for() {
+async fn bootstrap_waits_for_a_late_voter() {
     let mut sites = formatted(&[]);
     let third = sites.pop().unwrap();
     let logs: Vec<_> = sites.iter().map(|site| site.log().clone()).collect();
@@ -176,7 +180,7 @@ async fn a_voter_that_starts_late_is_waited_for() {
     for log in logs {
         log.line(&["the quorum hasn't begun yet, and waits for controller 3"]).await;
     }
-    assert!(!early.is_finished(), "two of three don't know who the third is");
+    assert!(!early.is_finished(), "bootstrapped without the third voter's directory id");
     let third = third.start().await;
     let nodes = early.await.unwrap();
     until_brokers_are(&nodes[0], &[1, 2, 3]).await;
@@ -184,7 +188,7 @@ async fn a_voter_that_starts_late_is_waited_for() {
 }
 
 #[tokio::test]
-async fn controllers_and_brokers_may_be_apart() {
+async fn controllers_and_brokers_run_as_separate_nodes() {
     let mut controllers = sites(&["process.roles=controller"]);
     for site in &mut controllers {
         let listener = format!("listeners=CONTROLLER://127.0.0.1:{}", site.controller_port());
@@ -211,7 +215,7 @@ async fn controllers_and_brokers_may_be_apart() {
 }
 
 #[tokio::test]
-async fn the_same_configuration_restarts_whatever_was_killed() {
+async fn cluster_restarts_after_every_node_is_killed() {
     let nodes = three(&[]).await;
     assert_eq!(create(&nodes[0], "orders").await, ErrorCode::None);
     let mut sites = Vec::new();
@@ -224,7 +228,7 @@ async fn the_same_configuration_restarts_whatever_was_killed() {
 }
 
 #[tokio::test]
-async fn a_wiped_disk_is_no_voter() {
+async fn wiped_and_reformatted_node_is_not_a_voter() {
     let mut nodes = three(&[]).await;
     let wiped = nodes.pop().unwrap().kill().await;
     wiped.wipe();
@@ -236,7 +240,7 @@ async fn a_wiped_disk_is_no_voter() {
 }
 
 #[tokio::test]
-async fn two_wiped_disks_elect_no_empty_cluster() {
+async fn two_wiped_voters_do_not_form_an_empty_cluster() {
     let mut sites = Vec::new();
     for node in three(&[]).await {
         sites.push(node.kill().await);
@@ -252,19 +256,19 @@ async fn two_wiped_disks_elect_no_empty_cluster() {
         assert!(line.contains("isn't the voter that the quorum knows"), "{line}");
     }
     sleep(Duration::from_secs(1)).await;
-    assert!(!remembers.is_finished(), "alone it's no quorum");
+    assert!(!remembers.is_finished(), "one voter formed a quorum");
     remembers.abort();
 }
 
 #[tokio::test]
-async fn an_unformatted_controller_does_not_start() {
+async fn unformatted_controller_does_not_start() {
     let site = sites(&[]).remove(0);
     let line = refusal(site).await;
     assert!(line.contains("is not formatted: run `ottla format --cluster-id ID"), "{line}");
 }
 
 #[tokio::test]
-async fn a_voter_that_others_do_not_list_is_refused() {
+async fn voter_unknown_to_the_quorum_is_rejected() {
     let nodes = three(&[]).await;
     let voters: Vec<_> = (1..3).zip(&nodes).map(|(id, node)| voter(id, node.site())).collect();
     let mut stranger = Site::new(&["node.id=4"]);
@@ -277,7 +281,7 @@ async fn a_voter_that_others_do_not_list_is_refused() {
 }
 
 #[tokio::test]
-async fn voters_with_each_others_addresses_are_told_and_start_once_that_is_corrected() {
+async fn swapped_voter_addresses_fail_the_start_until_corrected() {
     let mut sites = formatted(&[]);
     let voters: Vec<_> = (1..).zip(&sites).map(|(id, site)| voter(id, site)).collect();
     let swapped = [voter(1, &sites[0]), voter(2, &sites[2]), voter(3, &sites[1])];
@@ -285,7 +289,8 @@ async fn voters_with_each_others_addresses_are_told_and_start_once_that_is_corre
     let mut confused = sites.remove(0);
     let others = tokio::spawn(start(sites));
     let error;
-    (confused, error) = confused.try_start().await.err().expect("the list is wrong");
+    (confused, error) =
+        confused.try_start().await.err().expect("started with swapped voter addresses");
     let line = error.to_string();
     let expected = [
         "controller 3 answers where controller.quorum.voters says that 2 is",
@@ -300,7 +305,7 @@ async fn voters_with_each_others_addresses_are_told_and_start_once_that_is_corre
 }
 
 #[tokio::test]
-async fn controllers_of_two_clusters_make_no_quorum() {
+async fn controllers_of_different_clusters_form_no_quorum() {
     let sites = sites(&[]);
     let other = "u_ucTMKWRwGUGuWNYVmUTA";
     for (site, cluster) in sites.iter().zip([CLUSTER, CLUSTER, other]) {
@@ -310,16 +315,16 @@ async fn controllers_of_two_clusters_make_no_quorum() {
     for site in sites {
         starting.spawn(site.try_start());
     }
-    // The first that hears of another cluster ends; what the others wait for isn't there then.
+    // The first node to see a different cluster id fails. The rest may keep waiting for it.
     let Err((_, error)) = starting.join_next().await.unwrap().unwrap() else {
-        panic!("there is no quorum")
+        panic!("a quorum formed across two clusters")
     };
     assert!(error.to_string().contains("belongs to cluster"), "{error}");
     starting.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_controller_that_was_formatted_for_another_cluster_is_told_and_the_quorum_goes_on() {
+async fn controller_of_another_cluster_fails_without_affecting_the_quorum() {
     let mut nodes = three(&[]).await;
     let site = nodes.pop().unwrap().kill().await;
     site.wipe();
@@ -331,7 +336,7 @@ async fn a_controller_that_was_formatted_for_another_cluster_is_told_and_the_quo
 }
 
 #[tokio::test]
-async fn two_controllers_with_one_id_are_told() {
+async fn duplicate_controller_id_is_reported() {
     let mut sites = formatted(&[]);
     let twin = Site::new(&["node.id=2"]);
     let mut twin = {
@@ -342,7 +347,7 @@ async fn two_controllers_with_one_id_are_told() {
     };
     twin.set("initial.broker.registration.timeout.ms=5000");
     twin.format(CLUSTER, &InitialControllers::Configured).unwrap();
-    // The third isn't there, so the quorum hasn't begun.
+    // Node 3 never starts, so the quorum is not bootstrapped.
     let _third = sites.pop().unwrap();
     let second = tokio::spawn(sites.pop().unwrap().try_start());
     let line = refusal(twin).await;
@@ -351,7 +356,7 @@ async fn two_controllers_with_one_id_are_told() {
     second.abort();
 }
 
-/// A broker alone, formatted for a cluster whose controllers are these nodes.
+/// Creates a broker-only host, formatted for `cluster`, with `nodes` as its controllers.
 fn broker_of(nodes: &[TestNode], id: i32, cluster: &str) -> Site {
     let voters: Vec<_> = (1..).zip(nodes).map(|(id, node)| voter(id, node.site())).collect();
     let mut site = Site::new(&["process.roles=broker"]);
@@ -364,7 +369,7 @@ fn broker_of(nodes: &[TestNode], id: i32, cluster: &str) -> Site {
 }
 
 #[tokio::test]
-async fn two_brokers_with_one_id_are_told() {
+async fn duplicate_broker_id_and_wrong_cluster_id_are_reported() {
     let nodes = three(&[]).await;
     let first = broker_of(&nodes, 11, CLUSTER).start().await;
     let began = Instant::now();
@@ -380,7 +385,7 @@ async fn two_brokers_with_one_id_are_told() {
 }
 
 #[tokio::test]
-async fn a_broker_whose_id_another_one_has_taken_ends() {
+async fn broker_stops_when_another_process_takes_its_id() {
     let sessions = ["broker.session.timeout.ms=1000", "broker.heartbeat.interval.ms=200"];
     let nodes = three(&sessions).await;
     let links = Links::default();
@@ -400,6 +405,9 @@ async fn a_broker_whose_id_another_one_has_taken_ends() {
     assert!(last_words.to_string().contains("another process is broker 11"), "{last_words}");
     let began = Instant::now();
     first.stop().await;
-    assert!(began.elapsed() < Duration::from_secs(10), "it has nothing to hand over");
+    assert!(
+        began.elapsed() < Duration::from_secs(10),
+        "shutdown was slow with no partitions to move"
+    );
     until_brokers_are(&second, &[1, 2, 3, 11]).await;
 }

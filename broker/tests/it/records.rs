@@ -1,4 +1,4 @@
-//! Batches as producers send them, well made and badly, and what is in fetched ones.
+//! Builds valid and malformed record batches, and decodes fetched ones.
 
 use bytes::{Bytes, BytesMut};
 use client::door::{Clock, SystemClock};
@@ -9,7 +9,7 @@ use protocol::{
     },
 };
 
-/// Places in a batch's header.
+/// Byte positions of fields in the batch header.
 pub(crate) const LENGTH: usize = 8;
 pub(crate) const MAGIC: usize = 16;
 pub(crate) const CRC: usize = 17;
@@ -21,7 +21,7 @@ pub(crate) fn now() -> Timestamp {
     SystemClock.now()
 }
 
-/// A batch of records with these values, and keys.
+/// A batch with one keyed record per value.
 pub(crate) fn batch(values: &[&str]) -> Bytes {
     batch_with(values, &BatchOptions::default())
 }
@@ -38,7 +38,7 @@ pub(crate) fn batch_with(values: &[&str], options: &BatchOptions) -> Bytes {
     builder.finish(options)
 }
 
-/// A batch of one record of a time.
+/// A batch of one record with this timestamp.
 pub(crate) fn batch_at(timestamp: Timestamp, value: &str) -> Bytes {
     let mut builder = BatchBuilder::new();
     builder.append(timestamp, Some(b"key"), Some(value.as_bytes()), &[]);
@@ -68,14 +68,14 @@ pub(crate) fn sequenced(id: ProducerId, epoch: i16, sequence: i32) -> Bytes {
     batch_with(&["value"], &options)
 }
 
-/// Overwrites bytes of a batch and nothing else: the checksum is then wrong, where it covers them.
+/// Overwrites bytes of a batch without updating its CRC.
 pub(crate) fn overwrite(batch: &Bytes, at: usize, with: &[u8]) -> Bytes {
     let mut bytes = BytesMut::from(&batch[..]);
     bytes[at..at + with.len()].copy_from_slice(with);
     bytes.freeze()
 }
 
-/// Overwrites bytes of a batch, and makes the checksum fit them.
+/// Overwrites bytes of a batch and recomputes its CRC.
 pub(crate) fn forge(batch: &Bytes, at: usize, with: &[u8]) -> Bytes {
     let forged = overwrite(batch, at, with);
     let crc = crc32c(&forged[ATTRIBUTES..]);
@@ -84,13 +84,13 @@ pub(crate) fn forge(batch: &Bytes, at: usize, with: &[u8]) -> Bytes {
 
 /// The headers of fetched batches.
 pub(crate) fn headers(records: Option<&Bytes>) -> Vec<BatchHeader> {
-    let records = records.expect("records are never null");
+    let records = records.expect("fetched records should not be null");
     Batches::new(records).map(|batch| batch.unwrap().0).collect()
 }
 
 /// All fetched records.
 pub(crate) fn records(records: Option<&Bytes>) -> Vec<Record> {
-    let records = records.expect("records are never null");
+    let records = records.expect("fetched records should not be null");
     Batches::new(records)
         .flat_map(|batch| {
             let batch = Bytes::copy_from_slice(batch.unwrap().1);

@@ -1,4 +1,4 @@
-//! Data written by the released commit 69bfdfb opens whole and takes more writes.
+//! Data written by the released commit 69bfdfb is read back in full and accepts more writes.
 //!
 //! `docs/format-versions.md` describes the data set. Never regenerate it with a later build.
 
@@ -70,7 +70,7 @@ impl Clock for ResumedClock {
 }
 
 #[tokio::test]
-async fn released_data_is_read_back_and_takes_more_writes() {
+async fn released_data_is_read_back_and_accepts_more_writes() {
     let cluster = Restored::start().await;
     let topics = cluster.topics().await;
     let names: Vec<_> = topics.iter().map(|topic| topic.name.as_str()).collect();
@@ -295,7 +295,7 @@ impl Restored {
         for topic in &response.topics {
             for partition in &topic.partitions {
                 let name = format!("{}/{}", topic.name, partition.partition_index.0);
-                // confluent-kafka sends the terminator of its C string along.
+                // confluent-kafka includes the terminator of its C string.
                 assert_eq!(partition.metadata, Some(format!("{name}\0")));
                 committed.push((name, partition.committed_offset.0 - base));
             }

@@ -1,5 +1,5 @@
-//! Log directories that are empty at the next start, as a replaced disk is: what was in the others
-//! is kept, and what was in them is served again, from the beginning.
+//! Log directories that are empty at the next start, as after a disk replacement. Partitions in
+//! other directories keep their records, and the lost partitions restart at offset 0.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -12,10 +12,10 @@ use crate::{
     records::{batch, values},
 };
 
-/// How long it may take until a partition is served.
+/// The limit for a partition to become available.
 const SERVED_TIME_MAX: Duration = Duration::from_secs(20);
 
-/// Produces until a partition takes it. Returns where it is.
+/// Retries a produce until the partition accepts it, and returns the base offset.
 async fn append_when_served(client: &mut Client, topic: &Topic, partition: i32) -> Offset {
     let request = produce_request(-1, topic, &[(partition, batch(&["after"]))]);
     let appended = async {
@@ -28,7 +28,9 @@ async fn append_when_served(client: &mut Client, topic: &Topic, partition: i32) 
             sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(SERVED_TIME_MAX, appended).await.expect("it's served in time")
+    timeout(SERVED_TIME_MAX, appended)
+        .await
+        .expect("timed out waiting for the partition to accept writes")
 }
 
 async fn read(client: &mut Client, topic: &Topic, partition: i32) -> Vec<String> {
@@ -37,12 +39,12 @@ async fn read(client: &mut Client, topic: &Topic, partition: i32) -> Vec<String>
     values(data.records.as_ref()).into_iter().map(|(_, value)| value).collect()
 }
 
-/// Where the site's logs are.
+/// The host's two log directories.
 fn log_dirs(site: &Site) -> [PathBuf; 2] {
     ["a", "b"].map(|name| site.log_dir().join(name))
 }
 
-/// A node with two log directories, and a topic with two partitions in each.
+/// Starts a node with two log directories and a topic with two partitions in each.
 pub(crate) async fn with_two_directories() -> (TestNode, Topic) {
     let mut site = Site::new(&[]);
     let dirs = log_dirs(&site).map(|dir| dir.display().to_string());
@@ -58,18 +60,21 @@ pub(crate) async fn with_two_directories() -> (TestNode, Topic) {
     (node, topic)
 }
 
-/// Starts with empty directories in the place of others. They could be disks that aren't mounted: nobody takes
-/// them before an operator has said what they are.
+/// Starts a node that has empty log directories. They could be unmounted disks, so the start fails
+/// until the operator formats them.
 async fn start_with_new_disks(site: Site) -> TestNode {
-    let Err((site, error)) = site.try_start().await else { panic!("nobody formatted them") };
+    let Err((site, error)) = site.try_start().await else {
+        panic!("started with an unformatted log directory")
+    };
     let advice = error.to_string();
     assert!(advice.contains("Mount its disk"), "{advice}");
-    let (_, cluster_id) = advice.split_once("--cluster-id ").expect("it says how to format them");
+    let (_, cluster_id) =
+        advice.split_once("--cluster-id ").expect("the error should include the format command");
     site.format_what_is_missing(cluster_id.split(' ').next().unwrap()).unwrap();
     site.start().await
 }
 
-/// Starts with the second directory empty, and looks what is left.
+/// Restarts with the second directory empty, and checks which records remain.
 async fn start_without_second_directory(site: Site, topic: &Topic) -> TestNode {
     let [_, replaced] = log_dirs(&site);
     let lost: Vec<_> =
@@ -93,10 +98,10 @@ async fn start_without_second_directory(site: Site, topic: &Topic) -> TestNode {
 }
 
 #[tokio::test]
-async fn one_of_two_directories_is_replaced_while_the_node_is_stopped() {
+async fn one_of_two_directories_is_replaced_after_a_clean_stop() {
     let (node, topic) = with_two_directories().await;
     let node = start_without_second_directory(node.stop().await, &topic).await;
-    // It stays so.
+    // The partitions stay available after another restart.
     let node = node.restart().await;
     let mut client = node.connect().await;
     for partition in 0..4 {
@@ -111,7 +116,7 @@ async fn one_of_two_directories_is_lost_in_a_crash() {
 }
 
 #[tokio::test]
-async fn the_only_directory_is_replaced() {
+async fn only_log_directory_is_replaced() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -126,7 +131,7 @@ async fn the_only_directory_is_replaced() {
 }
 
 #[tokio::test]
-async fn a_log_in_a_directory_that_was_away_gives_way_to_the_one_that_was_written_since() {
+async fn stale_copy_of_a_log_yields_to_the_newer_one() {
     let (node, topic) = with_two_directories().await;
     let site = node.stop().await;
     let (dirs, away) = (log_dirs(&site), site.log_dir().join("away"));
@@ -139,7 +144,7 @@ async fn a_log_in_a_directory_that_was_away_gives_way_to_the_one_that_was_writte
     }
     drop(client);
     let site = node.stop().await;
-    // What is written since goes to either directory.
+    // The new logs may be in either directory. Put each stale copy into the other one.
     for index in &lost {
         let name = format!("t-{index}");
         for dir in &dirs {
@@ -157,7 +162,7 @@ async fn a_log_in_a_directory_that_was_away_gives_way_to_the_one_that_was_writte
 }
 
 #[tokio::test]
-async fn a_directory_that_cannot_be_used_keeps_the_others_from_nothing() {
+async fn unusable_directory_does_not_affect_the_other() {
     let (node, topic) = with_two_directories().await;
     let site = node.stop().await;
     let (dirs, away) = (log_dirs(&site), site.log_dir().join("away"));

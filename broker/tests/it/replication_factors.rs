@@ -1,5 +1,5 @@
-//! More replicas than there are brokers: refused in Kafka's words, and whoever asks for what can be
-//! done gets it.
+//! Replication factors and assignments that the cluster cannot satisfy are rejected with Kafka's
+//! messages.
 
 use protocol::{
     BrokerId, ErrorCode, PartitionIndex,
@@ -37,11 +37,11 @@ const FOUR_OF_THREE: &str = "Unable to replicate the partition 4 time(s): The ta
      factor of 4 cannot be reached because only 3 broker(s) are registered.";
 
 #[tokio::test]
-async fn more_replicas_than_brokers_are_refused() {
+async fn replication_factor_above_the_broker_count_is_rejected() {
     let nodes = three(&["default.replication.factor=4"]).await;
     for node in &nodes {
         until_brokers_are(node, &[1, 2, 3]).await;
-        // As asked for, and by default.
+        // An explicit replication factor, then the default.
         for replication_factor in [4, -1] {
             let refused = create(node, topic("t", replication_factor)).await;
             assert_eq!(refused.error_code, ErrorCode::InvalidReplicationFactor);
@@ -58,7 +58,7 @@ async fn more_replicas_than_brokers_are_refused() {
 }
 
 #[tokio::test]
-async fn the_log_tells_why_a_topic_is_not_created_on_demand() {
+async fn failed_auto_creation_is_logged_with_its_cause() {
     let nodes = three(&["default.replication.factor=4"]).await;
     until_brokers_are(&nodes[0], &[1, 2, 3]).await;
     let asked = MetadataRequestTopic { name: Some("t".into()), ..MetadataRequestTopic::default() };
@@ -72,7 +72,7 @@ async fn the_log_tells_why_a_topic_is_not_created_on_demand() {
 }
 
 #[tokio::test]
-async fn replicas_on_brokers_that_do_not_exist_are_refused() {
+async fn assignment_to_an_unknown_broker_is_rejected() {
     let nodes = three(&[]).await;
     until_brokers_are(&nodes[0], &[1, 2, 3]).await;
     let assignment = CreatableReplicaAssignment {

@@ -1,5 +1,4 @@
-//! Logs grow by segments and lose the oldest: by size, by time, and never what readers may still
-//! expect without being told.
+//! Segment rolling, retention by size and by time, and removal of deleted segment files.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -22,13 +21,13 @@ use crate::{
 
 const SETTINGS: &[&str] = &["log.retention.check.interval.ms=50"];
 
-/// The smallest that Kafka allows.
+/// The smallest `segment.bytes` that Kafka allows.
 const SEGMENT_BYTES: &str = "1048576";
 
 /// More than half of a segment.
 const BATCH_BYTES: usize = 700_000;
 
-/// Waits until the log starts behind an offset. Returns where.
+/// Waits until the log start offset is greater than `offset`, and returns it.
 async fn until_start_is_behind(client: &mut Client, topic: &Topic, offset: i64) -> Offset {
     let moved = async {
         loop {
@@ -43,7 +42,7 @@ async fn until_start_is_behind(client: &mut Client, topic: &Topic, offset: i64) 
 }
 
 #[tokio::test]
-async fn a_log_rolls_by_size_and_is_read_across_its_segments() {
+async fn log_rolls_by_size_and_is_read_across_segments() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[("segment.bytes", SEGMENT_BYTES)]).await;
@@ -55,7 +54,7 @@ async fn a_log_rolls_by_size_and_is_read_across_its_segments() {
         segments.iter().map(|path| path.file_name().unwrap().to_str().unwrap()).collect();
     let expected =
         ["00000000000000000000.log", "00000000000000000001.log", "00000000000000000002.log"];
-    assert_eq!(names, expected, "Kafka's names");
+    assert_eq!(names, expected, "file names should match Kafka's");
     for offset in 0..3 {
         let data = client.fetch(&topic, offset).await;
         let first = crate::records::headers(data.records.as_ref())[0];
@@ -64,7 +63,7 @@ async fn a_log_rolls_by_size_and_is_read_across_its_segments() {
 }
 
 #[tokio::test]
-async fn retention_by_size_drops_the_oldest_segments() {
+async fn size_retention_deletes_the_oldest_segments() {
     let node = TestNode::start(SETTINGS).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[("segment.bytes", SEGMENT_BYTES)]).await;
@@ -78,7 +77,7 @@ async fn retention_by_size_drops_the_oldest_segments() {
     let changed = crate::configs::alter(&mut client, 1, RESOURCE_TOPIC, "t", change).await;
     assert_eq!(changed, ErrorCode::None);
     let start = until_start_is_behind(&mut client, &topic, 0).await;
-    assert_eq!(start, Offset(1), "dropping another one would leave less than is to be retained");
+    assert_eq!(start, Offset(1), "deleting another segment would go below retention.bytes");
     let gone = client.fetch(&topic, 0).await;
     assert_eq!(gone.error_code, ErrorCode::OffsetOutOfRange);
     let there = client.fetch(&topic, 1).await;
@@ -93,7 +92,7 @@ async fn retention_by_size_drops_the_oldest_segments() {
 }
 
 #[tokio::test]
-async fn retention_by_time_drops_even_the_last_segment_and_offsets_go_on() {
+async fn time_retention_deletes_the_active_segment_and_offsets_continue() {
     let node = TestNode::start(SETTINGS).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[("retention.ms", "3600000")]).await;
@@ -110,7 +109,7 @@ async fn retention_by_time_drops_even_the_last_segment_and_offsets_go_on() {
 }
 
 #[tokio::test]
-async fn dropped_segments_leave_the_disk() {
+async fn deleted_segments_are_removed_from_disk() {
     let node = TestNode::start(SETTINGS).await;
     let mut client = node.connect().await;
     let configs =

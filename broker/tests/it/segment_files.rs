@@ -1,5 +1,5 @@
-//! The files of a log as somebody else reads them: an independent decoder over the bytes of the
-//! `.log` files.
+//! Checks the on-disk format by decoding the `.log` files with the independent `kafka-protocol`
+//! crate.
 
 use bytes::{Buf, Bytes};
 use kafka_protocol::records::{Compression as TheirCompression, RecordBatchDecoder};
@@ -10,11 +10,11 @@ use crate::{
     records::{batch_of_size, compressed},
 };
 
-/// The smallest that Kafka allows.
+/// The smallest `segment.bytes` that Kafka allows.
 const SEGMENT_BYTES: &str = "1048576";
 
 #[tokio::test]
-async fn an_independent_decoder_reads_every_record_of_every_segment() {
+async fn independent_decoder_reads_every_segment() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("orders", 1, &[("segment.bytes", SEGMENT_BYTES)]).await;
@@ -35,7 +35,7 @@ async fn an_independent_decoder_reads_every_record_of_every_segment() {
     let _site = node.stop().await;
 
     let logs = files(&directory, ".log");
-    assert!(logs.len() > 1, "the log has rolled: {logs:?}");
+    assert!(logs.len() > 1, "the log should have rolled: {logs:?}");
     let mut found = Vec::new();
     let mut codecs = std::collections::BTreeSet::new();
     for log in logs {
@@ -47,8 +47,8 @@ async fn an_independent_decoder_reads_every_record_of_every_segment() {
         }
     }
     let expected = (0..).zip(sent.into_iter().map(Some));
-    assert!(found.into_iter().eq(expected), "every value, in the order of its offset");
-    assert_eq!(codecs.len(), 5, "every codec is stored: {codecs:?}");
+    assert!(found.into_iter().eq(expected), "decoded offsets or values differ from those sent");
+    assert_eq!(codecs.len(), 5, "expected all five codecs: {codecs:?}");
 }
 
 fn name(codec: TheirCompression) -> &'static str {

@@ -1,9 +1,7 @@
-//! A device that answers nothing for eight seconds, and then goes on: whoever has it waits, and
-//! nobody else does.
+//! A device that stalls for eight seconds delays only the node that uses it.
 //!
-//! Real threads block in real calls, which the simulator cannot show: three nodes in this process,
-//! each with the runtimes that a process of its own would have, on the system's disk. Only the wait
-//! itself is staged, at the door.
+//! Real threads block in real calls, which the simulator cannot reproduce. The three nodes run in
+//! this process, each with its own runtimes, on the OS disk. Only the stall itself is injected.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -21,13 +19,13 @@ use crate::{
 
 const STALL: Duration = Duration::from_secs(8);
 
-/// Shorter than the stall: who sends no heartbeats meanwhile is fenced.
+/// The session timeout is shorter than the stall, so a broker whose heartbeats stall is fenced.
 const SETTINGS: [&str; 2] = ["broker.session.timeout.ms=5000", "broker.heartbeat.interval.ms=1000"];
 
-/// What is written to other leaders while the device stalls.
+/// The number of records written to other leaders during the stall.
 const RECORDS: usize = 100;
 
-/// How much of a node is on the device that stalls.
+/// The data that a node keeps on the stalling device.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OnDevice {
     Logs,
@@ -37,7 +35,7 @@ enum OnDevice {
 struct Stage {
     nodes: Vec<TestNode>,
     disks: Vec<GatedDisk>,
-    /// Its partition i is led by broker i + 1, and followed by both others.
+    /// Partition `i` is led by broker `i + 1` and replicated to both other brokers.
     everywhere: Topic,
 }
 
@@ -63,8 +61,8 @@ async fn stage(on_device: OnDevice) -> Stage {
 }
 
 impl Stage {
-    /// Stalls one node's device. The others go on meanwhile: the stall doesn't end before they have
-    /// done all that they are asked for.
+    /// Stalls one node's device. The stall lasts until the other nodes have served all their
+    /// requests, so they cannot have waited for it.
     async fn stall(&self, victim: usize) {
         let others: Vec<_> = (0..3).filter(|node| *node != victim).collect();
         let leader = &self.nodes[others[0]];
@@ -78,7 +76,7 @@ impl Stage {
         }
         let meanwhile = create_on(leader, "meanwhile", &[&brokers], &[]).await;
         produce_until_acknowledged(leader, &meanwhile, 0, "meanwhile").await;
-        // Where the one with the stalled device leads or is in sync, who produces may have to wait.
+        // A produce may have to wait where the stalled broker is the leader or in the ISR.
         let waiting = self.produce_everywhere(leader, "during");
         let opening = async {
             sleep_until(ends).await;
@@ -101,7 +99,7 @@ impl Stage {
         tokio::join!(produce(0), produce(1), produce(2));
     }
 
-    /// All are back, and nothing that was acknowledged is missing.
+    /// Asserts that every ISR recovers and no acknowledged record is missing.
     async fn assert_healed(&self) {
         until_brokers_are(&self.nodes[0], &[1, 2, 3]).await;
         for index in 0..3 {
@@ -118,7 +116,7 @@ impl Stage {
 }
 
 #[tokio::test]
-async fn a_stalled_log_directory_fences_nobody() {
+async fn stalled_log_directory_fences_no_broker() {
     let stage = stage(OnDevice::Logs).await;
     stage.stall(2).await;
     stage.nodes.iter().for_each(|node| node.log().assert_nobody_was_fenced());
@@ -126,7 +124,7 @@ async fn a_stalled_log_directory_fences_nobody() {
 }
 
 #[tokio::test]
-async fn a_stalled_device_of_the_active_controller_fences_nobody_else() {
+async fn stalled_active_controller_fences_no_other_broker() {
     let stage = stage(OnDevice::LogsAndMetadata).await;
     let active = active_controller(&stage.nodes[0]).await;
     stage.stall(usize::try_from(active - 1).unwrap()).await;
@@ -134,7 +132,7 @@ async fn a_stalled_device_of_the_active_controller_fences_nobody_else() {
 }
 
 #[tokio::test]
-async fn a_stalled_device_of_a_controller_alone_fences_no_broker() {
+async fn stalled_dedicated_controller_fences_no_broker() {
     let disks: Vec<_> = (0..3).map(|_| GatedDisk::whole()).collect();
     let mut controllers = cluster::sites(&["process.roles=controller"]);
     for (disk, site) in disks.iter().cloned().zip(&mut controllers) {
@@ -160,7 +158,7 @@ async fn a_stalled_device_of_a_controller_alone_fences_no_broker() {
 
     disks[active].close();
     let ends = Instant::now() + STALL;
-    // Another controller decides, and the brokers find it.
+    // Another controller takes over, and the brokers discover it.
     let topic = create_on(broker, "meanwhile", &[&[11, 12]], &[]).await;
     for number in 0..RECORDS {
         produce_until_acknowledged(broker, &topic, 0, &number.to_string()).await;

@@ -1,5 +1,6 @@
-//! One partition's roll, retention, compaction or truncation waits for the device, and nothing else does.
-//!
+//! A roll, retention, compaction or truncation that waits for the device does not block unrelated
+//! requests.
+//! A test node has a single async worker, so a wait on it, or under a lock that it needs, would stop every request. Each test opens the gate only after the other requests have succeeded.
 //! A test node has a single async worker, so a wait on it, or under a lock that it needs, would stop
 //! every request. Each test opens the gate only after the other requests have succeeded.
 
@@ -41,7 +42,7 @@ async fn until_stalled(disk: &GatedDisk) {
     until("a call waits for the device", async || disk.has_waiter().then_some(())).await;
 }
 
-/// Another partition of the same log directory is created, rolled, synced and read.
+/// Creates, rolls, syncs and reads another partition in the same log directory.
 async fn assert_others_are_served(client: &mut Client) {
     let other = client.create_topic("other", 1, &[SEGMENT_BYTES, ("flush.messages", "1")]).await;
     for offset in 0..2 {
@@ -58,7 +59,7 @@ async fn first_offset(client: &mut Client, topic: &Topic, offset: i64) -> Offset
 }
 
 #[tokio::test]
-async fn stalled_roll_holds_up_only_later_appends_and_keeps_their_order() {
+async fn stalled_roll_blocks_only_later_appends_and_keeps_their_order() {
     let (node, mut client, disk) = start("stalled-0", &[]).await;
     let topic = client.create_topic("stalled", 1, &[SEGMENT_BYTES]).await;
     client.append(&topic, batch_of_size(BATCH_BYTES)).await;
@@ -98,7 +99,7 @@ async fn roll_finishes_after_its_producer_disconnects() {
 }
 
 #[tokio::test]
-async fn stalled_retention_holds_up_no_append_roll_or_read() {
+async fn stalled_retention_blocks_no_append_roll_or_read() {
     let (node, mut client, disk) = start(".deleted", &["log.retention.check.interval.ms=20"]).await;
     let topic =
         client.create_topic("stalled", 1, &[("retention.ms", "3600000"), SEGMENT_BYTES]).await;
@@ -120,7 +121,7 @@ async fn stalled_retention_holds_up_no_append_roll_or_read() {
 }
 
 #[tokio::test]
-async fn stalled_swap_holds_up_no_append_roll_or_read() {
+async fn stalled_swap_blocks_no_append_roll_or_read() {
     let settings =
         ["log.cleaner.backoff.ms=20", "replica.high.watermark.checkpoint.interval.ms=20"];
     let (node, mut client, disk) = start(".swap", &settings).await;
@@ -173,7 +174,7 @@ async fn offset_commits_wait_for_a_stalled_roll_and_succeed() {
 }
 
 #[tokio::test]
-async fn stalled_truncation_holds_up_no_other_partition_of_its_fetcher() {
+async fn stalled_truncation_blocks_no_other_partition_of_its_fetcher() {
     // The follower restarts its log at the leader's log start offset, 3.
     let disk = GatedDisk::for_paths_with("stalled-0/00000000000000000003.log");
     let mut sites = cluster::formatted(&[]);

@@ -1,4 +1,4 @@
-//! What keeps a node from starting: one line for its operator, and nobody else is disturbed.
+//! Start failures: each gives the operator a single-line error and leaves other nodes unaffected.
 
 use std::net::TcpListener;
 
@@ -11,12 +11,12 @@ use crate::{
 
 async fn refusal(site: Site) -> String {
     let line = site.refusal().await;
-    assert!(!line.contains('\n'), "one line: {line}");
+    assert!(!line.contains('\n'), "expected a single line: {line}");
     line
 }
 
 #[tokio::test]
-async fn a_port_in_use_is_named_with_its_listener() {
+async fn port_in_use_is_reported_with_its_listener() {
     let site = Site::new(&[]);
     let port = site.broker_port();
     let _taken = TcpListener::bind(("127.0.0.1", port)).unwrap();
@@ -32,16 +32,18 @@ async fn a_port_in_use_is_named_with_its_listener() {
 }
 
 #[tokio::test]
-async fn a_port_that_was_in_use_is_no_obstacle_later() {
+async fn start_succeeds_once_the_port_is_free() {
     let site = Site::new(&[]);
     let taken = TcpListener::bind(("127.0.0.1", site.broker_port())).unwrap();
-    let Err((site, _)) = site.try_start().await else { panic!("the port is taken") };
+    let Err((site, _)) = site.try_start().await else {
+        panic!("started although the port is in use")
+    };
     drop(taken);
     site.start().await.connect().await.assert_served().await;
 }
 
 #[tokio::test]
-async fn a_directory_of_another_node_is_refused() {
+async fn directory_of_another_node_is_rejected() {
     let mut site = TestNode::start(&[]).await.stop().await;
     site.set("node.id=7");
     let path = site.log_dir();
@@ -51,7 +53,7 @@ async fn a_directory_of_another_node_is_refused() {
 }
 
 #[tokio::test]
-async fn a_directory_of_another_cluster_is_refused() {
+async fn directory_of_another_cluster_is_rejected() {
     let foreign = TestNode::start(&[]).await.stop().await;
     let mut site = TestNode::start(&[]).await.stop().await;
     let dirs = [site.log_dir(), foreign.log_dir()].map(|dir| dir.display().to_string());
@@ -61,7 +63,7 @@ async fn a_directory_of_another_cluster_is_refused() {
 }
 
 #[tokio::test]
-async fn a_store_of_another_cluster_is_refused() {
+async fn store_of_another_cluster_is_rejected() {
     let foreign = TestNode::start(&[]).await.stop().await;
     let mut site = TestNode::start(&[]).await.stop().await;
     site.set(&format!("metadata.log.dir={}", foreign.metadata_dir().display()));
@@ -70,7 +72,7 @@ async fn a_store_of_another_cluster_is_refused() {
 }
 
 #[tokio::test]
-async fn a_broker_of_a_larger_cluster_does_not_format_itself() {
+async fn broker_only_node_does_not_format_itself() {
     let mut site = Site::new(&[
         "process.roles=broker",
         "node.id=2",
@@ -81,25 +83,25 @@ async fn a_broker_of_a_larger_cluster_does_not_format_itself() {
     assert!(line.contains("is not formatted: run `ottla format --cluster-id ID"), "{line}");
 }
 
-/// A node alone, with a file, that has run.
+/// Returns the host of a single node that has a configuration file and has run once.
 async fn operated() -> Site {
     let site = Site::new(&[]).with_file();
     site.format(CLUSTER, &InitialControllers::Configured).unwrap();
     site.start().await.stop().await
 }
 
-/// Its disk may not be mounted, and what it would write would be hidden under it.
+/// The disk may be unmounted, and mounting it later would hide whatever the node had written.
 #[tokio::test]
-async fn a_node_with_a_file_does_not_format_itself_though_it_is_alone() {
+async fn single_node_with_a_config_file_does_not_format_itself() {
     let site = operated().await;
     site.wipe();
     let line = refusal(site).await;
     assert!(line.contains("is not formatted"), "{line}");
 }
 
-/// Formatted anew, it would be without topics, and set all logs aside.
+/// If the node formatted itself again, it would have no topics and would set all its logs aside.
 #[tokio::test]
-async fn a_node_alone_whose_metadata_is_away_says_so() {
+async fn single_node_reports_a_missing_metadata_directory() {
     let site = operated().await;
     std::fs::remove_dir_all(site.metadata_dir()).unwrap();
     let line = refusal(site).await;
@@ -107,7 +109,7 @@ async fn a_node_alone_whose_metadata_is_away_says_so() {
 }
 
 #[tokio::test]
-async fn a_directory_that_is_a_file_is_refused() {
+async fn log_directory_that_is_a_file_is_rejected() {
     let site = Site::new(&[]);
     std::fs::write(site.log_dir(), "not a directory").unwrap();
     let path = site.log_dir();
@@ -116,7 +118,7 @@ async fn a_directory_that_is_a_file_is_refused() {
 }
 
 #[tokio::test]
-async fn properties_that_say_nothing_are_refused() {
+async fn malformed_meta_properties_are_rejected() {
     let site = TestNode::start(&[]).await.stop().await;
     let path = site.log_dir().join("meta.properties");
     std::fs::write(&path, "version=1\nnode.id=one\n").unwrap();
@@ -125,7 +127,7 @@ async fn properties_that_say_nothing_are_refused() {
 }
 
 #[tokio::test]
-async fn a_directory_in_use_is_refused_and_its_user_goes_on() {
+async fn locked_directory_is_rejected_and_its_owner_keeps_serving() {
     let first = TestNode::start(&[]).await;
     let mut client = first.connect().await;
     let mut second = Site::new(&[]);

@@ -1,4 +1,4 @@
-//! Under `flush.messages=1` an acknowledgement waits for the disk, and nothing else does.
+//! With `flush.messages=1`, an acknowledgement waits for the sync, and unrelated requests do not.
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,7 +26,7 @@ async fn setting() -> (GatedDisk, TestNode, Client, Topic) {
 }
 
 #[tokio::test]
-async fn an_acknowledgement_waits_for_the_sync() {
+async fn acknowledgement_waits_for_the_sync() {
     let (disk, _node, mut client, topic) = setting().await;
     for (acks, expected) in [(1, 1), (-1, 2)] {
         disk.close();
@@ -45,7 +45,7 @@ async fn an_acknowledgement_waits_for_the_sync() {
 }
 
 #[tokio::test]
-async fn consumers_see_only_what_is_synced_and_are_woken_by_it() {
+async fn consumers_see_records_only_after_the_sync() {
     let (disk, node, mut client, topic) = setting().await;
     let mut reader = node.connect().await;
     disk.close();
@@ -60,7 +60,7 @@ async fn consumers_see_only_what_is_synced_and_are_woken_by_it() {
 }
 
 #[tokio::test]
-async fn who_does_not_want_to_wait_longer_is_told_so() {
+async fn produce_times_out_during_a_stalled_sync() {
     let (disk, _node, mut client, topic) = setting().await;
     disk.close();
     let request =
@@ -69,12 +69,12 @@ async fn who_does_not_want_to_wait_longer_is_told_so() {
     let partition = &response.responses[0].partition_responses[0];
     assert_eq!(partition.error_code, ErrorCode::RequestTimedOut);
     disk.open_again();
-    // It was appended all the same: a timeout says nothing about that.
+    // The batch was still appended: a timeout leaves the outcome unknown.
     assert_eq!(client.append(&topic, batch(&["w"])).await, Offset(2));
 }
 
 #[tokio::test]
-async fn a_stalled_sync_holds_up_nobody_who_does_not_ask_for_it() {
+async fn stalled_sync_blocks_no_unrelated_request() {
     let (disk, node, mut client, topic) = setting().await;
     let mut other = node.connect().await;
     let plain = other.create_topic("plain", 1, &[]).await;

@@ -1,4 +1,4 @@
-//! A topic's life: created, grown, deleted, and created again as another one.
+//! The topic lifecycle: creation, added partitions, deletion and re-creation under the same name.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ async fn partition_count(client: &mut Client, name: &str) -> usize {
 }
 
 #[tokio::test]
-async fn a_topic_can_be_used_as_soon_as_it_is_created() {
+async fn topic_is_usable_as_soon_as_it_is_created() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     for index in 0..10 {
@@ -103,7 +103,7 @@ async fn replicas_can_be_assigned_explicitly() {
 }
 
 #[tokio::test]
-async fn new_partitions_can_be_used_as_soon_as_they_are_created() {
+async fn new_partitions_are_usable_as_soon_as_they_are_created() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -118,7 +118,7 @@ async fn new_partitions_can_be_used_as_soon_as_they_are_created() {
 }
 
 #[tokio::test]
-async fn a_topic_created_again_is_another_one() {
+async fn recreated_topic_has_a_new_id_and_an_empty_log() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let old = client.create_topic("t", 1, &[]).await;
@@ -132,7 +132,7 @@ async fn a_topic_created_again_is_another_one() {
     assert_eq!(client.list_offset(11, &new, LATEST).await.offset, Offset(0));
     assert_eq!(client.append(&new, batch(&["new"])).await, Offset(0));
     let lost = client.produce(&old, batch(&["late"])).await;
-    assert_eq!(lost.error_code, ErrorCode::UnknownTopicId, "meant for the one that is gone");
+    assert_eq!(lost.error_code, ErrorCode::UnknownTopicId, "the old topic id should be unknown");
 
     let node = node.restart().await;
     let data = node.connect().await.fetch(&new, 0).await;
@@ -140,7 +140,7 @@ async fn a_topic_created_again_is_another_one() {
 }
 
 #[tokio::test]
-async fn nothing_is_deleted_where_that_is_forbidden() {
+async fn topic_deletion_can_be_disabled() {
     let node = TestNode::start(&["delete.topic.enable=false"]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -166,7 +166,7 @@ async fn topics_and_records_survive_a_restart() {
 }
 
 #[tokio::test]
-async fn a_log_that_cannot_be_opened_is_deleted_with_its_topic() {
+async fn unreadable_log_is_deleted_with_its_topic() {
     let node = TestNode::start(&[]).await;
     let topic = node.connect().await.create_topic("t", 1, &[]).await;
     node.connect().await.append(&topic, batch(&["a"])).await;
@@ -185,5 +185,5 @@ async fn a_log_that_cannot_be_opened_is_deleted_with_its_topic() {
             sleep(Duration::from_millis(10)).await;
         }
     };
-    timeout(Duration::from_secs(10), gone).await.expect("it makes room");
+    timeout(Duration::from_secs(10), gone).await.expect("the partition directory was not removed");
 }

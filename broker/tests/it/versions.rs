@@ -1,5 +1,4 @@
-//! Every API at every version that is advertised: it answers, in that version's form, to the last
-//! byte.
+//! Every API at every advertised version returns a response that decodes exactly at that version.
 
 use bytes::Bytes;
 use controller::events::ClusterEventsRequest;
@@ -48,7 +47,8 @@ use crate::{
     records::{batch, values},
 };
 
-/// What Apache Kafka 4.2 advertises of what is served here.
+/// The (API key, minimum, maximum) versions that Apache Kafka 4.2 advertises for the APIs served
+/// here.
 const KAFKA: &[(i16, i16, i16)] = &[
     (0, 0, 13),
     (1, 4, 18),
@@ -101,11 +101,11 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
         assert_eq!(response.error_code, ErrorCode::None);
         let ranges = response.api_keys.iter();
         let ranges: Vec<_> = ranges.map(|a| (a.api_key, a.min_version, a.max_version)).collect();
-        // After Kafka's own ranges there is one of ours.
+        // Ottla's own ClusterEvents API follows Kafka's ranges.
         assert_eq!(ranges, [KAFKA, &[(10_005, 0, 0)]].concat());
         let has_features = !response.finalized_features.is_empty();
         assert_eq!(has_features, version >= 3);
-        // KAFKA-17011: a client that speaks version 3 can't read a lowest version of 0.
+        // KAFKA-17011: an ApiVersions v3 client cannot read a minimum feature version of 0.
         let lowest = response.supported_features.iter().map(|feature| feature.min_version);
         assert!(version >= 4 || lowest.min() != Some(0));
         assert_eq!(response.throttle_time_ms, 0);
@@ -119,7 +119,7 @@ async fn answers_at_every_version<R: Request>(client: &mut Client, request: R) {
 }
 
 #[tokio::test]
-async fn the_emptiest_request_has_an_answer_at_every_version() {
+async fn minimal_request_gets_a_response_at_every_version() {
     let node = TestNode::start(&[]).await;
     let mut c = node.connect().await;
     answers_at_every_version(&mut c, software()).await;
@@ -187,7 +187,7 @@ async fn produce_and_fetch_agree_at_all_pairs_of_versions() {
 }
 
 #[tokio::test]
-async fn a_topic_can_be_created_and_deleted_at_every_version() {
+async fn topic_is_created_and_deleted_at_every_version() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     for version in CreateTopicsRequest::VERSIONS {
@@ -221,9 +221,9 @@ async fn a_topic_can_be_created_and_deleted_at_every_version() {
             ..Default::default()
         };
         let responses = client.call(version, &request).await.responses;
-        let [deleted] = <[_; 1]>::try_from(responses).expect("one answer for one topic");
+        let [deleted] = <[_; 1]>::try_from(responses).expect("expected one result for one topic");
         let expected = match version {
-            // Version 1 has deleted it.
+            // The version 1 request has already deleted this topic.
             2 => ErrorCode::UnknownTopicOrPartition,
             _ => ErrorCode::None,
         };
@@ -232,7 +232,7 @@ async fn a_topic_can_be_created_and_deleted_at_every_version() {
 }
 
 #[tokio::test]
-async fn every_version_of_init_producer_id_gives_another_id() {
+async fn init_producer_id_returns_a_new_id_at_every_version() {
     let node = TestNode::start(&[]).await;
     let (mut client, mut other) = (node.connect().await, node.connect().await);
     let mut ids = Vec::new();
@@ -256,11 +256,11 @@ async fn every_version_of_init_producer_id_gives_another_id() {
     let count = ids.len();
     ids.sort();
     ids.dedup();
-    assert_eq!(ids.len(), count, "no id is given twice");
+    assert_eq!(ids.len(), count, "a producer id was issued twice");
 }
 
 #[tokio::test]
-async fn groups_have_a_coordinator_at_every_version_and_transactions_have_none() {
+async fn find_coordinator_serves_groups_but_not_transactions() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let (found, none) = (ErrorCode::None, ErrorCode::InvalidRequest);
@@ -272,7 +272,7 @@ async fn groups_have_a_coordinator_at_every_version_and_transactions_have_none()
                 coordinator_keys: vec!["one".to_owned(), "two".to_owned()],
             };
             let response = client.call(version, &request).await;
-            // Version 0 asks for groups alone.
+            // Version 0 has no key type, so it always looks up a group.
             let expected = if version == 0 { found } else { expected };
             let node_id = if expected == found { 1 } else { -1 };
             if version < 4 {
@@ -289,7 +289,7 @@ async fn groups_have_a_coordinator_at_every_version_and_transactions_have_none()
 }
 
 #[tokio::test]
-async fn the_cluster_is_described_at_every_version_by_the_node_that_is_asked() {
+async fn describe_cluster_at_every_version_and_endpoint_type() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     for version in DescribeClusterRequest::VERSIONS {
@@ -323,7 +323,7 @@ async fn the_cluster_is_described_at_every_version_by_the_node_that_is_asked() {
 }
 
 #[tokio::test]
-async fn the_end_of_an_epoch_is_found_at_every_version() {
+async fn offset_for_leader_epoch_at_every_version() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
@@ -347,12 +347,12 @@ async fn the_end_of_an_epoch_is_found_at_every_version() {
         };
         assert_eq!(ask(first).await, end(first, 3), "an epoch ends where the next one starts");
         assert_eq!(ask(newest).await, end(newest, 4));
-        assert_eq!(ask(newest + 5).await.2, Offset(-1), "nobody knows that one");
+        assert_eq!(ask(newest + 5).await.2, Offset(-1), "a future epoch has no end offset");
     }
 }
 
 #[tokio::test]
-async fn what_follows_a_request_in_its_frame_is_ignored() {
+async fn trailing_bytes_in_a_frame_are_ignored() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let id = protocol::CorrelationId(9);

@@ -1,4 +1,5 @@
-//! Brokers that come back without their logs: the others serve meanwhile, and fill them again.
+//! Brokers that restart without their logs: the other replicas keep serving, and the wiped broker
+//! replicates everything again.
 
 use broker::InitialControllers;
 
@@ -13,7 +14,7 @@ use crate::{
 const NOT_FORMATTED: &str = "is not formatted: run `ottla format --cluster-id ID";
 
 #[tokio::test]
-async fn a_broker_whose_logs_were_wiped_is_filled_by_the_others() {
+async fn broker_with_wiped_logs_catches_up() {
     let mut nodes = three(&[]).await;
     until_brokers_are(&nodes[0], &[1, 2, 3]).await;
     let replicas: [&[i32]; 2] = [&[1, 2, 3], &[3, 1, 2]];
@@ -21,22 +22,24 @@ async fn a_broker_whose_logs_were_wiped_is_filled_by_the_others() {
     produce_until_acknowledged(&nodes[0], &topic, 0, "before").await;
     produce_until_acknowledged(&nodes[2], &topic, 1, "before").await;
 
-    // Its metadata is on another disk, or it would be no voter any more.
+    // Delete only the logs. Without its metadata directory the node would no longer be a voter.
     let site = nodes.pop().unwrap().kill().await;
     std::fs::remove_dir_all(site.log_dir()).unwrap();
     let leader = until_led_by_another(&nodes[0], &topic, 1, 3).await;
     let leader = usize::try_from(leader).unwrap() - 1;
     produce_until_acknowledged(&nodes[leader], &topic, 1, "meanwhile").await;
 
-    // An empty directory may be a disk that isn't mounted: nobody takes it by itself.
-    let Err((site, error)) = site.try_start().await else { panic!("nobody formatted it") };
+    // An empty directory may be an unmounted disk, so the node does not format it automatically.
+    let Err((site, error)) = site.try_start().await else {
+        panic!("started with an unformatted log directory")
+    };
     assert!(error.to_string().contains("Mount its disk"), "{error}");
     site.format_what_is_missing(CLUSTER).unwrap();
     nodes.push(site.start().await);
     for index in 0..2 {
         until_isr_is(&nodes[0], &topic, index, &[1, 2, 3]).await;
     }
-    // It has all that it lost, and what it missed.
+    // The broker has both the records that it lost and those written while it was down.
     for (index, value) in [(0, "before"), (1, "before"), (1, "meanwhile")] {
         let log = files(&nodes[2].partition_dir("t", index), ".log").remove(0);
         let bytes = std::fs::read(&log).unwrap();
@@ -46,7 +49,7 @@ async fn a_broker_whose_logs_were_wiped_is_filled_by_the_others() {
 }
 
 #[tokio::test]
-async fn a_wiped_broker_that_is_no_controller_is_formatted_and_filled() {
+async fn wiped_broker_only_node_is_formatted_and_catches_up() {
     let mut nodes = three(&[]).await;
     let voters: Vec<_> = (1..).zip(&nodes).map(|(id, node)| voter(id, node.site())).collect();
     let mut site = Site::new(&["process.roles=broker", "node.id=11"]);
@@ -60,7 +63,9 @@ async fn a_wiped_broker_that_is_no_controller_is_formatted_and_filled() {
 
     let site = nodes.pop().unwrap().kill().await;
     site.wipe();
-    let Err((site, error)) = site.try_start().await else { panic!("nobody formatted it") };
+    let Err((site, error)) = site.try_start().await else {
+        panic!("started without being formatted")
+    };
     assert!(error.to_string().contains(NOT_FORMATTED), "{error}");
     let leader = until_led_by_another(&nodes[0], &topic, 0, 11).await;
     let leader = usize::try_from(leader).unwrap() - 1;
@@ -70,7 +75,7 @@ async fn a_wiped_broker_that_is_no_controller_is_formatted_and_filled() {
     let filled = site.start().await;
     until_isr_is(&nodes[0], &topic, 0, &[1, 2, 11]).await;
     let (leads, _) = leader_and_isr(&nodes[0], &topic, 0).await.unwrap();
-    assert_ne!(leads, 11, "an empty log was in sync with nobody");
+    assert_ne!(leads, 11, "the wiped broker should not be the leader");
     let values = read(&nodes[leader], &topic, 0).await;
     assert_eq!(values.first().map(String::as_str), Some("before"));
     assert_eq!(values.last().map(String::as_str), Some("meanwhile"));

@@ -1,5 +1,5 @@
-//! Groups that aren't of consumers: Connect's workers and schema registries elect a leader and share work
-//! by the same protocol, in words that the coordinator doesn't understand.
+//! Non-consumer groups: Connect workers and schema registries use the classic protocol to elect a
+//! leader and share work, with metadata that is opaque to the coordinator.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use crate::{
     node::TestNode,
 };
 
-/// No subscription of a consumer: it doesn't even begin as one.
+/// Member metadata that does not parse as a consumer subscription.
 const OWN_WORDS: &[u8] = b"\xff\xff\x00{\"url\":\"http://worker\"}";
 
 fn join(member_id: &MemberId, speaks: &[&str]) -> JoinGroupRequest {
@@ -62,7 +62,7 @@ fn sync(joined: &JoinGroupResponse, work: &[(&MemberId, &'static [u8])]) -> Sync
     }
 }
 
-/// Beats until the coordinator wants to have everybody join.
+/// Sends heartbeats until the coordinator starts a rebalance.
 async fn until_told_to_join(client: &mut Client, heartbeat: &HeartbeatRequest) {
     for _ in 0..1000 {
         match client.call(4, heartbeat).await.error_code {
@@ -70,7 +70,7 @@ async fn until_told_to_join(client: &mut Client, heartbeat: &HeartbeatRequest) {
             error => return assert_eq!(error, ErrorCode::RebalanceInProgress),
         }
     }
-    panic!("nobody hears of the second worker");
+    panic!("the second worker did not trigger a rebalance");
 }
 
 async fn describe(client: &mut Client) -> DescribedGroup {
@@ -80,7 +80,7 @@ async fn describe(client: &mut Client) -> DescribedGroup {
 }
 
 #[tokio::test]
-async fn workers_share_their_work_in_words_of_their_own() {
+async fn workers_share_work_with_opaque_metadata() {
     let node = TestNode::start(ALONE).await;
     let (mut one, mut other) = (node.connect().await, node.connect().await);
     until_coordinated(&mut one, "connect-cluster").await;
@@ -88,7 +88,7 @@ async fn workers_share_their_work_in_words_of_their_own() {
     let alone = one.call(9, &join(&first, &["sessioned", "compatible"])).await;
     assert_eq!((alone.error_code, &alone.leader), (ErrorCode::None, &first));
 
-    // The second speaks only what the first likes less.
+    // The second worker supports only the first worker's less preferred protocol.
     let second = new_id(&mut other, &["compatible"]).await;
     let joining = other.send(9, &join(&second, &["compatible"])).await;
     let heartbeat = HeartbeatRequest {
@@ -123,7 +123,7 @@ async fn workers_share_their_work_in_words_of_their_own() {
     let listed = one.call(5, &ListGroupsRequest::default()).await.groups.remove(0);
     assert_eq!((&*listed.protocol_type, &*listed.group_type), ("connect", "classic"));
 
-    // A consumer that is given the name of their group is no worker.
+    // A consumer cannot join a group with a different protocol type.
     let lost = JoinGroupRequest {
         protocol_type: "consumer".to_owned(),
         ..join(&MemberId::default(), &["compatible"])
