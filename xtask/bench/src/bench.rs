@@ -1,4 +1,5 @@
-//! The run: each cell in turn, the stub and Ottla by turns within it, and the report.
+//! `bench run`: runs each selected cell, alternating between the stub and Ottla, and writes the
+//! report.
 
 use crate::cell::{Cell, Findings};
 use crate::cells;
@@ -18,22 +19,22 @@ use std::time::Instant;
 const REPEATS: usize = 3;
 const REPEATS_QUICK: usize = 1;
 
-/// The topic of nearly every load.
+/// The topic that most cells use.
 pub(crate) const TOPIC: &str = "load";
 
-/// The data of a run, with the number of its process.
+/// The prefix of a run's data directory. The process id follows it.
 const DATA: &str = "data-";
 
-/// How much of a node's log is shown when its cell fails.
+/// The number of lines of each node's log shown when a cell fails.
 const LOG_LINES: usize = 10;
 
-/// What the cells work with.
+/// The programs, directory and options that all cells share.
 #[derive(Debug)]
 pub(crate) struct Bench {
     pub(crate) ottla: PathBuf,
-    /// The programs over librdkafka, where they could be built.
+    /// The librdkafka client program, if it was built.
     pub(crate) rdkafka: Option<PathBuf>,
-    /// The simulator's program, where it was built.
+    /// The simulator program, if it was built.
     pub(crate) sim: Option<PathBuf>,
     directory: PathBuf,
     pub(crate) quick: bool,
@@ -42,19 +43,19 @@ pub(crate) struct Bench {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Side {
-    /// The stub.
+    /// The stub broker, which shows the machine's limit.
     Ceiling,
     Ottla,
 }
 
-/// What a broker is started with.
+/// The configuration of a broker under test.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Setup {
-    /// Of the one topic.
+    /// The partition count of its only topic.
     pub(crate) partitions: i32,
-    /// Whether every batch is on disk before it is acknowledged.
+    /// Whether every batch is synced before it is acknowledged.
     pub(crate) sync: bool,
-    /// Whether all is read back: the stub's files then never begin anew.
+    /// Whether the cell reads all records back, so the stub's files must not wrap around.
     pub(crate) keep: bool,
 }
 
@@ -80,7 +81,7 @@ pub(crate) fn run(mut line: CommandLine) -> Result<ExitCode> {
     line.finish()?;
     let chosen = cells::chosen(&words);
     if chosen.is_empty() {
-        bail!("no cell is named so; `bench list` names them");
+        bail!("no cell matches; run `bench list` for the names");
     }
 
     remove_abandoned(&parent);
@@ -110,14 +111,14 @@ impl Bench {
         Ok(Report { machine, quick: self.quick, repeats: self.repeats, seconds, cells: reports })
     }
 
-    /// A cell that fails is reported as such, and the next one is measured all the same.
+    /// Runs one cell. A failure goes into the report and does not stop the run.
     fn run_cell(&self, cell: &Cell) -> Result<CellReport> {
         let control = Control::look(&self.directory)?;
         let begun = Instant::now();
         let outcome = (cell.run)(self).map_err(|error| {
             let mut text = format!("{error:#}");
             for line in logs(&self.directory).iter().flat_map(|log| last_lines(log)) {
-                write!(text, "\n    {line}").expect("a string takes all");
+                write!(text, "\n    {line}").expect("writing to a String cannot fail");
             }
             text
         });
@@ -135,7 +136,7 @@ impl Bench {
         Ok(CellReport { name: cell.name.clone(), seconds, control, outcome })
     }
 
-    /// Measures the stub and Ottla by turns, so that what drifts meets both alike.
+    /// Alternates between the stub and Ottla, so that drift in the machine affects both equally.
     pub(crate) fn alternate<const N: usize>(
         &self,
         quantities: &[Quantity; N],
@@ -153,7 +154,7 @@ impl Bench {
         Ok(measures.to_vec().into())
     }
 
-    /// Measures Ottla alone, where a stub would say nothing.
+    /// Measures only Ottla, for quantities that have no meaningful ceiling.
     pub(crate) fn repeat<const N: usize>(
         &self,
         quantities: &[Quantity; N],
@@ -169,7 +170,8 @@ impl Bench {
         Ok(measures.to_vec().into())
     }
 
-    /// A broker on an empty directory, with a topic. The directory goes when the broker does.
+    /// Starts a broker on an empty directory and creates the topic. Dropping the broker removes the
+    /// directory.
     pub(crate) fn start(&self, side: Side, setup: Setup) -> Result<Server> {
         let server = match side {
             Side::Ceiling => {
@@ -189,50 +191,50 @@ impl Bench {
         Ok(server)
     }
 
-    /// Where a node that a cell starts by itself keeps its data.
+    /// The data directory for a node that a cell starts itself.
     pub(crate) fn ottla_directory(&self) -> PathBuf {
         self.directory.join("ottla")
     }
 
-    /// Where the nodes of a cluster keep theirs.
+    /// The parent of the data directories of a cluster's nodes.
     pub(crate) fn cluster_directory(&self) -> PathBuf {
         self.directory.join("cluster")
     }
 
-    /// Has free memory used once before a load that needs so much of it.
+    /// Pre-touches enough free memory for a load of `bytes`.
     pub(crate) fn touch(&self, bytes: u64) -> Result<()> {
         control::touch_memory(&self.directory, bytes + bytes / 4)?;
         Ok(())
     }
 
-    /// A size in bytes, of which `--quick` takes a quarter.
+    /// Converts gigabytes to bytes. `--quick` uses a quarter of the size.
     pub(crate) fn gigabytes(&self, full: u64) -> u64 {
         full * 1_000_000_000 / if self.quick { 4 } else { 1 }
     }
 }
 
-/// Removes what runs left that were killed.
+/// Removes the data directories of runs that were killed.
 fn remove_abandoned(parent: &Path) {
     for entry in std::fs::read_dir(parent).into_iter().flatten().flatten() {
         let name = entry.file_name();
         let process = name.to_str().and_then(|name| name.strip_prefix(DATA)?.parse::<u32>().ok());
         if process.is_some_and(|id| !Path::new("/proc").join(id.to_string()).exists()) {
-            // What cannot be removed is in nobody's way.
+            // Best effort: a leftover directory does not affect this run.
             let _ = std::fs::remove_dir_all(entry.path());
         }
     }
 }
 
-/// Thousands of connections need as many files. Children inherit the limit.
+/// Raises the open file limit, for cells with thousands of connections. Child processes inherit it.
 fn raise_file_limit() {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
-    // The cell that needs them counts how many there are.
+    // If this fails, the connection cell scales down to the actual limit.
     let _ = setrlimit(Resource::Nofile, limit);
 }
 
-/// The logs of nodes, which lie beside their directories.
+/// The nodes' log files, which are next to their data directories.
 fn logs(directory: &Path) -> Vec<PathBuf> {
     let directories = [directory.to_owned(), directory.join("cluster")];
     let entries = directories.iter().filter_map(|directory| std::fs::read_dir(directory).ok());

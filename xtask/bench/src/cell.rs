@@ -1,4 +1,4 @@
-//! One cell of the matrix: a load, and what is measured under it.
+//! One cell of the benchmark matrix: a workload and its measurements.
 
 use crate::bench::Bench;
 use crate::measure::Measure;
@@ -19,7 +19,7 @@ impl Cell {
         Self { name: name.into(), run: Box::new(run) }
     }
 
-    /// Whether one of the words is in its name, or there are none.
+    /// Whether the name contains any of `filters`, ignoring case. No filters match every cell.
     pub(crate) fn is_meant_by(&self, words: &[String]) -> bool {
         let name = self.name.to_lowercase();
         words.is_empty() || words.iter().any(|word| name.contains(&word.to_lowercase()))
@@ -29,7 +29,7 @@ impl Cell {
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     pub(crate) measures: Vec<Measure>,
-    /// What a number alone would not say.
+    /// Remarks printed below the table.
     pub(crate) notes: Vec<String>,
 }
 

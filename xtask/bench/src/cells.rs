@@ -1,4 +1,4 @@
-//! The matrix. Each file holds the cells of one question.
+//! The benchmark matrix. Each submodule holds the cells of one subject.
 
 mod cluster;
 mod latency;
@@ -10,11 +10,11 @@ mod read;
 
 use crate::cell::Cell;
 
-/// The word that asks for the cells of a cluster.
+/// The first argument that selects the cluster cells.
 pub(crate) const CLUSTER: &str = "cluster";
 
-/// The cells that words ask for, in the order of the table: those of a cluster if that is the first
-/// of them, and those of a single node otherwise.
+/// Selects cells by name, in table order: cluster cells if the first filter is `cluster`, otherwise
+/// single-node cells.
 pub(crate) fn chosen(words: &[String]) -> Vec<Cell> {
     let (mut cells, words) = match words.split_first() {
         Some((first, words)) if first == CLUSTER => (cluster::cells(), words),
@@ -50,7 +50,7 @@ pub(crate) fn list() {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_word_picks_cells_by_name_and_no_word_picks_all() {
+    fn filters_select_cells_by_name() {
         let chosen = |words: &[&str]| {
             let words: Vec<String> = words.iter().map(|&word| word.to_owned()).collect();
             super::chosen(&words)
@@ -60,7 +60,7 @@ mod tests {
             let mut names: Vec<&str> = all.iter().map(|cell| cell.name.as_str()).collect();
             names.sort_unstable();
             names.dedup();
-            assert_eq!(names.len(), all.len(), "every name is another");
+            assert_eq!(names.len(), all.len(), "cell names should be unique");
         }
         assert_eq!(chosen(&["10 GB"]).len(), 1);
         assert!(chosen(&["END TO END", "10 GB"]).len() > 1);

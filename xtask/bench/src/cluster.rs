@@ -1,4 +1,4 @@
-//! Three brokers as one cluster: nodes of Ottla, or stubs of which one copies to the others.
+//! A three-broker cluster: either Ottla nodes, or one stub that replicates to two others.
 
 use crate::bench::Side;
 use crate::connection::Connection;
@@ -13,26 +13,25 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// How many nodes it has, and replicas each topic.
+/// The node count, which is also every topic's replication factor.
 pub(crate) const NODES: i16 = 3;
 
-/// The cluster's id: any will do.
+/// An arbitrary cluster id.
 const CLUSTER_ID: &str = "b3R0bGEtYmVuY2gtMDAwMA";
 
-/// Below those that a system gives to connections, so that a node that is killed finds its own
-/// free when it starts again.
+/// Below the ephemeral port range, so that a killed node finds its ports free when it restarts.
 const PORTS: Range<u16> = 20_000..30_000;
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
     side: Side,
-    /// Node 1 and so on; of stubs, those that are copied to stand at the end.
+    /// The nodes in id order, from 1. For stubs, the leader is first.
     nodes: Vec<Server>,
 }
 
 impl Cluster {
-    /// Three nodes that are brokers and controllers both, on empty directories in one that may be
-    /// missing. All of them serve once this returns.
+    /// Starts three combined broker/controller nodes in new subdirectories of `directory`, and
+    /// waits until all are ready.
     pub(crate) fn ottla(program: &Path, directory: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory).context("creating a directory")?;
         let ports = free_ports()?;
@@ -53,8 +52,8 @@ impl Cluster {
         Ok(Self { side: Side::Ottla, nodes })
     }
 
-    /// Stubs with so many partitions. The first of them leads them all: which machine's core does
-    /// what makes no difference on one machine.
+    /// Starts three stubs. The first leads every partition: on one machine, it does not matter
+    /// which process does the work.
     pub(crate) fn stubs(directory: &Path, partitions: i32) -> Result<Self> {
         let options = ["--partitions".to_owned(), partitions.to_string()];
         let start = |number: i16, options: &[String]| {
@@ -70,10 +69,10 @@ impl Cluster {
         Ok(Self { side: Side::Ceiling, nodes })
     }
 
-    /// Some node that serves; where one was killed, another one.
+    /// Connects to the first node that accepts a connection.
     pub(crate) fn connect(&self) -> Result<Connection> {
         let mut attempts = self.nodes.iter().map(|node| Connection::open(node.address));
-        attempts.find(Result::is_ok).context("no node serves")?
+        attempts.find(Result::is_ok).context("no node accepts connections")?
     }
 
     pub(crate) fn addresses(&self) -> Vec<(BrokerId, SocketAddr)> {
@@ -81,11 +80,11 @@ impl Cluster {
     }
 
     pub(crate) fn node(&mut self, id: BrokerId) -> Result<&mut Server> {
-        let index = usize::try_from(id.0 - 1).context("a node's id")?;
-        self.nodes.get_mut(index).with_context(|| format!("there is no node {id}"))
+        let index = usize::try_from(id.0 - 1).context("invalid node id")?;
+        self.nodes.get_mut(index).with_context(|| format!("unknown node {id}"))
     }
 
-    /// Where each partition of a topic is produced to.
+    /// Groups a topic's partitions by the address of their leader.
     pub(crate) fn leaders(
         &self,
         topic: &TopicName,
@@ -97,7 +96,9 @@ impl Cluster {
             Side::Ottla => {
                 let addresses: BTreeMap<_, _> = self.addresses().into_iter().collect();
                 for (partition, leader) in topics::leaders(&mut self.connect()?, topic)? {
-                    let address = addresses.get(&leader).context("a leader from elsewhere")?;
+                    let address = addresses
+                        .get(&leader)
+                        .context("the leader is not a node of this cluster")?;
                     led.entry(*address).or_default().push(partition);
                 }
             }
@@ -105,7 +106,7 @@ impl Cluster {
         Ok(led)
     }
 
-    /// The CPU time of all nodes together.
+    /// The total CPU time of all nodes.
     pub(crate) fn cpu(&self) -> Result<Duration> {
         self.cpu_of_each()?.into_iter().map(Ok).sum()
     }
@@ -117,15 +118,16 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // Together, and not each while the others' directories go: they would miss one another.
+        // Kill all nodes before any directory is removed, so that the survivors do not start a
+        // failover.
         for node in &mut self.nodes {
-            // It may have ended already.
+            // The process may have exited already.
             let _ = node.kill();
         }
     }
 }
 
-/// What `ottla dev -n 3` gives its nodes; all else is as it comes.
+/// The settings that `ottla dev -n 3` uses. Everything else keeps its default.
 fn settings(id: i32, voters: &str) -> Vec<String> {
     let replicas = NODES;
     let in_sync = replicas - 1;
@@ -155,11 +157,11 @@ fn format(program: &Path, directory: &Path, ports: [u16; 2], settings: &[String]
     Ok(())
 }
 
-/// Pairs of ports that were free a moment ago, for as many nodes.
+/// Finds two currently free ports for each node.
 fn free_ports() -> Result<Vec<[u16; 2]>> {
     let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
     let free: Vec<u16> = PORTS.filter(is_free).take(2 * usize::try_from(NODES)?).collect();
     let pairs: Vec<[u16; 2]> = free.chunks_exact(2).map(|pair| [pair[0], pair[1]]).collect();
-    ensure!(pairs.len() == usize::try_from(NODES)?, "there are too few free ports");
+    ensure!(pairs.len() == usize::try_from(NODES)?, "not enough free ports");
     Ok(pairs)
 }

@@ -1,4 +1,4 @@
-//! Options as `--name value`, flags as `--name`, and words.
+//! Command-line parsing: `--name value` options, `--name` flags and positional arguments.
 
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ impl CommandLine {
                 Some(flag) if FLAGS.contains(&flag) => line.flags.push(flag.to_owned()),
                 Some(name) => {
                     let value =
-                        arguments.next().with_context(|| format!("--{name} wants a value"))?;
+                        arguments.next().with_context(|| format!("--{name} needs a value"))?;
                     line.options.insert(name.to_owned(), value.clone());
                 }
             }
@@ -32,7 +32,7 @@ impl CommandLine {
         Ok(line)
     }
 
-    /// Takes an option that must be there.
+    /// Takes a required option.
     pub(crate) fn required(&mut self, name: &str) -> Result<String> {
         self.optional(name).with_context(|| format!("--{name} is missing"))
     }
@@ -46,7 +46,7 @@ impl CommandLine {
             None => Ok(default),
             Some(text) => match text.parse() {
                 Ok(number) => Ok(number),
-                Err(_) => bail!("--{name} wants a number, and was given {text:?}"),
+                Err(_) => bail!("--{name} needs a number, but got {text:?}"),
             },
         }
     }
@@ -61,7 +61,7 @@ impl CommandLine {
         std::mem::take(&mut self.words)
     }
 
-    /// Refuses what nobody took.
+    /// Fails if any argument was not consumed.
     pub(crate) fn finish(self) -> Result<()> {
         let left: Vec<String> = self
             .options
@@ -70,7 +70,7 @@ impl CommandLine {
             .map(|name| format!("--{name}"))
             .chain(self.words)
             .collect();
-        if left.is_empty() { Ok(()) } else { bail!("not understood: {}", left.join(", ")) }
+        if left.is_empty() { Ok(()) } else { bail!("unexpected arguments: {}", left.join(", ")) }
     }
 }
 
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn options_flags_and_words_may_be_mixed() {
+    fn options_flags_and_positionals_may_be_mixed() {
         let mut line = parse("cold --dir somewhere --quick start --partitions 6");
         assert_eq!(line.required("dir").unwrap(), "somewhere");
         assert_eq!(line.number("partitions", 1).unwrap(), 6);
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_takes_is_refused() {
+    fn unconsumed_or_incomplete_arguments_are_rejected() {
         assert!(parse("--speed 9").finish().is_err());
         assert!(parse("fast").finish().is_err());
         assert!(CommandLine::parse(&["--dir".to_owned()]).is_err());

@@ -1,4 +1,4 @@
-//! A blocking connection to a broker: requests out, responses in, in order.
+//! A blocking connection to a broker.
 
 use crate::frame::Frames;
 use anyhow::{Context, Result, bail, ensure};
@@ -8,7 +8,7 @@ use std::io::Write;
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// A broker that says nothing for so long is broken, and the run ends.
+/// The socket timeout. A broker that is silent for this long counts as failed.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 const CLIENT_ID: &str = "bench";
@@ -24,9 +24,9 @@ impl Connection {
     pub(crate) fn open(address: SocketAddr) -> Result<Self> {
         let sender = TcpStream::connect(address).context("connecting")?;
         sender.set_nodelay(true).context("setting no-delay")?;
-        sender.set_read_timeout(Some(PATIENCE)).context("setting a time limit")?;
-        sender.set_write_timeout(Some(PATIENCE)).context("setting a time limit")?;
-        let receiver = Frames::new(sender.try_clone().context("sharing a connection")?);
+        sender.set_read_timeout(Some(PATIENCE)).context("setting the read timeout")?;
+        sender.set_write_timeout(Some(PATIENCE)).context("setting the write timeout")?;
+        let receiver = Frames::new(sender.try_clone().context("cloning the socket")?);
         Ok(Self { sender, receiver, next_correlation_id: 0 })
     }
 
@@ -36,14 +36,17 @@ impl Connection {
         let correlation_id = self.next_correlation_id;
         let bytes = encode(request, version, correlation_id);
         self.sender.write_all(&bytes).with_context(|| format!("sending {}", R::NAME))?;
-        let frame = self.receiver.next().with_context(|| format!("waiting after {}", R::NAME))?;
+        let frame = self
+            .receiver
+            .next()
+            .with_context(|| format!("waiting for the response to {}", R::NAME))?;
         let (header, response) = decode::<R::Response>(frame, version)?;
-        ensure!(header.correlation_id.0 == correlation_id, "the response to another request");
+        ensure!(header.correlation_id.0 == correlation_id, "response has the wrong correlation id");
         Ok(response)
     }
 }
 
-/// A whole request with the length that stands before it.
+/// Encodes a request with its header and length prefix.
 pub(crate) fn encode<R: Request>(request: &R, version: i16, correlation_id: i32) -> Vec<u8> {
     let mut out = vec![0; size_of::<u32>()];
     let header = RequestHeader {
@@ -59,13 +62,15 @@ pub(crate) fn encode<R: Request>(request: &R, version: i16, correlation_id: i32)
     out
 }
 
-/// Reads a response without the length.
+/// Decodes a response frame that has no length prefix.
 pub(crate) fn decode<M: Message>(frame: Bytes, version: i16) -> Result<(ResponseHeader, M)> {
     let mut reader = Reader::new(frame);
-    let header = ResponseHeader::read::<M>(&mut reader, version).context("a response's header")?;
-    let response = M::read(&mut reader, version).with_context(|| format!("a {}", M::NAME))?;
+    let header =
+        ResponseHeader::read::<M>(&mut reader, version).context("decoding a response header")?;
+    let response =
+        M::read(&mut reader, version).with_context(|| format!("decoding {}", M::NAME))?;
     if reader.remaining() > 0 {
-        bail!("{} bytes after a {}", reader.remaining(), M::NAME);
+        bail!("{} trailing bytes after {}", reader.remaining(), M::NAME);
     }
     Ok((header, response))
 }

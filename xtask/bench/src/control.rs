@@ -1,5 +1,5 @@
-//! What the machine itself does at the moment, with no broker in it. Loads of other programs, and
-//! a first use of memory that the hypervisor has to find, show here before they show anywhere.
+//! Control measurements of the machine without a broker. They reveal interference from other
+//! programs, and the cost of memory that the hypervisor has not backed yet.
 
 use crate::load::Latencies;
 use crate::usage::{self, kilobytes_in};
@@ -15,23 +15,23 @@ const ROUND_TRIPS: usize = 500;
 const SYNCS: usize = 50;
 const COPIES: usize = 8;
 const COPY_BYTES: usize = 64 * 1024 * 1024;
-/// At what a loaded page cache costs, several ticks of the CPU clock.
+/// Large enough to take several CPU clock ticks, even when the page cache is cheap.
 const PROBE_BYTES: u64 = 256 * 1024 * 1024;
 const CHUNK_BYTES: usize = 1024 * 1024;
 
-/// One look at the machine.
+/// One set of control measurements.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Control {
-    /// Half of all round trips of 64 bytes over loopback are faster, in microseconds.
+    /// The median round trip of 64 bytes over loopback, in microseconds.
     pub(crate) round_trip_us: f64,
-    /// Half of all syncs after an append of 4 KiB are faster, in microseconds.
+    /// The median sync time after a 4 KiB append, in microseconds.
     pub(crate) fdatasync_us: f64,
-    /// Copying from memory to memory, in GB/s.
+    /// Memory copy bandwidth, in GB/s.
     pub(crate) memcpy_gb_per_s: f64,
-    /// What a file in the page cache costs, in CPU seconds for each GB: some tenths for memory used
-    /// before, seconds for memory that the hypervisor has to find.
+    /// CPU seconds per GB written to the page cache: a few tenths for memory that was used before,
+    /// several seconds if the hypervisor must back it first.
     pub(crate) page_cache_s_per_gb: f64,
-    /// Of the last minute.
+    /// The one-minute load average.
     pub(crate) load_average: f64,
 }
 
@@ -47,17 +47,18 @@ impl Control {
     }
 }
 
-/// Writes and removes a file as large as the free memory, so that no broker is the first to use
-/// it: that costs twenty times a later use. Returns how many bytes it touched.
+/// Writes and removes a file about as large as the free memory, so that no broker pays for the
+/// first use, which costs twenty times a later one. Returns the bytes touched.
 pub(crate) fn touch_free_memory(directory: &Path) -> Result<u64> {
-    let memory = std::fs::read_to_string("/proc/meminfo").context("the machine's memory")?;
-    let free = kilobytes_in(&memory, "MemAvailable").context("the free memory")? * 1024;
-    let disk = rustix::fs::statvfs(directory).context("the free disk")?;
+    let memory = std::fs::read_to_string("/proc/meminfo").context("reading /proc/meminfo")?;
+    let free =
+        kilobytes_in(&memory, "MemAvailable").context("no MemAvailable in /proc/meminfo")? * 1024;
+    let disk = rustix::fs::statvfs(directory).context("reading the free disk space")?;
     touch_memory(directory, (free / 10 * 9).min(disk.f_bavail * disk.f_frsize / 2))
 }
 
-/// Does so with as much memory as a load is about to need. A hypervisor may take free memory back
-/// within a second, so this comes right before each load, and not only once.
+/// Touches `bytes` of memory through the page cache. A hypervisor may reclaim free memory within a
+/// second, so this runs right before each load.
 pub(crate) fn touch_memory(directory: &Path, bytes: u64) -> Result<u64> {
     let path = directory.join("touch");
     let mut file = File::create(&path).context("creating a large file")?;
@@ -65,7 +66,7 @@ pub(crate) fn touch_memory(directory: &Path, bytes: u64) -> Result<u64> {
     let mut touched = 0;
     while touched < bytes {
         file.write_all(&chunk).context("writing a large file")?;
-        touched += u64::try_from(CHUNK_BYTES).expect("a size");
+        touched += u64::try_from(CHUNK_BYTES).expect("chunk size fits in u64");
     }
     std::fs::remove_file(&path).context("removing a large file")?;
     Ok(touched)
@@ -100,7 +101,7 @@ fn round_trip() -> Result<f64> {
         here.read_exact(&mut message).context("receiving")?;
         latencies.record(begun);
     }
-    echo.join().expect("an echo does not panic").context("echoing")?;
+    echo.join().expect("the echo thread panicked").context("echoing")?;
     Ok(latencies.milliseconds(0.5) * 1000.0)
 }
 
@@ -130,9 +131,9 @@ fn memcpy() -> f64 {
 }
 
 pub(crate) fn load_average() -> Result<f64> {
-    let text = std::fs::read_to_string("/proc/loadavg").context("the load average")?;
-    let first = text.split_whitespace().next().context("the load average")?;
-    first.parse().context("the load average")
+    let text = std::fs::read_to_string("/proc/loadavg").context("reading /proc/loadavg")?;
+    let first = text.split_whitespace().next().context("/proc/loadavg is empty")?;
+    first.parse().context("parsing the load average")
 }
 
 #[cfg(test)]
@@ -140,7 +141,7 @@ mod tests {
     use super::Control;
 
     #[test]
-    fn a_look_at_the_machine_finds_numbers_and_leaves_no_file() {
+    fn measurement_returns_values_and_leaves_no_file() {
         let directory = tempfile::tempdir().unwrap();
         let control = Control::look(directory.path()).unwrap();
         assert!(control.round_trip_us > 0.0 && control.fdatasync_us > 0.0);

@@ -1,7 +1,7 @@
-//! A broker dies under load, and it's seen when the others acknowledge again.
+//! Kills a broker under load and measures the time until all partitions acknowledge writes again.
 //!
-//! The producer here waits for nobody: it looks for a new leader all the time. So what it sees is
-//! the cluster's share of an outage; a client's own backoff comes on top of it.
+//! The producer polls for a new leader continuously, with no backoff. It therefore measures only
+//! the cluster's part of an outage; a real client adds its own backoff.
 
 use crate::cluster::Cluster;
 use crate::connection::{Connection, decode};
@@ -20,32 +20,33 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// A request names so many partitions at most, so that the answer doesn't wait for too many.
+/// The most partitions in one request, so that a response does not wait for too many.
 const PARTITIONS_PER_REQUEST: usize = 10;
 
-/// How long each node takes load before one is killed.
+/// The time under load before a node is killed.
 const WARM_UP: Duration = Duration::from_secs(2);
 
-/// How long the partitions may stay without acknowledgements.
+/// The limit for partitions to get a leader or acknowledge a write.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How often the survivors are asked who leads.
+/// The interval between Metadata requests while waiting for a leader.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
-/// The load: records of 1 KB at acks=all.
+/// A steady load of 1 KB records with acks=all.
 #[derive(Debug, Clone)]
 pub(crate) struct Load {
     pub(crate) topic: TopicName,
-    /// Which partitions take it.
+    /// The partitions to produce to.
     pub(crate) partitions: BTreeSet<i32>,
-    /// Records, on all of them together.
+    /// Records per second over all partitions.
     pub(crate) per_second: u32,
 }
 
 impl Load {
-    /// Requests for some of its partitions, and how long each of them stands for.
+    /// Builds the requests for `partitions`, and the interval between them that gives their share
+    /// of the rate.
     fn requests(&self, partitions: &[i32]) -> (Vec<Prepared>, Duration) {
-        // A partition of its own may as well have several records in each request.
+        // With a single partition, each request carries several records.
         let records = if self.partitions.len() == 1 { 5 } else { 1 };
         let shape = Shape {
             topic: self.topic.clone(),
@@ -70,9 +71,9 @@ impl Load {
     }
 }
 
-/// Kills a node as `kill -9` does while all of them take load. Returns the time from its last
-/// acknowledgement until every partition has acknowledged what was sent after its end. The
-/// partitions that others lead count too: they wait for the dead to leave the in-sync replicas.
+/// Kills `victim` with SIGKILL under load. Returns the time from its last acknowledgement until
+/// every partition has acknowledged a write sent after the kill. Partitions with other leaders
+/// count too, because they wait for the victim to leave the ISR.
 pub(crate) fn gap_of(cluster: &mut Cluster, load: &Load, victim: BrokerId) -> Result<Duration> {
     let nodes = who_leads(cluster, load)?;
     let pending = Mutex::new(load.partitions.clone());
@@ -103,16 +104,16 @@ pub(crate) fn gap_of(cluster: &mut Cluster, load: &Load, victim: BrokerId) -> Re
         killed?;
         let Answers { last_acknowledged, refusals, last_refusal } = before;
         let last_before = last_acknowledged.with_context(|| {
-            format!("the victim acknowledged nothing, and refused {refusals}: {last_refusal:?}")
+            format!("the victim acknowledged no request and rejected {refusals}: {last_refusal:?}")
         })?;
         let ends = acknowledged.into_iter().collect::<Result<Vec<_>>>()?;
-        let end = ends.into_iter().flatten().max().context("nobody acknowledged anything")?;
+        let end = ends.into_iter().flatten().max().context("no survivor acknowledged a write")?;
         Ok(end.saturating_duration_since(last_before))
     })
 }
 
-/// What each node knows that it leads, once that is all of it together: each hears of the topic in
-/// its own time.
+/// Returns the partitions that each node leads according to its own metadata, once these add up to
+/// the whole load. Metadata reaches the nodes at different times.
 fn who_leads(cluster: &Cluster, load: &Load) -> Result<Vec<(BrokerId, SocketAddr, Vec<i32>)>> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -124,12 +125,15 @@ fn who_leads(cluster: &Cluster, load: &Load) -> Result<Vec<(BrokerId, SocketAddr
         if led == load.partitions.len() {
             return Ok(nodes);
         }
-        ensure!(Instant::now() < deadline, "{led} of the partitions have leaders that know it");
+        ensure!(
+            Instant::now() < deadline,
+            "timed out with only {led} partitions known to their leaders"
+        );
         thread::sleep(LOOK_EVERY);
     }
 }
 
-/// What came of a steady load.
+/// The outcome of a steady load on one broker.
 #[derive(Debug, Default)]
 struct Answers {
     last_acknowledged: Option<Instant>,
@@ -137,7 +141,7 @@ struct Answers {
     last_refusal: Option<anyhow::Error>,
 }
 
-/// Sends one request after another at a steady rate, until it's over or the broker's gone.
+/// Sends one request at a time at a steady rate, until `stop` is set or the connection fails.
 fn steady(
     address: SocketAddr,
     load: &Load,
@@ -164,7 +168,7 @@ fn steady(
         let Ok(frame) = connection.receiver.next() else { break };
         match check_response(frame, id) {
             Ok(_) => answers.last_acknowledged = Some(Instant::now()),
-            // As during an election: what becomes of those is measured elsewhere.
+            // Expected during an election. `produce_until_acknowledged` measures the recovery.
             Err(refusal) => {
                 answers.refusals += 1;
                 answers.last_refusal = Some(refusal);
@@ -175,8 +179,8 @@ fn steady(
     Ok(answers)
 }
 
-/// Produces to what a survivor leads, and comes to lead, until all has acknowledged. Returns when the
-/// last one did here.
+/// Produces to the pending partitions that `node` leads or takes over, until none is pending.
+/// Returns the time of this node's last acknowledgement.
 fn until_acknowledged(
     node: BrokerId,
     address: SocketAddr,
@@ -187,11 +191,15 @@ fn until_acknowledged(
     let deadline = Instant::now() + PATIENCE;
     let mut last = None;
     loop {
-        let wanted = pending.lock().expect("no holder panics").clone();
+        let wanted = pending.lock().expect("mutex poisoned").clone();
         if wanted.is_empty() {
             return Ok(last);
         }
-        ensure!(Instant::now() < deadline, "{} partitions stay silent", wanted.len());
+        ensure!(
+            Instant::now() < deadline,
+            "{} partitions acknowledged no write in time",
+            wanted.len()
+        );
         let mut led = load.led_by(node, &mut connection)?;
         led.retain(|index| wanted.contains(index));
         if led.is_empty() {
@@ -205,7 +213,7 @@ fn until_acknowledged(
         for _ in &requests {
             let frame = connection.receiver.next().context("waiting for an acknowledgement")?;
             let (_, response) = decode::<ProduceResponse>(frame, PRODUCE_VERSION)?;
-            let mut pending = pending.lock().expect("no holder panics");
+            let mut pending = pending.lock().expect("mutex poisoned");
             for answer in response.responses.iter().flat_map(|topic| &topic.partition_responses) {
                 if answer.error_code.is_none() && pending.remove(&answer.index.0) {
                     last = Some(Instant::now());
@@ -225,17 +233,17 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_takes_the_share_of_the_load_that_its_partitions_have() {
+    fn leader_gets_load_in_proportion_to_its_partitions() {
         let led: Vec<i32> = (0..300).collect();
         let (requests, each) = load(1000).requests(&led);
         assert_eq!(requests.len(), 30);
         assert!(requests.iter().all(|request| request.records == 10));
-        // 1500 records a second.
+        // 1500 records per second.
         assert_eq!(each.as_micros(), 6_666);
     }
 
     #[test]
-    fn a_partition_of_its_own_takes_all_of_the_load() {
+    fn single_partition_gets_the_whole_load() {
         let (requests, each) = load(1).requests(&[0]);
         assert_eq!((requests.len(), requests[0].records), (1, 5));
         assert_eq!(each, Duration::from_millis(1));

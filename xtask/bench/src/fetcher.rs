@@ -1,4 +1,4 @@
-//! A consumer that looks at no more than where each batch ends.
+//! A minimal consumer that reads only batch headers.
 
 use crate::connection::Connection;
 use crate::stub::FETCH_VERSION;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 
-/// As Java's consumer asks: `max.partition.fetch.bytes` and `fetch.max.bytes`.
+/// The Java consumer's defaults for `max.partition.fetch.bytes` and `fetch.max.bytes`.
 const PARTITION_BYTES_MAX: i32 = 1024 * 1024;
 const RESPONSE_BYTES_MAX: i32 = 50 * 1024 * 1024;
 
@@ -22,17 +22,17 @@ pub(crate) struct Fetcher {
     positions: BTreeMap<PartitionIndex, i64>,
 }
 
-/// What one fetch brought.
+/// The totals of one fetch response.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Fetched {
     pub(crate) bytes: u64,
     pub(crate) records: u64,
-    /// How far behind the partitions' ends the reader is, in records.
+    /// The lag behind the high watermarks, in records.
     pub(crate) behind: i64,
 }
 
 impl Fetcher {
-    /// Starts at the first offset of each partition.
+    /// Connects, with every partition positioned at offset 0.
     pub(crate) fn open(
         address: SocketAddr,
         topic: TopicName,
@@ -42,12 +42,12 @@ impl Fetcher {
         Ok(Self { connection: Connection::open(address)?, topic, positions })
     }
 
-    /// The sum of all positions: how many records were read, in a log without gaps.
+    /// The sum of all positions. In a log without gaps, this is the number of records read.
     pub(crate) fn position(&self) -> i64 {
         self.positions.values().sum()
     }
 
-    /// Fetches once, and waits up to so many milliseconds for the first record.
+    /// Sends one fetch, which waits up to `max_wait_ms` for data.
     pub(crate) fn poll(&mut self, max_wait_ms: i32) -> Result<Fetched> {
         let response = self.connection.call(&self.request(max_wait_ms), FETCH_VERSION)?;
         let mut fetched = Fetched::default();
@@ -55,17 +55,21 @@ impl Fetcher {
             let index = data.partition_index;
             ensure!(
                 data.error_code == ErrorCode::None,
-                "partition {index} answers {:?}",
+                "fetch of partition {index} failed: {:?}",
                 data.error_code
             );
-            let position = self.positions.get_mut(&index).context("a partition not asked for")?;
+            let position = self
+                .positions
+                .get_mut(&index)
+                .context("response has a partition that was not requested")?;
             let before = *position;
             let records = data.records.as_deref().unwrap_or_default();
             for batch in Batches::new(records) {
-                *position = batch.context("a batch")?.0.next_offset().0;
+                *position = batch.context("decoding a batch header")?.0.next_offset().0;
             }
-            fetched.bytes += u64::try_from(records.len()).expect("a size");
-            fetched.records += u64::try_from(*position - before).context("an earlier offset")?;
+            fetched.bytes += u64::try_from(records.len()).expect("size fits in u64");
+            fetched.records +=
+                u64::try_from(*position - before).context("the position moved backwards")?;
             fetched.behind += data.high_watermark.0 - *position;
         }
         Ok(fetched)

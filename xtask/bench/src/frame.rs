@@ -1,19 +1,19 @@
-//! Frames read into a buffer that is used again.
+//! Reads length-prefixed frames into a reused buffer.
 
 use bytes::{Bytes, BytesMut};
 use std::io::{self, BufReader, Read};
 
-/// More than any frame of these measurements: a length beyond it means that the stream is broken.
+/// Larger than any benchmark frame, so a greater length means that the stream is corrupt.
 const FRAME_BYTES_MAX: usize = 128 * 1024 * 1024;
 
-/// Small frames are read together, large ones straight into their buffer.
+/// Small frames are read together through this buffer. Large frames bypass it.
 const READ_AHEAD: usize = 16 * 1024;
 
-/// Reads frames: a length of four bytes, and as many bytes as it says.
+/// A reader of frames with a four-byte length prefix.
 #[derive(Debug)]
 pub(crate) struct Frames<R> {
     input: BufReader<R>,
-    /// As long as the longest frame so far. It never shrinks, so that no byte is zeroed twice.
+    /// Sized for the longest frame so far. It never shrinks, so no byte is zeroed twice.
     buffer: Bytes,
 }
 
@@ -22,14 +22,17 @@ impl<R: Read> Frames<R> {
         Self { input: BufReader::with_capacity(READ_AHEAD, input), buffer: Bytes::new() }
     }
 
-    /// The next frame. Its memory is used again for the one after, if all slices of it are gone
-    /// by then.
+    /// Reads the next frame. It reuses the previous frame's memory if no slice of that frame
+    /// remains.
     pub(crate) fn next(&mut self) -> io::Result<Bytes> {
         let mut length = [0; 4];
         self.input.read_exact(&mut length)?;
         let length = usize::try_from(u32::from_be_bytes(length)).unwrap_or(usize::MAX);
         if length > FRAME_BYTES_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "no frame is that long"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "frame length exceeds the limit",
+            ));
         }
         let mut buffer = std::mem::take(&mut self.buffer).try_into_mut().unwrap_or_default();
         if buffer.len() < length {
@@ -40,13 +43,14 @@ impl<R: Read> Frames<R> {
         Ok(self.buffer.slice(..length))
     }
 
-    /// Has the bytes of the last frame changed in place.
+    /// Passes the buffer with the last frame to `work`, to modify in place.
     ///
     /// # Panics
-    /// If a slice of the frame is left.
+    /// If a slice of the frame is still alive.
     pub(crate) fn last_mut<T>(&mut self, work: impl FnOnce(&mut [u8]) -> T) -> T {
-        let mut buffer =
-            std::mem::take(&mut self.buffer).try_into_mut().expect("no slice of the frame is left");
+        let mut buffer = std::mem::take(&mut self.buffer)
+            .try_into_mut()
+            .expect("a slice of the frame is still alive");
         let result = work(&mut buffer);
         self.buffer = buffer.freeze();
         result
@@ -67,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_used_again_once_the_frame_is_gone() {
+    fn buffer_is_reused_once_the_frame_is_dropped() {
         let stream = framed(&[b"a long frame", b"short", b"as long as it", b"kept"]);
         let mut frames = Frames::new(&stream[..]);
         let first = frames.next().unwrap();
@@ -76,14 +80,14 @@ mod tests {
         let second = frames.next().unwrap();
         assert_eq!((&second[..], second.as_ptr()), (&b"short"[..], at));
         let third = frames.next().unwrap();
-        assert_eq!(&second[..], b"short", "a frame that is held is not written over");
+        assert_eq!(&second[..], b"short", "a live frame must not be overwritten");
         assert_eq!(&third[..], b"as long as it");
         assert_eq!(&frames.next().unwrap()[..], b"kept");
         assert!(frames.next().is_err());
     }
 
     #[test]
-    fn a_frame_is_changed_in_place() {
+    fn frame_is_modified_in_place() {
         let stream = framed(&[b"batch"]);
         let mut frames = Frames::new(&stream[..]);
         drop(frames.next().unwrap());
@@ -94,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn an_absurd_length_is_refused() {
+    fn oversized_length_is_rejected() {
         assert!(Frames::new(&[0xff_u8; 8][..]).next().is_err());
     }
 }

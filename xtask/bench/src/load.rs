@@ -1,4 +1,4 @@
-//! Load on a broker: as fast as it goes, or on a schedule.
+//! Load generators: closed loops that saturate a broker, and an open loop that follows a schedule.
 
 pub(crate) mod by_hand;
 
@@ -13,13 +13,13 @@ use std::net::SocketAddr;
 use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
-/// As Kafka's producer has it: `max.in.flight.requests.per.connection`.
+/// Kafka's default for `max.in.flight.requests.per.connection`.
 pub(crate) const DEPTH: usize = 5;
 
-/// Whatever takes longer counts as this.
+/// Longer latencies are clamped to this value.
 const LATENCY_MAX: Duration = Duration::from_secs(60);
 
-/// How much was acknowledged or read, and how long that took.
+/// The amount of data acknowledged or read, and the time that it took.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Volume {
     pub(crate) records: u64,
@@ -36,13 +36,14 @@ impl Volume {
         self.records as f64 / self.took.as_secs_f64()
     }
 
-    /// What was used for each gigabyte of records, in seconds.
+    /// Divides `used` by the gigabytes of record data.
     pub(crate) fn seconds_per_gigabyte(&self, used: Duration) -> f64 {
         used.as_secs_f64() / (self.bytes as f64 / 1e9)
     }
 }
 
-/// A closed loop: each connection keeps some requests in flight until all bytes are acknowledged.
+/// A closed loop: each connection keeps `depth` requests in flight until `bytes` are acknowledged
+/// in total.
 pub(crate) fn flat_out(
     address: SocketAddr,
     requests: &[Prepared],
@@ -54,7 +55,7 @@ pub(crate) fn flat_out(
     let share = bytes.div_ceil(u64::try_from(connections)?);
     let volumes = thread::scope(|scope| {
         let spawn = |number: usize| {
-            // Each starts elsewhere, so that they don't queue behind one another.
+            // Each connection starts at a different partition, to avoid contention.
             let mut requests = requests.to_vec();
             let first = number * requests.len() / connections;
             requests.rotate_left(first);
@@ -98,8 +99,8 @@ fn one_flat_out(
     Ok(volume)
 }
 
-/// Producers that each have one request in flight at a time. Returns how long each request took
-/// that was answered in time.
+/// Runs producers that each have one request in flight. Returns the latencies of the requests that
+/// completed within `duration`.
 pub(crate) fn one_by_one(
     address: SocketAddr,
     requests: &[Prepared],
@@ -134,8 +135,8 @@ pub(crate) fn one_by_one(
     })
 }
 
-/// An open loop over one connection: each request is sent when it is due, whatever became of those
-/// before it. Returns how long after they were due the requests of each phase were acknowledged.
+/// An open loop on one connection: each request is sent when due, without waiting for earlier
+/// responses. Returns each phase's latencies, from due time to acknowledgement.
 pub(crate) fn paced(
     address: SocketAddr,
     mut requests: Vec<Prepared>,
@@ -149,9 +150,9 @@ pub(crate) fn paced(
             sleep_precisely();
             let mut next = (0..requests.len()).cycle();
             for number in 0..total {
-                let (due, _) = schedule.due(number).expect("it is one of the schedule");
+                let (due, _) = schedule.due(number).expect("request is within the schedule");
                 sleep_until(begins + due);
-                let request = &mut requests[next.next().expect("a cycle has no end")];
+                let request = &mut requests[next.next().expect("at least one request")];
                 let id = i32::try_from(number).context("too many requests")?;
                 sender.write_all(request.bytes(id)).context("sending a batch")?;
             }
@@ -160,7 +161,7 @@ pub(crate) fn paced(
         let mut latencies: Vec<Latencies> = Vec::new();
         for number in 0..total {
             let frame = receiver.next().context("waiting for an acknowledgement")?;
-            let (due, phase) = schedule.due(number).expect("it is one of the schedule");
+            let (due, phase) = schedule.due(number).expect("request is within the schedule");
             if latencies.len() <= phase {
                 latencies.resize_with(phase + 1, Latencies::default);
             }
@@ -172,7 +173,7 @@ pub(crate) fn paced(
     })
 }
 
-/// Reads partitions to the end that they had when it came there.
+/// Fetches until the lag of every partition is zero.
 pub(crate) fn read_all(fetcher: &mut Fetcher) -> Result<Volume> {
     let begun = Instant::now();
     let mut volume = Volume::default();
@@ -186,14 +187,14 @@ pub(crate) fn read_all(fetcher: &mut Fetcher) -> Result<Volume> {
     }
 }
 
-/// Times from when something was due until it was there.
+/// A histogram of the time from when an operation was due until it completed.
 #[derive(Debug, Clone)]
 pub(crate) struct Latencies(Histogram<u64>);
 
 impl Default for Latencies {
     fn default() -> Self {
         let longest = LATENCY_MAX.as_nanos().try_into().expect("below 500 years");
-        Self(Histogram::new_with_max(longest, 3).expect("three digits are possible"))
+        Self(Histogram::new_with_max(longest, 3).expect("three significant digits are supported"))
     }
 }
 
@@ -204,22 +205,22 @@ impl Latencies {
     }
 
     pub(crate) fn add(&mut self, others: &Self) {
-        self.0.add(&others.0).expect("all have the same bounds");
+        self.0.add(&others.0).expect("histograms have the same bounds");
     }
 
     pub(crate) fn count(&self) -> u64 {
         self.0.len()
     }
 
-    /// In milliseconds, of a quantile from 0 to 1.
+    /// The latency at `quantile` (0 to 1), in milliseconds.
     pub(crate) fn milliseconds(&self, quantile: f64) -> f64 {
         self.0.value_at_quantile(quantile) as f64 / 1e6
     }
 }
 
-/// Asks the kernel to wake this thread on time, not with the usual slack of 50 microseconds.
+/// Minimizes this thread's timer slack, which is 50 microseconds by default.
 pub(crate) fn sleep_precisely() {
-    // Without it the latencies are longer by that, for every broker alike.
+    // If this fails, the slack adds equally to the latencies of every broker.
     let _ = rustix::thread::set_current_timer_slack(1.try_into().ok());
 }
 
@@ -231,7 +232,7 @@ pub(crate) fn sleep_until(instant: Instant) {
 }
 
 pub(crate) fn join<T>(handle: ScopedJoinHandle<'_, Result<T>>) -> Result<T> {
-    handle.join().unwrap_or_else(|_| Err(anyhow!("a thread of the load panicked")))
+    handle.join().unwrap_or_else(|_| Err(anyhow!("a load thread panicked")))
 }
 
 #[cfg(test)]
@@ -245,7 +246,7 @@ mod tests {
     use std::time::{Duration, Instant};
 
     #[test]
-    fn every_record_of_both_loops_is_read_back() {
+    fn records_of_closed_and_open_loops_are_read_back() {
         let directory = tempfile::tempdir().unwrap();
         let options =
             Options { partitions: 6, wrap_bytes: 1 << 30, sync: false, copy_to: Vec::new() };

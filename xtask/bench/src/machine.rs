@@ -1,4 +1,4 @@
-//! The machine that the numbers are from, without its name.
+//! Describes the machine that ran the benchmark, without its host name.
 
 use crate::usage::kilobytes_in;
 use anyhow::{Context, Result};
@@ -18,12 +18,13 @@ impl Machine {
     /// `directory` is where the brokers keep their data.
     pub(crate) fn look(directory: &Path) -> Result<Self> {
         let read = |path: &str| std::fs::read_to_string(path).with_context(|| path.to_owned());
-        let memory = kilobytes_in(&read("/proc/meminfo")?, "MemTotal").context("the memory")?;
-        let directory = directory.canonicalize().context("the data directory")?;
+        let memory = kilobytes_in(&read("/proc/meminfo")?, "MemTotal")
+            .context("no MemTotal in /proc/meminfo")?;
+        let directory = directory.canonicalize().context("resolving the data directory")?;
         let filesystem = filesystem_in(&read("/proc/mounts")?, &directory.to_string_lossy());
         Ok(Self {
             processor: processor_in(&read("/proc/cpuinfo")?),
-            cores: std::thread::available_parallelism().context("the number of cores")?.get(),
+            cores: std::thread::available_parallelism().context("counting the cores")?.get(),
             memory_gib: memory as f64 / 1024.0 / 1024.0,
             kernel: rustix::system::uname().release().to_string_lossy().into_owned(),
             filesystem,
@@ -53,7 +54,7 @@ fn processor_in(cpuinfo: &str) -> String {
     line.map_or("unknown processor", |rest| rest.trim_start_matches([' ', '\t', ':'])).to_owned()
 }
 
-/// The type of the filesystem whose mount point is the longest that the directory lies below.
+/// The filesystem type of the longest mount point that contains `directory`.
 fn filesystem_in(mounts: &str, directory: &str) -> String {
     let of_line = |line: &'_ str| {
         let mut fields = line.split(' ').skip(1);
@@ -69,14 +70,14 @@ mod tests {
     use super::{filesystem_in, processor_in};
 
     #[test]
-    fn the_longest_mount_point_decides() {
+    fn longest_mount_point_wins() {
         let mounts = "/dev/a / ext4 rw 0 0\n/dev/b /data xfs rw 0 0\n/dev/c /database btrfs rw 0 0";
         assert_eq!(filesystem_in(mounts, "/data/target"), "xfs");
         assert_eq!(filesystem_in(mounts, "/datum"), "ext4");
     }
 
     #[test]
-    fn the_processor_is_named_as_the_kernel_names_it() {
+    fn processor_name_comes_from_cpuinfo() {
         assert_eq!(processor_in("processor\t: 0\nmodel name\t: Fast 9000\n"), "Fast 9000");
     }
 }

@@ -1,5 +1,5 @@
 #![doc = include_str!("../README.md")]
-// A developer's command is not simulated: it starts processes, reads files, and prints.
+// This developer tool never runs in the simulator: it starts processes, reads files and prints.
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::print_stderr)]
 
 mod bench;
@@ -35,23 +35,23 @@ bench COMMAND
 
   run --ottla PROGRAM --dir DIR --results FILE [--rdkafka PROGRAM] [--sim PROGRAM] [--quick]
       [cluster] [WORD..]
-      every cell of a single node, or of a cluster, or those of them whose names contain a word;
-      prints a table
+      runs the single-node cells, or the cluster cells, and prints a table; with WORDs, runs only
+      the cells whose names contain one of them
   list
-      the cells
+      lists the cells
   touch --dir DIR [--megabytes N]
-      uses free memory once, all of it or as much as a load will need: right before the load
+      pre-touches all free memory, or N MB of it; run it right before a load
   stub --dir DIR [--partitions N] [--wrap-mib N] [--sync] [--copy-to HOST:PORT,..]
-      the stub broker; prints its port, and ends when its input does; what it's sent at acks=all
-      it copies to other stubs first
+      runs the stub broker, prints its port, and exits when stdin closes; with --copy-to, it
+      replicates acks=all batches to those stubs before it responds
   produce --bootstrap HOST:PORT [--topic T] [--partitions N] [--record-bytes N] [--batch-bytes N]
           [--batches-per-request N] [--compression CODEC] [--acks N] [--connections N] [--depth N]
           [--megabytes N] [--replicas N] [--pid N]
-      as fast as the broker takes it; creates the topic; with --pid, the broker's CPU seconds
+      creates the topic and produces at full speed; with --pid, also reports the broker's CPU time
   paced --bootstrap HOST:PORT [--rate N] [--seconds N] and the options of produce
-      requests at a fixed rate; latencies count from when each was due
+      produces at a fixed request rate; latency is measured from each request's due time
   fetch --bootstrap HOST:PORT [--topic T] [--partitions N] [--consumers N] [--pid N]
-      reads a topic from its start to its end
+      reads a topic from the first offset to the last
 ";
 
 fn main() -> ExitCode {
@@ -83,7 +83,7 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         "paced" => load::by_hand::paced(line)?,
         "fetch" => load::by_hand::fetch(line)?,
         "help" | "--help" | "-h" => print!("{HELP}"),
-        unknown => bail!("there is no command {unknown:?}; `bench help` lists them"),
+        unknown => bail!("unknown command {unknown:?}; run `bench help` for the list"),
     }
     Ok(ExitCode::SUCCESS)
 }

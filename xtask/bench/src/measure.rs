@@ -1,16 +1,16 @@
-//! What is measured, how often, and what was hoped for.
+//! Measured quantities, their values per repeat, and their performance aims.
 
 use crate::bench::Side;
 use serde_json::{Value, json};
 
-/// What a good value is.
+/// The target value of a quantity.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Aim {
-    /// Nothing was promised: the ceiling beside it says enough.
+    /// No target: the value is only reported.
     None,
-    /// No more than so many times the ceiling.
+    /// At most this multiple of the ceiling.
     TimesCeiling(f64),
-    /// No less than this part of the ceiling.
+    /// At least this fraction of the ceiling.
     PartOfCeiling(f64),
     AtMost(f64),
     AtLeast(f64),
@@ -33,16 +33,16 @@ impl Quantity {
     }
 }
 
-/// A quantity with the values of every repeat.
+/// A quantity with its value from every repeat.
 #[derive(Debug, Clone)]
 pub(crate) struct Measure {
     pub(crate) quantity: Quantity,
     pub(crate) ottla: Vec<f64>,
-    /// Empty where the stub has nothing to compare with.
+    /// Empty if the stub is not measured.
     pub(crate) ceiling: Vec<f64>,
 }
 
-/// Whether an aim was met, and how far off it the value is: 0.2 is 20 % on the wrong side.
+/// Whether an aim was met, and the relative miss: 0.2 means missed by 20 %.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Verdict {
     pub(crate) met: bool,
@@ -97,7 +97,7 @@ impl Measure {
     }
 }
 
-/// The value in the middle; of an even number of values, between the two.
+/// The median. For an even count, the mean of the two middle values.
 pub(crate) fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -119,14 +119,14 @@ mod tests {
     }
 
     #[test]
-    fn the_median_stands_in_the_middle() {
+    fn median_of_empty_odd_and_even_counts() {
         assert_eq!(median(&[]), None);
         assert_eq!(median(&[3.0, 1.0, 2.0]), Some(2.0));
         assert_eq!(median(&[4.0, 1.0, 2.0, 100.0]), Some(3.0));
     }
 
     #[test]
-    fn an_aim_beside_the_ceiling_compares_medians() {
+    fn relative_aim_compares_medians() {
         let met = Some(Verdict { met: true, missed_by: 0.0 });
         let cost = measure(Aim::TimesCeiling(1.5), &[0.3, 0.28, 9.0], &[0.2]);
         assert_eq!(cost.verdict(), met);
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn an_aim_of_its_own_needs_no_ceiling() {
+    fn absolute_aim_needs_no_ceiling() {
         let late = measure(Aim::AtMost(20.0), &[30.0], &[]);
         assert_eq!(late.ratio(), None);
         assert_eq!(late.verdict(), Some(Verdict { met: false, missed_by: 0.5 }));

@@ -1,4 +1,4 @@
-//! What clients without members do to groups: they find out who coordinates them, and commit offsets.
+//! Coordinator lookup and offset commits by clients that are not group members.
 
 use crate::cluster::Cluster;
 use crate::connection::Connection;
@@ -14,18 +14,18 @@ use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// `offsets.topic.num.partitions`, by default.
+/// The default of `offsets.topic.num.partitions`.
 const OFFSETS_PARTITIONS: u32 = 50;
 
-/// The last version that names topics.
+/// The last OffsetCommit version that identifies topics by name.
 const COMMIT_VERSION: i16 = 9;
 const FIND_VERSION: i16 = 4;
 
-/// How long groups may have no coordinator.
+/// The limit for a group to get a working coordinator.
 const PATIENCE: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
-/// Who coordinates each of some groups, once all of them have somebody.
+/// Waits until every group has a coordinator, and returns the coordinators.
 pub(crate) fn coordinators(
     cluster: &Cluster,
     groups: &[GroupId],
@@ -51,7 +51,7 @@ pub(crate) fn coordinators(
     }
 }
 
-/// A request that says how far a group has read in some partitions.
+/// Builds a request that commits `offset` for each of `partitions`.
 pub(crate) fn commit(
     group: &GroupId,
     topic: &TopicName,
@@ -71,25 +71,25 @@ pub(crate) fn commit(
     OffsetCommitRequest { group_id: group.clone(), topics: vec![topic], ..Default::default() }
 }
 
-/// Sends it, and returns why not all of it is committed, if it isn't.
+/// Sends the commit once, and returns the first partition error, if any.
 fn refusal(to: &mut Connection, request: &OffsetCommitRequest) -> Result<Option<ErrorCode>> {
     let response = to.call(request, COMMIT_VERSION)?;
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
     Ok(partitions.map(|partition| partition.error_code).find(|code| !code.is_none()))
 }
 
-/// Sends it, and waits until all of it is committed. A coordinator that was found just now may have yet to
-/// hear that it is one.
+/// Sends the commit, retrying on retriable errors. A newly elected coordinator may not have loaded
+/// its partition yet.
 pub(crate) fn send(to: &mut Connection, request: &OffsetCommitRequest) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let Some(code) = refusal(to, request)? else { return Ok(()) };
-        ensure!(code.is_retriable() && Instant::now() < deadline, "not committed: {code}");
+        ensure!(code.is_retriable() && Instant::now() < deadline, "offset commit failed: {code}");
         thread::sleep(LOOK_EVERY);
     }
 }
 
-/// The same from the moment on in which somebody takes it.
+/// Tries the commit on every node until one accepts it.
 pub(crate) fn send_once_somebody_takes_it(
     cluster: &Cluster,
     request: &OffsetCommitRequest,
@@ -103,17 +103,18 @@ pub(crate) fn send_once_somebody_takes_it(
         if taken {
             return Ok(());
         }
-        ensure!(Instant::now() < deadline, "nobody takes a commit");
+        ensure!(Instant::now() < deadline, "no node accepted the commit in time");
         thread::sleep(LOOK_EVERY);
     }
 }
 
-/// The groups of a benchmark.
+/// Generates `count` group ids.
 pub(crate) fn groups(count: usize) -> Vec<GroupId> {
     (0..count).map(|number| GroupId::from(format!("group-{number}"))).collect()
 }
 
-/// Groups whose offsets are in one partition, as Kafka finds it: by Java's hash of their names.
+/// Generates group ids that all map to partition 0 of `__consumer_offsets`, by Java's string hash
+/// as in Kafka.
 pub(crate) fn groups_of_one_partition(count: usize) -> Vec<GroupId> {
     let hash = |name: &str| {
         name.bytes().fold(0_i32, |hash, b| hash.wrapping_mul(31).wrapping_add(b.into()))
@@ -123,7 +124,7 @@ pub(crate) fn groups_of_one_partition(count: usize) -> Vec<GroupId> {
     own.take(count).map(|name| GroupId::from(name.as_str())).collect()
 }
 
-/// Connections to whoever coordinates some groups.
+/// Opens one connection to each coordinator.
 pub(crate) fn connect(
     coordinators: &BTreeMap<GroupId, (BrokerId, SocketAddr)>,
 ) -> Result<BTreeMap<SocketAddr, Connection>> {

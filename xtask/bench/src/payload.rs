@@ -1,6 +1,6 @@
-//! What the records hold.
+//! Generates record values.
 
-/// Numbers that look random and are the same in every run (splitmix64).
+/// A pseudo-random generator (SplitMix64) that gives the same sequence in every run.
 #[derive(Debug, Clone)]
 struct Numbers(u64);
 
@@ -14,17 +14,17 @@ impl Numbers {
     }
 }
 
-/// Whether a codec finds anything to do.
+/// The kind of record value, which determines how well it compresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Payload {
-    /// No codec makes it smaller.
+    /// Incompressible random bytes.
     Noise,
-    /// Positions of trucks, as JSON.
+    /// Compressible JSON: positions of trucks.
     Json,
 }
 
 impl Payload {
-    /// The values of some records, each of the given size.
+    /// An endless sequence of values of `size` bytes each.
     pub(crate) fn values(self, size: usize) -> impl Iterator<Item = Vec<u8>> {
         let mut numbers = Numbers(7);
         std::iter::repeat_with(move || match self {
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn noise_stays_as_large_as_it_is_and_json_shrinks() {
+    fn noise_is_incompressible_and_json_compresses() {
         assert!(ratio(Payload::Noise) > 0.99);
         assert!((0.1..0.7).contains(&ratio(Payload::Json)), "{}", ratio(Payload::Json));
     }

@@ -8,23 +8,23 @@ use protocol::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceD
 use protocol::records::{BatchBuilder, BatchOptions, Compression};
 use protocol::{Timestamp, TopicName};
 
-/// The latest version that names its topics.
+/// The last Produce version that identifies topics by name.
 pub(crate) const PRODUCE_VERSION: i16 = 12;
 
-/// After the length, the API's key and its version.
+/// The correlation id follows the length, the API key and the API version.
 const CORRELATION_ID_AT: usize = 8;
 
-/// What a load is made of.
+/// The shape of a produce load: partitions, sizes, compression and acks.
 #[derive(Debug, Clone)]
 pub(crate) struct Shape {
     pub(crate) topic: TopicName,
-    /// Each gets its turn.
+    /// Requests cycle through these partitions.
     pub(crate) partitions: std::ops::Range<i32>,
     pub(crate) payload: Payload,
     pub(crate) record_bytes: usize,
-    /// The most that a batch takes before it is compressed. One record is always taken.
+    /// The batch size limit before compression. A batch always has at least one record.
     pub(crate) batch_bytes: usize,
-    /// librdkafka sends one, Java's producer one for each partition.
+    /// librdkafka sends one batch per request, the Java producer one per partition.
     pub(crate) batches_per_request: usize,
     pub(crate) compression: Compression,
     pub(crate) acks: i16,
@@ -46,12 +46,12 @@ impl Default for Shape {
 }
 
 impl Shape {
-    /// One request for each group of partitions, each partition in one of them.
+    /// Builds requests of up to `batches_per_request` batches that cover every partition once.
     pub(crate) fn requests(&self) -> Vec<Prepared> {
         self.requests_for(&self.partitions.clone().collect::<Vec<_>>())
     }
 
-    /// The same for some of the partitions.
+    /// Like `requests`, for a subset of the partitions.
     pub(crate) fn requests_for(&self, partitions: &[i32]) -> Vec<Prepared> {
         let (batch, records) = self.batch();
         partitions
@@ -78,15 +78,15 @@ impl Shape {
             }],
             ..ProduceRequest::default()
         };
-        let records = records * u64::try_from(partitions.len()).expect("a count");
-        let record_bytes = records * u64::try_from(self.record_bytes).expect("a size");
+        let records = records * u64::try_from(partitions.len()).expect("count fits in u64");
+        let record_bytes = records * u64::try_from(self.record_bytes).expect("size fits in u64");
         Prepared { frame: encode(&request, PRODUCE_VERSION, 0), records, record_bytes }
     }
 
     fn batch(&self) -> (Bytes, u64) {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-        let now = now.expect("this is after 1970").as_millis();
-        let timestamp = Timestamp(i64::try_from(now).expect("long before the end of time"));
+        let now = now.expect("the clock is after 1970").as_millis();
+        let timestamp = Timestamp(i64::try_from(now).expect("timestamp fits in i64"));
         let mut builder = BatchBuilder::new();
         for value in self.payload.values(self.record_bytes) {
             let more = BatchBuilder::size_in_bytes_max(None, Some(&value), &[]);
@@ -95,23 +95,23 @@ impl Shape {
             }
             builder.append(timestamp, None, Some(&value), &[]);
         }
-        let records = u64::try_from(builder.record_count()).expect("a count");
+        let records = u64::try_from(builder.record_count()).expect("count fits in u64");
         let options = BatchOptions { compression: self.compression, ..BatchOptions::default() };
         (builder.finish(&options), records)
     }
 }
 
-/// A whole request, length and header included.
+/// An encoded request, including its length prefix and header.
 #[derive(Debug, Clone)]
 pub(crate) struct Prepared {
     frame: Vec<u8>,
     pub(crate) records: u64,
-    /// The size of the records' values, before they were compressed.
+    /// The total size of the record values before compression.
     pub(crate) record_bytes: u64,
 }
 
 impl Prepared {
-    /// The bytes to send, with a correlation id of their own.
+    /// Sets the correlation id and returns the bytes to send.
     pub(crate) fn bytes(&mut self, correlation_id: i32) -> &[u8] {
         let id = CORRELATION_ID_AT..CORRELATION_ID_AT + size_of::<i32>();
         self.frame[id].copy_from_slice(&correlation_id.to_be_bytes());
@@ -119,8 +119,8 @@ impl Prepared {
     }
 }
 
-/// Checks that a produce response is the expected one, and has no error. Returns the offset that
-/// the first partition's batch got.
+/// Checks a produce response's correlation id and error codes. Returns the first partition's base
+/// offset.
 pub(crate) fn check_response(frame: Bytes, correlation_id: i32) -> Result<i64> {
     let (header, response) = crate::connection::decode::<protocol::api::produce::ProduceResponse>(
         frame,
@@ -131,7 +131,7 @@ pub(crate) fn check_response(frame: Bytes, correlation_id: i32) -> Result<i64> {
     for partition in partitions.clone() {
         ensure!(
             partition.error_code == protocol::ErrorCode::None,
-            "partition {} answers {:?}",
+            "produce to partition {} failed: {:?}",
             partition.index,
             partition.error_code
         );
@@ -147,7 +147,7 @@ mod tests {
     use protocol::{Message, Reader, RequestHeader};
 
     #[test]
-    fn a_patched_request_differs_in_its_correlation_id_alone() {
+    fn patching_changes_only_the_correlation_id() {
         let mut prepared = Shape::default().requests().remove(0);
         let (first, second) = (prepared.bytes(1).to_vec(), prepared.bytes(-2).to_vec());
         let read = |bytes: Vec<u8>| {
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_stays_within_its_size_and_is_one_that_a_broker_takes() {
+    fn batch_is_valid_and_within_its_size() {
         for compression in [Compression::None, Compression::Lz4] {
             let shape = Shape { batch_bytes: 16_384, compression, ..Shape::default() };
             let (batch, records) = shape.batch();

@@ -1,4 +1,4 @@
-//! The results: all of them as JSON, and the medians as a table.
+//! Formats the results: every value as JSON, and the medians as a Markdown table.
 
 use crate::cell::Findings;
 use crate::control::Control;
@@ -20,9 +20,9 @@ pub(crate) struct Report {
 pub(crate) struct CellReport {
     pub(crate) name: String,
     pub(crate) seconds: f64,
-    /// The machine right before.
+    /// The control measurements taken right before the cell.
     pub(crate) control: Control,
-    /// Or what went wrong.
+    /// The results, or the error message.
     pub(crate) outcome: Result<Findings, String>,
 }
 
@@ -48,26 +48,26 @@ impl Report {
         for cell in &self.cells {
             match &cell.outcome {
                 Ok(findings) => {
-                    // The cell's name stands at the first of its lines.
+                    // Only the cell's first row has its name.
                     let names = std::iter::once(cell.name.as_str()).chain(std::iter::repeat(""));
                     for (name, measure) in names.zip(&findings.measures) {
                         out.push_str(&row(name, measure));
                     }
                 }
                 Err(_) => writeln!(out, "| {} | failed | | | | | |", cell.name)
-                    .expect("a string takes all"),
+                    .expect("writing to a String cannot fail"),
             }
         }
         out.push('\n');
         let notes = self.cells.iter().filter_map(|cell| cell.outcome.as_ref().ok());
         for note in notes.flat_map(|findings| &findings.notes) {
-            writeln!(out, "{note}").expect("a string takes all");
+            writeln!(out, "{note}").expect("writing to a String cannot fail");
         }
         out.push_str(&self.footer());
         out
     }
 
-    /// What the numbers are to be read with.
+    /// Describes the machine, the run and the control measurements.
     fn footer(&self) -> String {
         let of = |value: fn(&Control) -> f64| {
             let values: Vec<f64> = self.cells.iter().map(|cell| value(&cell.control)).collect();
@@ -132,19 +132,20 @@ fn row(cell: &str, measure: &Measure) -> String {
     )
 }
 
-/// One measure for someone who waits for the next.
+/// Formats one measure as a progress line.
 pub(crate) fn line(measure: &Measure) -> String {
     let quantity = measure.quantity;
     let all = |values: &[f64]| values.iter().map(|&v| figure(v)).collect::<Vec<_>>().join(" ");
     let mut out = format!("{}, {}: {}", quantity.name, quantity.unit, all(&measure.ottla));
     if let Some(ratio) = measure.ratio() {
         write!(out, "; ceiling {}; ratio {ratio:.2}", all(&measure.ceiling))
-            .expect("a string takes all");
+            .expect("writing to a String cannot fail");
     }
     match verdict(measure) {
         empty if empty.is_empty() => {}
         verdict => {
-            write!(out, " (aim {}: {verdict})", aim(quantity.aim)).expect("a string takes all");
+            write!(out, " (aim {}: {verdict})", aim(quantity.aim))
+                .expect("writing to a String cannot fail");
         }
     }
     out
@@ -168,7 +169,7 @@ fn verdict(measure: &Measure) -> String {
     }
 }
 
-/// A number with as many digits as say something.
+/// Formats a number with about three significant digits.
 fn figure(value: f64) -> String {
     match value.abs() {
         large if large >= 100.0 => format!("{value:.0}"),
@@ -225,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_has_a_line_for_each_measure_with_its_verdict() {
+    fn table_has_a_row_and_verdict_per_measure() {
         let text = report().to_markdown();
         let lines: Vec<&str> = text.lines().skip(2).take(6).collect();
         assert_eq!(
@@ -244,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn the_results_hold_every_repeat() {
+    fn json_has_every_repeat() {
         let value = report().to_json();
         let measure = &value["cells"][0]["measures"][0];
         assert_eq!(measure["ottla"]["repeats"].as_array().unwrap().len(), 2);
@@ -256,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_figure_has_the_digits_that_say_something() {
+    fn figure_precision_depends_on_magnitude() {
         assert_eq!(
             [1234.5, 12.34, 1.234, 0.1234, 0.0123].map(figure),
             ["1234", "12.3", "1.23", "0.12", "0.012"]

@@ -1,9 +1,9 @@
-//! When each request of an open loop is due. The schedule does not wait for anybody: a request
-//! that is late was due all the same, and its latency counts from then.
+//! The due times of an open loop's requests. A late request keeps its due time, and its latency
+//! counts from then, which avoids coordinated omission.
 
 use std::time::Duration;
 
-/// Requests at a rate, for a time.
+/// A constant request rate for a duration.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Phase {
     pub(crate) per_second: u64,
@@ -13,11 +13,11 @@ pub(crate) struct Phase {
 impl Phase {
     pub(crate) fn requests(self) -> u64 {
         u64::try_from(u128::from(self.per_second) * self.lasts.as_nanos() / 1_000_000_000)
-            .expect("no phase has that many")
+            .expect("request count fits in u64")
     }
 }
 
-/// Phases, one after another.
+/// A sequence of phases.
 #[derive(Debug, Clone)]
 pub(crate) struct Schedule(Vec<Phase>);
 
@@ -34,7 +34,7 @@ impl Schedule {
         self.0.iter().map(|phase| phase.requests()).sum()
     }
 
-    /// When the request of that number is due, from the start on, and in which phase it is.
+    /// Returns a request's due time relative to the start, and the index of its phase.
     pub(crate) fn due(&self, request: u64) -> Option<(Duration, usize)> {
         let mut first = 0;
         let mut begins = Duration::ZERO;
@@ -58,7 +58,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_steady_schedule_is_evenly_spaced() {
+    fn steady_schedule_is_evenly_spaced() {
         let schedule = Schedule::steady(1000, Duration::from_secs(2));
         assert_eq!(schedule.requests(), 2000);
         assert_eq!(schedule.due(0), Some((Duration::ZERO, 0)));
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_begins_when_the_calm_ends() {
+    fn each_phase_starts_when_the_previous_ends() {
         let calm = Phase { per_second: 10, lasts: Duration::from_secs(1) };
         let burst = Phase { per_second: 100, lasts: Duration::from_millis(500) };
         let schedule = Schedule::of(&[calm, burst, calm]);

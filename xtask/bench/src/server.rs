@@ -1,4 +1,4 @@
-//! A broker as a process of its own: a node of Ottla or the stub, on an empty directory.
+//! Runs a broker, Ottla or the stub, as a child process on an empty directory.
 
 use crate::connection::Connection;
 use crate::topics::{self, Spread};
@@ -17,19 +17,19 @@ use std::time::{Duration, Instant};
 
 const READY_WITHIN: Duration = Duration::from_secs(60);
 const STOPPED_WITHIN: Duration = Duration::from_secs(60);
-/// How often it is looked whether a node serves already: a start is measured this exactly.
+/// The interval between readiness checks, which is the resolution of measured start times.
 const LOOK_EVERY: Duration = Duration::from_micros(500);
 
-/// The command of this program that a node is started through.
+/// The subcommand of this program through which nodes are started; see `guarded`.
 pub(crate) const GUARDED: &str = "guarded";
 
 #[derive(Debug)]
 pub(crate) struct Server {
     child: Child,
     pub(crate) address: SocketAddr,
-    /// Its data, which goes when it does.
+    /// The data directory, which is removed on drop.
     directory: PathBuf,
-    /// How to start it again.
+    /// The command to restart the process.
     command: Restart,
 }
 
@@ -40,34 +40,35 @@ enum Restart {
 }
 
 impl Server {
-    /// A stub, with the options of its command beyond the directory.
+    /// Starts a stub. `options` are the arguments of `bench stub` after `--dir`.
     pub(crate) fn stub(directory: &Path, options: &[String]) -> Result<Self> {
         std::fs::create_dir_all(directory).context("creating a directory")?;
-        let mut child = Command::new(std::env::current_exe().context("this program")?)
-            .arg("stub")
-            .arg("--dir")
-            .arg(directory)
-            .args(options)
-            .stdin(Stdio::piped()) // Its end is the stub's.
-            .stdout(Stdio::piped())
-            .spawn()
-            .context("starting the stub")?;
+        let mut child =
+            Command::new(std::env::current_exe().context("locating the bench executable")?)
+                .arg("stub")
+                .arg("--dir")
+                .arg(directory)
+                .args(options)
+                .stdin(Stdio::piped()) // The stub exits when its stdin closes.
+                .stdout(Stdio::piped())
+                .spawn()
+                .context("starting the stub")?;
         let mut line = String::new();
-        let stdout = child.stdout.take().context("the stub's output")?;
+        let stdout = child.stdout.take().context("the stub has no stdout")?;
         BufReader::new(stdout).read_line(&mut line).context("reading the stub's port")?;
-        let port: u16 = line.trim().parse().context("the stub's port")?;
+        let port: u16 = line.trim().parse().context("parsing the stub's port")?;
         let address = (Ipv4Addr::LOCALHOST, port).into();
         Ok(Self { child, address, directory: directory.to_owned(), command: Restart::Never })
     }
 
-    /// A node on a directory, which clients may use once this returns. Settings are `key=value`.
+    /// Starts a node and waits until it serves clients. Settings are `key=value`.
     pub(crate) fn ottla(program: &Path, directory: &Path, settings: &[String]) -> Result<Self> {
         let mut server = Self::ottla_starting(program, directory, settings)?;
         server.wait_until_ready(1)?;
         Ok(server)
     }
 
-    /// A node that was started a moment ago.
+    /// Starts a node without waiting for it to be ready.
     pub(crate) fn ottla_starting(
         program: &Path,
         directory: &Path,
@@ -76,7 +77,7 @@ impl Server {
         Self::ottla_at(program, directory, free_ports()?, settings)
     }
 
-    /// The same, on ports for clients and for controllers.
+    /// Starts a node on the given client and controller ports, without waiting.
     pub(crate) fn ottla_at(
         program: &Path,
         directory: &Path,
@@ -104,44 +105,44 @@ impl Server {
         usage::memory(self.pid())
     }
 
-    /// Kills it as `kill -9` does.
+    /// Kills the process with SIGKILL and waits for it to exit.
     pub(crate) fn kill(&mut self) -> Result<()> {
         self.child.kill().context("killing a broker")?;
         self.child.wait().context("waiting for a killed broker")?;
         Ok(())
     }
 
-    /// Asks it to stop, and waits until it did.
+    /// Sends SIGTERM and waits for the process to exit.
     pub(crate) fn stop(&mut self) -> Result<()> {
         let pid = Pid::from_child(&self.child);
         kill_process(pid, Signal::TERM).context("stopping a broker")?;
         let deadline = Instant::now() + STOPPED_WITHIN;
-        while self.child.try_wait().context("watching a broker")?.is_none() {
-            ensure!(Instant::now() < deadline, "the broker does not stop");
+        while self.child.try_wait().context("polling the broker process")?.is_none() {
+            ensure!(Instant::now() < deadline, "the broker did not stop in time");
             thread::sleep(Duration::from_millis(1));
         }
         Ok(())
     }
 
-    /// Starts it anew on what is left in its directory, after it ended.
+    /// Restarts an exited node on its existing directory.
     pub(crate) fn start_again(&mut self) -> Result<()> {
         self.child = self.command.spawn(self.address, &self.directory)?;
         Ok(())
     }
 
-    /// Its data on disk.
+    /// The data directory.
     pub(crate) fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Waits until it answers a request for metadata with so many brokers.
+    /// Waits until a Metadata response lists at least `brokers` brokers.
     pub(crate) fn wait_until_ready(&mut self, brokers: usize) -> Result<()> {
         let deadline = Instant::now() + READY_WITHIN;
         while !self.is_ready(brokers) {
-            if let Some(status) = self.child.try_wait().context("watching a broker")? {
-                bail!("the broker ended with {status} while it started");
+            if let Some(status) = self.child.try_wait().context("polling the broker process")? {
+                bail!("the broker exited with {status} during startup");
             }
-            ensure!(Instant::now() < deadline, "the broker does not serve");
+            ensure!(Instant::now() < deadline, "the broker was not ready in time");
             thread::sleep(LOOK_EVERY);
         }
         Ok(())
@@ -153,8 +154,8 @@ impl Server {
         asked.is_ok_and(|metadata| metadata.brokers.len() >= brokers)
     }
 
-    /// Creates a topic, unless it is there already, and waits until all its partitions have
-    /// leaders. Configurations are names and values.
+    /// Creates a topic unless it exists, and waits until every partition has a leader. `configs`
+    /// are (name, value) pairs.
     pub(crate) fn create_topic(
         &self,
         topic: &TopicName,
@@ -168,11 +169,16 @@ impl Server {
 impl Restart {
     fn spawn(&self, address: SocketAddr, directory: &Path) -> Result<Child> {
         let Self::Ottla { program, controller_port, settings } = self else {
-            bail!("a stub starts once");
+            bail!("a stub cannot be restarted");
         };
         let log = directory.with_extension("log");
-        let log = File::options().create(true).append(true).open(log).context("a node's log")?;
-        let mut command = Command::new(std::env::current_exe().context("this program")?);
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(log)
+            .context("opening the node's log")?;
+        let mut command =
+            Command::new(std::env::current_exe().context("locating the bench executable")?);
         command.arg(GUARDED).arg(program);
         command.arg("start").args(own_settings(address.port(), *controller_port, directory));
         for setting in settings {
@@ -180,7 +186,7 @@ impl Restart {
         }
         command
             .stdin(Stdio::null())
-            .stdout(log.try_clone().context("sharing a node's log")?)
+            .stdout(log.try_clone().context("cloning the node's log file")?)
             .stderr(log)
             .spawn()
             .context("starting a node")
@@ -189,14 +195,14 @@ impl Restart {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended already. Nothing that fails here can be mended.
+        // Best effort: the process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
         let _ = std::fs::remove_dir_all(&self.directory);
     }
 }
 
-/// Where a node listens and keeps its data, as options.
+/// The command-line options that set a node's listeners and log directory.
 pub(crate) fn own_settings(port: u16, controller_port: u16, directory: &Path) -> [String; 4] {
     let listeners =
         format!("listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}");
@@ -204,16 +210,15 @@ pub(crate) fn own_settings(port: u16, controller_port: u16, directory: &Path) ->
     ["--set".to_owned(), listeners, "--set".to_owned(), directories]
 }
 
-/// Becomes another program, which the kernel kills when whoever started this one ends in whatever
-/// way.
+/// Executes another program, which the kernel kills when the parent process exits for any reason.
 pub(crate) fn guarded(arguments: &[String]) -> Result<std::convert::Infallible> {
-    let (program, arguments) = arguments.split_first().context("a program is missing")?;
+    let (program, arguments) = arguments.split_first().context("missing the program to run")?;
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
-        .context("asking to be killed")?;
-    Err(Command::new(program).args(arguments).exec()).context("becoming another program")
+        .context("setting the parent death signal")?;
+    Err(Command::new(program).args(arguments).exec()).context("executing the program")
 }
 
-/// Ports that were free a moment ago.
+/// Finds two currently free ports.
 fn free_ports() -> Result<[u16; 2]> {
     let listen = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("finding a free port");
     let (first, second) = (listen()?, listen()?);

@@ -1,9 +1,8 @@
-//! The ceiling: a broker that does the least a broker can do.
+//! The stub broker, which does the minimum work of a broker and so measures the machine's ceiling.
 //!
-//! One blocking thread for each connection. A batch is checked, its offset and epoch are patched
-//! where it was received, and it is written with one call. A fetch is read into a buffer that is
-//! used again, and sent from there. It keeps nothing, recovers nothing, and every topic is the
-//! same one.
+//! Each connection has one blocking thread. A batch is validated, its offset and epoch are patched
+//! in the receive buffer, and it is written with one call. A fetch is read into a reused buffer and
+//! sent from there. The stub has no recovery, and all topic names share the same partitions.
 
 mod answer;
 mod copies;
@@ -33,11 +32,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A partition's file begins anew here, so that it is written into pages that are there already.
+/// A partition's file wraps around at this size, so that writes hit pages that are already cached.
 const WRAP_MIB: u64 = 256;
 
-/// The one version of Fetch that it writes. It advertises the older ones as well, without which
-/// librdkafka takes it for an old broker.
+/// The only Fetch version that the stub encodes. It also advertises older versions, or librdkafka
+/// would treat it as an old broker.
 pub(crate) const FETCH_VERSION: i16 = 11;
 const FETCH_VERSIONS: Range<i16> = 4..FETCH_VERSION + 1;
 
@@ -50,7 +49,7 @@ pub(crate) struct Options {
     pub(crate) wrap_bytes: u64,
     /// Whether every batch is synced before it is acknowledged.
     pub(crate) sync: bool,
-    /// The stubs that have a copy before acks=all is answered.
+    /// The follower stubs that must have a batch before an acks=all response.
     pub(crate) copy_to: Vec<SocketAddr>,
 }
 
@@ -62,7 +61,7 @@ pub(crate) struct Stub {
     port: u16,
 }
 
-/// Serves until the input ends, so that it never outlives who started it.
+/// Serves until stdin closes, so that the stub never outlives its parent.
 pub(crate) fn run(mut line: CommandLine) -> Result<()> {
     let directory = line.required("dir")?;
     let options = Options {
@@ -75,7 +74,7 @@ pub(crate) fn run(mut line: CommandLine) -> Result<()> {
     let port = Stub::start(Path::new(&directory), &options)?;
     println!("{port}");
     let mut rest = Vec::new();
-    std::io::stdin().read_to_end(&mut rest).context("waiting for the end of the input")?;
+    std::io::stdin().read_to_end(&mut rest).context("waiting for stdin to close")?;
     Ok(())
 }
 
@@ -85,10 +84,10 @@ fn addresses(text: &str) -> Result<Vec<SocketAddr>> {
 }
 
 impl Stub {
-    /// Serves from threads of its own, and returns the port.
+    /// Starts serving on background threads, and returns the port.
     pub(crate) fn start(directory: &Path, options: &Options) -> Result<u16> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("listening")?;
-        let port = listener.local_addr().context("the port")?.port();
+        let port = listener.local_addr().context("reading the listener's port")?.port();
         let partitions = (0..options.partitions)
             .map(|index| Partition::create(directory, index, options))
             .collect::<Result<_>>()?;
@@ -109,13 +108,13 @@ impl Stub {
 
     fn serve(&self, mut stream: TcpStream) -> Result<()> {
         stream.set_nodelay(true).context("setting no-delay")?;
-        let mut frames = Frames::new(stream.try_clone().context("sharing a connection")?);
+        let mut frames = Frames::new(stream.try_clone().context("cloning the socket")?);
         let mut answer = Answer::default();
         let mut copies = Copies::open(&self.copy_to)?;
-        // A client that hangs up is no error.
+        // A client disconnect is not an error.
         while let Ok(frame) = frames.next() {
             let mut reader = Reader::new(frame.clone());
-            let header = RequestHeader::read(&mut reader).context("a request's header")?;
+            let header = RequestHeader::read(&mut reader).context("decoding a request header")?;
             answer.start(header.correlation_id);
             match ApiKey::try_from(header.api_key) {
                 Ok(ApiKey::Produce) => {
@@ -156,7 +155,7 @@ impl Stub {
         Ok(())
     }
 
-    /// Appends batches that lie in a frame, whose response names their offsets.
+    /// Appends the batches in `frame`, and builds the response with their offsets.
     fn append(&self, batches: Batches, frame: &mut [u8]) -> Result<ProduceResponse> {
         let mut responses = Vec::with_capacity(batches.0.len());
         for (name, places) in batches.0 {
@@ -180,7 +179,7 @@ impl Stub {
         Ok(ProduceResponse { responses, ..ProduceResponse::default() })
     }
 
-    /// Answers as soon as there is anything, or when the wait is over.
+    /// Responds as soon as there are records, or when `max_wait_ms` expires.
     fn fetch(
         &self,
         request: &FetchRequest,
@@ -200,7 +199,7 @@ impl Stub {
 
     fn partition(&self, index: i32) -> Result<&Partition> {
         let partition = usize::try_from(index).ok().and_then(|index| self.partitions.get(index));
-        partition.with_context(|| format!("there is no partition {index}"))
+        partition.with_context(|| format!("unknown partition {index}"))
     }
 
     fn metadata(&self, request: &MetadataRequest) -> MetadataResponse {
@@ -236,8 +235,8 @@ impl Stub {
 
 fn read<M: Message>(header: &RequestHeader, reader: &mut Reader) -> Result<M> {
     let version = header.api_version;
-    header.finish(reader, M::context(version).flexible).context("a request's header")?;
-    M::read(reader, version).with_context(|| format!("a {} of version {version}", M::NAME))
+    header.finish(reader, M::context(version).flexible).context("decoding a request header")?;
+    M::read(reader, version).with_context(|| format!("decoding {} v{version}", M::NAME))
 }
 
 fn api_versions() -> ApiVersionsResponse {
@@ -260,11 +259,11 @@ fn api_versions() -> ApiVersionsResponse {
     }
 }
 
-/// Where the batches of a request lie in its frame, by topic.
+/// The positions of a request's batches in its frame, by topic.
 #[derive(Debug)]
 struct Batches(Vec<(TopicName, Vec<Place>)>);
 
-/// A partition's batch, as a range of bytes.
+/// A partition index and the byte range of its batch.
 type Place = (i32, Range<usize>);
 
 impl Batches {
@@ -272,7 +271,7 @@ impl Batches {
         let frame_at = frame.as_ptr().addr();
         let topics = request.topic_data.iter().map(|topic| {
             let places = topic.partition_data.iter().map(|data| {
-                let records = data.records.as_ref().context("a partition without records")?;
+                let records = data.records.as_ref().context("partition has null records")?;
                 let start = records.as_ptr().addr() - frame_at;
                 Ok((data.index.0, start..start + records.len()))
             });
@@ -313,13 +312,13 @@ mod tests {
                 connection.sender.write_all(request.bytes(id)).unwrap();
                 let frame = connection.receiver.next().unwrap();
                 let offset = check_response(frame, id).unwrap();
-                assert_eq!(offset, i64::from(id) * 8, "a batch follows the one before it");
+                assert_eq!(offset, i64::from(id) * 8, "offsets should be consecutive");
             }
         }
     }
 
     #[test]
-    fn what_is_produced_is_fetched_with_its_offsets() {
+    fn produced_batches_are_fetched_with_their_offsets() {
         let (_directory, address) = start(1 << 20);
         produce(address, 3);
         let request = FetchRequest {
@@ -348,11 +347,11 @@ mod tests {
                 header.base_offset.0
             })
             .collect();
-        assert_eq!(offsets, [8, 16], "from the batch on that holds the offset");
+        assert_eq!(offsets, [8, 16], "the fetch starts at the batch that contains the offset");
     }
 
     #[test]
-    fn what_is_acknowledged_at_acks_all_is_on_the_other_stubs_too() {
+    fn acks_all_batches_are_replicated_to_the_followers() {
         let others: Vec<_> = (0..2).map(|_| start(1 << 20)).collect();
         let directory = tempfile::tempdir().unwrap();
         let copy_to = others.iter().map(|(_, address)| *address).collect();
@@ -369,12 +368,12 @@ mod tests {
             |address| Fetcher::open(address, shape().topic, 0..1).unwrap().poll(1).unwrap().records;
         assert_eq!(records(leader), 16);
         for (_, other) in others {
-            assert_eq!(records(other), 8, "what was sent at acks=all, and no more");
+            assert_eq!(records(other), 8, "only the acks=all batch should be replicated");
         }
     }
 
     #[test]
-    fn a_fetcher_reads_all_there_is_and_no_more() {
+    fn fetcher_reads_exactly_the_produced_records() {
         let (_directory, address) = start(1 << 20);
         produce(address, 5);
         let mut fetcher = Fetcher::open(address, shape().topic, 0..2).unwrap();
@@ -387,18 +386,18 @@ mod tests {
     }
 
     #[test]
-    fn a_file_begins_anew_and_forgets_what_it_wrote_over() {
+    fn file_wraps_around_and_drops_overwritten_batches() {
         let (directory, address) = start(2000);
         produce(address, 7);
         let longest = std::fs::read_dir(directory.path()).unwrap();
         let longest = longest.map(|e| e.unwrap().metadata().unwrap().len()).max().unwrap();
         assert!(longest <= 2000, "{longest}");
         let mut fetcher = Fetcher::open(address, shape().topic, 0..1).unwrap();
-        assert!(fetcher.poll(1).is_err(), "the first offset is gone");
+        assert!(fetcher.poll(1).is_err(), "offset 0 should have been overwritten");
     }
 
     #[test]
-    fn metadata_names_every_partition_at_every_version() {
+    fn metadata_lists_every_partition_at_every_version() {
         let (_directory, address) = start(1 << 20);
         for version in 1..=12 {
             let topic = MetadataRequestTopic {

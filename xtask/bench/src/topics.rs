@@ -1,4 +1,4 @@
-//! What a broker is asked about topics, and about who is in charge of them.
+//! Admin requests: topic creation, leader lookup and election, and waiting for metadata changes.
 
 use crate::connection::Connection;
 use anyhow::{Context, Result, bail, ensure};
@@ -20,20 +20,20 @@ const CREATE_TOPICS_VERSION: i16 = 5;
 const DESCRIBE_QUORUM_VERSION: i16 = 0;
 const ELECT_LEADERS_VERSION: i16 = 1;
 
-/// How long a cluster may take to do what it was asked.
+/// The limit for a metadata change to become visible.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// How often it's looked: a large topic's metadata is some work by itself.
+/// The interval between Metadata requests, each of which is real work for a large topic.
 const LOOK_EVERY: Duration = Duration::from_micros(500);
 
-/// How many partitions a topic has, and how many replicas each of them.
+/// A topic's partition count and replication factor.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Spread {
     pub(crate) partitions: i32,
     pub(crate) replicas: i16,
 }
 
-/// Creates a topic, unless it is there already, and waits until all its partitions have leaders.
-/// Configurations are names and values.
+/// Creates a topic unless it exists, and waits until every partition has a leader. `configs` are
+/// (name, value) pairs.
 pub(crate) fn create_topic(
     address: SocketAddr,
     topic: &TopicName,
@@ -86,7 +86,7 @@ pub(crate) fn wait_for_leaders(
     topics: &[TopicName],
     spread: Spread,
 ) -> Result<()> {
-    wait(connection, topics, spread, is_led).context("a topic gets no leaders")
+    wait(connection, topics, spread, is_led).context("waiting for partition leaders")
 }
 
 /// Waits until all replicas of the topics are in sync.
@@ -98,10 +98,10 @@ pub(crate) fn wait_until_in_sync(
     let is_in_sync = |partition: &MetadataResponsePartition| {
         is_led(partition) && partition.isr_nodes.len() == partition.replica_nodes.len()
     };
-    wait(connection, topics, spread, is_in_sync).context("replicas stay out of sync")
+    wait(connection, topics, spread, is_in_sync).context("waiting for a full ISR")
 }
 
-/// Has the first replica of each partition lead it, and waits until they do.
+/// Runs a preferred leader election, and waits until it takes effect.
 pub(crate) fn restore_leaders(
     connection: &mut Connection,
     topics: &[TopicName],
@@ -117,10 +117,11 @@ pub(crate) fn restore_leaders(
     let is_restored = |partition: &MetadataResponsePartition| {
         is_led(partition) && partition.replica_nodes.first() == Some(&partition.leader_id)
     };
-    wait(connection, topics, spread, is_restored).context("leaders don't return")
+    wait(connection, topics, spread, is_restored).context("waiting for the preferred leaders")
 }
 
-/// Who leads the partitions of a topic, by index, as a broker knows it.
+/// Returns each partition's index and leader from the broker's metadata, skipping leaderless
+/// partitions.
 pub(crate) fn leaders(
     connection: &mut Connection,
     topic: &TopicName,
@@ -133,7 +134,7 @@ pub(crate) fn leaders(
         .collect())
 }
 
-/// Which node's controller is the active one.
+/// Returns the node id of the active controller.
 pub(crate) fn active_controller(connection: &mut Connection) -> Result<BrokerId> {
     let partition = DescribeQuorumPartition { partition_index: 0.into() };
     let topic =
@@ -142,7 +143,7 @@ pub(crate) fn active_controller(connection: &mut Connection) -> Result<BrokerId>
     let response = connection.call(&request, DESCRIBE_QUORUM_VERSION)?;
     ensure!(response.error_code.is_none(), "describing the quorum: {:?}", response.error_code);
     let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-    let quorum = partitions.next().context("an answer without the quorum")?;
+    let quorum = partitions.next().context("DescribeQuorum response has no partition")?;
     Ok(quorum.leader_id)
 }
 
@@ -162,7 +163,7 @@ pub(crate) fn metadata(
     connection.call(&request, METADATA_VERSION)
 }
 
-/// Waits until every partition of the topics is as wanted.
+/// Waits until every partition of the topics satisfies `predicate`.
 fn wait(
     connection: &mut Connection,
     topics: &[TopicName],
@@ -171,7 +172,7 @@ fn wait(
 ) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     while !is_ready(&metadata(connection, topics)?, spread.partitions, wanted) {
-        ensure!(Instant::now() < deadline, "not within {PATIENCE:?}");
+        ensure!(Instant::now() < deadline, "timed out after {PATIENCE:?}");
         thread::sleep(LOOK_EVERY);
     }
     Ok(())

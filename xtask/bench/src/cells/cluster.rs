@@ -1,5 +1,5 @@
-//! Three nodes as a cluster, each topic with three replicas. The ceiling are three stubs: one writes
-//! what it's sent and pushes it to the two others, which write it too.
+//! Cells for a three-node cluster with replication factor 3. The ceiling is three stubs: the leader
+//! writes each batch and pushes it to two followers, which write it too.
 
 mod failover;
 mod groups;
@@ -31,7 +31,8 @@ pub(super) fn cells() -> Vec<Cell> {
     .collect()
 }
 
-/// A cluster with a topic, all replicas in sync. Its directories go when it does.
+/// Starts a cluster with one topic and waits for a full ISR. Dropping the cluster removes its
+/// directories.
 fn start(bench: &Bench, side: Side, partitions: i32) -> Result<Cluster> {
     let directory = bench.cluster_directory();
     if side == Side::Ceiling {

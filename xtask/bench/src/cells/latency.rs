@@ -1,5 +1,5 @@
-//! How long a record takes, at rates that leave the broker idle most of the time, and in a burst.
-//! All latencies count from when a record was due.
+//! Record latency at low rates and during a burst. Every latency is measured from the record's
+//! scheduled send time.
 
 use crate::bench::{Bench, Setup, TOPIC};
 use crate::cell::{Cell, Findings};
@@ -28,7 +28,7 @@ const BURST: [Quantity; 3] = [
 const CALM_PER_SECOND: u64 = 2_000;
 const BURST_PER_SECOND: u64 = 10 * CALM_PER_SECOND;
 
-/// From opening connections to the first record.
+/// The time allowed for connecting before the first record is due.
 const LEAD: Duration = Duration::from_millis(100);
 
 pub(crate) fn cells() -> Vec<Cell> {
@@ -39,12 +39,12 @@ pub(crate) fn cells() -> Vec<Cell> {
     ]
 }
 
-/// Each record is a request of its own, as without linger, and one consumer waits for it.
+/// Each record is its own request, as with `linger.ms=0`, and one consumer long-polls for it.
 fn end_to_end(bench: &Bench, per_second: u64) -> Result<Findings> {
     let shape = Shape { partitions: 0..1, batch_bytes: 0, ..Shape::default() };
     let lasts = Duration::from_secs(if bench.quick { 1 } else { 4 });
     let schedule = Schedule::steady(per_second, lasts);
-    let total = i64::try_from(schedule.requests()).context("a count")?;
+    let total = i64::try_from(schedule.requests()).context("request count out of range")?;
     bench.alternate(&END_TO_END, |side| {
         let server = bench.start(side, Setup { keep: true, ..Setup::partitions(1) })?;
         let begins = Instant::now() + LEAD;
@@ -54,10 +54,11 @@ fn end_to_end(bench: &Bench, per_second: u64) -> Result<Findings> {
             let mut next = 0;
             while next < total {
                 fetcher.poll(500)?;
-                // The number of a record is its offset.
+                // A record's offset is its index in the schedule.
                 for number in next..fetcher.position() {
-                    let number = u64::try_from(number).context("a count")?;
-                    let (due, _) = schedule.due(number).context("a record nobody sent")?;
+                    let number = u64::try_from(number).context("negative offset")?;
+                    let (due, _) =
+                        schedule.due(number).context("fetched a record that was not sent")?;
                     latencies.record(begins + due);
                 }
                 next = fetcher.position();
@@ -76,7 +77,7 @@ fn end_to_end(bench: &Bench, per_second: u64) -> Result<Findings> {
     })
 }
 
-/// Ten times the rate for a second. What counts is the acknowledgement.
+/// Ten times the base rate for one second. Measures the time to the acknowledgement.
 fn burst(bench: &Bench) -> Result<Findings> {
     let shape = Shape { batch_bytes: 0, ..Shape::default() };
     let calm = Phase { per_second: CALM_PER_SECOND, lasts: Duration::from_secs(1) };

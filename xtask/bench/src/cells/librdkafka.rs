@@ -1,4 +1,5 @@
-//! The same broker under librdkafka, and whether our own generator asks the same of it.
+//! Produce throughput with librdkafka as the client, and a check that the built-in generator causes
+//! a comparable load.
 
 use super::produce::FLAT_OUT;
 use crate::bench::{Bench, Setup, Side, TOPIC};
@@ -14,7 +15,7 @@ use std::time::Duration;
 
 const PARTITIONS: i32 = 6;
 
-/// As the tool of librdkafka's own measurements has it.
+/// The settings of librdkafka's own performance tool.
 const SETTINGS: [&str; 3] = ["acks=1", "linger.ms=5", "queue.buffering.max.messages=1000000"];
 
 pub(crate) fn cells() -> Vec<Cell> {
@@ -50,21 +51,22 @@ fn produce(
     record_bytes: u64,
     settings: &[&str],
 ) -> Result<Volume> {
-    let program = bench.rdkafka.as_ref().context("the programs over librdkafka are missing")?;
+    let program = bench.rdkafka.as_ref().context("the librdkafka client program was not built")?;
     let output = Command::new(program)
         .args(["perf", &server.address.to_string(), TOPIC])
         .args([records.to_string(), record_bytes.to_string()])
         .args(SETTINGS.iter().chain(settings))
         .output()
-        .context("running the program over librdkafka")?;
+        .context("running the librdkafka client program")?;
     let errors = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "librdkafka: {}", errors.trim_end());
-    let result: Value = serde_json::from_slice(&output.stdout).context("its results")?;
-    let seconds = result["seconds"].as_f64().context("its seconds")?;
+    let result: Value =
+        serde_json::from_slice(&output.stdout).context("parsing the librdkafka results")?;
+    let seconds = result["seconds"].as_f64().context("no seconds in the librdkafka results")?;
     Ok(Volume { records, bytes: records * record_bytes, took: Duration::from_secs_f64(seconds) })
 }
 
-/// What the stub spends on the same records from our own generator.
+/// Compares the stub's CPU cost under the built-in generator with its cost under librdkafka.
 fn compare(
     bench: &Bench,
     record_bytes: u64,
@@ -72,10 +74,12 @@ fn compare(
     librdkafka: &Measure,
 ) -> Result<String> {
     let size = settings.iter().find_map(|setting| setting.strip_prefix("batch.size="));
-    let mut shape =
-        Shape { record_bytes: usize::try_from(record_bytes).expect("a size"), ..Shape::default() };
+    let mut shape = Shape {
+        record_bytes: usize::try_from(record_bytes).expect("record size fits in usize"),
+        ..Shape::default()
+    };
     if let Some(size) = size {
-        shape.batch_bytes = size.parse().context("a batch's size")?;
+        shape.batch_bytes = size.parse().context("parsing batch.size")?;
     }
     let server = bench.start(Side::Ceiling, Setup::partitions(PARTITIONS))?;
     let requests = shape.requests();
@@ -85,10 +89,10 @@ fn compare(
     let before = server.cpu()?;
     let volume = flat_out(server.address, &requests, 1, DEPTH, bytes)?;
     let own = volume.seconds_per_gigabyte(server.cpu()? - before);
-    let its = median(&librdkafka.ceiling).context("no value for the stub")?;
+    let its = median(&librdkafka.ceiling).context("no measurement of the stub")?;
     Ok(format!(
-        "The generator checked, {record_bytes} B in batches of {} B at most: the stub spends \
-         {own:.2} s/GB on ours, and {its:.2} s/GB on librdkafka's.",
+        "Generator check, {record_bytes} B records in batches of up to {} B: the stub uses \
+         {own:.2} s/GB with the built-in generator and {its:.2} s/GB with librdkafka.",
         shape.batch_bytes
     ))
 }

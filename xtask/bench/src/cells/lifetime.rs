@@ -1,4 +1,4 @@
-//! Starting, creating topics, and coming back after a crash.
+//! Start time, topic creation time and crash recovery time.
 
 use crate::bench::{Bench, Setup, Side, TOPIC};
 use crate::cell::{Cell, Findings};
@@ -20,7 +20,7 @@ const PARTITIONS: i32 = 1000;
 const TOPICS: usize = 1000;
 const ONE: Spread = Spread { partitions: 1, replicas: 1 };
 
-/// How long a node may take to do what it was asked after its start.
+/// The limit for a node to serve a request after its start.
 const PATIENCE: Duration = Duration::from_secs(60);
 const RETRY_EVERY: Duration = Duration::from_micros(500);
 
@@ -67,7 +67,7 @@ fn start_empty(bench: &Bench) -> Result<Findings> {
     })
 }
 
-/// A clean stop and a start, with a batch in every partition.
+/// A clean stop and restart, with one batch in every partition.
 fn start_full(bench: &Bench) -> Result<Findings> {
     let mut server = bench.start(Side::Ottla, Setup::partitions(PARTITIONS))?;
     let shape = Shape { partitions: 0..PARTITIONS, batch_bytes: 16_384, ..Shape::default() };
@@ -99,7 +99,7 @@ fn many_topics(bench: &Bench) -> Result<Findings> {
     })
 }
 
-/// Killed right after the last acknowledgement, and started again.
+/// Kills the node right after the last acknowledgement, and times its recovery.
 fn crash(bench: &Bench) -> Result<Findings> {
     let bytes = if bench.quick { 4 } else { 10 } * 1_000_000_000;
     let shape = Shape::default();
@@ -118,19 +118,19 @@ fn crash(bench: &Bench) -> Result<Findings> {
         Ok([ready, fetched, begun.elapsed()].map(milliseconds))
     })?;
     if bench.quick {
-        findings.notes.push("In a quick run, 4 GB stand for the 10 GB after kill -9.".to_owned());
+        findings.notes.push("A quick run writes 4 GB instead of 10 GB before kill -9.".to_owned());
     }
     Ok(findings)
 }
 
-/// Produces one record, as often as it takes.
+/// Produces one record, retrying until it is acknowledged.
 fn acknowledge(server: &Server) -> Result<()> {
     let shape = Shape { partitions: 0..1, batch_bytes: 0, ..Shape::default() };
     let mut request = shape.requests().remove(0);
     insist(|| {
         let mut connection = Connection::open(server.address)?;
         connection.sender.write_all(request.bytes(0)).context("sending a record")?;
-        check_response(connection.receiver.next().context("waiting")?, 0)?;
+        check_response(connection.receiver.next().context("waiting for an acknowledgement")?, 0)?;
         Ok(())
     })
 }
@@ -138,7 +138,7 @@ fn acknowledge(server: &Server) -> Result<()> {
 fn fetch_something(server: &Server) -> Result<()> {
     insist(|| {
         let fetched = Fetcher::open(server.address, TOPIC.into(), 0..1)?.poll(100)?;
-        ensure!(fetched.records > 0, "nothing to fetch");
+        ensure!(fetched.records > 0, "the fetch returned no records");
         Ok(())
     })
 }

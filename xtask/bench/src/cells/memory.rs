@@ -1,4 +1,4 @@
-//! How much memory a node takes: idle, after a load, and for each connection.
+//! A node's memory use: idle, after a load, and per connection.
 
 use crate::bench::{Bench, Setup, Side};
 use crate::cell::{Cell, Findings};
@@ -24,10 +24,10 @@ const IDLE_CONNECTIONS: [Quantity; 2] = [
 ];
 
 const CONNECTIONS: u64 = 10_000;
-/// What a node opens besides.
+/// File descriptors reserved for everything except the connections.
 const OTHER_FILES: u64 = 500;
 
-/// After a start or a load, until nothing is done any more.
+/// The time for the node to go idle after a start or a load.
 const REST: Duration = Duration::from_secs(2);
 
 const API_VERSIONS_VERSION: i16 = 3;
@@ -52,7 +52,7 @@ fn resident(bench: &Bench) -> Result<Findings> {
     })
 }
 
-/// Each has asked one question, so that what it needs for that was there once.
+/// Each connection sends one request first, so that any buffers that it keeps are counted.
 fn idle_connections(bench: &Bench) -> Result<Findings> {
     let allowed = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let count = CONNECTIONS.min(allowed.saturating_sub(OTHER_FILES));

@@ -1,4 +1,4 @@
-//! How much a broker takes, and what it costs it.
+//! Produce throughput and CPU cost of a single broker.
 
 use crate::bench::{Bench, Setup, Side};
 use crate::cell::{Cell, Findings};
@@ -12,11 +12,11 @@ use std::time::Duration;
 
 const CONNECTIONS: usize = 2;
 
-/// As librdkafka and Java have it by default: 1 MB and 16 KB, both below the largest message.
+/// The default batch sizes of librdkafka (1 MB) and Java (16 KB), both below `message.max.bytes`.
 const BIG: usize = 1_000_000;
 const SMALL: usize = 16_384;
 
-/// Java's producer sends one batch for each partition that has any, up to 1 MB together.
+/// The Java producer sends one batch per ready partition, up to 1 MB per request.
 const BATCHES_OF_JAVA: usize = 50;
 
 pub(super) const FLAT_OUT: [Quantity; 2] = [
@@ -59,12 +59,13 @@ pub(crate) fn cells() -> Vec<Cell> {
 
 fn flat_out_cell(name: &str, shape: &Shape, gigabytes: u64) -> Cell {
     let shape = shape.clone();
-    // A batch is the largest that fits.
-    assert!(shape.batch_bytes <= BIG, "the broker's default limit");
+    // `Shape` fills each batch up to `batch_bytes`.
+    assert!(shape.batch_bytes <= BIG, "batch exceeds the default message.max.bytes");
     Cell::new(name, move |bench| {
         let bytes = bench.gigabytes(gigabytes);
         bench.alternate(&FLAT_OUT, |side| {
-            // Brokers look into compressed batches that are old.
+            // Rebuild the batches for each run: brokers inspect the records of compressed batches
+            // with old timestamps.
             let requests = shape.requests();
             let server = bench.start(side, Setup::partitions(shape.partitions.end))?;
             bench.touch(bytes)?;
@@ -77,8 +78,8 @@ fn flat_out_cell(name: &str, shape: &Shape, gigabytes: u64) -> Cell {
     })
 }
 
-/// Producers that each wait for one record to be on disk before they send the next. The stub syncs
-/// each record by itself.
+/// Each producer waits for its record to be synced before it sends the next. The stub syncs every
+/// record separately.
 fn synced(producers: usize, shape: Shape) -> impl Fn(&Bench) -> Result<Findings> {
     move |bench| {
         let requests = Shape { batch_bytes: 0, acks: -1, ..shape.clone() }.requests();

@@ -1,4 +1,4 @@
-//! Reading what is there: from the page cache, from the disk, and at the tail.
+//! Fetch performance: from the page cache, from the disk, and at the log's tail.
 
 use crate::bench::{Bench, Setup, Side, TOPIC};
 use crate::cell::{Cell, Findings};
@@ -33,9 +33,10 @@ const FAN_OUT: [Quantity; 2] =
 const TAIL_BATCH_BYTES: usize = 64_000;
 const TAIL_BATCHES_PER_SECOND: u64 = 800;
 
-/// Beside a cold read: a producer of single records.
+/// The rate of the single-record producer that runs during a cold read.
 const BESIDE_PER_SECOND: u64 = 500;
-/// Its schedule is cut into pieces, after each of which it looks whether the read goes on.
+/// That producer runs in slices of this length, and checks after each whether the read has
+/// finished.
 const PIECE: Duration = Duration::from_millis(250);
 
 pub(crate) fn cells() -> Vec<Cell> {
@@ -62,7 +63,7 @@ fn warm(bench: &Bench) -> Result<Findings> {
     })
 }
 
-/// A read from the disk, while someone else produces to a partition of its own.
+/// Reads from the disk while a producer writes to a separate partition.
 fn cold(bench: &Bench) -> Result<Findings> {
     let bytes = bench.gigabytes(4);
     bench.alternate(&COLD, |side| {
@@ -83,7 +84,8 @@ fn cold(bench: &Bench) -> Result<Findings> {
     })
 }
 
-/// Produces single records on time to the last partition: for a second, and as long as it must.
+/// Produces single records at a fixed rate to the last partition, for at least a second and while
+/// `keep_going` holds.
 fn produce_beside(server: &Server, go_on: impl Fn() -> bool) -> Result<Latencies> {
     let shape =
         Shape { partitions: PARTITIONS..PARTITIONS + 1, batch_bytes: 0, ..Shape::default() };
@@ -102,14 +104,15 @@ fn produce_beside(server: &Server, go_on: impl Fn() -> bool) -> Result<Latencies
     Ok(latencies)
 }
 
-/// One producer on time, and consumers that each read everything.
+/// One producer at a fixed rate, and consumers that each read every record.
 fn fan_out(bench: &Bench, consumers: usize) -> Result<Findings> {
     let shape = Shape { batch_bytes: TAIL_BATCH_BYTES, ..Shape::default() };
     let requests = shape.requests();
     let lasts = Duration::from_secs(if bench.quick { 1 } else { 2 });
     let schedule = Schedule::steady(TAIL_BATCHES_PER_SECOND, lasts);
-    let records_per_batch = i64::try_from(requests[0].records).context("a count")?;
-    let batches = i64::try_from(schedule.requests()).context("a count")?;
+    let records_per_batch =
+        i64::try_from(requests[0].records).context("record count out of range")?;
+    let batches = i64::try_from(schedule.requests()).context("request count out of range")?;
     bench.alternate(&FAN_OUT, |side| {
         let setup = Setup { keep: true, ..Setup::partitions(PARTITIONS) };
         let server = bench.start(side, setup)?;
@@ -119,11 +122,13 @@ fn fan_out(bench: &Bench, consumers: usize) -> Result<Findings> {
             let (mut bytes, mut latencies, mut seen) = (0, Latencies::default(), 0);
             while seen < batches {
                 bytes += fetcher.poll(500)?.bytes;
-                // Batches go to the partitions in turn, so that their number tells which came.
+                // Batches go to the partitions round-robin, so the count identifies the ones that
+                // arrived.
                 let batches_read = fetcher.position() / records_per_batch;
                 for number in seen..batches_read {
-                    let number = u64::try_from(number).context("a count")?;
-                    let (due, _) = schedule.due(number).context("a batch nobody sent")?;
+                    let number = u64::try_from(number).context("negative batch number")?;
+                    let (due, _) =
+                        schedule.due(number).context("fetched a batch that was not sent")?;
                     latencies.record(begins + due);
                 }
                 seen = batches_read;
@@ -144,7 +149,7 @@ fn fan_out(bench: &Bench, consumers: usize) -> Result<Findings> {
     })
 }
 
-/// A broker with so much in six partitions, and one more that is empty.
+/// Starts a broker with `bytes` of records in six partitions, plus one empty partition.
 fn filled(bench: &Bench, side: Side, bytes: u64) -> Result<Server> {
     let setup = Setup { keep: true, ..Setup::partitions(PARTITIONS + 1) };
     let server = bench.start(side, setup)?;
@@ -153,19 +158,20 @@ fn filled(bench: &Bench, side: Side, bytes: u64) -> Result<Server> {
     Ok(server)
 }
 
-/// Makes the next read go to the disk. Without the right to empty the whole cache, the files below
-/// the directory are dropped from it one by one.
+/// Forces the next read to hit the disk. Without permission to drop the whole page cache, evicts
+/// the files under `directory` one by one.
 fn drop_page_cache(directory: &Path) -> Result<()> {
     if std::fs::write("/proc/sys/vm/drop_caches", "1").is_ok() {
         return Ok(());
     }
-    for entry in std::fs::read_dir(directory).context("listing the data")? {
-        let path = entry.context("listing the data")?.path();
+    for entry in std::fs::read_dir(directory).context("listing the data directory")? {
+        let path = entry.context("listing the data directory")?.path();
         if path.is_dir() {
             drop_page_cache(&path)?;
         } else {
-            let file = File::open(&path).context("opening a file of the data")?;
-            rustix::fs::fadvise(&file, 0, None, Advice::DontNeed).context("dropping a file")?;
+            let file = File::open(&path).context("opening a data file")?;
+            rustix::fs::fadvise(&file, 0, None, Advice::DontNeed)
+                .context("evicting a file from the page cache")?;
         }
     }
     Ok(())

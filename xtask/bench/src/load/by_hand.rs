@@ -1,4 +1,5 @@
-//! The loads as commands, against any broker, for whoever profiles one.
+//! The `produce`, `paced` and `fetch` commands, which run a single load against any broker for
+//! profiling.
 
 use super::{DEPTH, Latencies, Volume, flat_out, paced as run_paced, read_all};
 use crate::command_line::CommandLine;
@@ -47,7 +48,7 @@ pub(crate) fn paced(mut line: CommandLine) -> Result<()> {
     print_latencies(&latencies[0]);
     if let Some((after, before)) = cpu.used()?.zip(before) {
         let each = (after - before).as_secs_f64() * 1e6 / latencies[0].count() as f64;
-        println!("{each:.1} us of broker CPU for each request");
+        println!("{each:.1} us of broker CPU per request");
     }
     Ok(())
 }
@@ -75,7 +76,7 @@ pub(crate) fn fetch(mut line: CommandLine) -> Result<()> {
     Ok(())
 }
 
-/// The broker's CPU time, where its process was named.
+/// Reads the broker's CPU time, if `--pid` was given.
 struct Cpu(Option<u32>);
 
 impl Cpu {
@@ -100,7 +101,7 @@ fn report(volume: &Volume, used: Option<(Duration, Duration)>) {
     if let Some((after, before)) = used {
         let used = after - before;
         println!(
-            "{:.3} s of broker CPU for each GB ({:.2} s)",
+            "{:.3} s of broker CPU per GB ({:.2} s)",
             volume.seconds_per_gigabyte(used),
             used.as_secs_f64(),
         );
@@ -109,7 +110,9 @@ fn report(volume: &Volume, used: Option<(Duration, Duration)>) {
 
 fn print_latencies(latencies: &Latencies) {
     let [p50, p99, p999, max] = [0.5, 0.99, 0.999, 1.0].map(|q| latencies.milliseconds(q));
-    println!("acknowledged after ms: p50 {p50:.3}, p99 {p99:.3}, p99.9 {p999:.3}, max {max:.3}");
+    println!(
+        "acknowledgement latency in ms: p50 {p50:.3}, p99 {p99:.3}, p99.9 {p999:.3}, max {max:.3}"
+    );
 }
 
 fn bootstrap(line: &mut CommandLine) -> Result<SocketAddr> {
@@ -136,7 +139,7 @@ fn shape(line: &mut CommandLine) -> Result<Shape> {
     })
 }
 
-/// What the topic is created with, where it isn't there already.
+/// The layout with which the topic is created if it does not exist.
 fn spread(line: &mut CommandLine, shape: &Shape) -> Result<Spread> {
     Ok(Spread { partitions: shape.partitions.end, replicas: line.number("replicas", 1)? })
 }
@@ -148,6 +151,6 @@ fn compression(name: &str) -> Result<Compression> {
         "snappy" => Compression::Snappy,
         "lz4" => Compression::Lz4,
         "zstd" => Compression::Zstd,
-        unknown => bail!("there is no codec {unknown:?}"),
+        unknown => bail!("unknown codec {unknown:?}"),
     })
 }

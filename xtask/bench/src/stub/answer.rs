@@ -1,14 +1,14 @@
-//! A response of the stub, built in a buffer that is used again.
+//! Encodes the stub's responses into a reused buffer.
 
 use super::{FETCH_VERSION, Stub};
 use anyhow::Result;
 use protocol::api::fetch::FetchRequest;
 use protocol::{CorrelationId, Message, ResponseHeader, Sink};
 
-/// The length that stands before every frame.
+/// The size of a frame's length prefix.
 const LENGTH: usize = size_of::<u32>();
 
-/// Memory that never shrinks, and how much of it holds the response.
+/// A buffer that never shrinks. The response is `bytes[..end]`.
 #[derive(Debug, Default)]
 pub(super) struct Answer {
     bytes: Vec<u8>,
@@ -23,7 +23,7 @@ impl Sink for Answer {
 }
 
 impl Answer {
-    /// Begins a response, or begins it anew.
+    /// Starts a new response, discarding any partial one.
     pub(super) fn start(&mut self, correlation_id: CorrelationId) {
         self.correlation_id = correlation_id;
         self.end = LENGTH;
@@ -35,10 +35,10 @@ impl Answer {
         message.write(version, self);
     }
 
-    /// A fetch response, its records read to where they are sent from. Returns how many bytes of
-    /// records it has.
+    /// Encodes a Fetch response, reading records straight into the buffer. Returns the size of the
+    /// records in bytes.
     pub(super) fn fetched(&mut self, request: &FetchRequest, stub: &Stub) -> Result<usize> {
-        const { assert!(FETCH_VERSION == 11, "what follows is written as version 11 has it") };
+        const { assert!(FETCH_VERSION == 11, "the encoding below is Fetch v11") };
         const NONE: i32 = -1;
         let mut total = 0;
         self.put(&self.correlation_id.0.to_be_bytes());
@@ -46,7 +46,9 @@ impl Answer {
         self.count(request.topics.len());
         for topic in &request.topics {
             let name = topic.topic.as_str().as_bytes();
-            self.put(&u16::try_from(name.len()).expect("a short name").to_be_bytes());
+            self.put(
+                &u16::try_from(name.len()).expect("topic name length fits in u16").to_be_bytes(),
+            );
             self.put(name);
             self.count(topic.partitions.len());
             for asked in &topic.partitions {
@@ -69,17 +71,17 @@ impl Answer {
     }
 
     fn count(&mut self, count: usize) {
-        self.put(&i32::try_from(count).expect("a count").to_be_bytes());
+        self.put(&i32::try_from(count).expect("count fits in i32").to_be_bytes());
     }
 
-    /// The whole frame.
+    /// Writes the length prefix and returns the whole frame.
     pub(super) fn finish(&mut self) -> &[u8] {
         let length = u32::try_from(self.end - LENGTH).expect("a response is below 2 GiB");
         self.bytes[..LENGTH].copy_from_slice(&length.to_be_bytes());
         &self.bytes[..self.end]
     }
 
-    /// Space at the end.
+    /// Extends the response by `size` bytes, and returns them to be filled.
     fn room(&mut self, size: usize) -> &mut [u8] {
         let start = self.end;
         self.end += size;

@@ -1,4 +1,4 @@
-//! One partition of the stub: a file, and where its batches lie in it.
+//! One partition of the stub: a file and an in-memory index of its batches.
 
 use super::Options;
 use anyhow::{Context, Result, ensure};
@@ -22,10 +22,10 @@ pub(super) struct Partition {
 
 #[derive(Debug, Default)]
 struct Log {
-    /// Where the next batch goes in the file.
+    /// The file position of the next batch.
     position: u64,
     next_offset: i64,
-    /// Ascending by offset; what is in the file still.
+    /// The batches that have not been overwritten, in offset order.
     batches: VecDeque<Stored>,
 }
 
@@ -42,12 +42,12 @@ impl Stored {
     }
 }
 
-/// What a fetch is answered with.
+/// The file range and high watermark for a fetch response.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Found {
     pub(super) high_watermark: i64,
     pub(super) position: u64,
-    /// 0 where nothing is there yet.
+    /// 0 if there are no records at the offset yet.
     pub(super) size: usize,
 }
 
@@ -63,10 +63,10 @@ impl Partition {
         })
     }
 
-    /// Checks a batch, gives it its offset in place, and writes it. Returns the offset.
+    /// Validates a batch, assigns its offset in place and writes it. Returns the base offset.
     pub(super) fn append(&self, batch: &mut [u8]) -> Result<i64> {
-        let header = validate_produced(batch).context("a batch")?;
-        let mut log = self.log.lock().expect("no holder panics");
+        let header = validate_produced(batch).context("validating a batch")?;
+        let mut log = self.log.lock().expect("mutex poisoned");
         let stored = log.place(batch.len(), self.wrap_bytes);
         set_base_offset(batch, Offset(stored.base_offset));
         set_partition_leader_epoch(batch, LeaderEpoch(0));
@@ -78,15 +78,16 @@ impl Partition {
         Ok(stored.base_offset)
     }
 
-    /// Finds whole batches from the one on that holds the offset, at least one where there is any.
+    /// Finds whole batches, starting with the one that contains `offset`. The first batch may
+    /// exceed `bytes_max`.
     pub(super) fn find(&self, offset: i64, bytes_max: u64) -> Result<Found> {
-        let log = self.log.lock().expect("no holder panics");
+        let log = self.log.lock().expect("mutex poisoned");
         let high_watermark = log.next_offset;
         if offset >= high_watermark {
             return Ok(Found { high_watermark, position: 0, size: 0 });
         }
         let after = log.batches.partition_point(|batch| batch.base_offset <= offset);
-        ensure!(after > 0, "offset {offset} is written over");
+        ensure!(after > 0, "offset {offset} has been overwritten");
         let Stored { position, mut size, .. } = log.batches[after - 1];
         for batch in log.batches.range(after..) {
             if batch.position != position + size || size + batch.size > bytes_max {
@@ -94,7 +95,11 @@ impl Partition {
             }
             size += batch.size;
         }
-        Ok(Found { high_watermark, position, size: usize::try_from(size).expect("a size") })
+        Ok(Found {
+            high_watermark,
+            position,
+            size: usize::try_from(size).expect("size fits in usize"),
+        })
     }
 
     pub(super) fn read(&self, found: Found, into: &mut [u8]) -> Result<()> {
@@ -103,9 +108,10 @@ impl Partition {
 }
 
 impl Log {
-    /// The next batch's place. What lay there is forgotten.
+    /// Allocates the next batch's position, and drops the batches that it overwrites from the
+    /// index.
     fn place(&mut self, size: usize, wrap_bytes: u64) -> Stored {
-        let size = u64::try_from(size).expect("a size");
+        let size = u64::try_from(size).expect("size fits in u64");
         if self.position + size > wrap_bytes {
             self.position = 0;
         }
@@ -120,38 +126,38 @@ impl Log {
     }
 }
 
-/// Wakes fetches that wait for anything to arrive.
+/// Wakes fetches that are waiting for an append.
 #[derive(Debug, Default)]
 pub(super) struct Arrivals {
     count: Mutex<u64>,
     arrived: Condvar,
-    /// Without a waiter nothing is to be woken, which would be a system call.
+    /// The number of waiters. With none, an append skips the wake-up system call.
     waiting: AtomicUsize,
 }
 
 impl Arrivals {
     pub(super) fn announce(&self) {
-        *self.count.lock().expect("no holder panics") += 1;
+        *self.count.lock().expect("mutex poisoned") += 1;
         if self.waiting.load(Ordering::SeqCst) > 0 {
             self.arrived.notify_all();
         }
     }
 
-    /// To be taken before looking, so that nothing arrives unseen in between.
+    /// The current append count. Read it before checking for records, so that no wake-up is missed.
     pub(super) fn seen(&self) -> u64 {
-        *self.count.lock().expect("no holder panics")
+        *self.count.lock().expect("mutex poisoned")
     }
 
-    /// Whether anything arrived since, waiting for it.
+    /// Waits for an append after the count `seen`. Returns false if the deadline passes first.
     pub(super) fn wait_until(&self, deadline: Instant, seen: u64) -> bool {
-        let mut count = self.count.lock().expect("no holder panics");
+        let mut count = self.count.lock().expect("mutex poisoned");
         self.waiting.fetch_add(1, Ordering::SeqCst);
         while *count == seen {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 break;
             }
-            count = self.arrived.wait_timeout(count, left).expect("no holder panics").0;
+            count = self.arrived.wait_timeout(count, left).expect("mutex poisoned").0;
         }
         self.waiting.fetch_sub(1, Ordering::SeqCst);
         *count != seen

@@ -1,4 +1,5 @@
-//! How long nothing is acknowledged after a `kill -9`, and how long a replica is missing after it.
+//! Leader failover after `kill -9`: the gap in acknowledgements, and the time for the restarted
+//! node to rejoin every ISR.
 
 use super::{spread, start};
 use crate::bench::{Bench, Side, TOPIC};
@@ -15,10 +16,10 @@ use std::time::{Duration, Instant};
 
 const PER_SECOND: u32 = 5_000;
 
-/// After a node came back, until the next one is killed.
+/// The pause between a node's recovery and the next kill.
 const CALM: Duration = Duration::from_secs(1);
 
-/// Whom it hits.
+/// The role of the node to kill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Victim {
     BrokerOnly,
@@ -48,7 +49,7 @@ fn failover(bench: &Bench, partitions: i32, aim: f64) -> Result<Findings> {
     ]
     .map(|name| Measure::of(gap(name)));
     let mut in_sync = Measure::of(IN_SYNC);
-    // Every node leads one of three partitions, so that any of them may be the victim.
+    // With at least three partitions every node is a leader, so any node can be the victim.
     let all = partitions.max(NODES.into());
     let mut cluster = start(bench, Side::Ottla, all)?;
     let repeats = match (bench.quick, partitions) {
@@ -70,8 +71,8 @@ fn failover(bench: &Bench, partitions: i32, aim: f64) -> Result<Findings> {
     Ok(vec![leader, leader_worst, active, active_worst, in_sync].into())
 }
 
-/// Kills a node, and starts it again. Returns how long acknowledgements were missing, and the node's
-/// replicas from its start on. All is as it was then.
+/// Kills a node, restarts it and restores the preferred leaders. Returns the gap in
+/// acknowledgements, and the time from the restart until every ISR is full.
 fn once(
     cluster: &mut Cluster,
     victim: Victim,

@@ -1,4 +1,4 @@
-//! Consumer groups: commits, what becomes of them when their coordinator dies, what they take.
+//! Consumer groups: commit throughput, coordinator failover and memory per group.
 
 use super::start;
 use crate::bench::{Bench, Side, TOPIC};
@@ -17,15 +17,15 @@ use protocol::{GroupId, MemberId, TopicName};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How many clients commit at a time, each one offset after the other.
+/// The number of concurrent clients. Each has one commit in flight.
 const COMMITTERS: usize = 32;
 
 const PARTITIONS: i32 = 1000;
 
-/// How many groups the memory is divided by.
+/// The number of groups in the memory cells.
 const MANY: usize = 10_000;
 
-/// After the last commit, until nothing is done any more.
+/// The time for the nodes to go idle after the last commit.
 const REST: Duration = Duration::from_secs(2);
 
 const COMMITS: [Quantity; 2] =
@@ -78,7 +78,7 @@ fn commits(bench: &Bench, count: usize) -> Result<[f64; 2]> {
     Ok([latencies.count() as f64 / lasts.as_secs_f64(), latencies.milliseconds(0.99)])
 }
 
-/// Commits an offset of one group after the other.
+/// Commits one offset for each group in rotation, until the deadline.
 fn commit_on_and_on(
     cluster: &Cluster,
     groups: &[GroupId],
@@ -89,21 +89,22 @@ fn commit_on_and_on(
     let mut connections = connect(&coordinators)?;
     let topic = TopicName::from(TOPIC);
     let mut latencies = Latencies::default();
-    // Each begins elsewhere, so that they don't queue for one group, where there are several.
+    // Each client starts at a different group, so that they do not all queue on one.
     for group in groups.iter().cycle().skip(number * groups.len() / COMMITTERS) {
         let begun = Instant::now();
         if begun >= until {
             break;
         }
         let (_, address) = coordinators[group];
-        let connection = connections.get_mut(&address).context("it was connected to")?;
+        let connection =
+            connections.get_mut(&address).context("no connection to the coordinator")?;
         send(connection, &commit(group, &topic, 0..1, 1))?;
         latencies.record(begun);
     }
     Ok(latencies)
 }
 
-/// Commits so much, kills who keeps it of one of the groups, and commits again.
+/// Commits offsets for `count` groups, kills their coordinator, and times the next commit.
 fn failover(bench: &Bench, count: usize, partitions: i32) -> Result<[f64; 1]> {
     let mut cluster = start(bench, Side::Ottla, PARTITIONS)?;
     let groups = groups_of_one_partition(count);
@@ -117,7 +118,7 @@ fn failover(bench: &Bench, count: usize, partitions: i32) -> Result<[f64; 1]> {
     Ok([begun.elapsed().as_secs_f64()])
 }
 
-/// What is done to some groups.
+/// Populates the coordinators with the given groups.
 type Fill = fn(&Cluster, &[GroupId]) -> Result<()>;
 
 fn memory(bench: &Bench, fill: Fill) -> Result<[f64; 1]> {
@@ -136,7 +137,7 @@ fn anonymous(cluster: &mut Cluster) -> Result<u64> {
     ids.into_iter().map(|id| Ok(cluster.node(id)?.memory()?.anonymous)).sum()
 }
 
-/// Commits offsets of so many partitions for each group.
+/// Commits offsets for `partitions` partitions in each group.
 fn fill(cluster: &Cluster, groups: &[GroupId], partitions: i32) -> Result<()> {
     let topic = TopicName::from(TOPIC);
     for_each(cluster, groups, |group, coordinator| {
@@ -144,7 +145,8 @@ fn fill(cluster: &Cluster, groups: &[GroupId], partitions: i32) -> Result<()> {
     })
 }
 
-/// Has a member join each group. None of them lasts longer than its session.
+/// Joins one member to each group. Members send no further heartbeats, so they expire with their
+/// session.
 fn join_each(cluster: &Cluster, groups: &[GroupId]) -> Result<()> {
     for_each(cluster, groups, |group, coordinator| {
         let request = ConsumerGroupHeartbeatRequest {
@@ -156,12 +158,12 @@ fn join_each(cluster: &Cluster, groups: &[GroupId]) -> Result<()> {
             ..Default::default()
         };
         let code = coordinator.call(&request, 1)?.error_code;
-        ensure!(code.is_none(), "a member doesn't join: {code}");
+        ensure!(code.is_none(), "ConsumerGroupHeartbeat failed: {code}");
         Ok(())
     })
 }
 
-/// Does something to each group, at its coordinator, several at a time.
+/// Calls `action` for each group with a connection to its coordinator, on several threads.
 fn for_each(
     cluster: &Cluster,
     groups: &[GroupId],
@@ -174,8 +176,9 @@ fn for_each(
             let coordinators = coordinators(cluster, groups)?;
             let mut connections = connect(&coordinators)?;
             for group in groups {
-                let to: &mut Connection =
-                    connections.get_mut(&coordinators[group].1).context("it was connected to")?;
+                let to: &mut Connection = connections
+                    .get_mut(&coordinators[group].1)
+                    .context("no connection to the coordinator")?;
                 act(group, to)?;
             }
             Ok(())

@@ -1,4 +1,4 @@
-//! How long acks=all takes when there is little to do.
+//! Produce latency with acks=all under light load.
 
 use super::start;
 use crate::bench::{Bench, Setup, Side, TOPIC};
@@ -23,7 +23,7 @@ const ALONE: [Quantity; 3] = [
     Quantity::new("p99.9 of a single node", "ms"),
 ];
 
-/// From opening connections to the first record.
+/// The time allowed for connecting before the first record is due.
 const LEAD: Duration = Duration::from_millis(100);
 
 pub(super) fn cells() -> Vec<Cell> {
@@ -49,6 +49,6 @@ fn produce(bench: &Bench, leader: SocketAddr) -> Result<[f64; 3]> {
     let lasts = Duration::from_secs(if bench.quick { 1 } else { 4 });
     let schedule = Schedule::steady(PER_SECOND, lasts);
     let phases = paced(leader, shape.requests(), &schedule, Instant::now() + LEAD)?;
-    let latencies: &Latencies = phases.first().context("a schedule without requests")?;
+    let latencies: &Latencies = phases.first().context("the schedule has no requests")?;
     Ok(QUANTILES.map(|quantile| latencies.milliseconds(quantile)))
 }

@@ -1,4 +1,4 @@
-//! What three synchronous copies cost, and how many a cluster takes.
+//! CPU cost and throughput of acks=all with three replicas.
 
 use super::start;
 use crate::bench::{Bench, Side};
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 const BIG: usize = 1_000_000;
 const SMALL: usize = 16_384;
 
-/// Two for each node.
+/// Two connections per node.
 const CONNECTIONS: usize = 6;
 
 const FLAT_OUT: [Quantity; 2] = [
@@ -43,13 +43,13 @@ fn measure(bench: &Bench, side: Side, shape: &Shape, bytes: u64) -> Result<[f64;
     produce(&cluster, shape, bytes / 10)?;
     let before = cluster.cpu()?;
     let volume = produce(&cluster, shape, bytes)?;
-    // The followers may have a little left to do.
+    // Let the followers finish their remaining work.
     thread::sleep(Duration::from_millis(100));
     let used = cluster.cpu()? - before;
     Ok([volume.seconds_per_gigabyte(used), volume.megabytes_per_second()])
 }
 
-/// To all leaders at a time, each its share.
+/// Produces to all leaders concurrently, in proportion to their partitions.
 fn produce(cluster: &Cluster, shape: &Shape, bytes: u64) -> Result<Volume> {
     let leaders = cluster.leaders(&shape.topic, shape.partitions.clone())?;
     let connections = CONNECTIONS / leaders.len();

@@ -1,4 +1,5 @@
-//! Many members share partitions: how long that takes, and what each of them hears of another one.
+//! Rebalances of a large group: the time to converge, and the pause that one new member causes for
+//! the others.
 
 use super::start;
 use crate::bench::{Bench, Side, TOPIC};
@@ -20,10 +21,11 @@ use tokio::time::sleep;
 const MEMBERS: usize = 200;
 const PARTITIONS: i32 = 400;
 
-/// `group.initial.rebalance.delay.ms`: so long it's waited for others after each of the first members.
+/// `group.initial.rebalance.delay.ms`: the coordinator waits this long after each early join.
 const INITIAL_DELAY: Duration = Duration::from_secs(3);
 
-/// `group.consumer.heartbeat.interval.ms`: who came first hears then of what it's to give up.
+/// `group.consumer.heartbeat.interval.ms`: the first member learns of its revocations at its next
+/// heartbeat.
 const HEARTBEAT: Duration = Duration::from_secs(5);
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -67,7 +69,7 @@ fn rebalance(bench: &Bench, choose: fn(&mut GroupOptions), delay: Duration) -> R
         .map(|(_, at)| Endpoint { host: at.ip().to_string(), port: at.port() })
         .collect::<Vec<_>>();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    runtime.context("a runtime")?.block_on(async {
+    runtime.context("building the runtime")?.block_on(async {
         let cluster = Cluster::connect(Doors::system(), bootstrap, ClusterOptions::default());
         let cluster = cluster.await?;
         let member = || Member::start(&cluster, choose);
@@ -83,13 +85,13 @@ fn rebalance(bench: &Bench, choose: fn(&mut GroupOptions), delay: Duration) -> R
         let grown = begun.elapsed();
         let pauses: Vec<_> =
             members.iter().map(|member| member.open().pause.as_secs_f64() * 1000.0).collect();
-        let typical = median(&pauses).context("there are members")?;
+        let typical = median(&pauses).context("the group has no members")?;
         let worst = pauses.into_iter().fold(0.0, f64::max);
         Ok([settled.as_secs_f64(), grown.as_secs_f64(), typical, worst])
     })
 }
 
-/// Waits until every partition has one reader, and everybody reads something.
+/// Waits until every partition has one owner and every member owns a partition.
 async fn until_shared(members: &[Arc<Member>]) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -98,26 +100,26 @@ async fn until_shared(members: &[Arc<Member>]) -> Result<()> {
         if total == usize::try_from(PARTITIONS)? && !shares.contains(&0) {
             return Ok(());
         }
-        ensure!(Instant::now() < deadline, "{total} of the partitions are read");
+        ensure!(Instant::now() < deadline, "rebalance timed out with {total} partitions assigned");
         sleep(LOOK_EVERY).await;
     }
 }
 
-/// What a member has heard.
+/// A group member that records its rebalance callbacks.
 #[derive(Debug, Default)]
 struct Member(Mutex<Heard>);
 
 #[derive(Debug, Default)]
 struct Heard {
     reads: BTreeSet<TopicPartition>,
-    /// Since when it reads nothing.
+    /// The time at which the member lost its last partition.
     idle_since: Option<Instant>,
-    /// The longest time for which it read nothing.
+    /// The longest time that the member spent without partitions.
     pause: Duration,
 }
 
 impl Member {
-    /// Joins, and reads until the runtime ends.
+    /// Spawns a consumer that joins the group and polls until the runtime stops.
     fn start(cluster: &Cluster, choose: fn(&mut GroupOptions)) -> Arc<Self> {
         let member = Arc::new(Self::default());
         let mut options =
@@ -127,7 +129,7 @@ impl Member {
         tokio::spawn(async move {
             let mut consumer = GroupConsumer::new(cluster, options);
             consumer.subscribe([TOPIC]);
-            // Who fails reads nothing, and is missed.
+            // A consumer that fails stops polling, so the wait for a full assignment times out.
             while consumer.poll(POLL).await.is_ok() {}
         });
         member

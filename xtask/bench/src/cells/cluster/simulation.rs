@@ -1,4 +1,4 @@
-//! How much faster than time the simulator is.
+//! The simulator's speed: simulated seconds per CPU second.
 
 use crate::bench::Bench;
 use crate::cell::{Cell, Findings};
@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Clusters, of three brokers mostly, under all faults at once.
+/// A swarm of mostly three-broker clusters with all faults enabled.
 const SCENARIO: &str = "a_cluster_keeps_its_word_under_everything";
 
 const SEEDS: u64 = 8;
@@ -24,7 +24,7 @@ pub(super) fn cells() -> Vec<Cell> {
 fn simulate(bench: &Bench) -> Result<Findings> {
     let Some(program) = &bench.sim else {
         return Ok(Findings {
-            notes: vec!["The simulator wasn't built, and isn't measured.".to_owned()],
+            notes: vec!["The simulator was not built, so it was not measured.".to_owned()],
             ..Findings::default()
         });
     };
@@ -36,7 +36,8 @@ fn simulate(bench: &Bench) -> Result<Findings> {
     })
 }
 
-/// One seed alone. Its CPU time is what it would take on a core of its own: it never waits.
+/// Runs one seed. The simulator never waits, so its CPU time equals its run time on a dedicated
+/// core.
 fn speed(program: &Path, seed: u64) -> Result<f64> {
     let before = usage::cpu_of_ended_children()?;
     let output = Command::new(program)
@@ -45,11 +46,14 @@ fn speed(program: &Path, seed: u64) -> Result<f64> {
         .output()
         .context("running the simulator")?;
     let took = usage::cpu_of_ended_children()? - before;
-    ensure!(output.status.success(), "seed {seed} fails");
+    ensure!(output.status.success(), "seed {seed} failed");
     let text = String::from_utf8_lossy(&output.stdout);
     let prefix = format!("seed {seed} simulated ");
     let simulated = text.lines().find_map(|line| line.strip_prefix(&prefix));
-    let simulated: f64 =
-        simulated.context("it doesn't say how long it was")?.trim().parse().context("seconds")?;
+    let simulated: f64 = simulated
+        .context("the simulator printed no simulated time")?
+        .trim()
+        .parse()
+        .context("parsing the simulated time")?;
     Ok(simulated / took.as_secs_f64())
 }

@@ -1,4 +1,4 @@
-//! What many partitions cost: to create them, and to have them.
+//! The cost of many partitions: creation time and idle CPU.
 
 use super::{spread, start};
 use crate::bench::{Bench, Side};
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const TOPICS: usize = 1000;
 const PARTITIONS: i32 = 1000;
 
-/// After the start, until nothing is done any more.
+/// The time for the nodes to go idle after their start.
 const REST: Duration = Duration::from_secs(5);
 
 const MANY_TOPICS: [Quantity; 3] = [
