@@ -1,4 +1,4 @@
-//! What the checks ask for, by our own client.
+//! Implements the operations of the client checks with Ottla's client library.
 
 use std::{
     collections::BTreeMap,
@@ -18,7 +18,7 @@ use serde_json::{Map, Value, json};
 use crate::groups;
 use crate::json::{integer, partition, record, small, stored, timestamp};
 
-/// How long one call may take before the node counts as broken.
+/// The limit for one call, after which the check fails.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Adapter {
@@ -70,7 +70,7 @@ impl Adapter {
         let replicas = i16::try_from(small(&request["replication_factor"])?)?;
         let mut wanted = NewTopic::new(topic).partitions(partitions).replication_factor(replicas);
         for (key, value) in request["configs"].as_object().context("configs")? {
-            let value = value.as_str().context("a config's value")?;
+            let value = value.as_str().context("config value is not a string")?;
             wanted = wanted.config(key, value);
         }
         done(self.admin.create_topics(&[wanted], false).await?)
@@ -130,13 +130,17 @@ impl Adapter {
         Ok(records.iter().map(stored).collect())
     }
 
-    /// Waits at the end before there is anything to wait for.
+    /// Starts a consumer at the log end, then produces one record and expects to receive it.
     async fn tail(&self, topic: &str, request: &Value) -> Result<Value> {
         let at = self.partition(topic, request)?;
         let mut consumer = self.consumer(&BTreeMap::from([(at.clone(), Place::End)]))?;
         consumer.position(&at).await?;
         let early = consumer.poll(Duration::from_millis(100)).await?;
-        ensure!(early.is_empty(), "offset {} is not the end", early[0].offset);
+        ensure!(
+            early.is_empty(),
+            "received offset {} while positioned at the log end",
+            early[0].offset
+        );
         let one = json!({
             "records": [&request["record"]], "codec": "none", "acks": 1, "idempotent": false,
         });
@@ -177,20 +181,24 @@ fn acks(value: &Value) -> Result<Acks> {
         0 => Ok(Acks::None),
         1 => Ok(Acks::Leader),
         -1 => Ok(Acks::All),
-        other => bail!("acks={other}"),
+        other => bail!("invalid acks value {other}"),
     }
 }
 
-/// Receives exactly so many records.
+/// Receives exactly `count` records.
 async fn receive(consumer: &mut Consumer, count: usize) -> Result<Vec<ConsumerRecord>> {
     let deadline = Instant::now() + PATIENCE;
     let mut records = Vec::new();
     while records.len() < count {
         let left = deadline.saturating_duration_since(Instant::now());
-        ensure!(!left.is_zero(), "{} of {count} records came within {PATIENCE:?}", records.len());
+        ensure!(
+            !left.is_zero(),
+            "received only {} of {count} records within {PATIENCE:?}",
+            records.len()
+        );
         records.extend(consumer.poll(left).await?);
     }
-    // A log that goes on where it should end is the caller's to see.
+    // Surplus records are dropped here: the caller checks where the log ends.
     records.truncate(count);
     Ok(records)
 }

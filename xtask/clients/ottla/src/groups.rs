@@ -1,4 +1,4 @@
-//! Consumer groups: a member of one, and what the checks ask about them.
+//! A consumer group member, and the group operations of the client checks.
 
 use std::{
     io::{Read as _, Write as _, stdin, stdout},
@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use crate::adapter::cluster;
 
-/// Reads with a group until the input ends, and prints where each record is. `times` are its session's
-/// timeout and the time between heartbeats, in milliseconds, or nothing.
+/// Consumes in a group until stdin closes, printing each record's partition and offset. `times` is
+/// empty, or the session timeout and heartbeat interval in milliseconds.
 pub(crate) async fn be_member(
     bootstrap: &str,
     group: &str,
@@ -60,7 +60,7 @@ pub(crate) async fn perform(admin: &Admin, op: &str, request: &Value) -> Result<
         }
         "describe_group" => {
             let mut described = admin.describe_consumer_groups(from_ref(&group)).await;
-            let described = described.remove(&group).context("the group is left out")??;
+            let described = described.remove(&group).context("the response omits the group")??;
             Ok(json!([described.state, described.members.len()]))
         }
         "committed" => {
@@ -72,7 +72,7 @@ pub(crate) async fn perform(admin: &Admin, op: &str, request: &Value) -> Result<
         }
         "delete_group" => {
             let mut deleted = admin.delete_consumer_groups(from_ref(&group)).await;
-            deleted.remove(&group).context("the group is left out")??;
+            deleted.remove(&group).context("the response omits the group")??;
             Ok(Value::Null)
         }
         unknown => bail!("unknown op {unknown:?}"),

@@ -1,4 +1,4 @@
-//! Records as JSON: bytes are hex digits, or null.
+//! Converts records to and from JSON. Bytes are hex strings, or null.
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -8,13 +8,13 @@ use client::{
 };
 use serde_json::{Value, json};
 
-/// A record to send.
+/// Parses a record to produce.
 pub(crate) fn record(topic: &str, of: &Value) -> Result<ProducerRecord> {
     let mut record = ProducerRecord::to(topic);
     record.key = bytes(&of["key"])?;
     record.value = bytes(&of["value"])?;
     for header in of["headers"].as_array().context("headers")? {
-        let key = header[0].as_str().context("a header's name")?;
+        let key = header[0].as_str().context("header name is not a string")?;
         record.headers.push((key.to_owned(), bytes(&header[1])?));
     }
     record.timestamp = Some(timestamp(&of["timestamp"])?);
@@ -24,7 +24,7 @@ pub(crate) fn record(topic: &str, of: &Value) -> Result<ProducerRecord> {
     Ok(record)
 }
 
-/// A record that came.
+/// Converts a consumed record to JSON.
 pub(crate) fn stored(record: &ConsumerRecord) -> Value {
     let headers = record.headers.iter();
     let headers: Vec<Value> =
@@ -52,7 +52,7 @@ pub(crate) fn small(value: &Value) -> Result<i32> {
 }
 
 pub(crate) fn integer(value: &Value) -> Result<i64> {
-    value.as_i64().with_context(|| format!("{value} is no integer"))
+    value.as_i64().with_context(|| format!("{value} is not an integer"))
 }
 
 fn hex(bytes: Option<&[u8]>) -> Value {
@@ -67,6 +67,6 @@ fn bytes(hex: &Value) -> Result<Option<Bytes>> {
     let digit = |at: u8| char::from(at).to_digit(16).and_then(|value| u8::try_from(value).ok());
     let pairs = text.as_bytes().chunks_exact(2);
     let bytes = pairs.map(|pair| Some(digit(pair[0])? << 4 | digit(pair[1])?));
-    let bytes = bytes.collect::<Option<Vec<u8>>>().context("bytes are not hex digits")?;
+    let bytes = bytes.collect::<Option<Vec<u8>>>().context("invalid hex string")?;
     Ok(Some(bytes.into()))
 }

@@ -1,7 +1,7 @@
-//! Our own client library takes part in the checks of `workload.py`, as any other does:
-//! `ottla-client-checks BOOTSTRAP` answers JSON lines, as `with_process.py` describes them.
+//! Runs Ottla's client library through the checks in `workload.py`, like any other client.
+//! `ottla-client-checks BOOTSTRAP` speaks the JSON-lines protocol described in `with_process.py`.
 
-// A real client against a real node: nothing of it is simulated.
+// This program talks to a real node and never runs in the simulator.
 #![allow(clippy::disallowed_methods)]
 
 mod adapter;
@@ -27,7 +27,7 @@ fn main() -> Result<()> {
     }
 }
 
-/// Answers one line after the other, until there are no more.
+/// Responds to each request line on stdin, until stdin closes.
 async fn serve(bootstrap: &str) -> Result<()> {
     let adapter = Adapter::connect(bootstrap).await?;
     let mut out = std::io::stdout().lock();
@@ -46,7 +46,7 @@ async fn serve(bootstrap: &str) -> Result<()> {
     Ok(())
 }
 
-/// Kafka's error, where a broker answered with one.
+/// The Kafka error code, if the error came from a broker.
 fn refusal(error: &anyhow::Error) -> Option<ErrorCode> {
     error.downcast_ref::<Error>()?.code()
 }

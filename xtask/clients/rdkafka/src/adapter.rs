@@ -1,6 +1,6 @@
-//! One JSON line in, one JSON line out, as `with_process.py` describes them.
+//! Implements the JSON-lines protocol described in `with_process.py` with the rdkafka crate.
 
-use crate::{PATIENCE, assign, consumer, groups, receive, settings};
+use crate::{CALL_TIMEOUT, assign, consumer, groups, receive, settings};
 use anyhow::{Context, Result, bail};
 use futures_executor::block_on;
 use rdkafka::admin::{
@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 use std::io::{BufRead, Write};
 use std::sync::Mutex;
 
-/// What a call was answered with, when not with success.
+/// The error code of a failed call.
 #[derive(Debug)]
 struct Refused(RDKafkaErrorCode);
 
@@ -37,14 +37,14 @@ pub(crate) fn run(bootstrap: &str) -> Result<()> {
     let mut out = std::io::stdout().lock();
     for line in std::io::stdin().lock().lines() {
         let request: Value = serde_json::from_str(&line?)?;
-        let answer = match adapter.perform(&request) {
+        let response = match adapter.perform(&request) {
             Ok(value) => json!({ "ok": value }),
             Err(error) => match error.downcast_ref::<Refused>() {
                 Some(Refused(code)) if *code as i32 > 0 => json!({ "refused": *code as i32 }),
                 _ => json!({ "error": format!("{error:#}") }),
             },
         };
-        writeln!(out, "{answer}")?;
+        writeln!(out, "{response}")?;
         out.flush()?;
     }
     Ok(())
@@ -65,8 +65,8 @@ impl Adapter {
             }
             "grow_topic" => {
                 let total = usize::try_from(integer(&request["partitions"])?)?;
-                let wanted = NewPartitions::new(topic, total);
-                topic_result(block_on(self.admin.create_partitions(&[wanted], &options()))?)
+                let requested = NewPartitions::new(topic, total);
+                topic_result(block_on(self.admin.create_partitions(&[requested], &options()))?)
             }
             "topics" => self.topics(),
             "topic_config" => self.topic_config(topic, &request["key"]),
@@ -78,7 +78,7 @@ impl Adapter {
             "bounds" => {
                 let partition = partition(&request["partition"])?;
                 let consumer = consumer(&self.bootstrap)?;
-                let (first, end) = consumer.fetch_watermarks(topic, partition, PATIENCE)?;
+                let (first, end) = consumer.fetch_watermarks(topic, partition, CALL_TIMEOUT)?;
                 Ok(json!([first, end]))
             }
             "offset_at" => self.offset_at(topic, request),
@@ -94,15 +94,15 @@ impl Adapter {
     fn create_topic(&self, topic: &str, request: &Value) -> Result<Value> {
         let partitions = partition(&request["partitions"])?;
         let replication = TopicReplication::Fixed(partition(&request["replication_factor"])?);
-        let mut wanted = NewTopic::new(topic, partitions, replication);
+        let mut requested = NewTopic::new(topic, partitions, replication);
         for (key, value) in request["configs"].as_object().context("configs")? {
-            wanted = wanted.set(key, value.as_str().context("a config's value")?);
+            requested = requested.set(key, value.as_str().context("config value is not a string")?);
         }
-        topic_result(block_on(self.admin.create_topics(&[wanted], &options()))?)
+        topic_result(block_on(self.admin.create_topics(&[requested], &options()))?)
     }
 
     fn topics(&self) -> Result<Value> {
-        let metadata = self.admin.inner().fetch_metadata(None, PATIENCE)?;
+        let metadata = self.admin.inner().fetch_metadata(None, CALL_TIMEOUT)?;
         let topics: Map<String, Value> = metadata
             .topics()
             .iter()
@@ -142,8 +142,8 @@ impl Adapter {
             }
             producer.send(sent).map_err(|(error, _)| error)?;
         }
-        producer.flush(PATIENCE)?;
-        match producer.context().first_failure.lock().expect("no holder panics").take() {
+        producer.flush(CALL_TIMEOUT)?;
+        match producer.context().first_failure.lock().expect("mutex poisoned").take() {
             Some(code) => Err(Refused(code).into()),
             None => Ok(()),
         }
@@ -162,32 +162,34 @@ impl Adapter {
         assign(&consumer, topic, starts)?;
         let mut found = Vec::new();
         receive(&consumer, usize::try_from(integer(&request["count"])?)?, |message| {
-            found.push(stored(message));
+            found.push(record_to_json(message));
             Ok(())
         })?;
         Ok(found.into())
     }
 
     fn offset_at(&self, topic: &str, request: &Value) -> Result<Value> {
-        let mut wanted = TopicPartitionList::new();
+        let mut requested = TopicPartitionList::new();
         let timestamp = Offset::Offset(integer(&request["timestamp"])?);
-        wanted.add_partition_offset(topic, partition(&request["partition"])?, timestamp)?;
-        let found = consumer(&self.bootstrap)?.offsets_for_times(wanted, PATIENCE)?;
+        requested.add_partition_offset(topic, partition(&request["partition"])?, timestamp)?;
+        let found = consumer(&self.bootstrap)?.offsets_for_times(requested, CALL_TIMEOUT)?;
         match found.elements()[0].offset() {
             Offset::Offset(offset) => Ok(offset.into()),
             Offset::End => Ok(Value::Null),
-            other => bail!("found {other:?}"),
+            other => bail!("unexpected offset {other:?}"),
         }
     }
 
     fn tail(&self, topic: &str, request: &Value) -> Result<Value> {
         let consumer = consumer(&self.bootstrap)?;
         assign(&consumer, topic, [(partition(&request["partition"])?, Offset::End)])?;
-        match consumer.poll(PATIENCE) {
+        match consumer.poll(CALL_TIMEOUT) {
             Some(Err(KafkaError::PartitionEOF(_))) => {}
             Some(Err(error)) => return Err(error.into()),
-            Some(Ok(message)) => bail!("offset {} is not the end", message.offset()),
-            None => bail!("the end was not reached within {PATIENCE:?}"),
+            Some(Ok(message)) => {
+                bail!("received offset {} while positioned at the log end", message.offset())
+            }
+            None => bail!("did not reach the log end within {CALL_TIMEOUT:?}"),
         }
         let record = &request["record"];
         let one = json!({
@@ -196,14 +198,14 @@ impl Adapter {
         self.produce(topic, &one)?;
         let mut found = Value::Null;
         receive(&consumer, 1, |message| {
-            found = stored(message);
+            found = record_to_json(message);
             Ok(())
         })?;
         Ok(found)
     }
 }
 
-/// Remembers the first delivery that failed.
+/// Records the first failed delivery.
 #[derive(Default)]
 struct Deliveries {
     first_failure: Mutex<Option<RDKafkaErrorCode>>,
@@ -216,13 +218,13 @@ impl ProducerContext for Deliveries {
 
     fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
         if let Err((KafkaError::MessageProduction(code), _)) = result {
-            self.first_failure.lock().expect("no holder panics").get_or_insert(*code);
+            self.first_failure.lock().expect("mutex poisoned").get_or_insert(*code);
         }
     }
 }
 
 fn options() -> AdminOptions {
-    AdminOptions::new().request_timeout(Some(PATIENCE)).operation_timeout(Some(PATIENCE))
+    AdminOptions::new().request_timeout(Some(CALL_TIMEOUT)).operation_timeout(Some(CALL_TIMEOUT))
 }
 
 fn topic_result(results: Vec<TopicResult>) -> Result<Value> {
@@ -232,7 +234,7 @@ fn topic_result(results: Vec<TopicResult>) -> Result<Value> {
     Ok(Value::Null)
 }
 
-fn stored(message: &BorrowedMessage<'_>) -> Value {
+fn record_to_json(message: &BorrowedMessage<'_>) -> Value {
     let headers: Vec<Value> = message
         .headers()
         .map(|headers| {
@@ -253,14 +255,14 @@ fn headers(listed: &Value) -> Result<OwnedHeaders> {
     let mut headers = OwnedHeaders::new();
     for header in listed.as_array().context("headers")? {
         let value = bytes(&header[1])?;
-        let key = header[0].as_str().context("a header's name")?;
+        let key = header[0].as_str().context("header name is not a string")?;
         headers = headers.insert(Header { key, value: value.as_ref() });
     }
     Ok(headers)
 }
 
 fn integer(value: &Value) -> Result<i64> {
-    value.as_i64().with_context(|| format!("{value} is no integer"))
+    value.as_i64().with_context(|| format!("{value} is not an integer"))
 }
 
 fn partition(value: &Value) -> Result<i32> {
@@ -285,6 +287,6 @@ fn bytes(hex: &Value) -> Result<Option<Vec<u8>>> {
         .chunks_exact(2)
         .map(|pair| Some(digit(pair[0])? << 4 | digit(pair[1])?))
         .collect::<Option<Vec<u8>>>()
-        .context("bytes are not hex digits")
+        .context("invalid hex string")
         .map(Some)
 }

@@ -1,6 +1,6 @@
-//! Consumer groups: a member of one, and what the checks ask about them.
+//! A consumer group member, and the group operations of the client checks.
 
-use crate::{PATIENCE, settings};
+use crate::{CALL_TIMEOUT, settings};
 use anyhow::{Context, Result, bail};
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use std::io::Read;
 use std::time::Duration;
 
-/// Reads with a group until the input ends, and prints where each record is. `times` are the session's timeout
-/// and the time between heartbeats, in milliseconds, or nothing.
-pub(crate) fn be_member(bootstrap: &str, group: &str, topic: &str, times: &[&str]) -> Result<()> {
+/// Consumes in a group until stdin closes, printing each record's partition and offset. `times` is
+/// empty, or the session timeout and heartbeat interval in milliseconds.
+pub(crate) fn run_member(bootstrap: &str, group: &str, topic: &str, times: &[&str]) -> Result<()> {
     let mut settings = settings(bootstrap);
     settings.set("group.id", group).set("auto.offset.reset", "earliest");
     if let [session, heartbeat] = times {
@@ -19,48 +19,48 @@ pub(crate) fn be_member(bootstrap: &str, group: &str, topic: &str, times: &[&str
     }
     let consumer: BaseConsumer = settings.create()?;
     consumer.subscribe(&[topic])?;
-    let told = std::thread::spawn(|| std::io::stdin().read(&mut [0]));
-    while !told.is_finished() {
+    let stop_signal = std::thread::spawn(|| std::io::stdin().read(&mut [0]));
+    while !stop_signal.is_finished() {
         match consumer.poll(Duration::from_millis(100)) {
             Some(Ok(message)) => println!("{} {}", message.partition(), message.offset()),
-            // That's only told: librdkafka connects again by itself.
-            Some(Err(error)) if is_about_connections(&error) => {}
+            // Informational only: librdkafka reconnects by itself.
+            Some(Err(error)) if is_connection_error(&error) => {}
             Some(Err(error)) => return Err(error.into()),
             None => {}
         }
     }
-    // Commits and leaves as it is dropped.
+    // Dropping the consumer commits its offsets and leaves the group.
     Ok(())
 }
 
-fn is_about_connections(error: &KafkaError) -> bool {
+fn is_connection_error(error: &KafkaError) -> bool {
     use RDKafkaErrorCode::{AllBrokersDown, BrokerTransportFailure};
     matches!(error.rdkafka_error_code(), Some(AllBrokersDown | BrokerTransportFailure))
 }
 
 pub(crate) fn perform(bootstrap: &str, op: &str, request: &Value) -> Result<Value> {
-    // librdkafka wants a group's name even where no group takes part.
+    // librdkafka requires a `group.id` even for operations that use no group.
     let group = request["group"].as_str().unwrap_or("unused");
     let consumer: BaseConsumer = settings(bootstrap).set("group.id", group).create()?;
     match op {
         "groups" => {
-            let listed = consumer.fetch_group_list(None, PATIENCE)?;
+            let listed = consumer.fetch_group_list(None, CALL_TIMEOUT)?;
             Ok(listed.groups().iter().map(|group| group.name().to_owned()).collect())
         }
         "describe_group" => {
-            let listed = consumer.fetch_group_list(Some(group), PATIENCE)?;
-            // One that doesn't exist is left out.
+            let listed = consumer.fetch_group_list(Some(group), CALL_TIMEOUT)?;
+            // The list omits a group that does not exist.
             let described = listed.groups().first();
             Ok(described
                 .map_or(json!(["Dead", 0]), |group| json!([group.state(), group.members().len()])))
         }
         "committed" => {
             let topic = request["topic"].as_str().context("topic")?;
-            let metadata = consumer.fetch_metadata(Some(topic), PATIENCE)?;
+            let metadata = consumer.fetch_metadata(Some(topic), CALL_TIMEOUT)?;
             let partitions = metadata.topics()[0].partitions().len();
-            let mut wanted = rdkafka::TopicPartitionList::new();
-            wanted.add_partition_range(topic, 0, i32::try_from(partitions)? - 1);
-            let found = consumer.committed_offsets(wanted, PATIENCE)?;
+            let mut requested = rdkafka::TopicPartitionList::new();
+            requested.add_partition_range(topic, 0, i32::try_from(partitions)? - 1);
+            let found = consumer.committed_offsets(requested, CALL_TIMEOUT)?;
             let offset = |offset| match offset {
                 Offset::Offset(offset) => Some(offset),
                 _ => None,

@@ -1,10 +1,10 @@
-//! An idempotent producer that never pauses, and the judge of what it left behind.
+//! A continuous idempotent producer, and a check of the resulting log.
 //!
-//! It prints the number of acknowledged records as it grows, so that whoever kills the node knows
-//! that it was under load. When its input ends it waits for every record, reads the topic back,
-//! and demands that each partition holds exactly what was acknowledged: in order, each once.
+//! The program keeps printing the number of acknowledged records, so that the test that kills the
+//! node knows that it was under load. When stdin closes, it flushes, reads the topic back, and
+//! checks that each partition has exactly the acknowledged records, in order and once each.
 
-use crate::{PATIENCE, assign, consumer, receive, settings};
+use crate::{CALL_TIMEOUT, assign, consumer, receive, settings};
 use anyhow::{Context, Result, bail, ensure};
 use futures_executor::block_on;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
@@ -20,10 +20,11 @@ use std::time::{Duration, Instant};
 
 const TOPIC: &str = "load";
 const PARTITIONS: i32 = 3;
-/// A delivery outlives any number of restarts.
+/// Long enough for a delivery to survive all of the node's restarts.
 const DELIVERY_TIMEOUT_MS: u64 = 300_000;
 const REPORT_EVERY: Duration = Duration::from_millis(20);
-/// Enough to keep five requests of each partition in flight, and little enough to read back soon.
+/// Short enough to keep five requests in flight, and long enough to keep the topic quick to read
+/// back.
 const PAUSE: Duration = Duration::from_micros(200);
 
 pub(crate) fn run(bootstrap: &str) -> Result<()> {
@@ -41,33 +42,36 @@ pub(crate) fn run(bootstrap: &str) -> Result<()> {
     let sent = produce_until_input_ends(&producer)?;
     producer.flush(Duration::from_millis(DELIVERY_TIMEOUT_MS))?;
     let acknowledged = producer.context();
-    if let Some(failure) = acknowledged.failure.lock().expect("no holder panics").take() {
+    if let Some(failure) = acknowledged.failure.lock().expect("mutex poisoned").take() {
         bail!("a delivery failed: {failure}");
     }
     let total: u64 = sent.iter().sum();
-    ensure!(acknowledged.count.load(Ordering::SeqCst) == total, "not everything was delivered");
-    judge(bootstrap, &sent)?;
+    ensure!(
+        acknowledged.count.load(Ordering::SeqCst) == total,
+        "some records were not acknowledged"
+    );
+    verify_log(bootstrap, &sent)?;
     println!("ok all {total} acknowledged records are there, in order, each once");
     Ok(())
 }
 
 fn create_topic(bootstrap: &str) -> Result<()> {
     let admin: AdminClient<DefaultClientContext> = settings(bootstrap).create()?;
-    let wanted = NewTopic::new(TOPIC, PARTITIONS, TopicReplication::Fixed(1));
-    let options = AdminOptions::new().operation_timeout(Some(PATIENCE));
-    for result in block_on(admin.create_topics(&[wanted], &options))? {
+    let requested = NewTopic::new(TOPIC, PARTITIONS, TopicReplication::Fixed(1));
+    let options = AdminOptions::new().operation_timeout(Some(CALL_TIMEOUT));
+    for result in block_on(admin.create_topics(&[requested], &options))? {
         result.map_err(|(topic, code)| anyhow::anyhow!("creating {topic}: {code}"))?;
     }
     Ok(())
 }
 
-/// Sends counted records to each partition in turn. Returns how many each got.
+/// Sends numbered records to the partitions round-robin. Returns the count for each partition.
 fn produce_until_input_ends(producer: &ThreadedProducer<Acknowledged>) -> Result<Vec<u64>> {
     let ended = AtomicBool::new(false);
     let mut sent = vec![0_u64; usize::try_from(PARTITIONS)?];
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            // Whatever ends the input, also an error of the pipe, ends the load.
+            // A read error stops the load, like the end of input.
             let _ = std::io::stdin().read_to_end(&mut Vec::new());
             ended.store(true, Ordering::SeqCst);
         });
@@ -94,17 +98,17 @@ fn send(producer: &ThreadedProducer<Acknowledged>, partition: i32, number: &mut 
             *number += 1;
             Ok(())
         }
-        // Its buffer fills while the node is away. The number is sent on a later turn.
+        // The queue fills while the node is down. This number is retried in a later round.
         Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), _)) => Ok(()),
         Err((error, _)) => Err(error).context("sending"),
     }
 }
 
-/// Every partition holds 0, 1, 2 and so on, as far as it was acknowledged, and nothing else.
-fn judge(bootstrap: &str, sent: &[u64]) -> Result<()> {
+/// Checks that each partition has exactly the values 0, 1, 2, ... that were acknowledged.
+fn verify_log(bootstrap: &str, sent: &[u64]) -> Result<()> {
     let consumer = consumer(bootstrap)?;
     for (partition, &count) in (0..).zip(sent) {
-        let (_, end) = consumer.fetch_watermarks(TOPIC, partition, PATIENCE)?;
+        let (_, end) = consumer.fetch_watermarks(TOPIC, partition, CALL_TIMEOUT)?;
         ensure!(
             u64::try_from(end)? == count,
             "partition {partition} holds {end} records, {count} were acknowledged"
@@ -114,7 +118,7 @@ fn judge(bootstrap: &str, sent: &[u64]) -> Result<()> {
     let mut next = vec![0_u64; sent.len()];
     receive(&consumer, usize::try_from(sent.iter().sum::<u64>())?, |message| {
         let expected = &mut next[usize::try_from(message.partition())?];
-        let value = message.payload_view::<str>().context("a null value")??;
+        let value = message.payload_view::<str>().context("record has a null value")??;
         ensure!(
             value == expected.to_string(),
             "partition {} offset {} holds {value}, expected {expected}",
@@ -143,7 +147,7 @@ impl ProducerContext for Acknowledged {
                 self.count.fetch_add(1, Ordering::SeqCst);
             }
             Err((error, _)) => {
-                self.failure.lock().expect("no holder panics").get_or_insert(error.clone());
+                self.failure.lock().expect("mutex poisoned").get_or_insert(error.clone());
             }
         }
     }

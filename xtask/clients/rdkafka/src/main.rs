@@ -1,9 +1,9 @@
-//! The rdkafka crate against a real node. Three programs in one binary:
-//! `adapter BOOTSTRAP` takes part in the checks of `workload.py`;
-//! `load BOOTSTRAP` produces without pause while the node is killed, and then judges;
-//! `perf BOOTSTRAP TOPIC RECORDS BYTES [KEY=VALUE..]` produces as fast as librdkafka can.
+//! Runs the rdkafka crate against a real node. The binary has three subcommands:
+//! - `adapter BOOTSTRAP` takes part in the checks in `workload.py`.
+//! - `load BOOTSTRAP` produces continuously while the node is killed, then verifies the log.
+//! - `perf BOOTSTRAP TOPIC RECORDS BYTES [KEY=VALUE..]` produces as fast as librdkafka can.
 
-// A real client against a real node: nothing of it is simulated.
+// This program talks to a real node and never runs in the simulator.
 #![allow(clippy::disallowed_methods)]
 
 mod adapter;
@@ -16,15 +16,15 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList};
 use std::time::{Duration, Instant};
 
-/// How long one call may take before the node counts as broken.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The limit for one call, after which the check fails.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["adapter", bootstrap] => adapter::run(bootstrap),
         ["adapter", bootstrap, "member", group, topic, "classic", ref times @ ..] => {
-            groups::be_member(bootstrap, group, topic, times)
+            groups::run_member(bootstrap, group, topic, times)
         }
         ["load", bootstrap] => load::run(bootstrap),
         ["perf", bootstrap, topic, records, bytes, ref settings @ ..] => {
@@ -43,7 +43,7 @@ fn settings(bootstrap: &str) -> ClientConfig {
     config
 }
 
-/// A consumer outside any group. librdkafka wants a group's name all the same.
+/// Creates a consumer for manual assignment. librdkafka still requires a `group.id`.
 fn consumer(bootstrap: &str) -> Result<BaseConsumer> {
     let consumer = settings(bootstrap)
         .set("group.id", "unused")
@@ -65,24 +65,24 @@ fn assign(
     Ok(consumer.assign(&list)?)
 }
 
-/// Receives `count` records and hands each to `visit`.
+/// Receives `count` records and passes each to `visit`.
 fn receive(
     consumer: &BaseConsumer,
     count: usize,
     mut visit: impl FnMut(&rdkafka::message::BorrowedMessage<'_>) -> Result<()>,
 ) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + CALL_TIMEOUT;
     let mut received = 0;
     while received < count {
         if Instant::now() > deadline {
-            bail!("{received} of {count} records came within {PATIENCE:?}");
+            bail!("received only {received} of {count} records within {CALL_TIMEOUT:?}");
         }
         match consumer.poll(Duration::from_millis(200)) {
             None | Some(Err(rdkafka::error::KafkaError::PartitionEOF(_))) => {}
             Some(Err(error)) => bail!("consuming: {error}"),
             Some(Ok(message)) => {
                 if message.offset() < 0 {
-                    bail!("a record at offset {}", message.offset());
+                    bail!("record has negative offset {}", message.offset());
                 }
                 visit(&message)?;
                 received += 1;

@@ -1,4 +1,4 @@
-//! Produces as fast as librdkafka can, and prints how many records took how long.
+//! Produces as fast as librdkafka can, and prints the record count and elapsed time.
 
 use crate::settings;
 use anyhow::{Context, Result, bail, ensure};
@@ -8,11 +8,11 @@ use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer, Prod
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// How long the last records may take.
-const FLUSH: Duration = Duration::from_secs(60);
-/// What a full queue is given to empty.
-const WAIT: Duration = Duration::from_millis(10);
-/// Deliveries are taken note of in between.
+/// The limit for the final flush.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time to wait when the producer's queue is full.
+const QUEUE_FULL_WAIT: Duration = Duration::from_millis(10);
+/// Delivery reports are polled once per this many records.
 const POLL_EVERY: u64 = 10_000;
 
 pub(crate) fn run(
@@ -20,34 +20,34 @@ pub(crate) fn run(
     topic: &str,
     records: u64,
     bytes: usize,
-    own_settings: &[&str],
+    overrides: &[&str],
 ) -> Result<()> {
     let mut config = settings(bootstrap);
-    for setting in own_settings {
-        let (key, value) = setting.split_once('=').context("a setting is KEY=VALUE")?;
+    for setting in overrides {
+        let (key, value) = setting.split_once('=').context("a setting must be KEY=VALUE")?;
         config.set(key, value);
     }
     let producer: BaseProducer<Deliveries> = config.create_with_context(Deliveries::default())?;
-    // Known before the clock runs.
-    producer.client().fetch_metadata(Some(topic), FLUSH)?;
+    // Fetch the metadata before the timer starts.
+    producer.client().fetch_metadata(Some(topic), FLUSH_TIMEOUT)?;
 
     let value = noise(bytes);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     for number in 0..records {
         send(&producer, topic, &value)?;
         if number % POLL_EVERY == 0 {
             producer.poll(Duration::ZERO);
         }
     }
-    producer.flush(FLUSH)?;
-    let seconds = begun.elapsed().as_secs_f64();
+    producer.flush(FLUSH_TIMEOUT)?;
+    let seconds = started_at.elapsed().as_secs_f64();
     let delivered = producer.context().delivered.load(Ordering::SeqCst);
     ensure!(delivered == records, "{delivered} of {records} records were delivered");
     println!("{}", serde_json::json!({ "records": records, "seconds": seconds }));
     Ok(())
 }
 
-/// Leaves the choice of the partition to librdkafka.
+/// Sends one record to a partition that librdkafka chooses.
 fn send(producer: &BaseProducer<Deliveries>, topic: &str, value: &[u8]) -> Result<()> {
     let mut record = BaseRecord::<(), [u8]>::to(topic).payload(value);
     loop {
@@ -55,14 +55,14 @@ fn send(producer: &BaseProducer<Deliveries>, topic: &str, value: &[u8]) -> Resul
             Ok(()) => return Ok(()),
             Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), refused)) => {
                 record = refused;
-                producer.poll(WAIT);
+                producer.poll(QUEUE_FULL_WAIT);
             }
             Err((error, _)) => bail!("producing: {error}"),
         }
     }
 }
 
-/// Bytes that no codec makes smaller (xorshift).
+/// Generates incompressible bytes (xorshift).
 fn noise(size: usize) -> Vec<u8> {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     let next = || {
