@@ -1,5 +1,6 @@
 //! What must come about when nothing goes wrong any more, each within a limited time: the liveness
-//! list. And, as all logs are looked at, that nobody has copied what was damaged (S5, museum S5).
+//! list. And, as all logs are looked at, that nobody has copied what was damaged
+//! (`no-corruption-replicated`, planted bug `FollowerSkipsCrcCheck`).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,7 +19,15 @@ use protocol::{
 use storage::disk::{Disk, Mode};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{cast::Cast, invariant::Violation, machine::Machine, world::World};
+use crate::{
+    cast::Cast,
+    machine::Machine,
+    property::{
+        CONTROLLER_ELECTED, DELETION_COMPLETES, LEADERS_ELECTED, NO_CORRUPTION_REPLICATED,
+        PUBLISHED_PREFIX, REPLICAS_CONVERGE, Violation,
+    },
+    world::World,
+};
 
 /// How long a cluster may take for all of it: to elect, to notice who is missing, to catch up.
 const TIME_MAX: Duration = Duration::from_secs(90);
@@ -58,7 +67,7 @@ async fn until(world: &World, look: impl Fn(&World) -> Result<(), Violation>) ->
         a_controller_is_active(world).await?;
         if let Err(error) = world.until_everybody_knows().await {
             let details = format!("a broker shows what was so long ago: {error:#}");
-            return Err(Violation { property: "M5", partition: None, details }.into());
+            return Err(Violation { property: PUBLISHED_PREFIX, partition: None, details }.into());
         }
     }
     world.trace.note("settled");
@@ -82,7 +91,7 @@ async fn a_controller_is_active(world: &World) -> Result<(), Violation> {
     let answer: Result<_> = timeout(TIME_MAX, asking).await.unwrap_or_else(|late| Err(late.into()));
     answer.map(drop).map_err(|error| {
         let details = format!("no controller is active: {error:#}");
-        Violation { property: "V1", partition: None, details }
+        Violation { property: CONTROLLER_ELECTED, partition: None, details }
     })
 }
 
@@ -90,7 +99,7 @@ fn every_partition_has_a_leader(cast: &Cast) -> Result<(), Violation> {
     for (at, partition) in partitions(cast) {
         if partition.leader.is_none() {
             let details = format!("no leader: {partition:?}");
-            return Err(Violation { property: "V2", partition: Some(at), details });
+            return Err(Violation { property: LEADERS_ELECTED, partition: Some(at), details });
         }
     }
     Ok(())
@@ -100,7 +109,7 @@ fn every_replica_is_in_sync(cast: &Cast) -> Result<(), Violation> {
     for (at, partition) in partitions(cast) {
         if partition.isr.len() != partition.replicas.len() {
             let details = format!("not all are in sync: {partition:?}");
-            return Err(Violation { property: "V3", partition: Some(at), details });
+            return Err(Violation { property: REPLICAS_CONVERGE, partition: Some(at), details });
         }
     }
     Ok(())
@@ -112,7 +121,7 @@ pub(crate) fn everything_is_committed(cast: &Cast) -> Result<(), Violation> {
         let mut replicas = partition.replicas.iter();
         if let Some(behind) = replicas.find(|broker| !cast.is_committed_on(&at, **broker)) {
             let details = format!("node {behind} takes some of its records for uncommitted");
-            return Err(Violation { property: "V3", partition: Some(at), details });
+            return Err(Violation { property: REPLICAS_CONVERGE, partition: Some(at), details });
         }
     }
     Ok(())
@@ -131,7 +140,7 @@ fn no_log_is_left_of_what_is_deleted(world: &World) -> Result<(), Violation> {
         });
         if let Some(left) = logs.into_iter().find(|name| !own.contains(name)) {
             let details = format!("node {} still has {left}, which isn't its own", machine.id());
-            return Err(Violation { property: "V6", partition: None, details });
+            return Err(Violation { property: DELETION_COMPLETES, partition: None, details });
         }
     }
     Ok(())
@@ -167,13 +176,21 @@ fn all_logs_are_equal(world: &World) -> Result<(), Violation> {
                     size(&expected),
                     size(&log)
                 );
-                return Err(Violation { property: "V3", partition: Some(at), details });
+                return Err(Violation {
+                    property: REPLICAS_CONVERGE,
+                    partition: Some(at),
+                    details,
+                });
             }
         }
         // What is compacted was looked at record by record.
         let whole = expected.ok().filter(|_| !is_compacted);
         if let Some(details) = whole.and_then(|log| damage(&log)) {
-            return Err(Violation { property: "S5", partition: Some(at), details });
+            return Err(Violation {
+                property: NO_CORRUPTION_REPLICATED,
+                partition: Some(at),
+                details,
+            });
         }
     }
     Ok(())

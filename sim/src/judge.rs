@@ -20,8 +20,8 @@ use protocol::TopicPartition;
 
 use self::translation::Translation;
 use crate::{
-    invariant::Violation,
-    workload::history::{Account, Pledge},
+    history::{Account, Pledge},
+    property::Violation,
 };
 
 /// How much of the evidence is told.

@@ -7,17 +7,20 @@
 
 pub mod cast;
 pub mod convergence;
+mod deprecated;
 pub mod door;
 mod format;
+pub mod history;
 pub mod invariant;
 pub mod judge;
 mod latency;
 pub mod logs;
 pub mod machine;
-pub mod museum;
 pub mod nemesis;
 pub mod net;
 pub mod observer;
+pub mod planted_bugs;
+pub mod property;
 pub mod run;
 pub mod scenario;
 pub mod shape;
@@ -25,3 +28,6 @@ pub mod store;
 pub mod trace;
 pub mod workload;
 pub mod world;
+
+#[allow(deprecated)]
+pub use crate::deprecated::museum;

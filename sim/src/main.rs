@@ -1,6 +1,6 @@
-//! `sim --seed N [--scenario NAME] [--bug ID] [--history FILE] [--blind]` plays a scenario with a
-//! seed, and prints the hash of its trace. `sim list` names the scenarios, `sim museum` the bugs that
-//! can be planted.
+//! `sim --seed N [--scenario NAME] [--bug NAME] [--history FILE] [--blind]` plays a scenario with a
+//! seed, and prints the hash of its trace. `sim list` names the scenarios, `sim bugs` the bugs that
+//! can be planted. `sim museum` is an alias of `sim bugs` that prints codes instead of names.
 //!
 //! `--history` writes what clients saw, as Jepsen's `history.edn`, or as lines of JSON if the file is
 //! called so. `--blind` judges by that alone, and says what it shows.
@@ -13,9 +13,9 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const USAGE: &str = "usage: sim --seed N [--scenario NAME] [--bug ID] [--history FILE] [--blind]
+const USAGE: &str = "usage: sim --seed N [--scenario NAME] [--bug NAME] [--history FILE] [--blind]
        sim list
-       sim museum";
+       sim bugs";
 
 #[cfg(not(madsim))]
 fn main() -> ExitCode {
@@ -35,13 +35,15 @@ fn main() -> ExitCode {
             }
             ExitCode::SUCCESS
         }
+        ["bugs"] => {
+            for bug in sim::planted_bugs::ALL {
+                print_bug(bug, &bug.name(), &bug.property_names());
+            }
+            ExitCode::SUCCESS
+        }
         ["museum"] => {
-            for exhibit in sim::museum::ALL {
-                let properties = exhibit.properties.join(",");
-                let (id, tier) = (exhibit.id(), exhibit.tier);
-                let (name, seeds) = (tier.name(), tier.seeds_max());
-                let (ground, title) = (exhibit.hunting_ground, exhibit.title);
-                println!("{id}\t{name}\t{seeds}\t{ground}\t{properties}\t{title}");
+            for bug in sim::planted_bugs::ALL {
+                print_bug(bug, &bug.id(), bug.properties);
             }
             ExitCode::SUCCESS
         }
@@ -53,6 +55,14 @@ fn main() -> ExitCode {
             }
         },
     }
+}
+
+/// Prints a planted bug as one line of tab-separated fields.
+#[cfg(madsim)]
+fn print_bug(bug: &sim::planted_bugs::PlantedBug, name: &str, properties: &[&str]) {
+    let sim::planted_bugs::PlantedBug { tier, hunting_ground: scenario, title, .. } = bug;
+    let (tier, seeds, properties) = (tier.name(), tier.seeds_max(), properties.join(","));
+    println!("{name}\t{tier}\t{seeds}\t{scenario}\t{properties}\t{title}");
 }
 
 /// What the options ask for.
@@ -84,18 +94,18 @@ impl Request {
                 }
                 "--scenario" => name = Some(value),
                 "--bug" => {
-                    let exhibit = sim::museum::find(value);
-                    let exhibit =
-                        exhibit.ok_or_else(|| format!("no bug {value}: see `sim museum`"))?;
-                    bug = Some(exhibit);
+                    let planted = sim::planted_bugs::find(value);
+                    let planted =
+                        planted.ok_or_else(|| format!("no bug {value}: see `sim bugs`"))?;
+                    bug = Some(planted);
                 }
                 "--history" => history = Some(value.into()),
                 _ => return Err(USAGE.to_owned()),
             }
         }
         let seed = seed.ok_or(USAGE)?;
-        let name = name.or_else(|| bug.map(|exhibit| exhibit.hunting_ground));
-        let bug = bug.map(|exhibit| exhibit.bug);
+        let name = name.or_else(|| bug.map(|planted| planted.hunting_ground));
+        let bug = bug.map(|planted| planted.bug);
         let scenario = sim::scenario::pick(name, seed).map_err(|error| error.to_string())?;
         Ok(Self { plan: sim::run::Plan { scenario, seed, bug, is_blind }, history })
     }
@@ -115,6 +125,7 @@ impl Request {
             Err(failure) => {
                 match failure.property() {
                     Some(property) => {
+                        let property = sim::property::label(property);
                         println!("seed {seed} violates {property}: {:#}", failure.error);
                     }
                     None => println!("seed {seed} failed: {:#}", failure.error),

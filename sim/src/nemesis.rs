@@ -340,3 +340,6 @@ fn between(least: Duration, most: Duration) -> Duration {
     let (least, most) = (least.as_secs_f64().ln(), most.as_secs_f64().ln());
     Duration::from_secs_f64(thread_rng().gen_range(least..most).exp())
 }
+
+#[cfg(test)]
+mod tests;

@@ -8,6 +8,7 @@
 //! later, on another connection. A connection may also break between a request and its response.
 
 mod connection;
+mod partition;
 mod requests;
 
 use std::{
@@ -32,6 +33,7 @@ use tokio::{
 };
 
 use connection::Connection;
+pub use partition::NetworkPartition;
 use requests::Recent;
 pub use requests::Request;
 

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `model` | all that is known, and how each event changes it |
 //! | `partition`, `replica`, `log` | a partition: what each replica has, and the truth |
+//! | `invariant` | the checks |
 //! | `losses` | what may be lost |
 //! | `quorum` | what the controllers have committed |
 //! | `disk` | what is really there |
@@ -17,6 +18,7 @@
 
 pub mod coverage;
 pub mod disk;
+mod invariant;
 pub(crate) mod log;
 pub(crate) mod losses;
 pub(crate) mod model;
@@ -41,13 +43,13 @@ pub use coverage::Reached;
 pub use disk::{DiskFiles, LogFiles};
 
 use crate::{
-    invariant::Violation,
     observer::{
         disk::Found,
         model::{Judged, Model},
         partition::PartitionId,
         quorum::Quorum,
     },
+    property::Violation,
     trace::Trace,
 };
 

@@ -1,5 +1,7 @@
 //! One run: a seed, a scenario, a thread of its own, and what came of it.
 
+mod scenario;
+
 use std::{
     any::Any,
     cell::{Cell, OnceCell},
@@ -12,14 +14,14 @@ use madsim::{Config, runtime::Runtime};
 use protocol::Bug;
 use tokio::select;
 
+pub use self::scenario::Scenario;
 use crate::{
-    invariant::Violation,
+    history::History,
     judge::Testimony,
     logs,
     observer::Observer,
-    scenario::Scenario,
+    property::Violation,
     trace::{Trace, now},
-    workload::history::History,
     world::World,
 };
 
@@ -73,10 +75,16 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// The property that did not hold, if it has a name.
+    /// The id of the violated property, if the failure is a violation.
     #[must_use]
     pub fn property(&self) -> Option<&'static str> {
         self.error.downcast_ref::<Violation>().map(|violation| violation.property)
+    }
+
+    /// The name of the violated property, if the failure is a violation.
+    #[must_use]
+    pub fn property_name(&self) -> Option<&'static str> {
+        self.error.downcast_ref::<Violation>().map(Violation::name)
     }
 }
 

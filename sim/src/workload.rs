@@ -4,7 +4,6 @@
 pub mod churn;
 pub mod consume;
 pub mod gamble;
-pub mod history;
 pub mod latest;
 pub mod members;
 pub mod produce;
@@ -27,6 +26,9 @@ use anyhow::{Result, ensure};
 use client::{Admin, Cluster, NewTopic, Offsets};
 use protocol::{ErrorCode, GroupId, PartitionIndex, TopicPartition};
 use tokio::time::sleep;
+
+#[allow(deprecated)]
+pub use crate::deprecated::workload::*;
 
 /// Says whether workloads go on. Clones are the same one.
 #[derive(Clone, Debug, Default)]

@@ -19,12 +19,12 @@ use tokio::time::{Instant, sleep};
 use crate::{
     cast::Cast,
     door::{SeededEntropy, SkewedClock},
+    history::History,
     machine::{Machine, configuration},
     net::Network,
     observer::Observer,
     shape::{BROKER_PORT, NodeShape, Shape, address_of},
     trace::Trace,
-    workload::history::History,
 };
 
 /// Where the clients are: beside all machines.

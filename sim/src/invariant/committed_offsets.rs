@@ -1,34 +1,32 @@
-//! G3 and G4, committed offsets: one that was acknowledged is never lost, nor taken back. Whoever asks
-//! later is told of it, or of one that was committed after it.
+//! `committed-offset-durable` and `one-coordinator`, committed offsets: one that was acknowledged
+//! is never lost, nor taken back. Whoever asks later is told of it, or of one that was committed
+//! after it.
 //!
-//! Nothing numbers commits. A request that nobody answered may come much later, and then it takes the
-//! others back: so it is with Kafka. `correctness.md` 4.3; museum G3, G4, G6.
+//! Nothing numbers commits. A request that nobody answered may come much later, and then it takes
+//! the others back: so it is with Kafka. Planted bugs `OffsetCommitAckBeforeReplication`,
+//! `CoordinatorDoesNotResign`, `CoordinatorServesBeforeLoad`.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use protocol::{GroupId, Offset};
 
-use super::{Finding, Verdict, demand};
-use crate::workload::registers::{Attempt, Outcome};
-
-const G3: &str = "G3";
+use crate::{
+    property::{COMMITTED_OFFSET_DURABLE, Finding, Verdict, Violation, demand},
+    workload::registers::{Attempt, Outcome},
+};
 
 /// Judges what was told. Whoever coordinated a group and doesn't know yet that it no longer does may
 /// tell what was so a while ago, at most so long.
 ///
 /// # Errors
 /// An offset that went back.
-pub fn check(attempts: &[Attempt], stale_max: Duration) -> Result<(), super::Violation> {
+pub fn check(attempts: &[Attempt], stale_max: Duration) -> Result<(), Violation> {
     let mut groups: BTreeMap<&GroupId, Vec<&Attempt>> = BTreeMap::new();
     for attempt in attempts {
         groups.entry(&attempt.group).or_default().push(attempt);
     }
     let judged = groups.values().try_for_each(|attempts| check_group(attempts, stale_max));
-    judged.map_err(|Finding { property, details }| super::Violation {
-        property,
-        partition: None,
-        details,
-    })
+    judged.map_err(|Finding { property, details }| Violation { property, partition: None, details })
 }
 
 fn check_group(attempts: &[&Attempt], stale_max: Duration) -> Verdict {
@@ -39,7 +37,12 @@ fn check_group(attempts: &[&Attempt], stale_max: Duration) -> Verdict {
                 .iter()
                 .any(|attempt| attempt.began <= asked.ended && attempt.tried() == Some(found))
         });
-        demand!(was_tried, G3, "{} never had {found:?}, which was told", asked.group);
+        demand!(
+            was_tried,
+            COMMITTED_OFFSET_DURABLE,
+            "{} never had {found:?}, which was told",
+            asked.group
+        );
         let known = attempts.iter().filter(|known| known.ended + stale_max <= asked.began);
         let known = known.filter_map(|known| Some((sure(known.outcome)?, known)));
         let Some((least, known)) = known.max_by_key(|(offset, _)| *offset) else { continue };
@@ -48,7 +51,7 @@ fn check_group(attempts: &[&Attempt], stale_max: Duration) -> Verdict {
         };
         demand!(
             found >= Some(least) || attempts.iter().any(comes_late),
-            G3,
+            COMMITTED_OFFSET_DURABLE,
             "{} had committed {least} by {:?}, and whoever asked at {:?} was told {found:?}",
             asked.group,
             known.ended,
@@ -98,16 +101,23 @@ mod tests {
 
     #[test]
     fn what_is_lost_or_taken_back_is_caught() {
-        assert_eq!(judge(&[committed(1), committed(2), found(1)], 0), Some("G3"));
-        assert_eq!(judge(&[committed(1), Outcome::Found(None)], 0), Some("G3"));
+        assert_eq!(
+            judge(&[committed(1), committed(2), found(1)], 0),
+            Some(COMMITTED_OFFSET_DURABLE)
+        );
+        assert_eq!(judge(&[committed(1), Outcome::Found(None)], 0), Some(COMMITTED_OFFSET_DURABLE));
         let refused = [2, 3].map(|offset| Outcome::Refused(Offset(offset)));
         let told = [&refused[..], &[found(3), found(2)]].concat();
-        assert_eq!(judge(&told, 0), Some("G3"), "whoever was told relies on it");
+        assert_eq!(
+            judge(&told, 0),
+            Some(COMMITTED_OFFSET_DURABLE),
+            "whoever was told relies on it"
+        );
     }
 
     #[test]
     fn what_nobody_has_committed_is_caught() {
-        assert_eq!(judge(&[committed(1), found(5)], 0), Some("G3"));
+        assert_eq!(judge(&[committed(1), found(5)], 0), Some(COMMITTED_OFFSET_DURABLE));
     }
 
     #[test]
@@ -115,19 +125,28 @@ mod tests {
         let refused = Outcome::Refused(Offset(2));
         assert_eq!(judge(&[committed(1), refused, found(1)], 0), None);
         assert_eq!(judge(&[committed(1), refused, found(2)], 0), None);
-        assert_eq!(judge(&[committed(1), refused, committed(3), found(2)], 0), Some("G3"));
+        assert_eq!(
+            judge(&[committed(1), refused, committed(3), found(2)], 0),
+            Some(COMMITTED_OFFSET_DURABLE)
+        );
     }
 
     #[test]
     fn a_request_that_nobody_answered_may_come_late() {
         let unanswered = Outcome::Unanswered(Offset(2));
         assert_eq!(judge(&[committed(1), unanswered, committed(3), found(2)], 0), None);
-        assert_eq!(judge(&[committed(1), unanswered, committed(3), found(1)], 0), Some("G3"));
+        assert_eq!(
+            judge(&[committed(1), unanswered, committed(3), found(1)], 0),
+            Some(COMMITTED_OFFSET_DURABLE)
+        );
     }
 
     #[test]
     fn what_was_so_a_while_ago_may_be_told_for_a_while() {
         assert_eq!(judge(&[committed(1), committed(2), found(1)], 2), None);
-        assert_eq!(judge(&[committed(1), committed(2), committed(3), found(1)], 1), Some("G3"));
+        assert_eq!(
+            judge(&[committed(1), committed(2), committed(3), found(1)], 1),
+            Some(COMMITTED_OFFSET_DURABLE)
+        );
     }
 }

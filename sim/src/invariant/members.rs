@@ -4,11 +4,11 @@
 //!   another. So nothing is committed that nobody was given. Whoever is given a partition begins no later
 //!   than where somebody may have committed it, and goes on record by record.
 //! - What was committed holds: nobody begins before it.
-//! - G1: in one generation a partition has one owner.
-//! - G2: nobody commits offsets of a partition that is somebody else's by then.
-//! - G6: generations rise.
+//! - `one-partition-owner`: in one generation a partition has one owner.
+//! - `commit-fencing`: nobody commits offsets of a partition that is somebody else's by then.
+//! - `generations-increase`: generations rise.
 //!
-//! `correctness.md` 4.3; museum G1 and G2.
+//! Planted bugs `OffsetCommitSkipsFencing` and `AssignBeforeRevocation`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,14 +17,15 @@ use std::{
 
 use protocol::{GenerationId, Offset, TopicPartition};
 
-use super::{Finding, Verdict, demand};
-use crate::workload::members::{ConsumerId, Event, News, Record};
+use crate::{
+    property::{
+        COMMIT_FENCING, COMMITTED_OFFSET_DURABLE, Finding, GENERATIONS_INCREASE,
+        ONE_PARTITION_OWNER, Verdict, Violation, demand,
+    },
+    workload::members::{ConsumerId, Event, News, Record},
+};
 
 const SKIPPED: &str = "group reads";
-const G1: &str = "G1";
-const G2: &str = "G2";
-const G3: &str = "G3";
-const G6: &str = "G6";
 
 /// What was committed less than so long ago may not be known to whoever still takes itself for the coordinator,
 /// and news of it may come out of order.
@@ -34,11 +35,11 @@ const UNCERTAIN: Duration = Duration::from_secs(20);
 ///
 /// # Errors
 /// A broken promise.
-pub fn check(record: &Record) -> Result<(), super::Violation> {
+pub fn check(record: &Record) -> Result<(), Violation> {
     let mut group = Known::default();
     let told = record.diary.iter().try_for_each(|event| group.hear(event));
     let judged = told.and_then(|()| group.has_read(&record.committed));
-    judged.map_err(|Finding { property, details }| super::Violation {
+    judged.map_err(|Finding { property, details }| Violation {
         property,
         partition: None,
         details: format!("group {}: {details}", record.group.name),
@@ -125,7 +126,7 @@ impl Known {
                 let before = self.generations.insert(*consumer, *generation).unwrap_or_default();
                 demand!(
                     *generation >= before,
-                    G6,
+                    GENERATIONS_INCREASE,
                     "{consumer:?} is in generation {generation}, and there was {before} before"
                 );
                 self.latest = self.latest.max(*generation);
@@ -186,7 +187,7 @@ impl Known {
         let forgotten = commits.is_forgotten(offset, since).filter(|_| before.is_none());
         demand!(
             forgotten.is_none(),
-            G3,
+            COMMITTED_OFFSET_DURABLE,
             "{to:?} begins at {offset} of {partition}, and {forgotten:?} was committed"
         );
         if !commits_by_hand {
@@ -206,7 +207,7 @@ impl Known {
         let other = tenures.iter().find(is_another);
         demand!(
             other.is_none(),
-            G1,
+            ONE_PARTITION_OWNER,
             "{partition} is given to {:?} in generation {}, and {:?} has it",
             tenure.owner,
             tenure.generation,
@@ -222,7 +223,7 @@ impl Known {
         let heir = before().find(|other| other.owner != who && self.follows(other, own));
         demand!(
             heir.is_none(),
-            G2,
+            COMMIT_FENCING,
             "{who:?} has committed an offset of {at} since {began:?}, which was another's: {heir:?}"
         );
         Ok(())
@@ -328,7 +329,7 @@ mod tests {
             news.extend([(2, assigned(2)), (2, delivered(offset))]);
             judge(&news)
         };
-        assert_eq!(begins_at(30, 0), Some("G3"));
+        assert_eq!(begins_at(30, 0), Some(COMMITTED_OFFSET_DURABLE));
         assert_eq!(begins_at(30, 1), None);
         assert_eq!(begins_at(10, 0), None, "another coordinator may not have known it yet");
     }
@@ -351,14 +352,14 @@ mod tests {
             let began = [(1, began(instance)), (2, began(instance))];
             judge(&[&began[..], &[(1, assigned(1)), (2, assigned(1))]].concat())
         };
-        assert_eq!(two(None), Some("G1"));
+        assert_eq!(two(None), Some(ONE_PARTITION_OWNER));
         assert_eq!(two(Some(1)), None, "the same static member, started again");
     }
 
     #[test]
     fn a_zombie_that_commits_is_caught() {
         let news = |commit| [(1, assigned(1)), (2, assigned(2)), (1, commit)];
-        assert_eq!(judge(&news(committed(1, 2))), Some("G2"));
+        assert_eq!(judge(&news(committed(1, 2))), Some(COMMIT_FENCING));
         assert_eq!(judge(&news(committed(1, 1))), None, "it had asked for it before");
     }
 
@@ -367,7 +368,7 @@ mod tests {
         let (old, new) = (began(Some(1)), began(Some(1)));
         let replaced = [(1, old), (1, assigned(1)), (2, new), (2, assigned(1))];
         let then = |news: &[(u32, News)]| judge(&[&replaced[..], news].concat());
-        assert_eq!(then(&[(1, committed(1, 5))]), Some("G2"));
+        assert_eq!(then(&[(1, committed(1, 5))]), Some(COMMIT_FENCING));
         assert_eq!(then(&[(2, committed(1, 5))]), None);
         // It was frozen, and is told late; or it has thrown out the new one.
         assert_eq!(then(&[(1, assigned(1)), (2, committed(1, 6))]), None);
@@ -377,6 +378,6 @@ mod tests {
     #[test]
     fn generations_that_fall_are_caught() {
         let news = [(1, assigned(2)), (2, began(None)), (2, assigned(1))];
-        assert_eq!(judge(&news), Some("G6"));
+        assert_eq!(judge(&news), Some(GENERATIONS_INCREASE));
     }
 }

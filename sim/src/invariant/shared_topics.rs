@@ -1,7 +1,7 @@
-//! M1, linearizability: what administrators are told about a topic may come of one list of topics that changes
-//! step by step, however many controllers took turns.
+//! `metadata-linearizable`: what administrators are told about a topic may come of one list of
+//! topics that changes step by step, however many controllers took turns.
 //!
-//! `correctness.md` 4.2; museum Q10 and Q11.
+//! Planted bugs `ActiveWithoutQuorumCheck` and `PublishUncommittedMetadata`.
 
 use anyhow::{Result, bail};
 use jepsen::linearizability;

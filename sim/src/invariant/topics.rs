@@ -1,7 +1,8 @@
-//! M2, acknowledged changes: topics that were created are there as they were, with all that was changed
-//! since; those that were deleted are not.
+//! `acked-change-durable`: topics that were created are there as they were, with all that was
+//! changed since; those that were deleted are not.
 //!
-//! `correctness.md` 4.2; museum Q1, Q2, Q10 and Q11.
+//! Planted bugs `VoteBeforeSync`, `AppendAckBeforeSync`, `ActiveWithoutQuorumCheck` and
+//! `PublishUncommittedMetadata`.
 
 use std::collections::BTreeMap;
 

@@ -5,12 +5,7 @@ use client::Acks;
 use protocol::{Offset, PartitionIndex, TopicName};
 
 use super::*;
-use crate::{
-    run::{Plan, run},
-    scenario::{self, Scenario},
-    shape::Shape,
-    workload::history::{Act, Care, Kind, Op, ProcessId},
-};
+use crate::history::{Act, Care, Kind, Op, ProcessId};
 
 const SAFE: Care = Care { acks: Acks::All, is_idempotent: true };
 const AT_LEAST_ONCE: Care = Care { acks: Acks::All, is_idempotent: false };
@@ -139,105 +134,4 @@ fn a_record_that_may_go_anywhere_belongs_where_it_was_seen() {
 #[test]
 fn nobody_complains_who_did_nothing() {
     assert!(judge(&Account::default()).is_empty());
-}
-
-type Plant = fn(&mut Account);
-
-/// What may be done to the history of a run in which all went well, and what must come of it.
-const PLANTED: &[(&str, Plant)] = &[
-    ("unseen", |account| {
-        let lost = acknowledged(account).pop().expect("somebody sent");
-        change_polls(account, |records| records.retain(|(_, _, value)| *value != lost));
-    }),
-    ("lost-write", |account| {
-        let lost = acknowledged(account).swap_remove(0);
-        change_polls(account, |records| records.retain(|(_, _, value)| *value != lost));
-    }),
-    ("duplicate", |account| {
-        let safe = acknowledged(account);
-        change_polls(account, |records| {
-            let last = records.last().filter(|(_, _, value)| safe.contains(value));
-            if let Some((partition, offset, value)) = last.cloned() {
-                records.push((partition, offset.plus(1), value));
-            }
-        });
-    }),
-    ("phantom-read", |account| {
-        let garbled = acknowledged(account).swap_remove(0);
-        change_polls(account, |records| {
-            for record in records.iter_mut().filter(|(_, _, value)| *value == garbled) {
-                record.2 = Bytes::from_static(b"garbled");
-            }
-        });
-    }),
-    ("int-nonmonotonic-poll", |account| {
-        change_polls(account, |records| {
-            if records.len() > 1 && records[0].0 == records[1].0 {
-                records.swap(0, 1);
-            }
-        });
-    }),
-    ("int-poll-skip", |account| {
-        let mut is_done = false;
-        change_polls(account, |records| {
-            if !is_done && records.len() > 2 && records[0].0 == records[2].0 {
-                records.remove(1);
-                is_done = true;
-            }
-        });
-    }),
-];
-
-/// What producers sent that repeat nothing and ask all, where that promises something, in the order
-/// in which it was acknowledged.
-fn acknowledged(account: &Account) -> Vec<Bytes> {
-    let sent = account.ops.iter().filter(|op| op.kind == Kind::Ok);
-    let safe = sent.filter_map(|op| match &op.act {
-        Act::Send { partition: Some(partition), value, care: SAFE, .. }
-            if account.pledge_of(&partition.topic) == Pledge::OfAll =>
-        {
-            Some(value.clone())
-        }
-        _ => None,
-    });
-    safe.collect()
-}
-
-fn change_polls(
-    account: &mut Account,
-    mut change: impl FnMut(&mut Vec<(TopicPartition, Offset, Bytes)>),
-) {
-    for op in account.ops.iter_mut().filter(|op| op.kind == Kind::Ok) {
-        if let Act::Poll { records } = &mut op.act {
-            change(records);
-        }
-    }
-}
-
-#[test]
-fn the_history_of_a_run_can_be_written_and_what_is_planted_into_it_is_found() {
-    let scenario = Scenario::new(
-        "planted",
-        || Shape::combined(3),
-        |world| {
-            Box::pin(async move {
-                let calm = "a_cluster_keeps_its_word_in_calm_weather";
-                scenario::pick(Some(calm), 1)?.play(world.clone()).await?;
-                let account = world.history.take();
-                let testimony = Testimony::hear(&account)?;
-                assert_eq!(testimony.anomalies(), [""; 0]);
-                let history = testimony.history();
-                assert_eq!(jepsen::History::from_edn(&history.to_edn())?, *history);
-                assert_eq!(jepsen::History::from_json(&history.to_json())?, *history);
-                for (anomaly, plant) in PLANTED {
-                    let mut planted = account.clone();
-                    plant(&mut planted);
-                    let found = judge(&planted);
-                    assert!(found.contains(anomaly), "planted {anomaly}, found {found:?}");
-                }
-                Ok(())
-            })
-        },
-    );
-    run(Plan::new(Box::leak(Box::new(scenario)), 1)).expect("all is found");
 }

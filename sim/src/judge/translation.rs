@@ -15,7 +15,7 @@ use client::Acks;
 use jepsen::{Action, Key, Mop, Pending, Polled, Record, Recorder, Thread, Value};
 use protocol::TopicPartition;
 
-use crate::workload::history::{Account, Act, Kind, Op, Pledge, ProcessId, Reason};
+use crate::history::{Account, Act, Kind, Op, Pledge, ProcessId, Reason};
 
 /// A history, and what its numbers stand for.
 #[derive(Debug)]

@@ -10,8 +10,8 @@ use madsim::rand::{seq::SliceRandom, thread_rng};
 use protocol::BrokerId;
 use tokio::time::sleep;
 
-use super::{between, lurk, partition::Partition};
-use crate::{machine::Machine, shape::BROKER_PORT, world::World};
+use super::{between, lurk};
+use crate::{machine::Machine, net::NetworkPartition, shape::BROKER_PORT, world::World};
 
 /// For how long the other followers still fetch when the heir no longer does: less than any session.
 const HEAD_START_LEAST: Duration = Duration::from_millis(100);
@@ -37,14 +37,17 @@ pub(super) async fn strike(world: &World) {
 }
 
 /// Keeps followers from their leaders. Clients still reach everybody.
-fn stop_fetching<'a>(world: &World, followers: impl IntoIterator<Item = &'a Machine>) -> Partition {
+fn stop_fetching<'a>(
+    world: &World,
+    followers: impl IntoIterator<Item = &'a Machine>,
+) -> NetworkPartition {
     let ports = followers.into_iter().map(|follower| (follower.address(), BROKER_PORT));
-    Partition::of_ports(&world.network, ports.collect())
+    NetworkPartition::of_ports(&world.network, ports.collect())
 }
 
 /// Keeps a broker from the controller until it leads nothing. It takes records to the last, and
 /// can't have anybody taken out of sync.
 async fn depose(world: &World, leader: BrokerId) {
-    let _muted = Partition::of_questions(world, world.machine(leader));
+    let _muted = NetworkPartition::of_questions(world, world.machine(leader));
     lurk(PATIENCE, GLANCE, || !world.cast.leaders().contains(&leader)).await;
 }

@@ -9,8 +9,8 @@ use madsim::rand::{Rng, thread_rng};
 use simdisk::Crash;
 use tokio::time::sleep;
 
-use super::{a_while, between, lurk, partition::Partition};
-use crate::{machine::Machine, world::World};
+use super::{a_while, between, lurk};
+use crate::{machine::Machine, net::NetworkPartition, world::World};
 
 /// How many changes to the disk a node makes while it starts, about.
 pub(super) const CHANGES_OF_A_START: u64 = 60;
@@ -52,7 +52,7 @@ pub(super) async fn strike_while_joining(world: &World, on: &Machine) {
     strike(on).await;
     lurk(PATIENCE, GLANCE, || world.cast.proposer_of(on.id()).is_some()).await;
     let Some(leader) = world.cast.proposer_of(on.id()) else { return };
-    let cut = Partition::of_questions(world, world.machine(leader));
+    let cut = NetworkPartition::of_questions(world, world.machine(leader));
     let arriving = async {
         sleep(between(LATENESS_LEAST, LATENESS_MOST)).await;
         drop(cut);
@@ -98,8 +98,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        run::{Failure, Outcome, Plan, run},
-        scenario::Scenario,
+        property::ISR_RULES,
+        run::{Failure, Outcome, Plan, Scenario, run},
         shape::Shape,
         workload::{Flush, create, small_topic},
     };
@@ -127,7 +127,7 @@ mod tests {
     fn a_leader_comes_to_speak_of_a_broker_that_has_been_replaced() {
         let heard = play(Some(Bug::StaleBrokerEpochJoinsIsr))
             .expect_err("whoever takes its word is misled");
-        assert_eq!(heard.property(), Some("M3"));
+        assert_eq!(heard.property(), Some(ISR_RULES));
         play(None).expect("whoever minds the registration isn't");
     }
 }

@@ -6,30 +6,15 @@ use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use tokio::time::sleep;
 
 use super::{a_while, between};
-use crate::{machine::Machine, net::Network, shape::CONTROLLER_PORT, world::World};
+#[allow(deprecated)]
+pub use crate::deprecated::nemesis_partition::*;
+use crate::{machine::Machine, net::NetworkPartition, shape::CONTROLLER_PORT, world::World};
 
 /// How long a partition of a cluster lasts.
 const LEAST: Duration = Duration::from_millis(500);
 const MOST: Duration = Duration::from_secs(60);
 
-/// Links that are cut together, and mended together: also when whoever cut them is stopped.
-#[derive(Debug)]
-pub struct Partition {
-    network: Network,
-    links: Vec<(IpAddr, IpAddr)>,
-    ports: Vec<(IpAddr, u16)>,
-}
-
-impl Partition {
-    /// Cuts links, each one way.
-    #[must_use]
-    pub fn of_links(network: &Network, links: Vec<(IpAddr, IpAddr)>) -> Self {
-        for (from, to) in &links {
-            network.cut_one_way(*from, *to);
-        }
-        Self { network: network.clone(), links, ports: Vec::new() }
-    }
-
+impl NetworkPartition {
     /// Cuts a machine off from all others, but not from clients.
     #[must_use]
     pub fn around(world: &World, machine: &Machine) -> Self {
@@ -50,26 +35,6 @@ impl Partition {
             Self::of_ports(&world.network, vec![(own, CONTROLLER_PORT)])
         }
     }
-
-    /// Keeps machines from reaching a port anywhere.
-    #[must_use]
-    pub fn of_ports(network: &Network, ports: Vec<(IpAddr, u16)>) -> Self {
-        for (from, port) in &ports {
-            network.cut_from_port(*from, *port);
-        }
-        Self { network: network.clone(), links: Vec::new(), ports }
-    }
-}
-
-impl Drop for Partition {
-    fn drop(&mut self) {
-        for (from, to) in &self.links {
-            self.network.mend_one_way(*from, *to);
-        }
-        for (from, port) in &self.ports {
-            self.network.mend_to_port(*from, *port);
-        }
-    }
 }
 
 /// Cuts some links around a machine for a while.
@@ -78,11 +43,11 @@ pub(super) async fn strike(world: &World, on: &Machine) {
     let is_alone = world.shape().is_single();
     let partition = if is_alone {
         let links = one_or_both_ways(vec![(own, world.clients())]);
-        Partition::of_links(network, links)
+        NetworkPartition::of_links(network, links)
     } else if thread_rng().gen_bool(0.25) {
-        Partition::of_ports(network, vec![(own, CONTROLLER_PORT)])
+        NetworkPartition::of_ports(network, vec![(own, CONTROLLER_PORT)])
     } else {
-        Partition::of_links(network, some_links(world, own))
+        NetworkPartition::of_links(network, some_links(world, own))
     };
     world.trace.note(format_args!("cut: {:?} {:?}", partition.links, partition.ports));
     sleep(if is_alone { a_while() } else { between(LEAST, MOST) }).await;
@@ -94,7 +59,7 @@ pub(super) async fn strike(world: &World, on: &Machine) {
 pub(super) async fn strike_active_controller(world: &World) {
     let Some(active) = world.cast.active_controller() else { return };
     let ports = vec![(world.machine(active).address(), CONTROLLER_PORT)];
-    let partition = Partition::of_ports(&world.network, ports);
+    let partition = NetworkPartition::of_ports(&world.network, ports);
     world.trace.note(format_args!("cut: {:?}", partition.ports));
     sleep(between(LEAST, MOST)).await;
     drop(partition);

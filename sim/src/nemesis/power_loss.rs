@@ -12,9 +12,8 @@ use tokio::time::sleep;
 use super::{
     kill::{crash_while_starting, crash_within_a_change, start_later},
     lurk,
-    partition::Partition,
 };
-use crate::{machine::Machine, world::World};
+use crate::{machine::Machine, net::NetworkPartition, world::World};
 
 /// How long it's waited for a vote, and how often that is looked at.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -42,7 +41,7 @@ pub(super) async fn strike_within_a_change(on: &Machine) {
 /// active is cut off meanwhile, unless it's this one.
 pub(super) async fn strike_after_a_vote(world: &World, on: &Machine) {
     let active = world.cast.active_controller().filter(|active| *active != on.id());
-    let _cut = active.map(|active| Partition::around(world, world.machine(active)));
+    let _cut = active.map(|active| NetworkPartition::around(world, world.machine(active)));
     let votes = world.cast.votes_of(on.id());
     lurk(PATIENCE, GLANCE, || world.cast.votes_of(on.id()) != votes).await;
     sleep(GLANCE * thread_rng().gen_range(0..4)).await;

@@ -149,7 +149,7 @@ impl Log {
     }
 
     /// Whether it has what another log has before an offset, as far as neither was deleted. That
-    /// the last batch is the same is enough: L2 sees to what comes before.
+    /// the last batch is the same is enough: `log-matching` sees to what comes before.
     pub(crate) fn has_prefix(&self, other: &Self, end: Offset) -> bool {
         let same = match (self.before(end), other.before(end)) {
             (Some(ours), Some(theirs)) => ours == theirs,

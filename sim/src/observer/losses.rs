@@ -1,9 +1,9 @@
-//! What may be lost: the budget that correctness.md 4.0 allows.
+//! The data loss that replication permits.
 //!
 //! A committed record may vanish only by an election that the rules know to be dangerous, and none
 //! but the leader elected by it may lack records:
 //!
-//! - an unclean election, where that is allowed (L7 sees to it);
+//! - an unclean election, where that is allowed (`unclean-only-if-allowed` sees to it);
 //! - the election of the last known leader (KIP-966), if at least as many replicas as must be in
 //!   sync have stopped uncleanly since they were last in sync, and one of them has really forgotten
 //!   something: killing processes alone must not cost anything.

@@ -18,13 +18,14 @@ use super::{
     Ending,
     coverage::{self as place, Coverage},
     disk::Found,
+    invariant::{self, Entry, Scene, Step},
     log::{Log, Mark},
     losses::Election,
     partition::{Appender, Partition, PartitionId, changed},
     quorum::{Outcome, Quorum},
     replica::Replica,
 };
-use crate::invariant::{self, Entry, Finding, Scene, Step, Violation};
+use crate::property::{Finding, Violation};
 
 /// What one event or another has led to.
 pub(crate) type Judged = Result<(), Violation>;

@@ -4,6 +4,7 @@ use madsim::runtime::Runtime;
 use protocol::{Offset, PartitionIndex, TopicId, Uuid};
 
 use super::*;
+use crate::property::TOPIC_IDENTITY;
 
 struct NoFiles;
 
@@ -46,7 +47,7 @@ fn the_first_violation_is_kept_and_wakes_whoever_waits() {
         seat.saw(replica(), &OPENED);
         seat.active(BrokerId(2), 7);
         let violation = waiting.await.unwrap();
-        assert_eq!(violation.property, "L9", "{violation}");
+        assert_eq!(violation.property, TOPIC_IDENTITY, "{violation}");
         assert_eq!(observer.violation(), Some(violation));
     });
 }

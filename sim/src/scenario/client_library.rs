@@ -61,7 +61,7 @@ const WRITERS: &[Writer] = &[
 /// Whatever happens to the node and the network: what was acknowledged is there once and in order,
 /// what was given up is there once at most, nothing is given up before its time, and a reader sees
 /// exactly what is there.
-pub(super) async fn our_client_rides_through_kills_and_power_loss(world: World) -> Result<()> {
+pub(super) async fn client_survives_kills_and_power_loss(world: World) -> Result<()> {
     world.start().await?;
     let cluster = world.client().await?;
     let partitions = create_topic(&cluster, "trucks", PARTITIONS, Flush::BeforeAcknowledging);

@@ -11,8 +11,12 @@ use tokio::time::sleep;
 
 use crate::{
     convergence,
-    invariant::{self, Promise, Violation},
+    invariant::{self, Promise},
     nemesis::{self, Chaos, OF_A_CLUSTER, storm::Storm},
+    property::{
+        ACKED_CHANGE_DURABLE, ACKED_RECORDS_PRESENT, METADATA_LINEARIZABLE, READS_MATCH_LOG,
+        RECREATED_TOPIC_IS_CLEAN, RETRIES_SUCCEED, UNIQUE_PRODUCER_IDS, Violation,
+    },
     workload::{
         Curtain, Flush,
         churn::Churning,
@@ -51,7 +55,7 @@ const LONGEST_OUTAGE: Duration = Duration::from_secs(300);
 const PATIENT: Writer = Writer { patience: Duration::from_secs(600), ..Writer::SAFE };
 
 /// What all in-sync replicas had stays, whatever happens to fewer of them than there must be.
-pub(super) async fn a_cluster_keeps_its_word_under_everything(world: World) -> Result<()> {
+pub(super) async fn cluster_swarm_all_faults(world: World) -> Result<()> {
     let flush =
         if thread_rng().gen_bool(0.3) { Flush::BeforeAcknowledging } else { Flush::Sometime };
     let storm = Storm::of_the_seed(OF_A_CLUSTER, flush);
@@ -59,7 +63,7 @@ pub(super) async fn a_cluster_keeps_its_word_under_everything(world: World) -> R
 }
 
 /// The same without anything that goes wrong: a cluster that is well must not lose anything either.
-pub(super) async fn a_cluster_keeps_its_word_in_calm_weather(world: World) -> Result<()> {
+pub(super) async fn cluster_swarm_no_faults(world: World) -> Result<()> {
     let storm = Storm::of_the_seed(OF_A_CLUSTER, Flush::Sometime);
     swarm(world, &Storm { repertoire: Vec::new(), ..storm }).await
 }
@@ -123,7 +127,7 @@ async fn swarm(world: World, storm: &Storm) -> Result<()> {
         invariant::latest_values::check(&written, &there)?;
     }
     if let Some(committee) = committee {
-        named("M1", invariant::shared_topics::check(&committee.finish().await?))?;
+        named(METADATA_LINEARIZABLE, invariant::shared_topics::check(&committee.finish().await?))?;
     }
     let fates = match administrating {
         Some(administrating) => Some(administrating.finish().await?),
@@ -136,19 +140,19 @@ async fn swarm(world: World, storm: &Storm) -> Result<()> {
     convergence::until_at_rest(&world).await?;
     let logs = read_everything(&world.history, &cluster, &partitions).await?;
     if let Some(fates) = fates {
-        named("M2", invariant::topics::check(&fates, &look(&cluster).await?))?;
+        named(ACKED_CHANGE_DURABLE, invariant::topics::check(&fates, &look(&cluster).await?))?;
     }
 
     let acknowledged = sends.values().filter(|sent| sent.acknowledged.is_some()).count();
     let there: usize = logs.values().map(Vec::len).sum();
     world.trace.note(format_args!("{acknowledged} of {} acknowledged, {there} there", sends.len()));
     if let Some(ashes) = ashes {
-        named("recreated topic", ashes.check())?;
+        named(RECREATED_TOPIC_IS_CLEAN, ashes.check())?;
     }
     let sends = only_safe(sends);
-    named("records", invariant::records::check(&sends, &logs, &Promise::Kept))?;
+    named(ACKED_RECORDS_PRESENT, invariant::records::check(&sends, &logs, &Promise::Kept))?;
     let gave_up = invariant::records::patient_writers_gave_up_nothing(&sends, LONGEST_OUTAGE);
-    named("V5", gave_up)?;
+    named(RETRIES_SUCCEED, gave_up)?;
     if storm.repertoire.contains(&Chaos::BitRot) {
         // That a damaged record isn't given out is how it should be.
         let is_of_damage = |error: &client::Error| {
@@ -157,8 +161,8 @@ async fn swarm(world: World, storm: &Storm) -> Result<()> {
         };
         reads.errors.retain(|error| !is_of_damage(error));
     }
-    named("reads", invariant::reads::check(&reads, &logs))?;
-    named("producer ids", invariant::producer_ids::check(&ids))?;
+    named(READS_MATCH_LOG, invariant::reads::check(&reads, &logs))?;
+    named(UNIQUE_PRODUCER_IDS, invariant::producer_ids::check(&ids))?;
     ensure!(acknowledged > 100, "only {acknowledged} records were acknowledged");
     Ok(())
 }

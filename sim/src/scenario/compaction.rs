@@ -12,7 +12,8 @@ use super::{
     unclean::ask_for_an_unclean_election,
 };
 use crate::{
-    workload::{Flush, consume::read_unnoted, history::Pledge},
+    history::Pledge,
+    workload::{Flush, consume::read_unnoted},
     world::World,
 };
 
@@ -28,9 +29,7 @@ const DELETE_RETENTION: Duration = Duration::from_secs(2);
 /// A replica whose disk was replaced copies what compaction has left, and leads. Another one was away
 /// since an epoch of which no record is left, and asks where that one ended. If nobody knew of the epoch any
 /// more, it would cut off what everybody has committed (found by seed 15641 of the groups' swarm).
-pub(super) async fn a_compacted_log_still_tells_where_every_epoch_began(
-    world: World,
-) -> Result<()> {
+pub(super) async fn compaction_keeps_leader_epoch_boundaries(world: World) -> Result<()> {
     let story = begin(&world).await?;
     write(&story, KEPT, 1).await?;
     write(&story, REPLACED, 4).await?;
@@ -67,7 +66,7 @@ pub(super) async fn a_compacted_log_still_tells_where_every_epoch_began(
 /// A record is replaced, and compaction drops it. The one that has replaced it is lost by an unclean election,
 /// and the new leader still has the first one. Whoever has dropped it must get it back, though it's long before
 /// where the two logs part.
-pub(super) async fn a_record_stays_when_what_replaced_it_is_lost(world: World) -> Result<()> {
+pub(super) async fn compacted_record_returns_after_unclean_election(world: World) -> Result<()> {
     let story = begin(&world).await?;
     write(&story, KEPT, 1).await?;
     write(&story, REPLACED, 4).await?;
@@ -98,9 +97,7 @@ pub(super) async fn a_record_stays_when_what_replaced_it_is_lost(world: World) -
 
 /// A replica is away while a key is deleted, for much longer than anybody has to hear of that. Others have compacted
 /// their logs since. It comes back, and leads: were the tombstone gone, it would have the key for ever.
-pub(super) async fn a_deleted_key_stays_deleted_though_a_replica_was_away(
-    world: World,
-) -> Result<()> {
+pub(super) async fn tombstone_outlives_offline_replica(world: World) -> Result<()> {
     let story = begin(&world).await?;
     write(&story, KEPT, 1).await?;
     write(&story, REPLACED, 4).await?;

@@ -13,6 +13,7 @@ use super::ledger::{Ledger, SESSION, demand};
 use crate::{
     machine::Machine,
     net::SLOWNESS_MAX,
+    property::{COMMITTED_OFFSET_DURABLE, ONE_COORDINATOR, TOPIC_IDENTITY},
     workload::{Flush, create, small_topic},
     world::World,
 };
@@ -21,7 +22,7 @@ use crate::{
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The coordinator dies with the answer still on its lips, with its process or with its power.
-pub(super) async fn a_committed_offset_survives_its_coordinator(world: World) -> Result<()> {
+pub(super) async fn committed_offset_survives_coordinator_crash(world: World) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     for round in 1..=4 {
         for offset in round * 10..round * 10 + 5 {
@@ -52,9 +53,7 @@ pub(super) async fn a_committed_offset_survives_its_coordinator(world: World) ->
 
 /// Its followers have the last commit and haven't heard that it's committed: whoever leads next has to
 /// find that out before it says anything.
-pub(super) async fn a_new_coordinator_tells_nothing_before_it_knows_everything(
-    world: World,
-) -> Result<()> {
+pub(super) async fn new_coordinator_loads_before_serving(world: World) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     for round in 1..=4 {
         let coordinator = world.leader(&ledger.kept_in).await?;
@@ -84,7 +83,11 @@ pub(super) async fn a_new_coordinator_tells_nothing_before_it_knows_everything(
         let found = answered.await.context("the new coordinator doesn't answer")?;
         speed_up(&world, &followers[0], &followers[1..]);
         let last = Some(Offset(round * 10 + 1));
-        demand(found == last, "G3", &format!("{last:?} was committed, and {found:?} is told"))?;
+        demand(
+            found == last,
+            COMMITTED_OFFSET_DURABLE,
+            &format!("{last:?} was committed, and {found:?} is told"),
+        )?;
         coordinator.start();
         coordinator.until_it_serves().await?;
         world.until_in_sync(&ledger.kept_in, 3).await?;
@@ -96,7 +99,9 @@ pub(super) async fn a_new_coordinator_tells_nothing_before_it_knows_everything(
 
 /// It has yet to find out what its predecessor committed when nobody hears from it any more. Back again, it
 /// sends clients on to the next one, instead of having them wait for ever.
-pub(super) async fn a_coordinator_deposed_while_it_reads_says_so(world: World) -> Result<()> {
+pub(super) async fn coordinator_deposed_while_loading_returns_not_coordinator(
+    world: World,
+) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     let coordinator = world.leader(&ledger.kept_in).await?;
     let followers = world.followers(&ledger.kept_in).await?;
@@ -136,9 +141,7 @@ pub(super) async fn a_coordinator_deposed_while_it_reads_says_so(world: World) -
 }
 
 /// Nobody coordinates the group while the topic is deleted, and so nobody forgets its offsets.
-pub(super) async fn a_topic_that_is_created_again_is_read_from_its_beginning(
-    world: World,
-) -> Result<()> {
+pub(super) async fn recreated_topic_has_no_committed_offsets(world: World) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     ledger.commit(Offset(10)).await?;
     let coordinator = world.leader(&ledger.kept_in).await?;
@@ -154,16 +157,14 @@ pub(super) async fn a_topic_that_is_created_again_is_read_from_its_beginning(
     let found = ledger.committed().await?;
     demand(
         found.is_none(),
-        "L9",
+        TOPIC_IDENTITY,
         &format!("{found:?} is told, which was committed of another topic"),
     )
 }
 
 /// Clients reach it, and no other node does. It can't commit anything, and it doesn't tell for ever how
 /// far the groups were when it was their coordinator. When it hears of the other one, it says so.
-pub(super) async fn a_deposed_coordinator_neither_commits_nor_tells_what_was_so_once(
-    world: World,
-) -> Result<()> {
+pub(super) async fn deposed_coordinator_stops_serving_offsets(world: World) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     ledger.commit(Offset(10)).await?;
     let deposed = world.leader(&ledger.kept_in).await?;
@@ -173,10 +174,14 @@ pub(super) async fn a_deposed_coordinator_neither_commits_nor_tells_what_was_so_
     let isolation = world.isolate_from_nodes(&deposed);
     let isolated = Instant::now();
     let taken = ledger.commit_at(&pool, id, Offset(11)).await;
-    demand(taken.is_err(), "G3", "a coordinator without followers has committed an offset")?;
+    demand(
+        taken.is_err(),
+        COMMITTED_OFFSET_DURABLE,
+        "a coordinator without followers has committed an offset",
+    )?;
     let next = world.until_led_by_another(&ledger.kept_in, id).await?;
     let taken = ledger.commit_at(&pool, id, Offset(12)).await;
-    demand(taken.is_err(), "G4", "two coordinators commit offsets of one group")?;
+    demand(taken.is_err(), ONE_COORDINATOR, "two coordinators commit offsets of one group")?;
     let elsewhere = ledger.pool(next.id()).await?;
     let committing = timeout(PATIENCE, async {
         while ledger.commit_at(&elsewhere, next.id(), Offset(20)).await.is_err() {
@@ -206,9 +211,7 @@ pub(super) async fn a_deposed_coordinator_neither_commits_nor_tells_what_was_so_
 
 /// To itself it was the coordinator a moment ago. Another broker is by now, and it speaks with the controller
 /// and with its followers of old before it hears of that.
-pub(super) async fn a_coordinator_that_goes_on_after_a_pause_tells_nothing_old(
-    world: World,
-) -> Result<()> {
+pub(super) async fn paused_coordinator_serves_no_stale_offsets(world: World) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     for round in 1..=4 {
         ledger.commit(Offset(round * 10)).await?;
@@ -225,7 +228,7 @@ pub(super) async fn a_coordinator_that_goes_on_after_a_pause_tells_nothing_old(
         for _ in 0..300 {
             if let Ok(told) = ledger.told_by(&pool, id).await {
                 let details = format!("{last} was committed while it slept, and it tells {told:?}");
-                demand(told == Some(last), "G3", &details)?;
+                demand(told == Some(last), COMMITTED_OFFSET_DURABLE, &details)?;
             }
             sleep(Duration::from_millis(1)).await;
         }
@@ -252,7 +255,7 @@ fn speed_up(world: &World, machine: &Machine, others: &[Machine]) {
 /// Demands that somebody who isn't the coordinator says so.
 fn expect_nothing(told: &Result<Option<Offset>, Error>) -> Result<()> {
     let details = format!("whoever was the coordinator once says {told:?}");
-    demand(code(told) == Some(ErrorCode::NotCoordinator), "G4", &details)
+    demand(code(told) == Some(ErrorCode::NotCoordinator), ONE_COORDINATOR, &details)
 }
 
 /// The error that a broker answers with.

@@ -11,19 +11,13 @@ use protocol::Offset;
 use tokio::time::Instant;
 
 use super::story::{SHORTLY, Story, patiently, topic};
-use crate::{
-    convergence,
-    workload::{Flush, history::Pledge},
-    world::World,
-};
+use crate::{convergence, history::Pledge, workload::Flush, world::World};
 
 /// How long reading what is left may take.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// An answer says that all replicas have deleted them: whoever leads next begins no sooner. And nothing else is gone.
-pub(super) async fn deleted_records_are_gone_with_the_next_leader_too_and_no_others(
-    world: World,
-) -> Result<()> {
+pub(super) async fn delete_records_survives_failover(world: World) -> Result<()> {
     // Logs that begin at different offsets are compared from where all of them do.
     let topic = topic(Flush::Sometime).config("retention.bytes", "1000000000");
     let mut story = Story::begin_with(world.clone(), topic).await?;
@@ -60,9 +54,7 @@ pub(super) async fn deleted_records_are_gone_with_the_next_leader_too_and_no_oth
 
 /// A leader dies with records that nobody else has. The next one gives their offsets to others, in one batch, and clients
 /// delete exactly so many of those: nothing is left to tell where the two logs part.
-pub(super) async fn whoever_ends_where_the_log_begins_by_now_follows_again(
-    world: World,
-) -> Result<()> {
+pub(super) async fn follower_ending_at_log_start_offset_rejoins(world: World) -> Result<()> {
     let topic = topic(Flush::Sometime).config("retention.bytes", "1000000000");
     let mut story = Story::begin_with(world.clone(), topic).await?;
     world.history.pledge(&story.partition.topic, Pledge::Nothing);

@@ -27,7 +27,7 @@ const DELIVERY_TIME_MAX: Duration = Duration::from_secs(5);
 type Written = Vec<Bytes>;
 
 /// Dying while recovering from having died, at any change to the disk, changes nothing.
-pub(super) async fn a_crash_during_recovery_loses_nothing(world: World) -> Result<()> {
+pub(super) async fn crash_during_recovery_loses_nothing(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::BeforeAcknowledging).await?;
     let mut written = write(&world, &cluster, &partition, 0..100).await?;
@@ -49,9 +49,7 @@ pub(super) async fn a_crash_during_recovery_loses_nothing(world: World) -> Resul
 }
 
 /// A first start that dies anywhere leaves nothing that keeps the next one from working.
-pub(super) async fn a_crash_while_formatting_is_overcome_by_the_next_start(
-    world: World,
-) -> Result<()> {
+pub(super) async fn crash_during_format_is_recoverable(world: World) -> Result<()> {
     for _ in 0..5 {
         world.lone().start();
         let changes = thread_rng().gen_range(0..12);
@@ -69,9 +67,7 @@ pub(super) async fn a_crash_while_formatting_is_overcome_by_the_next_start(
 
 /// An operator has made it, or a first start that was killed in the next moment. Its name is in memory alone, and all
 /// that is synced in it hangs on that.
-pub(super) async fn a_log_directory_that_was_there_already_survives_a_power_loss(
-    world: World,
-) -> Result<()> {
+pub(super) async fn existing_log_dir_survives_power_loss(world: World) -> Result<()> {
     world.lone().files().create_dir_all(Path::new("/data"))?;
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::BeforeAcknowledging).await?;
@@ -82,7 +78,7 @@ pub(super) async fn a_log_directory_that_was_there_already_survives_a_power_loss
 }
 
 /// Space comes back, and nothing that was acknowledged went meanwhile.
-pub(super) async fn a_full_disk_refuses_produce_and_serves_reads(world: World) -> Result<()> {
+pub(super) async fn full_disk_rejects_produce_and_serves_fetch(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::Sometime).await?;
     let mut written = write(&world, &cluster, &partition, 0..50).await?;
@@ -118,7 +114,7 @@ pub(super) async fn a_full_disk_refuses_produce_and_serves_reads(world: World) -
 
 /// A sync that failed is never tried again: what it was to sync may be gone, and the next one
 /// would succeed.
-pub(super) async fn a_failed_fsync_ends_all_acknowledging(world: World) -> Result<()> {
+pub(super) async fn failed_fsync_stops_acknowledgements(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::BeforeAcknowledging).await?;
     let written = write(&world, &cluster, &partition, 0..50).await?;
@@ -145,9 +141,7 @@ pub(super) async fn a_failed_fsync_ends_all_acknowledging(world: World) -> Resul
 
 /// Memory goes on showing what a failed sync was to write, and no later sync writes it. A process that is started
 /// on the running machine mustn't take that for its log: what it appends would stand behind a hole.
-pub(super) async fn the_next_process_builds_on_nothing_that_a_failed_fsync_has_lost(
-    world: World,
-) -> Result<()> {
+pub(super) async fn restart_after_failed_fsync_ignores_page_cache(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::BeforeAcknowledging).await?;
     let mut written = write(&world, &cluster, &partition, 0..20).await?;
@@ -166,7 +160,7 @@ pub(super) async fn the_next_process_builds_on_nothing_that_a_failed_fsync_has_l
 }
 
 /// Whatever bit of a log the device damages: the records around it are either right or missing.
-pub(super) async fn a_flipped_bit_is_never_served(world: World) -> Result<()> {
+pub(super) async fn corrupt_batch_is_never_served(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::Sometime).await?;
     let written = write(&world, &cluster, &partition, 0..100).await?;
@@ -188,9 +182,7 @@ pub(super) async fn a_flipped_bit_is_never_served(world: World) -> Result<()> {
 
 /// No checksum covers a batch's offset. One that has grown looks like what compaction leaves, and whoever opens the log
 /// takes the log's end from it.
-pub(super) async fn a_batch_whose_offset_is_damaged_is_not_served_after_a_restart(
-    world: World,
-) -> Result<()> {
+pub(super) async fn corrupt_base_offset_is_not_served_after_restart(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::Sometime).await?;
     let written = write(&world, &cluster, &partition, 0..100).await?;

@@ -20,9 +20,7 @@ const MOST_OF_A_SESSION: Duration = Duration::from_millis(5_500);
 
 /// Followers hear late of what is committed. One that is elected the moment after has all of it, and
 /// would have lost it had it gone by its own high watermark meanwhile (KIP-101).
-pub(super) async fn a_follower_keeps_what_is_above_its_own_high_watermark(
-    world: World,
-) -> Result<()> {
+pub(super) async fn follower_keeps_records_above_its_high_watermark(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..3 {
         story.write(20).await?;
@@ -52,9 +50,7 @@ pub(super) async fn a_follower_keeps_what_is_above_its_own_high_watermark(
 
 /// It's elected, has nothing to write, and is cut off. Whoever leads next has more of the epoch before
 /// than it has, and all of that is still of that epoch (found by seed 14 of the swarm).
-pub(super) async fn who_led_without_a_word_still_knows_whose_the_records_before_are(
-    world: World,
-) -> Result<()> {
+pub(super) async fn empty_leader_epoch_does_not_claim_earlier_records(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
     let first = world.leader(&story.partition).await?;
@@ -96,9 +92,7 @@ pub(super) async fn who_led_without_a_word_still_knows_whose_the_records_before_
 
 /// A leader asks to count a follower that has caught up; by the time that the controller hears of
 /// it, that one has lost its memory and come back as another (KIP-903).
-pub(super) async fn a_registration_that_is_over_cannot_join_the_in_sync_replicas(
-    world: World,
-) -> Result<()> {
+pub(super) async fn stale_broker_epoch_cannot_join_isr(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
     let leader = world.leader(&story.partition).await?;
@@ -146,9 +140,7 @@ pub(super) async fn a_registration_that_is_over_cannot_join_the_in_sync_replicas
 
 /// A leader asks to count a follower that has caught up, and is refused: the follower's broker is out just then. So
 /// it goes on without that one, which comes back. A request that comes once more changes nothing by now.
-pub(super) async fn a_replica_that_was_refused_is_not_let_in_by_the_same_request(
-    world: World,
-) -> Result<()> {
+pub(super) async fn replayed_alter_partition_does_not_expand_isr(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
     let leader = world.leader(&story.partition).await?;

@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     nemesis,
+    property::COMMITTED_OFFSET_DURABLE,
     workload::{Flush, sender::Sender},
     world::World,
 };
@@ -27,7 +28,7 @@ use crate::{
 const GLANCE: Duration = Duration::from_micros(50);
 
 /// Whoever leads next has all that was acknowledged.
-pub(super) async fn what_all_replicas_have_survives_the_leaders_crash(world: World) -> Result<()> {
+pub(super) async fn acked_records_survive_leader_crash(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..3 {
         story.write(50).await?;
@@ -43,9 +44,7 @@ pub(super) async fn what_all_replicas_have_survives_the_leaders_crash(world: Wor
 }
 
 /// A leader that nobody reaches is replaced, and comes back as a follower.
-pub(super) async fn what_all_replicas_have_survives_the_leaders_isolation(
-    world: World,
-) -> Result<()> {
+pub(super) async fn acked_records_survive_leader_isolation(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(50).await?;
     let leader = world.leader(&story.partition).await?;
@@ -59,9 +58,7 @@ pub(super) async fn what_all_replicas_have_survives_the_leaders_isolation(
 }
 
 /// What one machine hadn't synced, the others have: whichever it is, also if it's back at once.
-pub(super) async fn what_all_replicas_have_survives_the_power_loss_of_one(
-    world: World,
-) -> Result<()> {
+pub(super) async fn acked_records_survive_one_power_loss(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..4 {
         story.write(50).await?;
@@ -87,7 +84,7 @@ pub(super) async fn what_all_replicas_have_survives_the_power_loss_of_one(
 }
 
 /// Its clients reach it, and it reaches nobody else: it has to let them wait.
-pub(super) async fn a_leader_that_was_deposed_cannot_acknowledge(world: World) -> Result<()> {
+pub(super) async fn deposed_leader_cannot_acknowledge(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
     let leader = world.leader(&story.partition).await?;
@@ -113,9 +110,7 @@ pub(super) async fn a_leader_that_was_deposed_cannot_acknowledge(world: World) -
 
 /// Its clients reach it, and it reaches nobody else. What its successor has, it can't know: whoever reads on there
 /// has to wait, and mustn't be sent to begin anew.
-pub(super) async fn a_leader_that_was_deposed_denies_nothing_that_its_successor_has(
-    world: World,
-) -> Result<()> {
+pub(super) async fn deposed_leader_does_not_report_out_of_range(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
     let leader = world.leader(&story.partition).await?;
@@ -134,7 +129,7 @@ pub(super) async fn a_leader_that_was_deposed_denies_nothing_that_its_successor_
     let is_denied = matches!(&told, Ok(Ok(found)) if found.offset.is_none());
     demand(
         !is_denied,
-        "G3",
+        COMMITTED_OFFSET_DURABLE,
         &format!("who asks for the records since {latest} is told: {told:?}"),
     )?;
 
@@ -144,7 +139,11 @@ pub(super) async fn a_leader_that_was_deposed_denies_nothing_that_its_successor_
     consumer.seek(&story.partition, Place::At(end))?;
     let told = consumer.poll(SHORTLY).await;
     let is_kept_waiting = told.as_ref().is_ok_and(Vec::is_empty);
-    demand(is_kept_waiting, "G3", &format!("who reads on at {end} is told: {told:?}"))?;
+    demand(
+        is_kept_waiting,
+        COMMITTED_OFFSET_DURABLE,
+        &format!("who reads on at {end} is told: {told:?}"),
+    )?;
     drop(isolation);
     story.write(1).await?;
     let read = consumer.poll(patiently().delivery_timeout).await?;
@@ -154,9 +153,7 @@ pub(super) async fn a_leader_that_was_deposed_denies_nothing_that_its_successor_
 
 /// Its clients reach it, and it reaches nobody else: it never says that it doesn't lead, only that its followers
 /// didn't answer in time. Nothing else sends a producer to look for its successor. Found by seed 2768.
-pub(super) async fn a_producer_leaves_a_deposed_leader_that_does_not_know_it(
-    world: World,
-) -> Result<()> {
+pub(super) async fn producer_leaves_isolated_leader(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let leader = world.leader(&story.partition).await?;
     story.cluster = world.client_of(&leader).await?;
@@ -180,9 +177,7 @@ async fn find(cluster: &Cluster, of: &TopicPartition, place: Place) -> Result<Fo
 
 /// A leader passes on what it's sent, and dies before it says so. Its successor has those records when
 /// their producer sends them again, and knows them again however much it was sent meanwhile.
-pub(super) async fn what_hangs_at_a_lost_leader_is_acknowledged_by_the_next(
-    world: World,
-) -> Result<()> {
+pub(super) async fn in_flight_batches_are_deduplicated_after_failover(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(10).await?;
     let leader = world.leader(&story.partition).await?;
@@ -216,7 +211,7 @@ pub(super) async fn what_hangs_at_a_lost_leader_is_acknowledged_by_the_next(
 }
 
 /// Two leaders in turn, each with records that nobody else has (KIP-279).
-pub(super) async fn leadership_that_moves_twice_leaves_equal_logs(world: World) -> Result<()> {
+pub(super) async fn double_failover_leaves_equal_logs(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..3 {
         story.write(20).await?;
@@ -238,7 +233,7 @@ pub(super) async fn leadership_that_moves_twice_leaves_equal_logs(world: World) 
 }
 
 /// One after the other, and always enough are there.
-pub(super) async fn a_rolling_restart_loses_nothing(world: World) -> Result<()> {
+pub(super) async fn rolling_restart_loses_nothing(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for machine in world.machines() {
         story.write(30).await?;
@@ -253,9 +248,7 @@ pub(super) async fn a_rolling_restart_loses_nothing(world: World) -> Result<()> 
 }
 
 /// Whatever was answered is so, and whatever wasn't is so for everybody or for nobody.
-pub(super) async fn the_controllers_death_in_the_middle_of_a_change_is_survived(
-    world: World,
-) -> Result<()> {
+pub(super) async fn controller_failover_during_metadata_change(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let mut created = Vec::new();
     for round in 0..4 {

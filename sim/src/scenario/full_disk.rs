@@ -4,29 +4,20 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
+use protocol::TopicPartition;
 use tokio::time::{sleep, timeout};
 
 use super::story::{Story, moments};
-use crate::{shape::Shape, workload::Flush, world::World};
+use crate::{machine::Machine, shape::Shape, workload::Flush, world::World};
 
 /// Whatever it was about to write, it goes on when there is room, and needs no restart for it.
-pub(super) async fn a_follower_whose_disk_was_full_follows_again(world: World) -> Result<()> {
-    let flush = [Flush::BeforeAcknowledging, Flush::Sometime].choose(&mut thread_rng()).copied();
-    let mut story = Story::begin(world.clone(), flush.context("there are two")?).await?;
+pub(super) async fn follower_recovers_from_full_disk(world: World) -> Result<()> {
+    let mut story = start_with_random_flush(&world).await?;
     for _ in 0..4 {
         story.write(10).await?;
-        // Other epochs are to be written down too, with the next sync.
-        let leader = world.leader(&story.partition).await?;
-        leader.kill();
-        world.until_led_by_another(&story.partition, leader.id()).await?;
-        leader.start();
-        leader.until_it_serves().await?;
-        world.until_in_sync(&story.partition, 3).await?;
+        bump_leader_epoch(&world, &story.partition).await?;
 
-        let follower = world.followers(&story.partition).await?.remove(0);
-        let room = thread_rng().gen_range(0..1 << thread_rng().gen_range(6..12));
-        world.trace.note(format_args!("node {} has room for {room} bytes", follower.id()));
-        follower.disk().leave_room(room);
+        let follower = fill_follower_disk(&world, &story.partition).await?;
         story.write(30).await?;
         moments(3_000).await;
         follower.disk().make_room();
@@ -49,23 +40,13 @@ pub(super) fn three_brokers_with_endless_lag() -> Shape {
 
 /// The follower hits the reserve, or ENOSPC in an append or a sync. Writes with acks=all go on without it.
 pub(super) async fn full_follower_leaves_the_isr_until_it_has_space(world: World) -> Result<()> {
-    let flush = [Flush::BeforeAcknowledging, Flush::Sometime].choose(&mut thread_rng()).copied();
-    let mut story = Story::begin(world.clone(), flush.context("there are two")?).await?;
+    let mut story = start_with_random_flush(&world).await?;
     for _ in 0..4 {
         story.write(10).await?;
         if thread_rng().gen_bool(0.5) {
-            // The follower's next sync must also write the new leader epoch.
-            let leader = world.leader(&story.partition).await?;
-            leader.kill();
-            world.until_led_by_another(&story.partition, leader.id()).await?;
-            leader.start();
-            leader.until_it_serves().await?;
-            world.until_in_sync(&story.partition, 3).await?;
+            bump_leader_epoch(&world, &story.partition).await?;
         }
-        let follower = world.followers(&story.partition).await?.remove(0);
-        let free = thread_rng().gen_range(0..1 << thread_rng().gen_range(6..12));
-        world.trace.note(format_args!("node {} has {free} bytes free", follower.id()));
-        follower.disk().leave_room(free);
+        let follower = fill_follower_disk(&world, &story.partition).await?;
         moments(2_000).await;
         story.write(60).await?;
 
@@ -77,4 +58,28 @@ pub(super) async fn full_follower_leaves_the_isr_until_it_has_space(world: World
         world.until_in_sync(&story.partition, 3).await?;
     }
     story.expect_what_was_promised().await
+}
+
+async fn start_with_random_flush(world: &World) -> Result<Story> {
+    let flush = [Flush::BeforeAcknowledging, Flush::Sometime].choose(&mut thread_rng()).copied();
+    Story::begin(world.clone(), flush.context("no flush policy to choose from")?).await
+}
+
+/// Kills and restarts the leader, so that a follower's next sync must also write a new leader epoch.
+async fn bump_leader_epoch(world: &World, partition: &TopicPartition) -> Result<()> {
+    let leader = world.leader(partition).await?;
+    leader.kill();
+    world.until_led_by_another(partition, leader.id()).await?;
+    leader.start();
+    leader.until_it_serves().await?;
+    world.until_in_sync(partition, 3).await
+}
+
+/// Leaves less than 2 KiB free on a follower's disk, and returns that follower.
+async fn fill_follower_disk(world: &World, partition: &TopicPartition) -> Result<Machine> {
+    let follower = world.followers(partition).await?.remove(0);
+    let free = thread_rng().gen_range(0..1 << thread_rng().gen_range(6..12));
+    world.trace.note(format_args!("node {} has room for {free} bytes", follower.id()));
+    follower.disk().leave_room(free);
+    Ok(follower)
 }

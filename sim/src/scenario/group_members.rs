@@ -15,7 +15,7 @@ use protocol::{ErrorCode, Offset};
 use tokio::time::{sleep, timeout};
 
 use super::ledger::{Ledger, demand, three_nodes_with_groups};
-use crate::{shape::Shape, workload::members::Sharing, world::World};
+use crate::{property::COMMIT_FENCING, shape::Shape, workload::members::Sharing, world::World};
 
 /// After so long a member's partitions go to others.
 const SESSION: Duration = Duration::from_secs(2);
@@ -37,7 +37,7 @@ fn any_sharing() -> Sharing {
 }
 
 /// It's frozen, another one takes over and gets ahead, and it goes on as if nothing had happened.
-pub(super) async fn a_member_that_was_given_up_cannot_commit(world: World) -> Result<()> {
+pub(super) async fn expired_member_cannot_commit(world: World) -> Result<()> {
     let ledger = Ledger::begin(world).await?;
     let sharing = any_sharing();
     let zombie = Member::start(&ledger, None, sharing);
@@ -48,12 +48,12 @@ pub(super) async fn a_member_that_was_given_up_cannot_commit(world: World) -> Re
     heir.commit(Offset(10)).await?.context("the new owner commits")?;
     zombie.goes_on_and_commits(Offset(5));
     let taken = zombie.answer().await?;
-    demand(taken.is_err(), "G2", "a member that was given up has committed an offset")?;
+    demand(taken.is_err(), COMMIT_FENCING, "a member that was given up has committed an offset")?;
     ledger.expect(Offset(10)).await
 }
 
 /// It's frozen, and another process is started in its place: from then on there is one of them.
-pub(super) async fn a_static_members_new_process_fences_the_old_one(world: World) -> Result<()> {
+pub(super) async fn static_member_restart_fences_old_process(world: World) -> Result<()> {
     let ledger = Ledger::begin(world).await?;
     let sharing = any_sharing();
     let old = Member::start(&ledger, Some("reader-1"), sharing);
@@ -64,14 +64,18 @@ pub(super) async fn a_static_members_new_process_fences_the_old_one(world: World
     new.commit(Offset(10)).await?.context("the new process commits")?;
     old.goes_on_and_commits(Offset(5));
     let taken = old.answer().await?;
-    demand(taken.is_err(), "G2", "a static member's old process has committed an offset")?;
+    demand(
+        taken.is_err(),
+        COMMIT_FENCING,
+        "a static member's old process has committed an offset",
+    )?;
     let code = taken.err().and_then(|error| error.code());
     ensure!(code == Some(ErrorCode::FencedInstanceId), "the old process is told {code:?}");
     ledger.expect(Offset(10)).await
 }
 
 /// A partition in which nothing happens has nothing to commit, for longer than offsets are kept.
-pub(super) async fn the_offsets_of_a_group_with_members_do_not_expire(world: World) -> Result<()> {
+pub(super) async fn offsets_of_active_group_do_not_expire(world: World) -> Result<()> {
     let ledger = Ledger::begin(world).await?;
     let sharing = any_sharing();
     let member = Member::start(&ledger, None, sharing);

@@ -15,6 +15,7 @@ use crate::{
     convergence,
     invariant::{self, Promise},
     nemesis::{self, OF_A_CLUSTER, storm::Storm},
+    property::GROUP_PROGRESS,
     shape::Shape,
     workload::{
         Curtain, Flush,
@@ -86,13 +87,13 @@ pub(super) fn with_short_sessions(shape: Shape) -> Shape {
 }
 
 /// What a group has committed stays, nobody skips anything, and no two members have the same at once.
-pub(super) async fn consumer_groups_keep_their_word_under_everything(world: World) -> Result<()> {
+pub(super) async fn group_swarm_all_faults(world: World) -> Result<()> {
     let storm = Storm::of_the_seed(OF_A_CLUSTER, Flush::Sometime);
     swarm(world, &storm).await
 }
 
 /// The same without anything that goes wrong but for the members.
-pub(super) async fn consumer_groups_keep_their_word_in_calm_weather(world: World) -> Result<()> {
+pub(super) async fn group_swarm_no_faults(world: World) -> Result<()> {
     let storm = Storm::of_the_seed(OF_A_CLUSTER, Flush::Sometime);
     swarm(world, &Storm { repertoire: Vec::new(), ..storm }).await
 }
@@ -127,7 +128,7 @@ async fn swarm(world: World, storm: &Storm) -> Result<()> {
     let sends = producing.finish().await?;
     let attempts = registers.finish(&cluster).await?;
     let ends = ends(&cluster, &partitions).await?;
-    named("G7", members.until_they_have_read(&ends).await)?;
+    named(GROUP_PROGRESS, members.until_they_have_read(&ends).await)?;
     let groups = members.finish(&cluster).await?;
     convergence::until_at_rest(&world).await?;
     let logs = read_everything(&world.history, &cluster, &partitions).await?;

@@ -9,7 +9,8 @@ use protocol::TopicPartition;
 
 use crate::{
     convergence,
-    workload::{Flush, consume::read_log, create, history::History, sender::Sender, small_topic},
+    history::History,
+    workload::{Flush, consume::read_log, create, sender::Sender, small_topic},
     world::World,
 };
 
@@ -18,9 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Whoever led in between asks whoever led before and leads again where its epoch ends: that one has
 /// never heard of it, and where its own next epoch starts is no answer (KIP-279).
-pub(super) async fn whoever_led_in_between_keeps_nothing_that_only_it_had(
-    world: World,
-) -> Result<()> {
+pub(super) async fn interim_leader_truncates_unreplicated_records(world: World) -> Result<()> {
     world.start().await?;
     let cluster = world.client().await?;
     let topic = small_topic("crown", 1, Flush::Sometime)

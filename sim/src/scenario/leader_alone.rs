@@ -15,9 +15,7 @@ struct Era {
 
 /// It may be lost with its leader: from where the next leader's epoch starts, all of it, and before
 /// that nothing. That it does happen, a test of its own shows, with many seeds.
-pub(super) async fn what_a_leader_alone_acknowledged_is_lost_only_from_the_next_epoch_on(
-    world: World,
-) -> Result<()> {
+pub(super) async fn acks_1_loss_begins_at_next_leader_epoch(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let mut eras = Vec::new();
     for _ in 0..4 {

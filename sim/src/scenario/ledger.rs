@@ -17,7 +17,7 @@ use protocol::{
 
 use super::{three_brokers, three_nodes};
 use crate::{
-    invariant::Violation,
+    property::{COMMITTED_OFFSET_DURABLE, Violation},
     shape::Shape,
     workload::{Flush, commit_first, create, small_topic},
     world::World,
@@ -105,7 +105,7 @@ impl Ledger {
         let found = self.committed().await?;
         let is_so = found == Some(offset);
         let details = format!("{offset} was committed last, and {found:?} is told");
-        if is_so { Ok(()) } else { Err(violation("G3", details)) }
+        if is_so { Ok(()) } else { Err(violation(COMMITTED_OFFSET_DURABLE, details)) }
     }
 
     /// A way to each broker, for questions to whoever isn't known to be the coordinator.

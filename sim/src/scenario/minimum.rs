@@ -26,9 +26,7 @@ const WORD_OF_A_COMMIT: Duration = Duration::from_millis(350);
 
 /// Who left when too few were in sync has all that was ever committed: nothing was, since then. So
 /// it leads when the last one has lost its memory, and not the one that left before (KIP-966).
-pub(super) async fn an_eligible_replica_leads_when_the_last_one_in_sync_has_lost_its_memory(
-    world: World,
-) -> Result<()> {
+pub(super) async fn elr_replica_leads_after_last_isr_member_loses_data(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(30).await?;
     let leader = world.leader(&story.partition).await?;
@@ -70,9 +68,7 @@ pub(super) async fn an_eligible_replica_leads_when_the_last_one_in_sync_has_lost
 
 /// Followers hear that the last records are committed though no more come, and long before their fetches have waited
 /// enough. One that is left alone commits nothing itself: it shows consumers what it has heard of by then.
-pub(super) async fn a_follower_that_is_left_alone_shows_what_was_acknowledged_just_before(
-    world: World,
-) -> Result<()> {
+pub(super) async fn last_follower_serves_recently_acked_records(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let followers = world.followers(&story.partition).await?;
     for _ in 0..5 {
@@ -88,9 +84,7 @@ pub(super) async fn a_follower_that_is_left_alone_shows_what_was_acknowledged_ju
 
 /// A producer waits for all in-sync replicas, and too few of them are left: it isn't told that its
 /// record is safe, nobody is shown it, and who asks now is refused.
-pub(super) async fn what_waits_while_too_few_are_in_sync_is_not_acknowledged(
-    world: World,
-) -> Result<()> {
+pub(super) async fn pending_produce_is_not_acked_below_min_isr(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
     let leader = world.leader(&story.partition).await?;
@@ -128,9 +122,7 @@ pub(super) async fn what_waits_while_too_few_are_in_sync_is_not_acknowledged(
 
 /// A leader waits until a second replica has a record. When it hears anything again, another one leads without that
 /// record, and one in-sync replica is enough by now. That is no word for what it has.
-pub(super) async fn a_lower_minimum_acknowledges_nothing_where_nobody_leads_any_more(
-    world: World,
-) -> Result<()> {
+pub(super) async fn lowered_min_isr_acks_nothing_on_deposed_leader(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
     let leader = world.leader(&story.partition).await?;

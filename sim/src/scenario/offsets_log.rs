@@ -23,6 +23,7 @@ use super::{
 };
 use crate::{
     machine::Machine,
+    property::COMMITTED_OFFSET_DURABLE,
     shape::Shape,
     workload::{consume::read_unnoted, members::Sharing},
     world::World,
@@ -39,23 +40,19 @@ pub(super) fn three_brokers_of_which_one_is_enough() -> Shape {
 }
 
 /// A deposed coordinator has read more than there is in the end.
-pub(super) async fn coordinators_tell_what_is_in_their_log_after_its_end_was_cut_off(
-    world: World,
-) -> Result<()> {
+pub(super) async fn coordinator_matches_offsets_log_after_truncation(world: World) -> Result<()> {
     tell_what_is_there_after(world, cut_off_the_end).await
 }
 
 /// Much of what was committed is gone.
-pub(super) async fn coordinators_tell_what_is_in_their_log_after_an_unclean_election(
+pub(super) async fn coordinator_matches_offsets_log_after_unclean_election(
     world: World,
 ) -> Result<()> {
     tell_what_is_there_after(world, elect_who_is_behind).await
 }
 
 /// It's another log from then on.
-pub(super) async fn coordinators_tell_what_is_in_their_log_after_its_topic_was_created_again(
-    world: World,
-) -> Result<()> {
+pub(super) async fn coordinator_matches_offsets_log_after_recreation(world: World) -> Result<()> {
     tell_what_is_there_after(world, create_the_topic_again).await
 }
 
@@ -179,7 +176,7 @@ async fn expect_the_log(ledger: &Ledger, coordinator: &Machine) -> Result<()> {
     told.retain(|_, offsets| !offsets.is_empty());
     expected.retain(|_, offsets| !offsets.is_empty());
     let details = format!("{} tells {told:?}, and its log {expected:?}", coordinator.id());
-    demand(told == expected, "G3", &details)
+    demand(told == expected, COMMITTED_OFFSET_DURABLE, &details)
 }
 
 fn take(read: &mut Read, key: Bytes, value: Option<Bytes>) -> Result<()> {
@@ -226,7 +223,7 @@ async fn expect_the_crew(ledger: &Ledger, coordinator: &Machine, group: &GroupId
     let (told, expected) = comparing.await.context("the log goes on growing")??;
     let coordinator = coordinator.id();
     let details = format!("{coordinator} has in {group} {told:?}, and its log {expected:?}");
-    demand(told == expected, "G3", &details)
+    demand(told == expected, COMMITTED_OFFSET_DURABLE, &details)
 }
 
 fn crew_of(group: &GroupId, log: Vec<ConsumerRecord>) -> Result<Crew> {

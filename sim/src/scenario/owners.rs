@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{ledger::demand, three_nodes};
 use crate::{
+    property::{LIVE_MEMBER_NOT_FENCED, ONE_PARTITION_OWNER},
     shape::Shape,
     workload::{Curtain, Flush, create, members::Sharing, small_topic},
     world::World,
@@ -52,9 +53,7 @@ pub(super) fn with_long_sessions() -> Shape {
 }
 
 /// They come and leave as applications do that are started and stopped.
-pub(super) async fn a_partition_has_one_owner_at_a_time_among_members_that_are_well(
-    world: World,
-) -> Result<()> {
+pub(super) async fn partition_has_one_owner_across_rebalances(world: World) -> Result<()> {
     let ways = [Sharing::Eager, Sharing::Cooperative, Sharing::Assigned, Sharing::Changing];
     let sharing = *ways.choose(&mut thread_rng()).expect("there are some");
     let revocation_time_max = Duration::ZERO;
@@ -96,8 +95,12 @@ async fn run(world: &World, workload: Workload) -> Result<()> {
     }
     let register = owners.open();
     let fenced = format!("{sharing:?}: members lost {:?}", register.lost);
-    demand(register.lost.is_empty(), "live member fenced", &fenced)?;
-    demand(register.twins.is_empty(), "G1", &format!("{sharing:?}: {:?}", register.twins))?;
+    demand(register.lost.is_empty(), LIVE_MEMBER_NOT_FENCED, &fenced)?;
+    demand(
+        register.twins.is_empty(),
+        ONE_PARTITION_OWNER,
+        &format!("{sharing:?}: {:?}", register.twins),
+    )?;
     ensure!(register.handovers > 20, "only {} partitions were given out", register.handovers);
     Ok(())
 }

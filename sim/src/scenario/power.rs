@@ -8,12 +8,7 @@ use protocol::Offset;
 use tokio::time::sleep;
 
 use super::story::{SHORTLY, Story, moments, topic};
-use crate::{
-    machine::Machine,
-    shape::Shape,
-    workload::{Flush, history::Pledge},
-    world::World,
-};
+use crate::{history::Pledge, machine::Machine, shape::Shape, workload::Flush, world::World};
 
 /// How many must be in sync, of five.
 const MIN_INSYNC_REPLICAS: usize = 3;
@@ -27,7 +22,7 @@ pub(super) fn five_brokers() -> Shape {
 
 /// One machine less than must be in sync loses all that it hadn't synced, each in the same moment:
 /// somebody still has everything, whoever else is away.
-pub(super) async fn what_all_replicas_have_survives_the_power_loss_of_all_but_one_of_the_minimum(
+pub(super) async fn acked_records_survive_power_loss_of_fewer_than_min_isr(
     world: World,
 ) -> Result<()> {
     let topic = topic(Flush::Sometime).replication_factor(5);
@@ -61,9 +56,7 @@ pub(super) async fn what_all_replicas_have_survives_the_power_loss_of_all_but_on
 }
 
 /// Where everything is synced first, nobody's memory is needed.
-pub(super) async fn what_was_synced_first_survives_the_power_loss_of_everybody(
-    world: World,
-) -> Result<()> {
+pub(super) async fn synced_records_survive_cluster_power_loss(world: World) -> Result<()> {
     let mut story = Story::begin(world, Flush::BeforeAcknowledging).await?;
     for _ in 0..3 {
         let (lost, _) = lose_everything_that_is_not_synced(&mut story).await?;
@@ -74,9 +67,7 @@ pub(super) async fn what_was_synced_first_survives_the_power_loss_of_everybody(
 
 /// Otherwise as much as wasn't synced may be gone, from some offset on. What was there before is,
 /// and what is written afterwards stays.
-pub(super) async fn without_syncs_the_power_loss_of_everybody_takes_only_an_unsynced_end(
-    world: World,
-) -> Result<()> {
+pub(super) async fn cluster_power_loss_loses_only_unsynced_tail(world: World) -> Result<()> {
     let mut story = Story::begin(world, Flush::Sometime).await?;
     story.world.history.pledge(&story.partition.topic, Pledge::Nothing);
     for _ in 0..3 {

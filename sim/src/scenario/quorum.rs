@@ -12,7 +12,14 @@ use super::{
     ledger::demand,
     story::{Story, moments},
 };
-use crate::{machine::Machine, nemesis, shape::Shape, workload::Flush, world::World};
+use crate::{
+    machine::Machine,
+    nemesis,
+    property::{ACKED_CHANGE_DURABLE, METADATA_LINEARIZABLE},
+    shape::Shape,
+    workload::Flush,
+    world::World,
+};
 
 /// After so many entries of the metadata log a controller makes a snapshot, in the stories of them.
 const SNAPSHOT_ENTRIES: u64 = 20;
@@ -26,9 +33,7 @@ pub(super) fn with_short_memory() -> Shape {
 }
 
 /// One broker after the other hears late what the controllers say, and is asked at once.
-pub(super) async fn a_configuration_that_was_changed_through_one_broker_is_told_by_all(
-    world: World,
-) -> Result<()> {
+pub(super) async fn config_change_is_visible_on_all_brokers(world: World) -> Result<()> {
     const KEY: &str = "log.retention.ms";
     const LATENESS: Duration = Duration::from_millis(200);
     world.start().await?;
@@ -47,7 +52,7 @@ pub(super) async fn a_configuration_that_was_changed_through_one_broker_is_told_
         let told =
             told.iter().find(|entry| entry.name == KEY).and_then(|entry| entry.value.as_ref());
         let details = format!("{KEY} is {value}, and node {} tells {told:?}", late.id());
-        demand(told == Some(&value), "M1", &details)?;
+        demand(told == Some(&value), METADATA_LINEARIZABLE, &details)?;
         for controller in world.controllers() {
             world.network.speed_up(controller.address(), late.address());
         }
@@ -57,9 +62,7 @@ pub(super) async fn a_configuration_that_was_changed_through_one_broker_is_told_
 
 /// Brokers reach it, and it reaches no other controller: it decides nothing any more, and they
 /// don't stay with it.
-pub(super) async fn a_controller_without_followers_neither_commits_nor_keeps_its_brokers(
-    world: World,
-) -> Result<()> {
+pub(super) async fn controller_without_quorum_loses_its_brokers(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
     let zombie = world.active_controller()?.clone();
@@ -96,16 +99,18 @@ pub(super) async fn a_controller_without_followers_neither_commits_nor_keeps_its
     let topics = Admin::new(story.cluster.clone()).list_topics().await?;
     for name in created {
         let is_there = topics.iter().any(|topic| topic.name == name);
-        demand(is_there, "M2", &format!("topic {name} was created, and isn't there"))?;
+        demand(
+            is_there,
+            ACKED_CHANGE_DURABLE,
+            &format!("topic {name} was created, and isn't there"),
+        )?;
     }
     story.expect_what_was_promised().await
 }
 
 /// Somebody has closed the ports of its machine. It reaches everybody, so that the other controllers are content with it,
 /// and no broker's heartbeat comes.
-pub(super) async fn a_controller_that_no_broker_reaches_lets_another_one_be_active(
-    world: World,
-) -> Result<()> {
+pub(super) async fn unreachable_controller_resigns(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..3 {
         story.write(20).await?;
@@ -129,7 +134,7 @@ pub(super) async fn a_controller_that_no_broker_reaches_lets_another_one_be_acti
 
 /// The device fails that it keeps its log and its vote on. It can keep no promise any more: it ends, so that whoever
 /// started it hears of it, and the others go on.
-pub(super) async fn a_controller_that_cannot_write_gives_up(world: World) -> Result<()> {
+pub(super) async fn controller_exits_on_store_failure(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for round in 0..4 {
         story.write(5).await?;
@@ -153,9 +158,7 @@ pub(super) async fn a_controller_that_cannot_write_gives_up(world: World) -> Res
 
 /// Everything is mended just before the controllers' devices would have failed. They don't do so afterwards, when
 /// nobody starts a process any more (found by seed 73, and by seed 100704 of the groups' swarm).
-pub(super) async fn a_device_that_was_mended_in_time_ends_no_controller(
-    world: World,
-) -> Result<()> {
+pub(super) async fn healing_cancels_pending_store_failure(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     world.controllers().for_each(|controller| controller.stores().fail_after(0));
     nemesis::heal(&world).await?;
@@ -168,9 +171,7 @@ pub(super) async fn a_device_that_was_mended_in_time_ends_no_controller(
 /// One of the controllers is cut off from the active one, and asks for votes again and again. The other one
 /// refuses as long as it hears from that. When it comes back it hasn't heard from anybody yet, and yet the
 /// active one relies on it for a moment.
-pub(super) async fn a_voter_that_comes_back_makes_nobody_active_beside_its_leader(
-    world: World,
-) -> Result<()> {
+pub(super) async fn restarted_voter_respects_leader_lease(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..6 {
         story.write(5).await?;
@@ -198,9 +199,7 @@ pub(super) fn five_controllers() -> Shape {
 
 /// One controller is down, and the active one reaches only one other. The rest are a quorum with that one, which
 /// mustn't stay with a leader that can't decide anything.
-pub(super) async fn a_controller_that_too_few_follow_gives_way_to_a_quorum(
-    world: World,
-) -> Result<()> {
+pub(super) async fn minority_controller_yields_to_quorum(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(10).await?;
     let active = world.active_controller()?.clone();
@@ -225,9 +224,7 @@ pub(super) fn three_introduced_controllers() -> Shape {
 
 /// Two of three know of a topic. One of them goes, and the other one loses its disk: what the third would have to
 /// hear from them it hears from nobody, and mustn't decide anything before the first is back.
-pub(super) async fn a_controller_that_lost_its_disk_makes_nobody_active_who_lacks_what_it_had(
-    world: World,
-) -> Result<()> {
+pub(super) async fn wiped_voter_does_not_elect_stale_controller(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let mut created = Vec::new();
     for round in 0..4 {
@@ -262,9 +259,7 @@ pub(super) async fn a_controller_that_lost_its_disk_makes_nobody_active_who_lack
 }
 
 /// The entries that it lacks are gone: it's given what they led to, while everybody goes on.
-pub(super) async fn who_was_away_for_long_is_given_a_snapshot_while_clients_are_served(
-    world: World,
-) -> Result<()> {
+pub(super) async fn lagging_node_catches_up_from_snapshot(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let admin = Admin::new(story.cluster.clone());
     let mut created = Vec::new();

@@ -29,9 +29,7 @@ const GLANCE: Duration = Duration::from_millis(20);
 const FIRST: Offset = Offset(5);
 
 /// The coordinator of six groups dies, and each is in another state.
-pub(super) async fn groups_in_every_state_go_on_with_their_next_coordinator(
-    world: World,
-) -> Result<()> {
+pub(super) async fn groups_in_every_state_survive_coordinator_failover(world: World) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     let classic = [Sharing::Eager, Sharing::Cooperative];
     let classic = *classic.choose(&mut thread_rng()).expect("there are some");
@@ -184,7 +182,7 @@ const SETTLE_TIME_MAX: Duration = Duration::from_secs(60);
 const CALM: Duration = Duration::from_secs(20);
 
 /// So many members come, leave, crash and freeze that each rebalance is disturbed by the next one.
-pub(super) async fn a_storm_of_rebalances_ends_when_the_members_stay(world: World) -> Result<()> {
+pub(super) async fn group_stabilizes_after_member_churn(world: World) -> Result<()> {
     world.start().await?;
     let cluster = world.client().await?;
     let partitions = create(&cluster, small_topic("orders", 6, Flush::Sometime)).await?;

@@ -18,7 +18,7 @@ use crate::{
 
 /// A broker was away meanwhile, and comes back with what it had of the first topic: nobody ever
 /// sees any of it, not even when it leads (KIP-516).
-pub(super) async fn a_topic_that_is_created_again_brings_nothing_back(world: World) -> Result<()> {
+pub(super) async fn recreated_topic_has_no_old_records(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(30).await?;
     let away = world.any_broker();
@@ -59,9 +59,7 @@ pub(super) async fn a_topic_that_is_created_again_brings_nothing_back(world: Wor
 
 /// A member has read the first topic to its end, and says so as it gives it up. That's no place to begin in the second
 /// one, which has as many records and more.
-pub(super) async fn a_member_is_given_all_of_a_topic_that_is_created_again(
-    world: World,
-) -> Result<()> {
+pub(super) async fn member_reads_recreated_topic_from_start(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let options = Sharing::Assigned.options(GroupOptions {
         auto_commit: Some(Duration::from_millis(thread_rng().gen_range(10..1_000))),

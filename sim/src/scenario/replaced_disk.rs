@@ -7,9 +7,7 @@ use super::story::{Story, moments};
 use crate::{machine::Machine, workload::Flush, world::World};
 
 /// When nobody is eligible who led last leads again. But if its log is gone, the others have what there is.
-pub(super) async fn a_last_leader_with_a_new_disk_gives_way_to_who_has_a_log(
-    world: World,
-) -> Result<()> {
+pub(super) async fn last_known_leader_with_empty_disk_is_not_elected(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(30).await?;
     let leader = world.leader(&story.partition).await?;

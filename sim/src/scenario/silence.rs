@@ -17,7 +17,7 @@ const REGISTRATION_TIME: Duration = Duration::from_secs(60);
 
 /// Whoever has nothing to say notices nothing: a leader's way to the controllers may have been gone for long
 /// when a replica waits to be taken in.
-pub(super) async fn a_connection_that_fell_silent_keeps_no_replica_out_for_long(
+pub(super) async fn half_open_controller_connection_does_not_block_isr_expansion(
     world: World,
 ) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
@@ -47,9 +47,7 @@ pub(super) async fn a_connection_that_fell_silent_keeps_no_replica_out_for_long(
 
 /// It stands still while it looks for a controller, for longer than it may look. It hasn't looked then (found by
 /// seed 1845 of the swarm).
-pub(super) async fn a_broker_that_stood_still_before_it_registered_comes_into_service(
-    world: World,
-) -> Result<()> {
+pub(super) async fn broker_paused_before_registration_starts(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let broker = world.followers(&story.partition).await?.remove(0);
     broker.kill();

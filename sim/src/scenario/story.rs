@@ -13,11 +13,11 @@ use tokio::time::sleep;
 
 use crate::{
     convergence,
+    history::History,
     workload::{
         Flush,
         consume::read_log,
         create,
-        history::History,
         sender::{Sender, Sending},
         small_topic,
     },

@@ -7,13 +7,13 @@ use client::{Acks, ConsumerOptions};
 use tokio::time::sleep;
 
 use crate::{
+    history::Pledge,
     invariant::{self, Promise},
     nemesis::{self, Chaos, EVERYTHING, WITHOUT_POWER_LOSS},
     workload::{
         Curtain, Flush,
         consume::{Consuming, Manner, read_everything},
         create_topic,
-        history::Pledge,
         produce::{Producing, Writer},
         producer_ids::AskingForIds,
         topics::{Administrating, look},
@@ -35,19 +35,17 @@ const WRITERS: &[Writer] = &[
 ];
 
 /// With `flush.messages=1` an acknowledgement means: it's on the disk.
-pub(super) async fn acknowledged_records_survive_kills_and_power_loss(world: World) -> Result<()> {
+pub(super) async fn single_node_swarm_synced(world: World) -> Result<()> {
     swarm(world, EVERYTHING, Flush::BeforeAcknowledging).await
 }
 
 /// What a process wrote is the system's, synced or not.
-pub(super) async fn acknowledged_records_survive_kills_without_any_sync(
-    world: World,
-) -> Result<()> {
+pub(super) async fn single_node_swarm_unsynced_kills(world: World) -> Result<()> {
     swarm(world, WITHOUT_POWER_LOSS, Flush::Sometime).await
 }
 
 /// Without replicas and without syncs a power loss costs records, but never ones in the middle.
-pub(super) async fn a_power_loss_takes_no_more_than_the_unsynced_end(world: World) -> Result<()> {
+pub(super) async fn single_node_swarm_unsynced_power_loss(world: World) -> Result<()> {
     swarm(world, EVERYTHING, Flush::Sometime).await
 }
 

@@ -13,20 +13,13 @@ use protocol::{Offset, TopicPartition};
 use tokio::time::{Instant, sleep};
 
 use super::story::{Story, moments, topic};
-use crate::{
-    logs,
-    machine::Machine,
-    workload::{Flush, history::Pledge},
-    world::World,
-};
+use crate::{history::Pledge, logs, machine::Machine, workload::Flush, world::World};
 
 /// How long an operator asks for an election.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// It isn't asked to: the partition waits for somebody who has everything.
-pub(super) async fn without_unclean_elections_a_partition_waits_and_loses_nothing(
-    world: World,
-) -> Result<()> {
+pub(super) async fn partition_stays_offline_without_unclean_election(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
     let [behind, leader, other] = leave_one_behind(&mut story).await?;
@@ -50,9 +43,7 @@ pub(super) async fn without_unclean_elections_a_partition_waits_and_loses_nothin
 
 /// The topic's configuration lets it lead, or an operator does: the partition is available. What it lacks is
 /// lost, and each of the others logs which records those were.
-pub(super) async fn with_an_unclean_election_a_partition_is_available_and_its_loss_is_told_exactly(
-    world: World,
-) -> Result<()> {
+pub(super) async fn unclean_election_logs_lost_records(world: World) -> Result<()> {
     let is_asked_for = thread_rng().gen_bool(0.5);
     let mut topic = topic(Flush::Sometime);
     if !is_asked_for {
@@ -93,9 +84,7 @@ pub(super) async fn with_an_unclean_election_a_partition_is_available_and_its_lo
 
 /// An unclean election passes over all other replicas, whatever they have. Until they are in sync again, the power loss
 /// of one machine is enough to lose what was committed before: that machine leads again, as the last known leader.
-pub(super) async fn who_was_elected_uncleanly_has_the_only_copy_until_others_are_in_sync(
-    world: World,
-) -> Result<()> {
+pub(super) async fn unclean_leader_holds_only_copy_until_isr_expands(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     world.history.pledge(&story.partition.topic, Pledge::Nothing);
     story.write(50).await?;
@@ -128,9 +117,7 @@ pub(super) async fn who_was_elected_uncleanly_has_the_only_copy_until_others_are
 /// Two replicas lead by turns, each without what the other wrote. The last leader has never heard of its follower's
 /// last epoch, so that one cuts its log twice (KIP-279). In between, its high watermark still covers records that are
 /// lost: that is how it knows to tell of them.
-pub(super) async fn replicas_that_were_elected_uncleanly_by_turns_find_where_their_logs_part(
-    world: World,
-) -> Result<()> {
+pub(super) async fn alternating_unclean_leaders_truncate_twice(world: World) -> Result<()> {
     let mut story = begin_unpledged(&world, topic(Flush::Sometime)).await?;
     let parting = story.end();
     let [winner, loser, other] = leave_one_behind(&mut story).await?;
@@ -164,9 +151,7 @@ pub(super) async fn replicas_that_were_elected_uncleanly_by_turns_find_where_the
 /// A leader is passed over and elected again, and has deleted the offsets that its rival used in between. Its log
 /// doesn't show that the rival's records are lost; a follower that still has the older ones is right to take those for
 /// committed. Found by seed 4394.
-pub(super) async fn who_is_elected_again_voids_its_rivals_records_also_where_it_has_deleted_its_own(
-    world: World,
-) -> Result<()> {
+pub(super) async fn reelected_unclean_leader_with_deleted_prefix(world: World) -> Result<()> {
     let mut story = begin_unpledged(&world, topic(Flush::Sometime)).await?;
     let [rival, leader, follower] = leave_one_behind(&mut story).await?;
     let before = BTreeMap::from([(story.partition.clone(), story.end())]);
@@ -197,7 +182,7 @@ pub(super) async fn who_is_elected_again_voids_its_rivals_records_also_where_it_
 
 /// Retention has deleted all that the others had. What they know of their last leader has to outlive that: who
 /// leads next ends before them, and gives their offsets to other records.
-pub(super) async fn a_replica_whose_log_retention_has_emptied_follows_from_where_the_logs_part(
+pub(super) async fn follower_emptied_by_retention_truncates_after_unclean_election(
     world: World,
 ) -> Result<()> {
     expect_an_heir_without_gaps(world, false).await
@@ -205,9 +190,7 @@ pub(super) async fn a_replica_whose_log_retention_has_emptied_follows_from_where
 
 /// The same with a new disk: what begins anew behind all that was deleted knows no leader, and whoever leads next
 /// has other records before there.
-pub(super) async fn a_replica_that_began_behind_what_was_deleted_begins_again_with_another_leader(
-    world: World,
-) -> Result<()> {
+pub(super) async fn wiped_follower_restarts_log_after_unclean_election(world: World) -> Result<()> {
     expect_an_heir_without_gaps(world, true).await
 }
 
@@ -244,7 +227,9 @@ async fn expect_an_heir_without_gaps(world: World, has_a_new_disk: bool) -> Resu
 
 /// Whoever was elected without having everything has deleted where the logs part. What the others have from
 /// there on can't be told from what was written since, so they keep nothing of it.
-pub(super) async fn a_replica_keeps_nothing_that_it_cannot_compare(world: World) -> Result<()> {
+pub(super) async fn follower_discards_log_if_divergence_point_is_deleted(
+    world: World,
+) -> Result<()> {
     let topic = topic(Flush::Sometime).config("internal.segment.bytes", "400");
     let mut story = begin_unpledged(&world, topic).await?;
     let [behind, leader, other] = leave_one_behind(&mut story).await?;

@@ -17,9 +17,7 @@ const HIGHER: MetadataVersion = MetadataVersion::LATEST;
 /// Node by node is restarted at the lower level, then at the higher one, and at the lower one
 /// again. Records are served all the time; the metadata says what its level can say, and nothing
 /// that would be lost is given up without being asked to.
-pub(super) async fn a_rolling_restart_into_a_higher_metadata_version_and_back_loses_nothing(
-    world: World,
-) -> Result<()> {
+pub(super) async fn metadata_version_upgrade_and_downgrade(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for level in [LOWER, HIGHER, LOWER] {
         finalise(&story, level).await.context("all nodes are there")?;

@@ -17,9 +17,7 @@ use crate::{
 
 /// What is left of a log that didn't fit keeps nobody from creating it when there is room (found by seed
 /// 1155).
-pub(super) async fn a_replica_that_found_no_room_begins_when_there_is_some(
-    world: World,
-) -> Result<()> {
+pub(super) async fn log_creation_is_retried_after_full_disk(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..8 {
         let broker = world.any_broker();
@@ -38,9 +36,7 @@ pub(super) async fn a_replica_that_found_no_room_begins_when_there_is_some(
 /// Of several segments that are all new, a power loss takes the last ones. A log without its first one
 /// would look as if that had been deleted, and its broker would have the others delete it too (found by
 /// seed 9956 of the groups).
-pub(super) async fn a_young_log_keeps_its_beginning_when_the_power_fails(
-    world: World,
-) -> Result<()> {
+pub(super) async fn new_log_keeps_first_segment_after_power_loss(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..8 {
         // Almost a segment; and the next begins with the next records.
@@ -65,9 +61,7 @@ pub(super) async fn a_young_log_keeps_its_beginning_when_the_power_fails(
 
 /// A leader hears of its partition between two batches of a producer. If it took the second for that
 /// producer's first, the real first one would be out of order for ever (found by seed 1474).
-pub(super) async fn a_leader_that_hears_late_of_its_partition_takes_the_first_batch_first(
-    world: World,
-) -> Result<()> {
+pub(super) async fn late_leader_keeps_first_batches_in_order(world: World) -> Result<()> {
     world.start().await?;
     let cluster = world.client().await?;
     let options = ProducerOptions { linger: Duration::ZERO, ..patiently() };

@@ -19,8 +19,8 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{Curtain, Flush, consume::read_log, history::Pledge, sender::Sender, small_topic};
-use crate::world::World;
+use super::{Curtain, Flush, consume::read_log, sender::Sender, small_topic};
+use crate::{history::Pledge, world::World};
 
 const NAME: &str = "phoenix";
 

@@ -14,11 +14,11 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{
-    Curtain,
+use super::Curtain;
+use crate::{
     history::{Act, History, Kind, ProcessId, Reason},
+    world::World,
 };
-use crate::world::World;
 
 /// How long one poll waits.
 const POLL_TIME_MAX: Duration = Duration::from_millis(300);

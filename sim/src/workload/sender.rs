@@ -3,7 +3,7 @@
 use client::{Cluster, Delivery, Error, Producer, ProducerOptions, ProducerRecord, producer::Sent};
 use protocol::{Offset, TopicPartition};
 
-use super::history::{Act, Care, History, Kind, Lanes, ProcessId, Reason};
+use crate::history::{Act, Care, History, Kind, Lanes, ProcessId, Reason};
 
 /// One client that sends. Its records may be under way at the same time.
 #[derive(Debug)]

@@ -4,10 +4,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use client::{ConsumerRecord, Error};
 
-use super::{
-    consume::polled,
-    history::{Act, History, Kind, ProcessId, Reason},
-};
+use super::consume::polled;
+use crate::history::{Act, History, Kind, ProcessId, Reason};
 
 /// What one consumer is given, for the history. Where its group may have it read from elsewhere, it goes on there as
 /// another process: whoever it was last can't tell what it skipped.

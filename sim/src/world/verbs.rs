@@ -8,7 +8,7 @@ use protocol::{BrokerId, TopicPartition};
 use tokio::time::{sleep, timeout};
 
 use super::World;
-use crate::{machine::Machine, nemesis::partition::Partition};
+use crate::{machine::Machine, net::NetworkPartition};
 
 /// How often something that is waited for is looked at.
 const GLANCE: Duration = Duration::from_millis(5);
@@ -59,14 +59,14 @@ impl World {
 
     /// Cuts a machine off from everybody, until what this returns is dropped.
     #[must_use]
-    pub fn isolate(&self, machine: &Machine) -> Partition {
+    pub fn isolate(&self, machine: &Machine) -> NetworkPartition {
         self.cut_off(machine, true)
     }
 
     /// Cuts a machine off from all other nodes: clients reach it, until what this returns is
     /// dropped.
     #[must_use]
-    pub fn isolate_from_nodes(&self, machine: &Machine) -> Partition {
+    pub fn isolate_from_nodes(&self, machine: &Machine) -> NetworkPartition {
         self.cut_off(machine, false)
     }
 
@@ -76,29 +76,29 @@ impl World {
         &self,
         machine: &Machine,
         others: impl IntoIterator<Item = &'a Machine>,
-    ) -> Partition {
+    ) -> NetworkPartition {
         let own = machine.address();
         let both_ways = |other: &Machine| [(own, other.address()), (other.address(), own)];
         let others: Vec<_> = others.into_iter().collect();
         let ids: Vec<_> = others.iter().map(|other| other.id()).collect();
         self.trace.note(format_args!("node {} is cut off from {ids:?}", machine.id()));
-        Partition::of_links(&self.network, others.into_iter().flat_map(both_ways).collect())
+        NetworkPartition::of_links(&self.network, others.into_iter().flat_map(both_ways).collect())
     }
 
     /// Lets nothing that a machine sends reach any controller, until what this returns is dropped:
     /// then it arrives.
     #[must_use]
-    pub fn mute_towards_controllers(&self, machine: &Machine) -> Partition {
+    pub fn mute_towards_controllers(&self, machine: &Machine) -> NetworkPartition {
         let links = self.controllers().map(|other| (machine.address(), other.address()));
         self.trace.note(format_args!("no controller hears node {}", machine.id()));
-        Partition::of_links(&self.network, links.collect())
+        NetworkPartition::of_links(&self.network, links.collect())
     }
 
     /// Lets nothing that a machine sends reach any client, until what this returns is dropped.
     #[must_use]
-    pub fn mute_towards_clients(&self, machine: &Machine) -> Partition {
+    pub fn mute_towards_clients(&self, machine: &Machine) -> NetworkPartition {
         self.trace.note(format_args!("no client hears node {}", machine.id()));
-        Partition::of_links(&self.network, vec![(machine.address(), self.clients())])
+        NetworkPartition::of_links(&self.network, vec![(machine.address(), self.clients())])
     }
 
     /// The power fails everywhere, in the same moment.
@@ -108,13 +108,13 @@ impl World {
         }
     }
 
-    fn cut_off(&self, machine: &Machine, from_clients: bool) -> Partition {
+    fn cut_off(&self, machine: &Machine, from_clients: bool) -> NetworkPartition {
         let own = machine.address();
         let nodes = self.machines().iter().map(Machine::address).filter(|other| *other != own);
         let others = nodes.chain(from_clients.then(|| self.clients()));
         let links = others.flat_map(|other| [(own, other), (other, own)]).collect();
         self.trace.note(format_args!("node {} is isolated", machine.id()));
-        Partition::of_links(&self.network, links)
+        NetworkPartition::of_links(&self.network, links)
     }
 
     /// Waits until somebody else leads a partition.

@@ -1,6 +1,8 @@
 //! The program, as `cargo xtask sim` runs it: one process for each seed.
 #![cfg(madsim)]
 
+mod history_checker;
+
 use std::process::{Command, Output};
 
 fn sim(arguments: &[&str]) -> Output {
@@ -22,11 +24,9 @@ fn plays(scenario: &str, seed: u64) -> String {
 
 #[test]
 fn the_same_seed_leaves_the_same_trace() {
-    for scenario in [
-        "acknowledged_records_survive_kills_and_power_loss",
-        "a_flipped_bit_is_never_served",
-        "a_cluster_keeps_its_word_in_calm_weather",
-    ] {
+    for scenario in
+        ["single_node_swarm_synced", "corrupt_batch_is_never_served", "cluster_swarm_no_faults"]
+    {
         let (first, second) = (plays(scenario, 7), plays(scenario, 7));
         assert!(first.starts_with("seed 7 trace "), "{first}");
         assert_eq!(first, second);
@@ -47,7 +47,7 @@ fn every_scenario_goes_well_with_a_few_seeds() {
 
 #[test]
 fn what_a_leader_alone_acknowledged_is_lost_with_one_seed_of_ten_at_the_latest() {
-    let scenario = "what_a_leader_alone_acknowledged_is_lost_only_from_the_next_epoch_on";
+    let scenario = "acks_1_loss_begins_at_next_leader_epoch";
     let loses = |seed: u64| {
         let mut program = Command::new(env!("CARGO_BIN_EXE_sim"));
         program.args(["--scenario", scenario, "--seed", &seed.to_string()]);
@@ -69,15 +69,35 @@ fn without_a_scenario_the_seed_picks_one() {
 
 #[test]
 fn a_planted_bug_is_found_and_its_property_named() {
-    let output = sim(&["--seed", "1", "--bug", "R17"]);
+    let output = sim(&["--seed", "1", "--bug", "AckBeforeReplication"]);
     let printed = printed(&output);
     assert!(!output.status.success(), "{printed}");
-    assert!(printed.starts_with("seed 1 violates L"), "{printed}");
-    assert!(printed.contains("bug R17 was met "), "{printed}");
+    let expected = sim::planted_bugs::find("AckBeforeReplication").unwrap().properties;
+    let is_named = |id: &&str| {
+        printed.starts_with(&format!("seed 1 violates {} ({id}): ", sim::property::name(id)))
+    };
+    assert!(expected.iter().any(is_named), "{printed}");
+    assert!(printed.contains("bug AckBeforeReplication was met "), "{printed}");
 }
 
 #[test]
-fn the_museum_shows_every_bug() {
+fn bugs_lists_names() {
+    let table = printed(&sim(&["bugs"]));
+    assert_eq!(table.lines().count(), protocol::Bug::ALL.len());
+    let first = "TruncateToHighWatermark\tA\t50\tcluster_swarm_all_faults\tsafe-truncation,";
+    assert!(table.starts_with(first), "{table}");
+}
+
+#[test]
+fn former_scenario_names_and_bug_codes_are_accepted() {
+    let former = "a_flipped_bit_is_never_served";
+    assert_eq!(plays(former, 1), plays("corrupt_batch_is_never_served", 1));
+    let printed = printed(&sim(&["--seed", "1", "--bug", "R17"]));
+    assert!(printed.contains("bug AckBeforeReplication was met "), "{printed}");
+}
+
+#[test]
+fn museum_lists_codes() {
     let table = printed(&sim(&["museum"]));
     assert!(table.starts_with("R1\tA\t50\t"), "{table}");
     assert!(table.lines().any(|line| line.starts_with("R17\tcanary\t5\t")), "{table}");
@@ -90,7 +110,7 @@ fn what_is_no_request_is_refused() {
         &["--seed"],
         &["--seed", "x"],
         &["--seed", "1", "--scenario", "none_of_ours"],
-        &["--seed", "1", "--bug", "R0"],
+        &["--seed", "1", "--bug", "NoSuchBug"],
     ];
     for arguments in refused {
         assert_eq!(sim(arguments).status.code(), Some(2), "{arguments:?}");

@@ -3,8 +3,7 @@ use futures_util::future::LocalBoxFuture;
 
 use super::*;
 use crate::{
-    run::{Plan, run},
-    scenario::Scenario,
+    run::{Plan, Scenario, run},
     shape::Shape,
     workload::{create, small_topic},
 };

@@ -1,0 +1,175 @@
+//! Known classes of bugs, planted in our code behind switches. The simulator must detect each one
+//! within a limited number of seeds, which tests the simulator itself. Each file describes one bug.
+
+use protocol::Bug;
+
+use crate::{
+    property,
+    scenario::{CLUSTER_SWARMS, GROUP_SWARMS},
+};
+
+/// The scenario for bugs that any producer or consumer can hit.
+const CLUSTER_SWARM: &str = CLUSTER_SWARMS[0].name;
+
+/// The scenario for bugs that only consumer groups hit.
+const GROUP_SWARM: &str = GROUP_SWARMS[0].name;
+
+/// A planted bug, and how the simulator is expected to detect it.
+#[derive(Clone, Copy, Debug)]
+pub struct PlantedBug {
+    /// The switch that enables it.
+    pub bug: Bug,
+    /// A one-line description.
+    pub title: &'static str,
+    /// The limit on the seeds needed to detect it.
+    pub tier: Tier,
+    /// The name of the scenario that runs with this bug by default.
+    pub hunting_ground: &'static str,
+    /// The ids of the [properties](property) that are expected to detect it, the likeliest first.
+    pub properties: &'static [&'static str],
+}
+
+/// A limit on the number of seeds needed to detect a bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tier {
+    /// Nearly every seed detects the bug.
+    Canary,
+    /// The bug needs a common combination of faults.
+    A,
+    /// The bug needs a rare combination of faults.
+    B,
+}
+
+impl Tier {
+    /// The number of seeds within which the bug must be detected.
+    #[must_use]
+    pub fn seeds_max(self) -> u64 {
+        match self {
+            Self::Canary => 5,
+            Self::A => 50,
+            Self::B => 500,
+        }
+    }
+
+    /// The tier's name in `sim bugs`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Canary => "canary",
+            Self::A => "A",
+            Self::B => "B",
+        }
+    }
+}
+
+impl PlantedBug {
+    /// The bug's short code, or its name if it has no code.
+    #[must_use]
+    pub fn id(&self) -> String {
+        self.bug.code().map_or_else(|| self.name(), str::to_owned)
+    }
+
+    /// The bug's name.
+    #[must_use]
+    pub fn name(&self) -> String {
+        format!("{:?}", self.bug)
+    }
+
+    /// The names of [`Self::properties`].
+    #[must_use]
+    pub fn property_names(&self) -> Vec<&'static str> {
+        self.properties.iter().copied().map(property::name).collect()
+    }
+}
+
+macro_rules! planted_bugs {
+    ($($module:ident,)+) => {
+        $(mod $module;)+
+
+        /// All planted bugs, in the order of [`Bug::ALL`].
+        pub const ALL: &[PlantedBug] = &[$($module::BUG,)+];
+    };
+}
+
+planted_bugs! {
+    truncate_to_high_watermark,
+    shrink_isr_before_commit,
+    high_watermark_ignores_pending_isr,
+    last_replica_commits_alone,
+    stale_broker_epoch_joins_isr,
+    unknown_epoch_ends_at_later_epoch,
+    fetch_skips_epoch_check,
+    expand_isr_before_epoch_start,
+    append_stale_fetch_response,
+    min_isr_checked_only_on_append,
+    unclean_election_while_disabled,
+    log_opened_by_topic_name,
+    ack_before_replication,
+    deposed_leader_reports_out_of_range,
+    stale_alter_partition_expands_isr,
+    parked_fetch_misses_high_watermark,
+    vote_before_sync,
+    append_ack_before_sync,
+    applied_index_written_separately,
+    active_without_quorum_check,
+    publish_uncommitted_metadata,
+    vote_immediately_after_restart,
+    restarted_broker_keeps_registration,
+    wiped_voter_votes,
+    describe_configs_skips_read_barrier,
+    recovery_trusts_file_length,
+    recovery_point_ahead_of_sync,
+    index_not_truncated,
+    follower_skips_crc_check,
+    retention_above_high_watermark,
+    compaction_above_high_watermark,
+    compaction_drops_epoch,
+    failed_sync_stays_in_page_cache,
+    only_last_producer_batch_cached,
+    producer_state_not_rebuilt,
+    offset_commit_skips_fencing,
+    assign_before_revocation,
+    offset_commit_ack_before_replication,
+    coordinator_does_not_resign,
+    offsets_expire_with_members,
+    coordinator_serves_before_load,
+    static_member_not_fenced,
+    epoch_advances_between_revocations,
+    retried_heartbeat_advances_epoch,
+}
+
+/// The bug with this name or code, ignoring case.
+#[must_use]
+pub fn find(id: &str) -> Option<&'static PlantedBug> {
+    ALL.iter().find(|bug| [bug.name(), bug.id()].iter().any(|it| it.eq_ignore_ascii_case(id)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario;
+
+    #[test]
+    fn every_bug_is_listed_once() {
+        let listed: Vec<Bug> = ALL.iter().map(|planted| planted.bug).collect();
+        assert_eq!(listed, Bug::ALL);
+    }
+
+    #[test]
+    fn every_default_scenario_exists() {
+        for planted in ALL {
+            let name = planted.hunting_ground;
+            assert_eq!(scenario::pick(Some(name), 0).unwrap().name, name);
+        }
+    }
+
+    #[test]
+    fn bugs_are_found_by_name_and_by_code() {
+        for planted in ALL {
+            for id in [planted.name(), planted.id(), planted.id().to_lowercase()] {
+                assert_eq!(find(&id).map(|found| found.bug), Some(planted.bug), "{id}");
+            }
+        }
+        assert!(find("NoSuchBug").is_none());
+    }
+}

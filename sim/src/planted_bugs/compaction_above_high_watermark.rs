@@ -1,0 +1,18 @@
+//! Compaction uses records above the high watermark.
+//!
+//! The cleaner keeps only the last record of each key, even if that record is uncommitted. A new
+//! leader may lack it, so it is truncated. The committed record that it superseded is already gone,
+//! and the key has lost its value.
+
+use protocol::Bug;
+
+use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use crate::property::{COMPACTION_KEEPS_LATEST};
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::CompactionAboveHighWatermark,
+    title: "Compaction uses records above the high watermark",
+    tier: Tier::B,
+    hunting_ground: CLUSTER_SWARM,
+    properties: &[COMPACTION_KEEPS_LATEST],
+};

@@ -1,0 +1,19 @@
+//! A deposed coordinator keeps serving its groups.
+//!
+//! Leadership of an offsets partition moves, and the old leader keeps serving its groups as a
+//! follower. Members that are still connected to it miss rebalances, and consume partitions that
+//! have new owners. A coordinator must unload its groups when it loses leadership, and respond with
+//! NOT_COORDINATOR.
+
+use protocol::Bug;
+
+use super::{PlantedBug, Tier};
+use crate::property::{ONE_COORDINATOR};
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::CoordinatorDoesNotResign,
+    title: "A deposed coordinator keeps serving its groups",
+    tier: Tier::B,
+    hunting_ground: "deposed_coordinator_stops_serving_offsets",
+    properties: &[ONE_COORDINATOR],
+};

@@ -1,0 +1,18 @@
+//! An index is not truncated with its log.
+//!
+//! After a follower truncates its log, the index still points to the positions of the removed
+//! batches. New batches are written at other positions. An offset lookup then lands inside a batch,
+//! or beyond the requested offset.
+
+use protocol::Bug;
+
+use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use crate::property::{INDEX_MATCHES_LOG, NO_UNCOMMITTED_READ};
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::IndexNotTruncated,
+    title: "An index is not truncated with its log",
+    tier: Tier::B,
+    hunting_ground: CLUSTER_SWARM,
+    properties: &[INDEX_MATCHES_LOG, NO_UNCOMMITTED_READ],
+};

@@ -1,0 +1,229 @@
+//! The properties that the simulator checks, and the error that reports a violation of one.
+//!
+//! A property has a name, which people read, and a stable id, which programs compare. Each constant
+//! holds the id, as do [`Violation::property`] and the lists of the planted bugs. An anomaly that
+//! Jepsen's checker finds has no constant: its name, such as `lost-write`, is also its id.
+
+use std::fmt;
+
+use protocol::TopicPartition;
+
+macro_rules! properties {
+    ($( $(#[$doc:meta])* $constant:ident: $name:literal = $id:literal, )+) => {
+        $( $(#[$doc])* pub const $constant: &str = $id; )+
+
+        /// The id and the name of every property.
+        const NAMES: &[(&str, &str)] = &[$( ($constant, $name), )+];
+    };
+}
+
+properties! {
+    // Replicated logs
+    /// A record acknowledged with acks=all is on the leader and on every replica that may become
+    /// leader.
+    ACKED_DURABLE: "acked-durable" = "L1",
+    /// Replicas that have a batch with the same offset and leader epoch agree up to that batch.
+    LOG_MATCHING: "log-matching" = "L2",
+    /// Only one process of the elected broker appends in a leader epoch.
+    ONE_LEADER_PER_EPOCH: "one-leader-per-epoch" = "L3",
+    /// The leader, and every replica that may become leader, has all committed records.
+    LEADER_COMPLETENESS: "leader-completeness" = "L4",
+    /// Consumers receive only committed records.
+    NO_UNCOMMITTED_READ: "no-uncommitted-read" = "L5",
+    /// A leader waits for every replica that the controller may elect.
+    REPLICATION_QUORUM_SUPERSET: "replication-quorum-superset" = "L6",
+    /// An unclean election happens only if the configuration or an operator allows it.
+    UNCLEAN_ONLY_IF_ALLOWED: "unclean-only-if-allowed" = "L7",
+    /// The high watermark stays within the log and within the replicated records, and a leader does
+    /// not lower it.
+    HIGH_WATERMARK_BOUNDS: "high-watermark-bounds" = "L8",
+    /// Data served under a topic id belongs to that topic, not to an earlier one of the same name.
+    TOPIC_IDENTITY: "topic-identity" = "L9",
+    /// An acks=all produce is acknowledged only with at least `min.insync.replicas` replicas.
+    MIN_ISR: "min-isr" = "L10",
+    /// A leader never truncates, and a follower truncates no committed record that its leader has.
+    SAFE_TRUNCATION: "safe-truncation" = "L11",
+    /// Offsets and producer sequences in a log are in order, with no gaps but those of compaction.
+    LOG_ORDER: "log-order" = "L12",
+
+    // Controller quorum
+    /// At most one controller is active in a term, and none after one of a later term.
+    ELECTION_SAFETY: "election-safety" = "Q-S1",
+    /// A committed entry of the metadata log is on a quorum of disks and never changes.
+    METADATA_LOG_DURABLE: "metadata-log-durable" = "Q-S2",
+    /// Controllers apply each entry once, in order, and reach the same image.
+    STATE_MACHINE_SAFETY: "state-machine-safety" = "Q-S3",
+
+    // Metadata
+    /// Admin requests are linearizable.
+    METADATA_LINEARIZABLE: "metadata-linearizable" = "M1",
+    /// An acknowledged metadata change is never lost.
+    ACKED_CHANGE_DURABLE: "acked-change-durable" = "M2",
+    /// The ISR and the ELR are well-formed, and only eligible brokers join the ISR.
+    ISR_RULES: "isr-rules" = "M3",
+    /// Partition, leader and broker epochs increase with every change that they count.
+    EPOCHS_INCREASE: "epochs-increase" = "M4",
+    /// A broker's image is the result of a prefix of the metadata log.
+    PUBLISHED_PREFIX: "published-prefix" = "M5",
+    /// No topic id is used twice.
+    UNIQUE_TOPIC_IDS: "unique-topic-ids" = "M6",
+
+    // Consumer groups
+    /// A partition has at most one owner in a group.
+    ONE_PARTITION_OWNER: "one-partition-owner" = "G1",
+    /// A member cannot commit offsets of a partition that it has lost.
+    COMMIT_FENCING: "commit-fencing" = "G2",
+    /// An acknowledged offset commit is never lost, and a consumer resumes from it.
+    COMMITTED_OFFSET_DURABLE: "committed-offset-durable" = "G3",
+    /// A deposed coordinator stops serving its groups.
+    ONE_COORDINATOR: "one-coordinator" = "G4",
+    /// The generations that a member sees increase.
+    GENERATIONS_INCREASE: "generations-increase" = "G6",
+    /// Once faults end, a group consumes its partitions to their ends.
+    GROUP_PROGRESS: "group-progress" = "G7",
+    /// A member that keeps sending heartbeats is not fenced.
+    LIVE_MEMBER_NOT_FENCED: "live-member-not-fenced" = "live-member-not-fenced",
+
+    // Idempotent producers
+    /// A batch of an idempotent producer is in the log at most once.
+    NO_DUPLICATE_BATCHES: "no-duplicate-batches" = "I1",
+    /// The sequences of a producer in a partition have no gaps.
+    CONTIGUOUS_SEQUENCES: "contiguous-sequences" = "I2",
+    /// No two producer sessions share a producer id.
+    ONE_SESSION_PER_PRODUCER_ID: "one-session-per-producer-id" = "I3",
+
+    // Storage
+    /// Recovery yields a prefix of the written log in which every batch is intact.
+    RECOVERED_LOG_VALID: "recovered-log-valid" = "S1",
+    /// Data reported as synced survives a power loss.
+    SYNCED_DATA_DURABLE: "synced-data-durable" = "S2",
+    /// Index entries point to the batches that they name.
+    INDEX_MATCHES_LOG: "index-matches-log" = "S3",
+    /// No replica copies a corrupt batch.
+    NO_CORRUPTION_REPLICATED: "no-corruption-replicated" = "S5",
+    /// Retention deletes only committed records, and deleted records do not return.
+    SAFE_RETENTION: "safe-retention" = "K1",
+    /// Compaction keeps the latest committed value of every key.
+    COMPACTION_KEEPS_LATEST: "compaction-keeps-latest" = "K2",
+
+    // Liveness, once faults end
+    /// A controller becomes active.
+    CONTROLLER_ELECTED: "controller-elected" = "V1",
+    /// Every partition gets a leader.
+    LEADERS_ELECTED: "leaders-elected" = "V2",
+    /// All replicas join the ISR and have equal, fully committed logs.
+    REPLICAS_CONVERGE: "replicas-converge" = "V3",
+    /// A producer that retries for long enough succeeds.
+    RETRIES_SUCCEED: "retries-succeed" = "V5",
+    /// The logs of deleted topics are removed from all brokers.
+    DELETION_COMPLETES: "deletion-completes" = "V6",
+
+    // Results of workloads
+    /// Acknowledged records are in the final log, once and in order.
+    ACKED_RECORDS_PRESENT: "acked-records-present" = "records",
+    /// Consumed records have no gaps and match the final log.
+    READS_MATCH_LOG: "reads-match-log" = "reads",
+    /// InitProducerId never returns the same producer id twice.
+    UNIQUE_PRODUCER_IDS: "unique-producer-ids" = "producer ids",
+    /// A recreated topic holds no record of the deleted one.
+    RECREATED_TOPIC_IS_CLEAN: "recreated-topic-is-clean" = "recreated topic",
+}
+
+/// The name of the property with this id.
+#[must_use]
+pub fn name(id: &str) -> &str {
+    NAMES.iter().find(|(known, _)| *known == id).map_or(id, |(_, name)| name)
+}
+
+/// The name of the property, followed by its id in parentheses if the two differ.
+#[must_use]
+pub fn label(id: &str) -> String {
+    match name(id) {
+        name if name == id => name.to_owned(),
+        name => format!("{name} ({id})"),
+    }
+}
+
+/// A violation of a property.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation {
+    /// The id of the property, such as [`LOG_MATCHING`].
+    pub property: &'static str,
+    /// The affected partition, if there is one.
+    pub partition: Option<TopicPartition>,
+    /// The evidence.
+    pub details: String,
+}
+
+impl Violation {
+    /// The name of the property, such as `log-matching`.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        name(self.property)
+    }
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { property, partition, details } = self;
+        let property = label(property);
+        match partition {
+            Some(partition) => write!(f, "{property} is violated, in {partition}: {details}"),
+            None => write!(f, "{property} is violated: {details}"),
+        }
+    }
+}
+
+impl std::error::Error for Violation {}
+
+/// A violation as a check reports it. The caller adds the partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Finding {
+    pub(crate) property: &'static str,
+    pub(crate) details: String,
+}
+
+/// The result of a check.
+pub(crate) type Verdict = Result<(), Finding>;
+
+/// Returns a [`Finding`] from the enclosing function unless the condition holds.
+macro_rules! demand {
+    ($condition:expr, $property:expr, $($details:tt)+) => {
+        if !$condition {
+            return Err($crate::property::Finding {
+                property: $property,
+                details: format!($($details)+),
+            });
+        }
+    };
+}
+pub(crate) use demand;
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn ids_and_names_are_unique() {
+        let (ids, names): (BTreeSet<_>, BTreeSet<_>) = NAMES.iter().copied().unzip();
+        assert_eq!((ids.len(), names.len()), (NAMES.len(), NAMES.len()));
+    }
+
+    /// `cargo xtask sim` splits its input at spaces, commas and colons.
+    #[test]
+    fn names_are_kebab_case() {
+        for (_, name) in NAMES {
+            assert!(name.chars().all(|c| c.is_ascii_lowercase() || c == '-'), "{name}");
+        }
+    }
+
+    #[test]
+    fn violation_shows_the_name_and_the_id() {
+        let shown =
+            |property| Violation { property, partition: None, details: "x".to_owned() }.to_string();
+        assert_eq!(shown(LOG_MATCHING), format!("log-matching ({LOG_MATCHING}) is violated: x"));
+        assert_eq!(shown("lost-write"), "lost-write is violated: x");
+    }
+}

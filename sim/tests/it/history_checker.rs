@@ -1,0 +1,115 @@
+//! The history checker, applied to the history of a real run with anomalies planted into it.
+
+use bytes::Bytes;
+use client::Acks;
+use protocol::{Offset, TopicPartition};
+use sim::{
+    history::{Account, Act, Care, Kind, Pledge},
+    judge::Testimony,
+    run::{Plan, run},
+    scenario::{self, Scenario},
+    shape::Shape,
+};
+
+const SAFE: Care = Care { acks: Acks::All, is_idempotent: true };
+
+type Plant = fn(&mut Account);
+
+/// Ways to corrupt a valid history, each with the anomaly that the checker must report.
+const PLANTED: &[(&str, Plant)] = &[
+    ("unseen", |account| {
+        let lost = acknowledged(account).pop().expect("the run acknowledged a record");
+        change_polls(account, |records| records.retain(|(_, _, value)| *value != lost));
+    }),
+    ("lost-write", |account| {
+        let lost = acknowledged(account).swap_remove(0);
+        change_polls(account, |records| records.retain(|(_, _, value)| *value != lost));
+    }),
+    ("duplicate", |account| {
+        let safe = acknowledged(account);
+        change_polls(account, |records| {
+            let last = records.last().filter(|(_, _, value)| safe.contains(value));
+            if let Some((partition, offset, value)) = last.cloned() {
+                records.push((partition, offset.plus(1), value));
+            }
+        });
+    }),
+    ("phantom-read", |account| {
+        let garbled = acknowledged(account).swap_remove(0);
+        change_polls(account, |records| {
+            for record in records.iter_mut().filter(|(_, _, value)| *value == garbled) {
+                record.2 = Bytes::from_static(b"garbled");
+            }
+        });
+    }),
+    ("int-nonmonotonic-poll", |account| {
+        change_polls(account, |records| {
+            if records.len() > 1 && records[0].0 == records[1].0 {
+                records.swap(0, 1);
+            }
+        });
+    }),
+    ("int-poll-skip", |account| {
+        let mut is_done = false;
+        change_polls(account, |records| {
+            if !is_done && records.len() > 2 && records[0].0 == records[2].0 {
+                records.remove(1);
+                is_done = true;
+            }
+        });
+    }),
+];
+
+/// The values that idempotent acks=all producers wrote to topics with a full durability guarantee,
+/// in the order of their acknowledgements.
+fn acknowledged(account: &Account) -> Vec<Bytes> {
+    let sent = account.ops.iter().filter(|op| op.kind == Kind::Ok);
+    let safe = sent.filter_map(|op| match &op.act {
+        Act::Send { partition: Some(partition), value, care: SAFE, .. }
+            if account.pledge_of(&partition.topic) == Pledge::OfAll =>
+        {
+            Some(value.clone())
+        }
+        _ => None,
+    });
+    safe.collect()
+}
+
+fn change_polls(
+    account: &mut Account,
+    mut change: impl FnMut(&mut Vec<(TopicPartition, Offset, Bytes)>),
+) {
+    for op in account.ops.iter_mut().filter(|op| op.kind == Kind::Ok) {
+        if let Act::Poll { records } = &mut op.act {
+            change(records);
+        }
+    }
+}
+
+#[test]
+fn real_history_round_trips_and_planted_anomalies_are_found() {
+    let scenario = Scenario::new(
+        "planted",
+        || Shape::combined(3),
+        |world| {
+            Box::pin(async move {
+                let calm = "cluster_swarm_no_faults";
+                scenario::pick(Some(calm), 1)?.play(world.clone()).await?;
+                let account = world.history.take();
+                let testimony = Testimony::hear(&account)?;
+                assert_eq!(testimony.anomalies(), [""; 0]);
+                let history = testimony.history();
+                assert_eq!(jepsen::History::from_edn(&history.to_edn())?, *history);
+                assert_eq!(jepsen::History::from_json(&history.to_json())?, *history);
+                for (anomaly, plant) in PLANTED {
+                    let mut planted = account.clone();
+                    plant(&mut planted);
+                    let found = Testimony::hear(&planted)?.anomalies();
+                    assert!(found.contains(anomaly), "planted {anomaly}, found {found:?}");
+                }
+                Ok(())
+            })
+        },
+    );
+    run(Plan::new(Box::leak(Box::new(scenario)), 1)).expect("every planted anomaly is found");
+}
