@@ -1,7 +1,8 @@
-//! `cargo xtask sim`: seeds of the simulation, one process each, on all cores; and the museum.
+//! `cargo xtask sim`: runs simulator seeds on all cores, one process per seed, and checks that
+//! planted bugs are detected.
 
 mod campaign;
-mod museum;
+mod planted_bugs;
 mod seed_run;
 
 use crate::project::Project;
@@ -15,19 +16,19 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
 /// The scenario that checks the client library's delivery guarantees.
-const CLIENT_LIBRARY: &str = "our_client_rides_through_kills_and_power_loss";
+const CLIENT_LIBRARY: &str = "client_survives_kills_and_power_loss";
 
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     let request = Request::parse(arguments)?;
     let project = Project::locate()?;
     let toolchain = Toolchain::prepare(&project)?;
     if !build(&toolchain).status().context("running cargo build")?.success() {
-        bail!("the simulation does not build");
+        bail!("failed to build the simulator");
     }
     let (program, logs) = (program(&project), logs(&project));
     match request {
         Request::List => show(Command::new(program).arg("list")),
-        Request::Museum => museum::tour(&program, &logs),
+        Request::Bugs => planted_bugs::tour(&program, &logs),
         Request::One(seed, play) => {
             let code = show(play.command(&program, seed).env("RUST_BACKTRACE", "1"))?;
             if code != ExitCode::SUCCESS {
@@ -69,9 +70,9 @@ fn failures(campaign: &Campaign, report: &Report) -> Vec<String> {
     report.violations.iter().map(failure).collect()
 }
 
-/// A step of `cargo xtask test`: seeds of whichever scenarios they pick.
+/// A step of `cargo xtask test`: each seed runs the scenario that it selects.
 pub(crate) fn check_seeds(stage: &mut Stage<'_>) -> Result<Outcome> {
-    // Seven seeds in ten are swarms on a cluster, which take several seconds each.
+    // Seven seeds in ten select a cluster swarm, which takes several seconds.
     let seeds = match stage.level {
         Level::Quick => 1..=5,
         Level::Standard => 1..=60,
@@ -80,7 +81,7 @@ pub(crate) fn check_seeds(stage: &mut Stage<'_>) -> Result<Outcome> {
     check(stage, seeds, None)
 }
 
-/// A step of `cargo xtask test`: our client library against a node that dies again and again.
+/// A step of `cargo xtask test`: runs the client library against a node that crashes repeatedly.
 pub(crate) fn check_client_library(stage: &mut Stage<'_>) -> Result<Outcome> {
     let seeds = match stage.level {
         Level::Quick => 1..=5,
@@ -94,23 +95,23 @@ pub(crate) fn check_client_library(stage: &mut Stage<'_>) -> Result<Outcome> {
 pub(crate) fn check_museum(stage: &mut Stage<'_>) -> Result<Outcome> {
     stage.build(build(stage.toolchain).arg("--quiet"))?;
     let (program, logs) = (program(stage.project), logs(stage.project));
-    let exhibits = museum::exhibits(&program)?;
+    let exhibits = planted_bugs::exhibits(&program)?;
     let names = match stage.level {
         Level::Full => exhibits.iter().map(|exhibit| exhibit.name.as_str()).collect(),
-        Level::Quick | Level::Standard => museum::SLICE.to_vec(),
+        Level::Quick | Level::Standard => planted_bugs::SLICE.to_vec(),
     };
     let mut slow = Vec::new();
     for &name in &names {
         let exhibit = exhibits.iter().find(|exhibit| exhibit.name == name);
-        let exhibit = exhibit.with_context(|| format!("the museum has no {name}"))?;
-        let hunt = museum::hunt(&program, &logs, exhibit)?;
+        let exhibit = exhibit.with_context(|| format!("`sim bugs` does not list {name}"))?;
+        let hunt = planted_bugs::hunt(&program, &logs, exhibit)?;
         stage.journal.note(&format!("{hunt:?}"))?;
         if !hunt.is_caught() {
             slow.push(name);
         }
     }
     if !slow.is_empty() {
-        bail!("not caught: {}", slow.join(", "));
+        bail!("planted bugs not detected: {}", slow.join(", "));
     }
     Ok(Outcome::Passed(format!("{} bugs", names.len())))
 }
@@ -136,7 +137,7 @@ fn check(
 #[derive(Debug, PartialEq, Eq)]
 enum Request {
     List,
-    Museum,
+    Bugs,
     One(u64, Play),
     Campaign(RangeInclusive<u64>, Play),
 }
@@ -145,7 +146,7 @@ impl Request {
     fn parse(arguments: &[String]) -> Result<Self> {
         match arguments {
             [only] if only == "list" => return Ok(Self::List),
-            [only] if only == "museum" => return Ok(Self::Museum),
+            [only] if only == "bugs" || only == "museum" => return Ok(Self::Bugs),
             _ => {}
         }
         let (mut seeds, mut play) = (None, Play::default());
@@ -162,24 +163,25 @@ impl Request {
                     seeds = Some(seed..=seed);
                 }
                 "--seeds" => {
-                    let (from, to) = value.split_once("..").context("seeds are written A..B")?;
+                    let (from, to) =
+                        value.split_once("..").context("--seeds takes a range A..B")?;
                     seeds = Some(number(from)?..=number(to)?);
                 }
                 "--scenario" => play.scenario = Some(value.clone()),
                 "--bug" => play.bug = Some(value.clone()),
                 "--history" => play.history = Some(value.clone()),
-                unknown => bail!("sim has no option {unknown}"),
+                unknown => bail!("unknown option {unknown} for sim"),
             }
         }
         let seeds = seeds.context("sim needs --seed N or --seeds A..B")?;
         if seeds.is_empty() {
-            bail!("there is no seed from {} to {}", seeds.start(), seeds.end());
+            bail!("the seed range {}..{} is empty", seeds.start(), seeds.end());
         }
         if seeds.start() == seeds.end() {
             return Ok(Self::One(*seeds.start(), play));
         }
         if play.history.is_some() {
-            bail!("--history is for one seed");
+            bail!("--history needs a single seed");
         }
         Ok(Self::Campaign(seeds, play))
     }
@@ -189,7 +191,7 @@ fn number(text: &str) -> Result<u64> {
     text.parse().with_context(|| format!("{text:?} is not a seed"))
 }
 
-/// Builds the program, when it's run.
+/// The command that builds the simulator.
 pub(crate) fn build(toolchain: &Toolchain) -> Command {
     let mut build = toolchain.cargo(World::Simulation, "build");
     build.args(["--package", "sim", "--bin", "sim"]);
@@ -197,7 +199,7 @@ pub(crate) fn build(toolchain: &Toolchain) -> Command {
 }
 
 pub(crate) fn program(project: &Project) -> PathBuf {
-    // The target folder of that world, then the profile, then the program: all are called so.
+    // The simulator's target directory, its profile and its binary are all named `sim`.
     project.target.join("sim/sim/sim")
 }
 
@@ -206,7 +208,7 @@ fn logs(project: &Project) -> PathBuf {
 }
 
 fn show(command: &mut Command) -> Result<ExitCode> {
-    let status = command.status().context("starting the simulation")?;
+    let status = command.status().context("starting the simulator")?;
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
@@ -220,16 +222,22 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_one_seed_or_a_range_with_both_ends() {
+    fn museum_is_an_alias_of_bugs() {
+        assert_eq!(parse("bugs"), Some(Request::Bugs));
+        assert_eq!(parse("museum"), Some(Request::Bugs));
+    }
+
+    #[test]
+    fn parses_one_seed_or_an_inclusive_range() {
         assert_eq!(parse("--seed 42"), Some(Request::One(42, Play::default())));
         assert_eq!(parse("--seeds 1..500"), Some(Request::Campaign(1..=500, Play::default())));
         let play = Play {
             scenario: Some("crash".to_owned()),
-            bug: Some("R1".to_owned()),
+            bug: Some("VoteBeforeSync".to_owned()),
             history: Some("h.edn".to_owned()),
             is_blind: true,
         };
-        let line = "--scenario crash --bug R1 --seed 7 --blind --history h.edn";
+        let line = "--scenario crash --bug VoteBeforeSync --seed 7 --blind --history h.edn";
         assert_eq!(parse(line), Some(Request::One(7, play)));
         let wrong = ["", "--seeds 5..1", "--seed", "--seed x", "--beast y"];
         for wrong in wrong.into_iter().chain(["--seeds 1..2 --history h.edn"]) {

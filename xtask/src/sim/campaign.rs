@@ -1,4 +1,4 @@
-//! A campaign: many seeds, on all cores, each in a process of its own.
+//! A campaign runs many seeds on all cores, each in its own process.
 
 use super::seed_run::{Play, SeedRun, Violation};
 use crate::project::cores;
@@ -10,23 +10,23 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Each of these runs twice, in two processes, and must leave the same trace.
+/// The first seed and every multiple of this run twice, and both runs must have the same trace.
 const TWICE_EVERY: u64 = 50;
 
-/// How often progress is shown: on a terminal, and elsewhere.
+/// The interval between progress updates, on a terminal and in logs.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 const PROGRESS_INTERVAL_IN_LOGS: Duration = Duration::from_secs(60);
 
-/// Whether to go on after the first violation.
+/// When a campaign stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Until {
-    /// All seeds are played.
+    /// After all seeds.
     TheEnd,
-    /// No seed is begun beyond the first that violates something. The ones before it are played.
+    /// No seed after the first failing one is started. All earlier seeds still run.
     TheFirstViolation,
 }
 
-/// Many seeds of one scenario, or of the scenario that each seed picks.
+/// Runs seeds of one scenario, or of the scenario that each seed selects.
 #[derive(Debug)]
 pub(crate) struct Campaign {
     program: PathBuf,
@@ -34,21 +34,21 @@ pub(crate) struct Campaign {
     play: Play,
 }
 
-/// What came of a campaign.
+/// The result of a campaign.
 #[derive(Debug)]
 pub(crate) struct Report {
-    /// How many seeds were played.
+    /// The number of seeds that ran.
     pub(crate) seeds: usize,
     /// The violations, by ascending seed.
     pub(crate) violations: Vec<(u64, Violation)>,
-    /// Simulated seconds, all runs together.
+    /// Simulated seconds, summed over all runs.
     pub(crate) simulated: f64,
-    /// How long it took here.
+    /// The wall-clock duration.
     pub(crate) took: Duration,
 }
 
 impl Report {
-    /// Simulated seconds for each second of one core.
+    /// Simulated seconds per second of one core.
     pub(crate) fn speed(&self) -> f64 {
         let cores = u32::try_from(cores()).map_or(1.0, f64::from);
         self.simulated / (self.took.as_secs_f64() * cores).max(f64::EPSILON)
@@ -65,17 +65,16 @@ impl Campaign {
     pub(crate) fn new(program: &Path, logs: &Path, play: Play) -> Result<Self> {
         let logs = logs.join("seeds").join(play.name());
         std::fs::create_dir_all(&logs).with_context(|| format!("creating {}", logs.display()))?;
-        // Whoever builds meanwhile puts another program in its place.
+        // Run a private link to the binary, because a concurrent build replaces the original.
         let own = logs.join(format!("sim-{}", std::process::id()));
-        // One that was cut short may have had the same number.
+        // An interrupted campaign with the same process id may have left this file.
         let _ = std::fs::remove_file(&own);
         if std::fs::hard_link(program, &own).is_err() {
-            std::fs::copy(program, &own).context("keeping the program")?;
+            std::fs::copy(program, &own).context("copying the simulator binary")?;
         }
         Ok(Self { program: own, logs, play })
     }
 
-    /// Plays the seeds.
     pub(crate) fn run(&self, seeds: RangeInclusive<u64>, until: Until) -> Result<Report> {
         let (first, last) = seeds.into_inner();
         let begun = Instant::now();
@@ -87,12 +86,12 @@ impl Campaign {
                 scope.spawn(|| {
                     loop {
                         let seed = next.fetch_add(1, Ordering::Relaxed);
-                        if seed > tally.lock().expect("no holder panics").limit {
+                        if seed > tally.lock().expect("the tally lock is not poisoned").limit {
                             return;
                         }
                         let twice = seed == first || seed.is_multiple_of(TWICE_EVERY);
                         let run = self.check(seed, twice);
-                        let mut tally = tally.lock().expect("no holder panics");
+                        let mut tally = tally.lock().expect("the tally lock is not poisoned");
                         tally.add(seed, run, until);
                         progress.show(&tally);
                     }
@@ -100,7 +99,7 @@ impl Campaign {
             }
         });
         progress.end();
-        let mut tally = tally.into_inner().expect("no holder panics");
+        let mut tally = tally.into_inner().expect("the tally lock is not poisoned");
         if let Some(error) = tally.error {
             return Err(error);
         }
@@ -114,7 +113,7 @@ impl Campaign {
         })
     }
 
-    /// The line that plays a seed again.
+    /// The command line that reproduces a seed.
     pub(crate) fn reproduce(&self, seed: u64) -> String {
         self.play.reproduce(seed)
     }
@@ -125,7 +124,10 @@ impl Campaign {
         if twice {
             let again = play()?;
             if run.trace != again.trace {
-                let said = format!("two runs differ: {:?}, then {:?}", run.trace, again.trace);
+                let said = format!(
+                    "two runs of the seed have different traces: {:?}, then {:?}",
+                    run.trace, again.trace
+                );
                 let property = Some("determinism".to_owned());
                 run.violation = Some(Violation { property, history: None, said });
             }
@@ -139,9 +141,9 @@ struct Tally {
     played: usize,
     simulated: f64,
     violations: Vec<(u64, Violation)>,
-    /// The last seed that is still to be played.
+    /// The highest seed to run.
     limit: u64,
-    /// Why the campaign can't go on: a run couldn't be made at all.
+    /// The error that aborted the campaign: a run could not be started or read.
     error: Option<anyhow::Error>,
 }
 
@@ -166,7 +168,7 @@ impl Tally {
     }
 }
 
-/// How far a campaign is, on the standard error stream.
+/// Prints a campaign's progress to stderr.
 struct Progress {
     total: u64,
     begun: Instant,
@@ -182,7 +184,7 @@ impl Progress {
     }
 
     fn show(&self, tally: &Tally) {
-        let mut shown = self.shown.lock().expect("no holder panics");
+        let mut shown = self.shown.lock().expect("the progress lock is not poisoned");
         let interval = if self.is_terminal { PROGRESS_INTERVAL } else { PROGRESS_INTERVAL_IN_LOGS };
         if shown.elapsed() < interval {
             return;
@@ -199,7 +201,7 @@ impl Progress {
         );
         if self.is_terminal {
             eprint!("\r\x1b[K{line}");
-            // A terminal that can't be written to has nobody in front of it.
+            // A failed progress update must not fail the campaign.
             let _ = std::io::stderr().flush();
         } else {
             eprintln!("{line}");

@@ -1,9 +1,10 @@
-//! One seed in a process of its own, and what the simulator's program said of it.
+//! Runs one seed in its own process and parses the simulator's output.
 //!
-//! The program takes `--seed N [--scenario NAME] [--bug NAME] [--history FILE] [--blind]` and prints,
-//! in lines of their own, `seed N trace HASH`, `seed N simulated SECONDS`, and of a run that failed
-//! `seed N violates PROPERTY: ..` or `seed N failed: ..`, and at times `seed N history: ANOMALIES` or
-//! `.. nothing`. A blind run fails only if what clients saw shows something.
+//! The simulator takes `--seed N [--scenario NAME] [--bug NAME] [--history FILE] [--blind]`. A
+//! successful run prints the lines `seed N trace HASH` and `seed N simulated SECONDS`. A failed run
+//! prints `seed N violates PROPERTY (ID): ..`, where the id is optional, or `seed N failed: ..`.
+//! Either may add `seed N history: ANOMALIES` or `seed N history: nothing`. A blind run fails only
+//! if the client history has an anomaly.
 
 use crate::journal::wait;
 use anyhow::{Context, Result};
@@ -13,41 +14,41 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// A run that takes longer hangs: simulated time costs nearly nothing.
+/// A run that takes longer is considered hung: waiting in simulated time costs almost nothing.
 const TIME_MAX: Duration = Duration::from_secs(300);
 
-/// How much of a failed run's output is shown.
+/// The number of output lines shown for a failed run.
 const TAIL: usize = 12;
 
-/// What every run of a campaign has in common.
+/// The options shared by all runs of a campaign.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Play {
-    /// One scenario, instead of the one that the seed picks.
+    /// The scenario to run, instead of the one that the seed selects.
     pub(crate) scenario: Option<String>,
-    /// A bug of the museum, armed.
+    /// The planted bug to enable.
     pub(crate) bug: Option<String>,
-    /// A file for what clients saw.
+    /// The file to write the client history to.
     pub(crate) history: Option<String>,
-    /// Whether only what clients saw is judged.
+    /// Whether only the client history is checked.
     pub(crate) is_blind: bool,
 }
 
 impl Play {
-    /// The program, told to play this with a seed.
+    /// The command that runs one seed with these options.
     pub(crate) fn command(&self, program: &Path, seed: u64) -> Command {
         let mut command = Command::new(program);
         command.args(["--seed", &seed.to_string()]).args(self.arguments());
         command
     }
 
-    /// The line that plays it again.
+    /// The command line that reproduces a seed.
     pub(crate) fn reproduce(&self, seed: u64) -> String {
         let mut words = vec!["reproduce: cargo xtask sim --seed".to_owned(), seed.to_string()];
         words.extend(self.arguments());
         words.join(" ")
     }
 
-    /// A name for a folder.
+    /// The name of the log directory.
     pub(crate) fn name(&self) -> String {
         let blind = self.is_blind.then_some("blind");
         let parts = [self.bug.as_deref(), self.scenario.as_deref(), blind];
@@ -63,25 +64,25 @@ impl Play {
     }
 }
 
-/// What came of a seed.
+/// The result of one seed.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct SeedRun {
-    /// The hash of what happened, if the run went well.
+    /// The hash of the trace, if the run succeeded.
     pub(crate) trace: Option<String>,
-    /// How long it took in its own time, in seconds.
+    /// The simulated duration, in seconds.
     pub(crate) simulated: f64,
-    /// What was violated.
+    /// The failure, if any.
     pub(crate) violation: Option<Violation>,
 }
 
-/// What a run broke.
+/// The failure of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Violation {
-    /// The property's name, where it has one.
+    /// The name of the violated property, if there is one.
     pub(crate) property: Option<String>,
-    /// What the client's history alone shows, if anything.
+    /// The anomalies in the client history, if any.
     pub(crate) history: Option<String>,
-    /// The end of what the program said.
+    /// The reason for the failure, with the last lines of the output.
     pub(crate) said: String,
 }
 
@@ -92,23 +93,23 @@ impl fmt::Display for Violation {
 }
 
 impl SeedRun {
-    /// Plays a seed. Its output goes into a file of that folder.
+    /// Runs a seed, and writes its output to a file in `logs`.
     pub(crate) fn play(program: &Path, play: &Play, seed: u64, logs: &Path) -> Result<Self> {
         let log = logs.join(format!("{seed}.log"));
         let output = File::create(&log).with_context(|| format!("creating {}", log.display()))?;
         let mut child = play
             .command(program, seed)
             .stdin(Stdio::null())
-            .stdout(output.try_clone().context("sharing the log")?)
+            .stdout(output.try_clone().context("duplicating the log file handle")?)
             .stderr(output)
             .spawn()
-            .context("starting the simulation")?;
+            .context("starting the simulator")?;
         let status = wait(&mut child, TIME_MAX)?;
         let text = String::from_utf8_lossy(&std::fs::read(&log)?).into_owned();
         let reason = match status {
             Some(status) if status.success() => None,
             Some(status) => Some(status.to_string()),
-            None => Some(format!("it did not end within {TIME_MAX:?}")),
+            None => Some(format!("timed out after {TIME_MAX:?}")),
         };
         Ok(Self::read(&text, seed, reason, &log))
     }
@@ -117,12 +118,12 @@ impl SeedRun {
         let line = |what: &str| said(text, seed, what);
         let trace = line("trace ").map(str::to_owned);
         if trace.is_none() && failure.is_none() {
-            failure = Some("it printed no trace".to_owned());
+            failure = Some("the simulator printed no trace hash".to_owned());
         }
         let violation = failure.map(|reason| Violation {
             property: line("violates ").map(|rest| word(rest).to_owned()),
             history: line("history: ").filter(|found| *found != "nothing").map(str::to_owned),
-            said: format!("{reason}: {}\nall of it: {}", tail(text), log.display()),
+            said: format!("{reason}: {}\nfull output: {}", tail(text), log.display()),
         });
         let simulated = line("simulated ").and_then(|seconds| word(seconds).parse().ok());
         Self {
@@ -133,7 +134,7 @@ impl SeedRun {
     }
 }
 
-/// What the last line `seed N WHAT..` goes on with.
+/// The rest of the last line that starts with `seed {seed} {what}`.
 fn said<'a>(text: &'a str, seed: u64, what: &str) -> Option<&'a str> {
     let prefix = format!("seed {seed} {what}");
     text.lines().rev().find_map(|line| line.strip_prefix(&prefix)).map(str::trim)
@@ -157,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn the_trace_is_the_last_line_of_its_seed() {
+    fn parses_the_trace_of_its_own_seed() {
         let run = read("starting\nseed 7 trace 00ff\nseed 7 simulated 61.5\n", None);
         assert_eq!(run.trace.as_deref(), Some("00ff"));
         assert_eq!((run.simulated, run.violation), (61.5, None));
@@ -165,10 +166,11 @@ mod tests {
     }
 
     #[test]
-    fn a_violation_has_a_name_and_what_clients_saw() {
-        let text = "seed 7 violates L1: offset 3 is gone\nseed 7 history: lost-write\n";
+    fn parses_the_property_and_the_history_anomalies() {
+        let text =
+            "seed 7 violates acked-durable (L1): offset 3 is gone\nseed 7 history: lost-write\n";
         let violation = read(text, Some("exit status: 1")).violation.unwrap();
-        assert_eq!(violation.property.as_deref(), Some("L1"));
+        assert_eq!(violation.property.as_deref(), Some("acked-durable"));
         assert_eq!(violation.history.as_deref(), Some("lost-write"));
         let text = "seed 7 failed: a panic\nseed 7 history: nothing\n";
         let violation = read(text, Some("exit status: 1")).violation.unwrap();
@@ -176,11 +178,11 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_reproduced_by_one_line() {
+    fn reproduce_line_includes_all_options() {
         let play = Play { scenario: Some("crash".to_owned()), ..Play::default() };
         assert_eq!(play.reproduce(3), "reproduce: cargo xtask sim --seed 3 --scenario crash");
-        let play = Play { bug: Some("R1".to_owned()), is_blind: true, ..Play::default() };
-        assert_eq!(play.reproduce(3), "reproduce: cargo xtask sim --seed 3 --bug R1 --blind");
-        assert_eq!(play.name(), "R1-blind");
+        let play = Play { bug: Some("LostVote".to_owned()), is_blind: true, ..Play::default() };
+        assert_eq!(play.reproduce(3), "reproduce: cargo xtask sim --seed 3 --bug LostVote --blind");
+        assert_eq!(play.name(), "LostVote-blind");
     }
 }

@@ -1,5 +1,6 @@
-//! The museum: each planted bug armed in turn, and how soon the simulator notices; whether what clients
-//! saw alone shows it; and the same seeds with nothing armed.
+//! Enables each planted bug in turn, and reports the first seed that detects it and whether the
+//! client history alone reveals it. The same seeds then run without a bug, to rule out false
+//! alarms.
 
 use super::campaign::{Campaign, Until};
 use super::seed_run::Play;
@@ -9,24 +10,34 @@ use std::fmt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-/// In how many seeds, from the one on that caught a bug, clients are asked whether they saw it.
+/// The number of seeds to run with `--blind`, starting at the one that detected the bug.
 const BLIND_SEEDS: u64 = 20;
 
 /// The bugs that `cargo xtask test` plants without `--full`: the canary, and those that are detected soonest.
-pub(crate) const SLICE: [&str; 9] = ["R17", "R1", "R2", "R7", "R10", "T4", "G1", "G4", "G6"];
+pub(crate) const SLICE: [&str; 9] = [
+    "AckBeforeReplication",
+    "TruncateToHighWatermark",
+    "ShrinkIsrBeforeCommit",
+    "FetchSkipsEpochCheck",
+    "MinIsrCheckedOnlyOnAppend",
+    "ProducerStateNotRebuilt",
+    "OffsetCommitSkipsFencing",
+    "CoordinatorDoesNotResign",
+    "CoordinatorServesBeforeLoad",
+];
 
-/// A bug, as `sim museum` of the simulator's program names it: a line each, with tabs between.
+/// A planted bug, parsed from one tab-separated line of the simulator's `sim bugs`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Exhibit {
     pub(crate) name: String,
     tier: String,
-    /// Within how many seeds it must be caught.
+    /// The number of seeds within which it must be detected.
     seeds: u64,
-    /// In which scenario.
+    /// The scenario to run.
     scenario: String,
-    /// By which properties, it's thought.
+    /// The names of the properties that are expected to detect it.
     properties: Vec<String>,
-    /// What it does.
+    /// A one-line description.
     title: String,
 }
 
@@ -49,7 +60,7 @@ impl Exhibit {
     }
 }
 
-/// What came of arming a bug.
+/// The result of running seeds with a bug enabled.
 #[derive(Debug)]
 pub(crate) struct Hunt {
     exhibit: Exhibit,
@@ -62,7 +73,7 @@ struct Caught {
     property: String,
 }
 
-/// What clients saw of a bug.
+/// The anomalies that the client history of a seed revealed.
 #[derive(Debug)]
 struct Seen {
     seed: u64,
@@ -75,19 +86,22 @@ impl fmt::Display for Seen {
     }
 }
 
-/// All bugs that the program knows.
+/// Lists the simulator's planted bugs.
 pub(crate) fn exhibits(program: &Path) -> Result<Vec<Exhibit>> {
-    let listed = Command::new(program).arg("museum").output().context("listing the museum")?;
+    let listed = Command::new(program).arg("bugs").output().context("running `sim bugs`")?;
     if !listed.status.success() {
-        bail!("the museum: {}", String::from_utf8_lossy(&listed.stderr).trim_end());
+        bail!("`sim bugs` failed: {}", String::from_utf8_lossy(&listed.stderr).trim_end());
     }
     let text = String::from_utf8_lossy(&listed.stdout);
-    let read = |line| Exhibit::read(line).with_context(|| format!("no exhibit: {line}"));
+    let read = |line| {
+        Exhibit::read(line).with_context(|| format!("malformed line from `sim bugs`: {line}"))
+    };
     text.lines().map(read).collect()
 }
 
-/// Arms a bug, and plays the seeds that it may take until a property notices that is there for it. Whatever else goes
-/// wrong proves nothing, and is told if it's all.
+/// Runs seeds with the bug enabled, up to its seed limit, until an expected property is violated.
+/// Any other failure does not count as a detection; the first one is reported if there is no
+/// detection.
 pub(crate) fn hunt(program: &Path, logs: &Path, exhibit: &Exhibit) -> Result<Hunt> {
     let campaign = Campaign::new(program, logs, exhibit.play())?;
     let (mut from, mut by_others) = (1, None);
@@ -106,13 +120,13 @@ pub(crate) fn hunt(program: &Path, logs: &Path, exhibit: &Exhibit) -> Result<Hun
 }
 
 impl Hunt {
-    /// Whether a property noticed that is there for it.
+    /// Whether one of the expected properties was violated.
     pub(crate) fn is_caught(&self) -> bool {
         let expected = &self.exhibit.properties;
         self.caught.as_ref().is_some_and(|caught| expected.contains(&caught.property))
     }
 
-    /// Asks clients alone, in the seed that caught the bug and some after it.
+    /// Checks only the client history, for the seed that detected the bug and the following ones.
     fn ask_clients(&self, program: &Path, logs: &Path) -> Result<Option<Seen>> {
         let Some(Caught { seed: first, .. }) = self.caught else { return Ok(None) };
         let last = self.exhibit.seeds.min(first + BLIND_SEEDS - 1);
@@ -123,7 +137,7 @@ impl Hunt {
         Ok(seen.find_map(|(seed, violation)| Some(Seen { seed, anomalies: violation.history? })))
     }
 
-    /// The last seed that was played.
+    /// The last seed that ran.
     fn last_seed(&self) -> u64 {
         let caught = self.caught.as_ref().filter(|_| self.is_caught());
         caught.map_or(self.exhibit.seeds, |caught| caught.seed)
@@ -149,7 +163,7 @@ impl Hunt {
     }
 }
 
-/// `cargo xtask sim museum`: the whole table, and the same seeds with nothing armed.
+/// `cargo xtask sim bugs`: prints a row for every bug, then runs the same seeds without a bug.
 pub(crate) fn tour(program: &Path, logs: &Path) -> Result<ExitCode> {
     let exhibits = exhibits(program)?;
     let table = Table::of(&exhibits);
@@ -187,7 +201,7 @@ pub(crate) fn tour(program: &Path, logs: &Path) -> Result<ExitCode> {
     Ok(if is_fine { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// The table, a row at a time: a tour takes long.
+/// A Markdown table that is printed row by row, because a full run takes long.
 struct Table {
     widths: [usize; 6],
 }
@@ -227,18 +241,18 @@ mod tests {
     use super::*;
 
     fn exhibit() -> Exhibit {
-        Exhibit::read("R1\tA\t50\tswarm\tL1,L4\tA follower forgets").unwrap()
+        Exhibit::read("LostVote\tA\t50\tswarm\tmin-isr,isr-rules\tA vote is lost").unwrap()
     }
 
     #[test]
-    fn the_program_says_how_soon_a_bug_must_be_caught() {
+    fn parses_a_line_of_the_bug_list() {
         assert_eq!(exhibit().seeds, 50);
-        assert_eq!(exhibit().play().name(), "R1-swarm");
-        assert_eq!(Exhibit::read("R1 A L1"), None);
+        assert_eq!(exhibit().play().name(), "LostVote-swarm");
+        assert_eq!(Exhibit::read("LostVote A min-isr"), None);
     }
 
     #[test]
-    fn a_row_names_what_caught_it_and_what_clients_saw() {
+    fn row_shows_the_property_and_the_history_anomalies() {
         let row = |caught, seen: Option<&Seen>| {
             let hunt = Hunt { exhibit: exhibit(), caught };
             Table { widths: [0; 6] }.line(&hunt.row(seen))
@@ -246,13 +260,13 @@ mod tests {
         let caught = |property: &str| Some(Caught { seed: 3, property: property.to_owned() });
         let seen = Seen { seed: 5, anomalies: "lost-write".to_owned() };
         assert_eq!(
-            row(caught("L4"), Some(&seen)),
-            "| R1 | A follower forgets | A | 3 | L4 | 5: lost-write |"
+            row(caught("isr-rules"), Some(&seen)),
+            "| LostVote | A vote is lost | A | 3 | isr-rules | 5: lost-write |"
         );
         assert_eq!(
-            row(caught("V3"), None),
-            "| R1 | A follower forgets | A | 3 | V3, not L1 L4 | nothing |"
+            row(caught("log-order"), None),
+            "| LostVote | A vote is lost | A | 3 | log-order, not min-isr isr-rules | nothing |"
         );
-        assert_eq!(row(None, None), "| R1 | A follower forgets | A | none of 50 |  |  |");
+        assert_eq!(row(None, None), "| LostVote | A vote is lost | A | none of 50 |  |  |");
     }
 }
