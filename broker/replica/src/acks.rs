@@ -1,15 +1,15 @@
-//! Whose acknowledgement a producer waits for.
+//! The acknowledgement level of a Produce request.
 
 use protocol::ErrorCode;
 
 /// The `acks` of a produce request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
-    /// Nobody's: there is no response.
+    /// `acks=0`: no response is sent.
     None,
-    /// The leader's.
+    /// `acks=1`: the leader has appended the batch.
     Leader,
-    /// That of all in-sync replicas.
+    /// `acks=all`: every ISR member has the batch.
     All,
 }
 

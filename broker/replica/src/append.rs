@@ -1,24 +1,24 @@
-//! What becomes of a batch that a producer sent, and what its response waits for.
+//! The append decision for a produced batch, and the condition that its response waits for.
 
 use protocol::{LeaderEpoch, Offset, records::BatchHeader};
 
 use crate::{Acks, BatchSequence};
 
-/// What to do with a batch.
+/// The leader's decision on a produced batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Append {
-    /// Write it, with these in its header.
+    /// Append the batch, with these values in its header.
     New {
         /// The first record's offset.
         base_offset: Offset,
-        /// The epoch of this leader.
+        /// The current leader epoch.
         leader_epoch: LeaderEpoch,
     },
-    /// Don't: it's here already. The response is that of the first time.
+    /// The batch is already in the log. The response repeats that of the original append.
     Duplicate {
-        /// The batch as it was appended.
+        /// The original batch.
         batch: BatchSequence,
-        /// The epoch of this leader.
+        /// The current leader epoch.
         leader_epoch: LeaderEpoch,
     },
 }
@@ -33,7 +33,8 @@ impl Append {
         }
     }
 
-    /// What the response waits for; `header` is the batch's as it was sent.
+    /// The condition that the response waits for. `header` is the batch header as the producer sent
+    /// it.
     #[must_use]
     pub fn wait(&self, header: &BatchHeader, acks: Acks) -> ProduceWait {
         let (end, leader_epoch) = match self {
@@ -46,14 +47,14 @@ impl Append {
     }
 }
 
-/// A produce that waits for its acknowledgement. Of a partition's waits with the same acks, the
-/// first to be appended is the first to be done; duplicates may be done sooner.
+/// A produce awaiting acknowledgement, like Kafka's `DelayedProduce`. Within a partition and acks
+/// level, waits complete in append order; duplicates may complete sooner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProduceWait {
     /// The offset after the batch's last record.
     pub end: Offset,
-    /// The leader epoch in which it was appended.
+    /// The leader epoch in which the batch was appended.
     pub leader_epoch: LeaderEpoch,
-    /// Whose acknowledgement it waits for.
+    /// The requested acknowledgement level.
     pub acks: Acks,
 }

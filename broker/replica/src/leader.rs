@@ -1,4 +1,4 @@
-//! What a leader knows of the other replicas, and how far all of them are.
+//! Leader state: the ISR and the replication progress of each follower.
 
 mod follower;
 mod isr;
@@ -14,18 +14,17 @@ use crate::Assignment;
 use follower::Follower;
 pub use isr::{IsrProposal, IsrRefusal};
 
-/// The brokers that may become in sync, neither fenced nor shutting down, each with its
-/// registration.
+/// The brokers eligible for the ISR (neither fenced nor shutting down), with their broker epochs.
 pub type ActiveBrokers = BTreeMap<BrokerId, BrokerEpoch>;
 
 /// The state of a leader, for one leader epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leader {
     local: BrokerId,
-    /// Where this epoch starts in the log.
+    /// The start offset of this leader epoch.
     epoch_start: Offset,
     isr: BTreeSet<BrokerId>,
-    /// In-sync replicas that were proposed to the controller, which hasn't decided yet.
+    /// The ISR proposed through AlterPartition, until the controller commits or rejects it.
     proposed_isr: Option<BTreeSet<BrokerId>>,
     followers: BTreeMap<BrokerId, Follower>,
 }
@@ -46,10 +45,9 @@ impl Leader {
         leader
     }
 
-    /// Takes over replicas and in-sync replicas of the same leader epoch; what followers have
-    /// fetched stays known.
+    /// Updates the replica set and the ISR within the same leader epoch, keeping follower progress.
     pub(crate) fn reassign(&mut self, assignment: &Assignment) {
-        assert!(assignment.isr.contains(&self.local), "a leader is in sync with itself");
+        assert!(assignment.isr.contains(&self.local), "the ISR must contain the leader");
         let isr: BTreeSet<_> = assignment.isr.iter().copied().collect();
         for dropped in self.isr.difference(&isr) {
             self.followers.entry(*dropped).and_modify(Follower::was_left_out);
@@ -65,35 +63,35 @@ impl Leader {
             .collect();
     }
 
-    /// The in-sync replicas, as the controller has decided.
+    /// The ISR committed by the controller.
     #[must_use]
     pub fn isr(&self) -> &BTreeSet<BrokerId> {
         &self.isr
     }
 
-    /// The replicas, this one included.
+    /// The number of replicas, including the leader.
     #[must_use]
     pub fn replication_factor(&self) -> usize {
         self.followers.len() + 1
     }
 
-    /// Where a follower's log ends, as far as is known.
+    /// A follower's log end offset, or `None` before its first fetch in this leader epoch.
     #[must_use]
     pub fn follower_end_offset(&self, broker: BrokerId) -> Option<Offset> {
         self.followers.get(&broker)?.log_end_offset
     }
 
-    /// Whether enough replicas are in sync. A proposed one doesn't count before the controller has
-    /// decided.
+    /// Whether the ISR meets the effective `min.insync.replicas`. Pending additions don't count.
     #[must_use]
     pub fn has_min_isr(&self, min_insync_replicas: usize) -> bool {
         self.isr.len()
             >= effective_min_insync_replicas(min_insync_replicas, self.replication_factor())
     }
 
-    /// Whether no other leader was elected before a moment: whoever is elected was in sync with this
-    /// one, and doesn't fetch from it any more. Where fewer than must be are in sync, one of those that
-    /// no longer are may be elected (KIP-966), and nobody can tell.
+    /// Whether every follower in the maximal ISR has fetched since `since`, which proves that no
+    /// other leader was elected before then: a new leader comes from the ISR and stops fetching.
+    /// Always false below the minimum ISR, where an eligible leader replica outside the ISR may be
+    /// elected (KIP-966).
     #[must_use]
     pub fn was_followed_since(&self, then: Duration, min_insync_replicas: usize) -> bool {
         let follows = |broker: BrokerId| {
@@ -103,7 +101,7 @@ impl Leader {
         self.has_min_isr(min_insync_replicas) && self.maximal_isr().all(follows)
     }
 
-    /// A follower fetches from an offset, and so acknowledges everything before it.
+    /// Records a follower's fetch, which acknowledges everything before `fetch_offset`.
     pub(crate) fn follower_fetched(
         &mut self,
         broker: BrokerId,
@@ -112,9 +110,10 @@ impl Leader {
         leader_end_offset: Offset,
         now: Duration,
     ) -> Result<(), ErrorCode> {
-        // The leader epochs agree, and yet we don't know this replica: our metadata is behind.
+        // The leader epochs match but the replica is unknown, so the local metadata is stale.
         let follower = self.followers.get_mut(&broker).ok_or(ErrorCode::UnknownLeaderEpoch)?;
-        // A request from before the broker's last restart says nothing of its disk (KAFKA-15221).
+        // A fetch from before the broker's last restart may claim records that it has lost
+        // (KAFKA-15221).
         if broker_epoch < follower.broker_epoch {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
@@ -136,14 +135,14 @@ impl Leader {
         }
     }
 
-    /// A follower has told where its log begins.
+    /// Records the log start offset that a follower reported.
     pub(crate) fn follower_begins_at(&mut self, broker: BrokerId, log_start_offset: Offset) {
         if let Some(follower) = self.followers.get_mut(&broker) {
             follower.log_start_offset = Some(log_start_offset);
         }
     }
 
-    /// Where the logs of the followers in service begin; -1 = it hasn't told.
+    /// The log start offsets of the followers on active brokers; -1 if not reported yet.
     pub(crate) fn followers_begin_at(
         &self,
         active: &ActiveBrokers,
@@ -152,17 +151,17 @@ impl Leader {
         in_service.map(|(_, follower)| follower.log_start_offset.unwrap_or(Offset(-1)))
     }
 
-    /// Where this epoch starts in the log.
+    /// The start offset of this leader epoch.
     #[must_use]
     pub fn epoch_start(&self) -> Offset {
         self.epoch_start
     }
 
-    /// The offset that all in-sync replicas have reached, given where the leader's own
-    /// acknowledgement ends. `None` while it may not move.
+    /// The candidate high watermark: the minimum of `local_end` and the followers' log end offsets.
+    /// `None` below the minimum ISR, or while an ISR member hasn't fetched in this epoch.
     ///
-    /// The replicas are those of the maximal set (KIP-497), and those that have caught up and are
-    /// about to be proposed: if the high watermark ran away from them, they'd never join.
+    /// It covers the maximal ISR (KIP-497) and the caught-up followers that are about to be
+    /// proposed. Those could never join the ISR if the high watermark kept moving ahead of them.
     pub(crate) fn replicated_end(
         &self,
         local_end: Offset,

@@ -1,10 +1,10 @@
-//! What a partition knows of idempotent and transactional producers (KIP-98), as Kafka 4 has it.
+//! Producer state: a partition's idempotent and transactional producers (KIP-98), as in Kafka 4.
 //!
-//! A producer numbers its records. Of each, the partition remembers the epoch and the last five
-//! batches, so that a batch that was sent again is recognised and a gap refused. All of it comes
-//! from the headers of batches: a follower, and a restarted broker, know what the leader knew.
+//! The partition keeps each producer's epoch and last five batches, to detect duplicates and reject
+//! sequence gaps. The state is derived from batch headers alone, so followers and restarted brokers
+//! rebuild the same state as the leader.
 //!
-//! Here are no limits on the number of producers, and no verification of transactions with their
+//! Not implemented: a limit on the number of producers, and transaction verification with the
 //! coordinator (KIP-890).
 
 mod entry;
@@ -25,16 +25,16 @@ pub use entry::{BATCHES_REMEMBERED, BatchSequence};
 pub use transactions::CompletedTransaction;
 use transactions::Transactions;
 
-/// What a batch is, by its sequence.
+/// The result of a successful sequence check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SequenceCheck {
-    /// The one that comes next, or one without a producer id.
+    /// The batch has the next sequence, or has no producer id.
     Next,
-    /// One that was appended before, and where.
+    /// The batch duplicates this earlier one.
     Duplicate(BatchSequence),
 }
 
-/// The producers of one partition.
+/// The producers of one partition, like Kafka's `ProducerStateManager`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProducerStates {
     producers: BTreeMap<ProducerId, Producer>,
@@ -42,14 +42,14 @@ pub struct ProducerStates {
 }
 
 impl ProducerStates {
-    /// Nobody is known.
+    /// Creates an empty state.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The producers of a snapshot: ours, with an entry for each batch that is remembered, or
-    /// Kafka's, with one for each producer.
+    /// Loads a snapshot: either Ottla's, with one entry per retained batch, or Kafka's, with one
+    /// entry per producer.
     pub fn from_snapshot(entries: impl IntoIterator<Item = ProducerStateEntry>) -> Self {
         let mut states = Self::new();
         for entry in entries {
@@ -63,41 +63,40 @@ impl ProducerStates {
         states
     }
 
-    /// What a snapshot keeps, in the order of producer ids: an entry for each batch that is
-    /// remembered, the last one last.
+    /// The snapshot entries, ordered by producer id: one per retained batch, oldest first.
     ///
-    /// Kafka keeps the last batch alone, and reads this the same way: a later entry of a producer
-    /// replaces the one before. But whoever forgets the others takes a retry of one of them for a
-    /// gap, after which a producer can't know what is stored and what isn't.
+    /// Kafka writes only the last batch, but can read this form, since a producer's later entry
+    /// replaces the earlier one. Without the older batches, a retry of one of them would look like
+    /// a sequence gap, and the producer could not know which records were stored.
     pub fn entries(&self) -> impl Iterator<Item = ProducerStateEntry> {
         self.producers.iter().flat_map(|(producer_id, producer)| producer.to_entries(*producer_id))
     }
 
-    /// How many producers are known.
+    /// The number of producers.
     #[must_use]
     pub fn len(&self) -> usize {
         self.producers.len()
     }
 
-    /// Whether no producer is known.
+    /// Whether there are no producers.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.producers.is_empty()
     }
 
-    /// Checks a batch from a client, which has been validated.
+    /// Checks the producer epoch and sequence of a validated client batch.
     ///
     /// The rules, in Kafka's order:
-    /// 1. It has the sequences of one of the last five batches of the same epoch: a duplicate.
-    /// 2. Its epoch is older than the producer's: INVALID_PRODUCER_EPOCH. (PRODUCER_FENCED, the
-    ///    same in the coordinator's words, would end a client that only needs to start over.)
-    /// 3. Nothing is known of the producer: any sequence may come first, for what was known may
-    ///    have expired, or been deleted with the log's beginning (KIP-360).
-    /// 4. Its epoch is newer: the sequence starts again at 0, else OUT_OF_ORDER_SEQUENCE_NUMBER.
-    /// 5. Its first sequence follows the last one, 0 after 2^31 - 1; else
-    ///    OUT_OF_ORDER_SEQUENCE_NUMBER, which also meets a duplicate that is too old to be
-    ///    recognised. (Kafka's DUPLICATE_SEQUENCE_NUMBER has no use any more.)
-    /// 6. It's no part of a transaction while the producer has one open: INVALID_TXN_STATE.
+    /// 1. A batch that matches one of the last five batches of the same epoch is a duplicate.
+    /// 2. An older epoch gets INVALID_PRODUCER_EPOCH. (The coordinator's equivalent,
+    ///    PRODUCER_FENCED, would be fatal to a client that only needs to start over.)
+    /// 3. An unknown producer may start at any sequence, because its state may have expired or been
+    ///    deleted with the start of the log (KIP-360).
+    /// 4. A newer epoch must start at sequence 0, or gets OUT_OF_ORDER_SEQUENCE_NUMBER.
+    /// 5. The first sequence must follow the previous batch's last, wrapping to 0 after 2^31 - 1.
+    ///    Otherwise the error is OUT_OF_ORDER_SEQUENCE_NUMBER, also for a duplicate too old to be
+    ///    detected. (Kafka no longer uses DUPLICATE_SEQUENCE_NUMBER.)
+    /// 6. A non-transactional batch during an open transaction gets INVALID_TXN_STATE.
     ///
     /// # Errors
     /// The error codes above.
@@ -129,10 +128,10 @@ impl ProducerStates {
         Ok(SequenceCheck::Next)
     }
 
-    /// Takes a batch that is in the log, whoever put it there. Of a transaction's control batch,
-    /// the marker says what its record does; compaction may have removed it.
+    /// Applies a batch from the log. For a control batch, `marker` is its transaction marker, or
+    /// `None` if compaction removed the record.
     ///
-    /// Nothing is checked here: what the leader appended is what happened.
+    /// Nothing is validated here: the leader's log is authoritative.
     pub fn replay(
         &mut self,
         header: &BatchHeader,
@@ -160,7 +159,7 @@ impl ProducerStates {
     ) -> Option<CompletedTransaction> {
         let producer = self.producers.entry(header.producer_id).or_default();
         let first_offset = producer.replay_marker(header, marker);
-        // A marker in a partition that the transaction didn't write to completes nothing.
+        // A marker completes no transaction in a partition that the transaction didn't write to.
         let completed = CompletedTransaction {
             producer_id: header.producer_id,
             first_offset: first_offset?,
@@ -171,16 +170,15 @@ impl ProducerStates {
         Some(completed)
     }
 
-    /// Whether anything is known of a producer.
+    /// Whether the partition has state for a producer.
     #[must_use]
     pub fn knows(&self, producer_id: ProducerId) -> bool {
         self.producers.contains_key(&producer_id)
     }
 
-    /// Forgets producers whose last batch is older than the given time (Kafka's
-    /// `producer.id.expiration.ms`), by the batch's own timestamp. One with an open transaction
-    /// stays, and so does one that has written at an offset or behind it: who copies old records is
-    /// as busy as others.
+    /// Removes producers whose last batch timestamp is older than `producer.id.expiration.ms`.
+    /// Keeps those with an open transaction, and those that wrote at or after `active_from`: a
+    /// producer that copies records with old timestamps is still active.
     pub fn expire(&mut self, now: Timestamp, expiration_ms: i64, busy_from: Offset) {
         self.producers.retain(|_, producer| {
             producer.transaction_first_offset.is_some()
@@ -189,22 +187,23 @@ impl ProducerStates {
         });
     }
 
-    /// The first offset of a transaction that is open, or whose end isn't replicated yet.
+    /// The first offset of the oldest transaction that is open or whose marker isn't replicated
+    /// yet.
     #[must_use]
     pub fn first_unstable_offset(&self) -> Option<Offset> {
         self.transactions.first_unstable_offset()
     }
 
-    /// The last stable offset once a completed transaction is replicated: the start of the first
-    /// one that is still open, or the offset after the marker. The log's transaction index keeps
-    /// it, to know where a reader's search for aborted transactions may end.
+    /// The last stable offset once `completed` is replicated: the start of the first transaction
+    /// still open, or the offset after the marker. The transaction index stores it, to bound a
+    /// reader's search for aborted transactions.
     #[must_use]
     pub fn last_stable_offset(&self, completed: &CompletedTransaction) -> Offset {
         let after = completed.last_offset.plus(1);
         self.transactions.first_open_offset().map_or(after, |offset| offset.min(after))
     }
 
-    /// Transactions that ended before the high watermark are stable.
+    /// Marks the transactions that ended below the high watermark as stable.
     pub fn high_watermark_moved(&mut self, high_watermark: Offset) {
         self.transactions.high_watermark_moved(high_watermark);
     }

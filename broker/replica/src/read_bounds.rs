@@ -1,41 +1,41 @@
-//! Where a read may start and where it must end, taken all at once.
+//! The offset bounds of a read, captured atomically.
 //!
-//! Reading the high watermark twice, once for the limit and once for the response, has shown
-//! aborted records to consumers (KAFKA-9807).
+//! Reading the high watermark twice, once for the limit and once for the response, exposed aborted
+//! records to consumers in Kafka (KAFKA-9807).
 
 use protocol::{ErrorCode, LeaderEpoch, Offset};
 
-/// How far a reader may see.
+/// The upper bound of a read, like Kafka's `FetchIsolation`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadUpTo {
-    /// To the log's end: a follower.
+    /// For followers.
     LogEnd,
-    /// To the high watermark: a consumer that reads uncommitted transactions too.
+    /// For `read_uncommitted` consumers.
     HighWatermark,
-    /// To the last stable offset: a consumer that reads committed transactions only.
+    /// For `read_committed` consumers.
     LastStableOffset,
 }
 
-/// The bounds of one read, and what its response says of the partition.
+/// The bounds of one read, and the partition offsets that its response reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadBounds {
-    /// The first offset that there is.
+    /// The first offset in the log.
     pub log_start_offset: Offset,
-    /// The offset after the last that there is.
+    /// The offset after the last record in the log.
     pub log_end_offset: Offset,
-    /// The offset after the last that is replicated.
+    /// The offset after the last committed record.
     pub high_watermark: Offset,
     /// The first offset of an open transaction, or the high watermark.
     pub last_stable_offset: Offset,
     /// The read ends before this offset.
     pub up_to: Offset,
-    /// The epoch in which all this is so.
+    /// The leader epoch in which the bounds were captured.
     pub leader_epoch: LeaderEpoch,
 }
 
 impl ReadBounds {
-    /// Whether a read may start at an offset. Between `up_to` and the log's end it may, and finds
-    /// nothing yet.
+    /// Checks that a read may start at `offset`. A read between `up_to` and the log end offset is
+    /// valid and returns no records.
     ///
     /// # Errors
     /// OFFSET_OUT_OF_RANGE.

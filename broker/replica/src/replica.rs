@@ -1,4 +1,4 @@
-//! The replica itself: the offsets that matter, the role, and the rules that join them.
+//! The replica state machine: log offsets, role, and the produce and read paths.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -14,33 +14,37 @@ use crate::{
 };
 
 mod assignment;
+mod fencing;
 mod following;
+mod high_watermark;
 mod in_sync;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
 mod three_replicas;
+mod truncation;
 
 pub use assignment::{Assigned, Assignment, Role, Transition};
-pub use following::{FetchPosition, OutOfRange, out_of_range, truncation_offset};
+pub use following::FetchPosition;
+pub use truncation::{OutOfRange, out_of_range, truncation_offset};
 
-/// The ends of a log.
+/// The start, end and synced offsets of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct LogOffsets {
-    /// The first offset that there is.
+    /// The first offset in the log.
     pub log_start_offset: Offset,
-    /// The offset after the last that there is.
+    /// The offset after the last record in the log.
     pub log_end_offset: Offset,
-    /// The offset after the last that is known to survive a power failure.
+    /// The offset after the last record known to survive a power failure.
     pub synced_end: Offset,
 }
 
-/// The topic's configurations that a replica goes by.
+/// The topic configuration that affects a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaConfig {
     /// `min.insync.replicas`.
     pub min_insync_replicas: usize,
-    /// Whether only what is synced counts as acknowledged: `flush.messages` is 1.
+    /// Whether only synced records are acknowledged (`flush.messages=1`).
     pub acknowledge_synced: bool,
 }
 
@@ -50,27 +54,28 @@ impl Default for ReplicaConfig {
     }
 }
 
-/// What consumers may see has grown: produces and fetches that wait are to be looked at again.
+/// The high watermark or last stable offset moved, so delayed produces and fetches must be
+/// rechecked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 pub struct Advance {
-    /// The high watermark now.
+    /// The new high watermark.
     pub high_watermark: Offset,
-    /// The last stable offset now.
+    /// The new last stable offset.
     pub last_stable_offset: Offset,
 }
 
-/// What came of a batch in the log.
+/// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 pub struct Appended {
-    /// Whether consumers see more.
+    /// Set if the high watermark or last stable offset moved.
     pub advance: Option<Advance>,
-    /// The transaction that the batch ended: the log's transaction index wants to know.
+    /// The transaction that the batch completed, for the log's transaction index.
     pub completed: Option<CompletedTransaction>,
 }
 
-/// One replica of one partition. See the crate's front page.
+/// One replica of one partition. See the crate documentation.
 #[derive(Clone, Debug)]
 pub struct Replica {
     local: BrokerId,
@@ -80,16 +85,16 @@ pub struct Replica {
     partition_epoch: Option<PartitionEpoch>,
     log: LogOffsets,
     high_watermark: Offset,
-    /// How often the log was cut since it was opened.
+    /// The number of truncations since the log was opened.
     truncations: u64,
     producers: ProducerStates,
-    /// Whom a leader may let in.
+    /// The brokers eligible for the ISR.
     active: Arc<ActiveBrokers>,
 }
 
 impl Replica {
-    /// A replica whose log has been opened and that nobody has assigned a role yet. The high
-    /// watermark is the checkpoint's, which a crash may have left behind or beyond the log.
+    /// Creates a replica for an opened log, with no leader yet. `high_watermark` comes from the
+    /// checkpoint and is clamped to the log, since a crash may have left it out of range.
     #[must_use]
     pub fn open(
         local: BrokerId,
@@ -115,20 +120,21 @@ impl Replica {
         replica
     }
 
-    /// How many replicas must be in sync; no more than there are. 1 where this one doesn't lead.
+    /// `min.insync.replicas`, capped at the replication factor. 1 if this replica is not the
+    /// leader.
     #[must_use]
     pub fn effective_min_insync_replicas(&self) -> usize {
         let replicas = self.leader().map_or(1, Leader::replication_factor);
         effective_min_insync_replicas(self.config.min_insync_replicas, replicas)
     }
 
-    /// The role.
+    /// The current role.
     #[must_use]
     pub fn role(&self) -> &Role {
         &self.role
     }
 
-    /// The state of the leader that this replica is.
+    /// The leader state, if this replica is the leader.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
@@ -140,78 +146,63 @@ impl Replica {
         }
     }
 
-    /// The epoch of the leader, be it this replica or another. -1 before the first assignment.
+    /// The partition's current leader epoch; -1 before the first assignment.
     #[must_use]
     pub fn leader_epoch(&self) -> LeaderEpoch {
         self.leader_epoch
     }
 
-    /// The epoch of the latest assignment.
+    /// The partition epoch of the latest assignment.
     #[must_use]
     pub fn partition_epoch(&self) -> Option<PartitionEpoch> {
         self.partition_epoch
     }
 
-    /// The ends of the log.
+    /// The log's start, end and synced offsets.
     #[must_use]
     pub fn log(&self) -> LogOffsets {
         self.log
     }
 
-    /// The offset after the last that is replicated, as far as is known here.
+    /// The offset after the last record that this replica knows to be committed.
     #[must_use]
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// The first offset of a transaction whose outcome isn't known and replicated, or the high
-    /// watermark.
+    /// The first offset of a transaction that is open or whose marker isn't replicated, capped at
+    /// the high watermark.
     #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
         let first_unstable = self.producers.first_unstable_offset().unwrap_or(self.high_watermark);
         first_unstable.max(self.log.log_start_offset).min(self.high_watermark)
     }
 
-    /// The end of what this replica may acknowledge: to producers as a leader, to the leader as a
-    /// follower.
+    /// The offset up to which this replica may acknowledge records: to producers as a leader, to
+    /// the leader as a follower.
     #[must_use]
     pub fn acknowledged_end(&self) -> Offset {
         if self.config.acknowledge_synced { self.log.synced_end } else { self.log.log_end_offset }
     }
 
-    /// What is known of producers.
+    /// The producer state.
     #[must_use]
     pub fn producers(&self) -> &ProducerStates {
         &self.producers
     }
 
-    /// Forgets producers that were idle for too long (`producer.id.expiration.ms`), but none that has written at an
-    /// offset or behind it.
+    /// Removes producers idle for longer than `producer.id.expiration.ms`, except those that wrote
+    /// at or after `active_from`.
     pub fn expire_producers(&mut self, now: Timestamp, expiration_ms: i64, busy_from: Offset) {
         self.producers.expire(now, expiration_ms, busy_from);
     }
 
-    /// Checks the leader epoch that a request names; -1 names none.
+    /// Decides whether to append a validated batch, given its header as the producer sent it. No
+    /// state changes until the caller reports the write with [`Replica::appended`].
     ///
     /// # Errors
-    /// FENCED_LEADER_EPOCH where the client's is older than ours, UNKNOWN_LEADER_EPOCH where ours
-    /// is (KIP-320).
-    pub fn check_leader_epoch(&self, current_leader_epoch: LeaderEpoch) -> Result<(), ErrorCode> {
-        if current_leader_epoch < LeaderEpoch(0) || current_leader_epoch == self.leader_epoch {
-            Ok(())
-        } else if current_leader_epoch < self.leader_epoch {
-            Err(ErrorCode::FencedLeaderEpoch)
-        } else {
-            Err(ErrorCode::UnknownLeaderEpoch)
-        }
-    }
-
-    /// Decides on a produced batch, which has been validated and whose header is as it was sent.
-    /// Nothing has changed before [`Replica::appended`] says that it was written.
-    ///
-    /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR, NOT_ENOUGH_REPLICAS for acks=all, and what
-    /// [`ProducerStates::check`] finds.
+    /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR, NOT_ENOUGH_REPLICAS for acks=all, and the
+    /// errors of [`ProducerStates::check`].
     pub fn append(&self, header: &BatchHeader, acks: Acks) -> Result<Append, ErrorCode> {
         let leader = self.leader()?;
         if acks == Acks::All && !leader.has_min_isr(self.config.min_insync_replicas) {
@@ -226,8 +217,8 @@ impl Replica {
         }
     }
 
-    /// A batch has been written at the log's end, with this header. Of a transaction's control
-    /// batch, the marker says what its record does.
+    /// Records that a batch was written at the log end. For a control batch, `marker` is its
+    /// transaction marker.
     pub fn appended(
         &mut self,
         header: &BatchHeader,
@@ -236,11 +227,14 @@ impl Replica {
         let LogOffsets { log_end_offset, .. } = self.log;
         match self.role {
             Role::Leader(_) => {
-                assert_eq!(header.base_offset, log_end_offset, "a leader leaves no gaps");
+                assert_eq!(
+                    header.base_offset, log_end_offset,
+                    "a leader must append at the log end"
+                );
                 assert_eq!(header.partition_leader_epoch, self.leader_epoch);
             }
-            // The leader's log may have been compacted.
-            _ => assert!(header.base_offset >= log_end_offset, "offsets ascend"),
+            // A follower may see offset gaps, because the leader's log may be compacted.
+            _ => assert!(header.base_offset >= log_end_offset, "offsets must increase"),
         }
         let before = self.visible();
         self.log.log_end_offset = header.next_offset();
@@ -252,23 +246,23 @@ impl Replica {
         Appended { advance: self.advance(before), completed }
     }
 
-    /// The log has been synced up to an offset.
+    /// Records that the log is synced up to `synced_end`.
     pub fn synced(&mut self, synced_end: Offset) -> Option<Advance> {
         let before = self.visible();
         self.log.synced_end = self.log.synced_end.max(synced_end);
         self.advance(before)
     }
 
-    /// Where a produce stands: `None` = it waits on.
+    /// The result of a delayed produce, or `None` while it must keep waiting.
     ///
-    /// It can fail after its batch was appended: the records may be there, or come to be there.
+    /// An error here comes after the append, so the records may still be committed.
     #[must_use]
     pub fn completion(&self, wait: &ProduceWait) -> Option<Result<(), ErrorCode>> {
         let leader = match self.leader() {
             Ok(leader) => leader,
             Err(error) => return Some(Err(error)),
         };
-        // An election lies between: the batch may have been cut off, and another one may be there.
+        // After a leader election, the batch may have been truncated and replaced by another.
         if wait.leader_epoch != self.leader_epoch {
             return Some(Err(ErrorCode::NotLeaderOrFollower));
         }
@@ -276,7 +270,7 @@ impl Replica {
             Acks::None => Some(Ok(())),
             Acks::Leader => (self.acknowledged_end() >= wait.end).then_some(Ok(())),
             Acks::All if self.high_watermark < wait.end && !bug!(AckBeforeReplication) => None,
-            // The in-sync replicas may have become fewer since the batch was appended.
+            // The ISR may have shrunk since the append.
             Acks::All
                 if !leader.has_min_isr(self.config.min_insync_replicas)
                     && !bug!(MinIsrCheckedOnlyOnAppend) =>
@@ -287,8 +281,8 @@ impl Replica {
         }
     }
 
-    /// The bounds of a read, all taken at the same moment. Whether this replica may serve it is
-    /// for [`Replica::check_leader_epoch`] and [`Replica::leader`] to say.
+    /// Captures the bounds of a read atomically. The caller checks with
+    /// [`Replica::check_leader_epoch`] and [`Replica::leader`] whether this replica may serve it.
     #[must_use]
     pub fn read_bounds(&self, up_to: ReadUpTo) -> ReadBounds {
         let LogOffsets { log_start_offset, log_end_offset, .. } = self.log;
@@ -309,19 +303,20 @@ impl Replica {
         }
     }
 
-    /// The topic's configuration has changed, together with an assignment that comes next. Nothing moves before.
+    /// Sets the topic configuration without moving the high watermark, for a change that arrives
+    /// together with an assignment. The caller applies that assignment next.
     pub fn expect_config(&mut self, config: ReplicaConfig) {
         self.config = config;
     }
 
-    /// The topic's configuration has changed.
+    /// Applies a changed topic configuration.
     pub fn configured(&mut self, config: ReplicaConfig) -> Option<Advance> {
         let before = self.visible();
         self.config = config;
         self.advance(before)
     }
 
-    /// The beginning of the log has been deleted, up to an offset that is at most the high
+    /// Records that the log was deleted below `log_start_offset`, which must not exceed the high
     /// watermark.
     pub fn log_start_moved(&mut self, log_start_offset: Offset) -> Option<Advance> {
         let before = self.visible();
@@ -337,40 +332,10 @@ impl Replica {
         }
     }
 
-    fn visible(&self) -> Advance {
-        Advance {
-            high_watermark: self.high_watermark,
-            last_stable_offset: self.last_stable_offset(),
-        }
-    }
-
-    /// Moves a leader's high watermark as far as it may go, after anything that it depends on has
-    /// changed, and compares with what was visible before.
-    fn advance(&mut self, before: Advance) -> Option<Advance> {
-        if let Role::Leader(leader) = &self.role {
-            let min_insync_replicas = self.config.min_insync_replicas;
-            if let Some(end) = leader.replicated_end(self.acknowledged_end(), min_insync_replicas) {
-                self.raise_high_watermark(end);
-            }
-        }
-        self.check();
-        let after = self.visible();
-        (after != before).then_some(after)
-    }
-
-    /// A follower may have lost its log, and fetch from before the high watermark: what was
-    /// visible stays visible.
-    fn raise_high_watermark(&mut self, high_watermark: Offset) {
-        if high_watermark > self.high_watermark {
-            self.high_watermark = high_watermark;
-            self.producers.high_watermark_moved(high_watermark);
-        }
-    }
-
     fn check(&self) {
         let LogOffsets { log_start_offset, log_end_offset, synced_end } = self.log;
-        assert!(log_start_offset <= self.high_watermark, "a log starts before its high watermark");
-        assert!(self.high_watermark <= log_end_offset, "a high watermark is within the log");
-        assert!(synced_end <= log_end_offset, "only what is there can be synced");
+        assert!(log_start_offset <= self.high_watermark, "high watermark below the log start");
+        assert!(self.high_watermark <= log_end_offset, "high watermark beyond the log end");
+        assert!(synced_end <= log_end_offset, "synced offset beyond the log end");
     }
 }

@@ -1,49 +1,52 @@
-//! One follower, as its leader sees it in one leader epoch.
+//! The leader's view of one follower, within one leader epoch.
 
 use std::time::Duration;
 
 use protocol::{BrokerEpoch, Offset};
 
-/// How far a follower is, and since when it keeps up. Times are those of the replica's shell.
+/// A follower's replication progress, like Kafka's `ReplicaState`. The caller supplies all times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub(super) struct Follower {
-    /// The broker's registration when it last fetched; -1 = it hasn't in this epoch.
+    /// The broker epoch of the last fetch; -1 before the first fetch in this leader epoch.
     pub(super) broker_epoch: BrokerEpoch,
-    /// Where its log ends: what it fetches from. `None` before its first fetch in this epoch.
+    /// The last fetch offset. `None` before the first fetch in this leader epoch.
     pub(super) log_end_offset: Option<Offset>,
-    /// Where its log begins, once it has told.
+    /// `None` until the follower reports it.
     pub(super) log_start_offset: Option<Offset>,
     last_fetch: Option<LastFetch>,
-    /// When the fetch before that came: since then it has fetched again.
+    /// The arrival time of the second-to-last fetch.
     followed_at: Option<Duration>,
-    /// When it last had everything that the leader had at that moment.
+    /// The last time at which the follower had reached the leader's log end offset.
     caught_up_at: Option<Duration>,
-    /// It has fetched since the controller last dropped it from those in sync, or refused it. Who is silent
-    /// has nothing new to say for itself, even where the high watermark has stood still since.
+    /// Whether the follower has fetched since the controller last removed it from the ISR or
+    /// rejected it. Rejoining takes a new fetch, even if the high watermark hasn't moved since.
     pub(super) may_return: bool,
-    /// It keeps up and isn't in sync yet: the high watermark waits for it, so that it can join.
+    /// Whether the follower is keeping up. The high watermark then waits for it even outside the
+    /// ISR, so that it can join.
     pub(super) is_awaited: bool,
     /// The offset that it has reported it cannot get past. Only progress clears this, so a follower whose disk
     /// stays full does not rejoin the ISR, even while the high watermark stands still at that offset.
     stalled_at: Option<Offset>,
 }
 
-/// The fetch before the next one.
+/// The follower's most recent fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct LastFetch {
     at: Duration,
-    /// Where the leader's log ended then.
+    /// The leader's log end offset at that time.
     leader_end_offset: Offset,
 }
 
 impl Follower {
-    /// One that was in sync when its leader was elected: it gets the time to show that it still is.
+    /// A follower that was in the ISR at the election. It counts as caught up at `now`, so it has
+    /// `replica.lag.time.max.ms` to fetch.
     pub(super) fn in_sync(now: Duration) -> Self {
         Self { caught_up_at: Some(now), ..Self::default() }
     }
 
-    /// It fetches. While the leader's log grows, no fetch ever reaches its end; so who reaches the
-    /// end of the fetch before had caught up then.
+    /// Records a fetch. Under steady load no fetch reaches the leader's current log end offset, so
+    /// a follower that reaches the end offset of its previous fetch counts as caught up as of that
+    /// fetch.
     pub(super) fn fetched(
         &mut self,
         broker_epoch: BrokerEpoch,
@@ -67,13 +70,13 @@ impl Follower {
         self.log_end_offset = Some(offset);
     }
 
-    /// The controller has dropped it from those in sync, or refused it: it's waited for no longer, and stands
-    /// in nobody's way, before it fetches again.
+    /// The controller removed the follower from the ISR or rejected it. Until its next fetch, it
+    /// neither holds back the high watermark nor appears in a proposal.
     pub(super) fn was_left_out(&mut self) {
         (self.may_return, self.is_awaited) = (false, false);
     }
 
-    /// It reports that it cannot append at this offset.
+    /// Records that the follower cannot append at this offset.
     pub(super) fn stalled(&mut self, offset: Offset) {
         (self.stalled_at, self.is_awaited) = (Some(offset), false);
     }
@@ -86,13 +89,14 @@ impl Follower {
         self.last_fetch.map(|last| last.at)
     }
 
-    /// Until when it has surely followed in this epoch. Its last fetch may be older than it seems: it may
-    /// have waited here while this process was paused.
+    /// The latest time at which the follower certainly followed this leader. The last fetch doesn't
+    /// count: it may have been queued while this process was paused.
     pub(super) fn followed_at(&self) -> Option<Duration> {
         self.followed_at
     }
 
-    /// Whether it has everything, or had it within `replica.lag.time.max.ms` and is not stalled.
+    /// Whether the follower is at the leader's log end offset, or was within
+    /// `replica.lag.time.max.ms` and is not stalled.
     pub(super) fn is_caught_up(
         &self,
         leader_end_offset: Offset,
@@ -120,18 +124,18 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_reaches_the_end_of_the_fetch_before_had_caught_up_then() {
+    fn reaching_the_previous_end_offset_counts_as_caught_up_at_that_fetch() {
         let mut follower = Follower::default();
         fetched(&mut follower, 0, 10, 1000);
         assert!(!follower.is_caught_up(Offset(20), at(1000), LAG));
         fetched(&mut follower, 10, 20, 1080);
         assert!(follower.is_awaited);
         assert!(follower.is_caught_up(Offset(30), at(1100), LAG));
-        assert!(!follower.is_caught_up(Offset(30), at(1101), LAG), "it had at 1000");
+        assert!(!follower.is_caught_up(Offset(30), at(1101), LAG), "last caught up at 1000 ms");
     }
 
     #[test]
-    fn a_follower_with_everything_lags_never() {
+    fn follower_at_the_log_end_never_lags() {
         let mut follower = Follower::default();
         fetched(&mut follower, 5, 5, 0);
         assert!(follower.is_caught_up(Offset(5), at(9000), LAG));
@@ -139,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_only_runs_after_the_end_falls_behind() {
+    fn follower_that_never_reaches_the_previous_end_offset_lags() {
         let mut follower = Follower::in_sync(at(0));
         for round in 0_u32..10 {
             let leader_end = i64::from(round + 1) * 100;

@@ -1,4 +1,5 @@
-//! Who is to be in sync: what a leader asks of the controller, and what the answer means (KIP-497).
+//! ISR shrink and expansion: the leader proposes changes through AlterPartition, and the controller
+//! commits them (KIP-497).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,37 +10,37 @@ use protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionE
 
 use super::{ActiveBrokers, Leader, follower::Follower};
 
-/// Other in-sync replicas than those that the controller has decided.
+/// A proposed ISR change: the content of an AlterPartition request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrProposal {
-    /// All that are to be in sync, each with the registration in which it fetched; -1 = it hasn't
-    /// in this leader epoch. The leader's own is for its shell to fill in (KIP-903).
+    /// The new ISR, with the broker epoch of each member's last fetch; -1 if it hasn't fetched in
+    /// this leader epoch. The caller fills in the leader's own broker epoch (KIP-903).
     pub isr: BTreeMap<BrokerId, BrokerEpoch>,
-    /// In which the leader leads.
+    /// The proposer's leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// Of the decision that is to be replaced.
+    /// The partition epoch that the proposal is based on.
     pub partition_epoch: PartitionEpoch,
 }
 
-/// What becomes of a proposal that the controller hasn't accepted, as far as the leader can tell.
+/// How the leader treats a proposal for which AlterPartition returned an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IsrRefusal {
-    /// It was refused, and no controller can have accepted it: it counts no longer.
+    /// No controller can have committed the proposal, so the leader drops it.
     Definite,
-    /// The controller knows of a newer decision, which will come. The proposal counts until then:
-    /// that decision may be it.
+    /// The controller has newer partition state, which may be this proposal. The proposal stays
+    /// pending until that state arrives.
     Outdated,
-    /// It isn't known whether it was accepted. It counts, and is to be sent again as it is.
+    /// The outcome is unknown. The proposal stays pending and must be retried unchanged.
     Unknown,
 }
 
 impl IsrRefusal {
-    /// What an error in the controller's answer means.
+    /// Classifies the error code of an AlterPartition response.
     #[must_use]
     pub fn of(error: ErrorCode) -> Self {
         match error {
-            // No copy of the proposal is accepted later: that replica can't come back as it was, or the partition's
-            // epoch has moved on.
+            // No duplicate of the proposal can be committed later: the replica cannot return with
+            // the same broker epoch, or the partition epoch has been bumped.
             ErrorCode::IneligibleReplica => Self::Definite,
             ErrorCode::InvalidUpdateVersion
             | ErrorCode::FencedLeaderEpoch
@@ -53,7 +54,7 @@ impl IsrRefusal {
 }
 
 impl Leader {
-    /// The in-sync replicas as they should be; `None` while they are, or a proposal is under way.
+    /// The ISR to propose. `None` if it equals the current ISR, or if a proposal is pending.
     pub(crate) fn wanted_isr(
         &self,
         log_end_offset: Offset,
@@ -64,28 +65,44 @@ impl Leader {
         if self.proposed_isr.is_some() {
             return None;
         }
-        let mut wanted = BTreeMap::new();
-        for broker in &self.isr {
-            let follower = self.followers.get(broker).copied().unwrap_or_default();
-            let stays =
-                *broker == self.local || follower.is_caught_up(log_end_offset, now, lag_time_max);
-            if stays {
-                wanted.insert(*broker, follower.broker_epoch);
-            }
-        }
-        for (broker, follower) in &self.followers {
-            if self.may_join(*broker, high_watermark, active) {
-                wanted.insert(*broker, follower.broker_epoch);
-            }
-        }
-        let is_change = !wanted.keys().eq(self.isr.iter());
-        is_change.then_some(wanted)
+        let mut isr = self.isr.clone();
+        self.maybe_shrink_isr(&mut isr, log_end_offset, (now, lag_time_max));
+        self.maybe_expand_isr(&mut isr, high_watermark, active);
+        let with_epoch = |broker: &BrokerId| {
+            (*broker, self.followers.get(broker).copied().unwrap_or_default().broker_epoch)
+        };
+        (isr != self.isr).then(|| isr.iter().map(with_epoch).collect())
     }
 
-    /// Whether a follower may become in sync: it has all that is committed, the beginning of this
-    /// epoch with it, for the high watermark of a new leader may be behind (KAFKA-7128); it has
-    /// said so in this epoch, and since it was dropped; it is not stalled; and its broker is in service, in the
-    /// registration in which it fetched (KIP-841, KIP-903).
+    /// Removes the out-of-sync followers from `isr`.
+    fn maybe_shrink_isr(
+        &self,
+        isr: &mut BTreeSet<BrokerId>,
+        log_end_offset: Offset,
+        (now, lag_time_max): (Duration, Duration),
+    ) {
+        isr.retain(|broker| {
+            *broker == self.local || !self.lags(*broker, log_end_offset, (now, lag_time_max))
+        });
+    }
+
+    /// Adds the followers that qualify for the ISR to `isr`.
+    fn maybe_expand_isr(
+        &self,
+        isr: &mut BTreeSet<BrokerId>,
+        high_watermark: Offset,
+        active: &ActiveBrokers,
+    ) {
+        let followers = self.followers.keys().copied();
+        isr.extend(followers.filter(|broker| self.may_join(*broker, high_watermark, active)));
+    }
+
+    /// Whether a follower qualifies for the ISR. It must:
+    /// - have reached the high watermark, and also the start of this leader epoch, because a new
+    ///   leader's high watermark may be stale (KAFKA-7128);
+    /// - have fetched in this leader epoch, and since its last removal from the ISR;
+    /// - not be stalled;
+    /// - be on an active broker, with the broker epoch in which it fetched (KIP-841, KIP-903).
     pub(crate) fn may_join(
         &self,
         broker: BrokerId,
@@ -108,15 +125,14 @@ impl Leader {
         followers.any(|broker| self.may_join(*broker, high_watermark, active))
     }
 
-    /// Whether the controller would refuse a follower, as far as is known: it's fenced, shutting
-    /// down, or has registered anew since it fetched.
+    /// Whether local metadata shows that the controller would reject a follower: its broker is
+    /// fenced, is shutting down, or has registered again since the fetch.
     pub(crate) fn is_ineligible(&self, broker: BrokerId, active: &ActiveBrokers) -> bool {
         let fetched_in = self.followers.get(&broker).map(|follower| follower.broker_epoch);
         active.get(&broker).copied() != fetched_in
     }
 
-    /// Time passed, or brokers came and went: the high watermark no longer waits for those that
-    /// would not be let in.
+    /// Stops the high watermark from waiting for the ISR candidates that match the predicate.
     pub(crate) fn stop_awaiting(&mut self, is_hopeless: impl Fn(&Self, BrokerId) -> bool) {
         let awaited = self.followers.iter().filter(|(_, follower)| follower.is_awaited);
         let hopeless: Vec<_> =
@@ -126,7 +142,7 @@ impl Leader {
         }
     }
 
-    /// Whether a follower lags behind too far.
+    /// Whether a follower is not caught up within `replica.lag.time.max.ms`.
     pub(crate) fn lags(
         &self,
         broker: BrokerId,
@@ -138,14 +154,15 @@ impl Leader {
     }
 
     pub(crate) fn propose_isr(&mut self, isr: BTreeSet<BrokerId>) {
-        assert!(isr.contains(&self.local), "a leader is in sync with itself");
-        // A second one would make us forget replicas that the first may have brought in.
-        assert!(self.proposed_isr.is_none(), "one proposal at a time");
+        assert!(isr.contains(&self.local), "the ISR must contain the leader");
+        // A second proposal would lose track of replicas that the first may have added.
+        assert!(self.proposed_isr.is_none(), "an ISR proposal is already pending");
         self.proposed_isr = Some(isr);
     }
 
-    /// The controller has refused the proposal, and doesn't say because of whom: those who were to join can't
-    /// hold up others who want to.
+    /// Drops a rejected proposal. The controller doesn't name the ineligible replica, so every
+    /// proposed addition must fetch again first. A dead follower then cannot block the others from
+    /// joining.
     pub(crate) fn withdraw_isr(&mut self) {
         let refused = self.proposed_isr.take().unwrap_or_default();
         for broker in refused.difference(&self.isr) {
@@ -153,8 +170,8 @@ impl Leader {
         }
     }
 
-    /// Those that may be elected before we hear of it: the decided in-sync replicas, and the
-    /// proposed ones, for the controller may have accepted the proposal already (KIP-497).
+    /// The replicas that may be elected leader: the committed ISR plus the pending one, which the
+    /// controller may have committed already (KIP-497).
     pub(super) fn maximal_isr(&self) -> impl Iterator<Item = BrokerId> {
         let proposed = self.proposed_isr.as_ref();
         let decided = self.isr.iter().filter(move |broker| {

@@ -1,4 +1,4 @@
-//! What is known of one producer.
+//! The state of one producer.
 
 use std::collections::VecDeque;
 
@@ -7,20 +7,20 @@ use protocol::{
     records::{BatchHeader, EndTransactionMarker},
 };
 
-/// How many batches of a producer are remembered: as many as Kafka's clients have in flight at most
-/// (`max.in.flight.requests.per.connection` of an idempotent producer).
+/// The number of batches retained per producer: the largest `max.in.flight.requests.per.connection`
+/// that Kafka's clients allow an idempotent producer.
 pub const BATCHES_REMEMBERED: usize = 5;
 
-/// A batch that was appended, by its sequences.
+/// The sequences and offsets of an appended batch, like Kafka's `BatchMetadata`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchSequence {
     /// The last record's sequence.
     pub last_sequence: Sequence,
     /// The last record's offset.
     pub last_offset: Offset,
-    /// From the first record's offset to the last one's; the same for sequences.
+    /// The last offset minus the first. The sequences differ by the same amount.
     pub offset_delta: i32,
-    /// The latest timestamp.
+    /// The batch's maximum timestamp.
     pub timestamp: Timestamp,
 }
 
@@ -49,14 +49,14 @@ impl BatchSequence {
 
 const NO_OFFSET: Offset = Offset(-1);
 
-/// What is known of one producer.
+/// One producer's epoch, recent batches and open transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Producer {
     pub(super) epoch: ProducerEpoch,
     pub(super) coordinator_epoch: i32,
     pub(super) last_timestamp: Timestamp,
     pub(super) transaction_first_offset: Option<Offset>,
-    /// The last batches of this epoch, the oldest first.
+    /// The last batches of this epoch, oldest first.
     batches: VecDeque<BatchSequence>,
 }
 
@@ -73,7 +73,7 @@ impl Default for Producer {
 }
 
 impl Producer {
-    /// Takes over an entry of a snapshot: the next batch of the same epoch, or a new beginning.
+    /// Applies a snapshot entry: the next batch of the same epoch, or the first of a new epoch.
     pub(super) fn restore(&mut self, entry: &ProducerStateEntry) {
         self.enter_epoch(entry.producer_epoch);
         self.coordinator_epoch = entry.coordinator_epoch;
@@ -89,7 +89,7 @@ impl Producer {
         }
     }
 
-    /// Its entries in a snapshot: one for each batch, or one that says that there is none.
+    /// The snapshot entries: one per batch, or a single one without offsets if there is no batch.
     pub(super) fn to_entries(
         &self,
         producer_id: ProducerId,
@@ -110,7 +110,7 @@ impl Producer {
                 last_sequence: batch.last_sequence,
                 last_offset: batch.last_offset,
                 offset_delta: batch.offset_delta,
-                // A marker may have come after the last batch; expiry counts from it.
+                // A marker may have followed the last batch; expiry counts from the marker.
                 timestamp: if Some(place) == last { none.timestamp } else { batch.timestamp },
                 ..none
             });
@@ -122,12 +122,12 @@ impl Producer {
         self.batches.back().map(|batch| batch.last_sequence)
     }
 
-    /// Where its last batch of this epoch ends.
+    /// The last offset of this epoch, if it has any batch.
     pub(super) fn last_offset(&self) -> Option<Offset> {
         self.batches.back().map(|batch| batch.last_offset)
     }
 
-    /// The batch with exactly these sequences, if it's remembered.
+    /// The retained batch with the same epoch and sequence range as `header`.
     pub(super) fn duplicate(&self, header: &BatchHeader) -> Option<BatchSequence> {
         if header.producer_epoch != self.epoch {
             return None;

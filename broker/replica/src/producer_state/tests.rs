@@ -1,4 +1,4 @@
-//! Kafka's rules one by one, and all together against a model that remembers everything.
+//! Tests of each of Kafka's sequence rules, and a property test against a model with the full log.
 
 use proptest::{collection::vec, prelude::*};
 use protocol::{
@@ -10,7 +10,7 @@ use super::*;
 
 const DAY_MS: i64 = 86_400_000;
 
-/// A batch as it stands in the log.
+/// The header of an appended batch.
 fn batch(offset: i64, id: i64, epoch: i16, base_sequence: i32, records: i32) -> BatchHeader {
     BatchHeader {
         base_offset: Offset(offset),
@@ -43,7 +43,7 @@ fn marker(committed: bool) -> Option<EndTransactionMarker> {
     Some(EndTransactionMarker { committed, coordinator_epoch: 4 })
 }
 
-/// The state after these batches.
+/// The state after replaying these batches.
 fn after(batches: &[BatchHeader]) -> ProducerStates {
     let mut states = ProducerStates::new();
     for header in batches {
@@ -66,7 +66,7 @@ fn check(states: &ProducerStates, header: BatchHeader) -> Result<Option<Offset>,
 const NEXT: Result<Option<Offset>, ErrorCode> = Ok(None);
 
 #[test]
-fn a_batch_without_a_producer_id_always_comes_next() {
+fn batch_without_producer_id_is_always_accepted() {
     let mut states = ProducerStates::new();
     assert_eq!(states.replay(&batch(0, -1, -1, -1, 3), None), None);
     assert!(states.is_empty());
@@ -74,7 +74,7 @@ fn a_batch_without_a_producer_id_always_comes_next() {
 }
 
 #[test]
-fn a_duplicate_of_the_last_five_batches_has_its_first_offset() {
+fn duplicate_of_the_last_five_batches_returns_the_original_offset() {
     let log: Vec<_> = (0..7).map(|n| batch(10 * i64::from(n), 1, 0, 2 * n, 2)).collect();
     let states = after(&log);
     for (index, header) in log.iter().enumerate() {
@@ -87,14 +87,14 @@ fn a_duplicate_of_the_last_five_batches_has_its_first_offset() {
 }
 
 #[test]
-fn a_duplicate_has_the_same_last_sequence_too() {
+fn duplicate_must_match_the_last_sequence() {
     let states = after(&[batch(0, 1, 0, 0, 3)]);
     let shorter = check(&states, batch(0, 1, 0, 0, 2));
     assert_eq!(shorter, Err(ErrorCode::OutOfOrderSequenceNumber));
 }
 
 #[test]
-fn a_gap_in_the_sequence_is_refused() {
+fn sequence_gap_is_rejected() {
     let states = after(&[batch(0, 1, 0, 0, 3)]);
     assert_eq!(check(&states, batch(0, 1, 0, 3, 1)), NEXT);
     for base_sequence in [1, 2, 4, 100, i32::MAX] {
@@ -104,10 +104,10 @@ fn a_gap_in_the_sequence_is_refused() {
 }
 
 #[test]
-fn after_the_greatest_sequence_comes_zero() {
+fn sequence_wraps_to_zero() {
     let states = after(&[batch(0, 1, 0, i32::MAX, 1)]);
     assert_eq!(check(&states, batch(0, 1, 0, 0, 1)), NEXT);
-    // One batch on both sides of the end: MAX - 1, MAX, 0, 1.
+    // A batch that spans the wraparound: MAX - 1, MAX, 0, 1.
     let across = batch(10, 2, 0, i32::MAX - 1, 4);
     let states = after(&[across]);
     assert_eq!(check(&states, across), Ok(Some(Offset(10))));
@@ -117,13 +117,13 @@ fn after_the_greatest_sequence_comes_zero() {
 }
 
 #[test]
-fn an_older_epoch_is_refused() {
+fn older_epoch_is_rejected() {
     let states = after(&[batch(0, 1, 3, 0, 1)]);
     assert_eq!(check(&states, batch(0, 1, 2, 0, 1)), Err(ErrorCode::InvalidProducerEpoch));
 }
 
 #[test]
-fn a_newer_epoch_starts_at_zero() {
+fn newer_epoch_starts_at_sequence_zero() {
     let states = after(&[batch(0, 1, 3, 0, 1)]);
     assert_eq!(check(&states, batch(0, 1, 4, 0, 1)), NEXT);
     let refused = check(&states, batch(0, 1, 4, 1, 1));
@@ -134,16 +134,16 @@ fn a_newer_epoch_starts_at_zero() {
 }
 
 #[test]
-fn an_unknown_producer_may_start_anywhere() {
+fn unknown_producer_may_start_at_any_sequence() {
     let states = after(&[batch(0, 1, 0, 0, 1)]);
     assert_eq!(check(&states, batch(0, 2, 5, 4711, 1)), NEXT);
 }
 
 #[test]
-fn an_idle_producer_is_forgotten() {
+fn idle_producer_expires() {
     let mut states = after(&[batch(0, 1, 0, 0, 1), batch(1, 2, 0, 0, 1)]);
     states.expire(Timestamp(1000 + DAY_MS), DAY_MS, Offset(0));
-    assert_eq!(states.len(), 2, "they are at work");
+    assert_eq!(states.len(), 2, "both producers wrote recently");
     states.expire(Timestamp(1000 + DAY_MS), DAY_MS, Offset(2));
     let known: Vec<_> = states.entries().map(|entry| entry.producer_id).collect();
     assert_eq!(known, [ProducerId(2)]);
@@ -151,7 +151,7 @@ fn an_idle_producer_is_forgotten() {
 }
 
 #[test]
-fn a_producer_with_an_open_transaction_is_not_forgotten() {
+fn producer_with_open_transaction_does_not_expire() {
     let mut states = after(&[in_transaction(batch(0, 1, 0, 0, 1))]);
     states.expire(Timestamp(i64::MAX), DAY_MS, Offset(2));
     assert_eq!(states.len(), 1);
@@ -161,14 +161,14 @@ fn a_producer_with_an_open_transaction_is_not_forgotten() {
 }
 
 #[test]
-fn a_plain_batch_in_an_open_transaction_is_refused() {
+fn non_transactional_batch_in_open_transaction_is_rejected() {
     let states = after(&[in_transaction(batch(0, 1, 0, 0, 1))]);
     assert_eq!(check(&states, batch(0, 1, 0, 1, 1)), Err(ErrorCode::InvalidTxnState));
     assert_eq!(check(&states, in_transaction(batch(0, 1, 0, 1, 1))), NEXT);
 }
 
 #[test]
-fn the_first_open_transaction_bounds_what_is_stable() {
+fn first_open_transaction_bounds_the_last_stable_offset() {
     let mut states = after(&[
         in_transaction(batch(0, 1, 0, 0, 1)),
         in_transaction(batch(1, 2, 0, 0, 1)),
@@ -186,7 +186,7 @@ fn the_first_open_transaction_bounds_what_is_stable() {
         }
     );
     assert_eq!(states.last_stable_offset(&completed), Offset(1));
-    // The marker is at 3: replicated once the high watermark is beyond it.
+    // The marker is at offset 3, so it is replicated once the high watermark reaches 4.
     states.high_watermark_moved(Offset(3));
     assert_eq!(states.first_unstable_offset(), Some(Offset(0)));
     states.high_watermark_moved(Offset(4));
@@ -198,7 +198,7 @@ fn the_first_open_transaction_bounds_what_is_stable() {
 }
 
 #[test]
-fn a_marker_without_a_transaction_completes_nothing() {
+fn marker_without_transaction_completes_nothing() {
     let mut states = ProducerStates::new();
     assert_eq!(states.replay(&control(0, 1, 3), marker(true)), None);
     assert_eq!(states.first_unstable_offset(), None);
@@ -206,14 +206,14 @@ fn a_marker_without_a_transaction_completes_nothing() {
     assert_eq!(entry.producer_epoch, ProducerEpoch(3));
     assert_eq!(entry.coordinator_epoch, 4);
     assert_eq!((entry.last_sequence, entry.last_offset), (Sequence(-1), Offset(-1)));
-    // The epoch is known, the sequence isn't: it starts at 0.
+    // The producer has an epoch but no batch, so its sequence starts at 0.
     assert_eq!(check(&states, batch(1, 1, 3, 0, 1)), NEXT);
     let refused = check(&states, batch(1, 1, 3, 1, 1));
     assert_eq!(refused, Err(ErrorCode::OutOfOrderSequenceNumber));
 }
 
 #[test]
-fn an_epoch_that_a_marker_raises_fences_the_older_one() {
+fn epoch_bump_by_marker_fences_the_older_epoch() {
     let mut states = after(&[in_transaction(batch(0, 1, 0, 0, 1))]);
     states.replay(&control(1, 1, 1), marker(false)).unwrap();
     let zombie = check(&states, in_transaction(batch(2, 1, 0, 1, 1)));
@@ -222,7 +222,7 @@ fn an_epoch_that_a_marker_raises_fences_the_older_one() {
 }
 
 #[test]
-fn a_control_batch_that_compaction_emptied_changes_nothing() {
+fn compacted_control_batch_changes_nothing() {
     let mut states = after(&[in_transaction(batch(0, 1, 0, 0, 1))]);
     let before = states.clone();
     assert_eq!(states.replay(&control(1, 1, 0), None), None);
@@ -233,11 +233,11 @@ fn a_control_batch_that_compaction_emptied_changes_nothing() {
 enum Step {
     /// The producer's next batch.
     Next { id: usize, records: i32 },
-    /// Again a batch that is already in the log, counted from its end.
+    /// A retry of a batch in the log, `back` batches from the end.
     Again { back: usize },
-    /// A sequence that is off by this much.
+    /// A batch whose sequence is off by `by`.
     Off { id: usize, by: i32 },
-    /// The producer's epoch rises or falls by this much.
+    /// A batch whose producer epoch is off by `by`.
     Epoch { id: usize, by: i16, base_sequence: i32 },
     /// The open transaction ends.
     EndTransaction { id: usize },
@@ -270,7 +270,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 type Logged = (BatchHeader, Option<EndTransactionMarker>);
 
-/// The whole log.
+/// The reference model, which derives every result from the whole log.
 #[derive(Default)]
 struct Model {
     log: Vec<Logged>,
@@ -289,7 +289,7 @@ impl Model {
             .map(|(index, (header, _))| (index, header))
     }
 
-    /// The producer's data batches of its latest epoch, the latest first.
+    /// The producer's data batches of its latest epoch, newest first.
     fn known_batches(&self, id: ProducerId) -> Vec<BatchHeader> {
         let Some((_, last)) = self.of(id).next_back() else { return Vec::new() };
         self.of(id)
@@ -313,7 +313,7 @@ impl Model {
         self.of(id).fold(None, |first, (_, header)| open(first, header))
     }
 
-    /// What Kafka would answer if it never forgot anything, but for what the window leaves out.
+    /// The result that Kafka's rules give for a batch.
     fn check(&self, header: &BatchHeader) -> Result<Option<Offset>, ErrorCode> {
         let Some((_, last)) = self.of(header.producer_id).next_back() else { return Ok(None) };
         let known = self.known_batches(header.producer_id);
@@ -348,7 +348,8 @@ impl Model {
         ids.filter_map(|id| self.open_transaction(ProducerId(id))).min()
     }
 
-    /// The batch that a step sends: the first starts close below the end of the sequences.
+    /// The producer's next batch, with its sequence shifted by `skew`. Epoch 0 starts just below
+    /// the wraparound.
     fn sent(&self, id: usize, off: i32, records: i32) -> BatchHeader {
         let producer_id = i64::try_from(id).unwrap();
         let known = self.known_batches(ProducerId(producer_id));
@@ -366,7 +367,7 @@ impl Model {
 
 proptest! {
     #[test]
-    fn the_window_answers_like_a_state_that_never_forgets(steps in steps()) {
+    fn sequence_checks_match_the_model(steps in steps()) {
         let mut model = Model::default();
         let mut states = ProducerStates::new();
         for step in steps {
@@ -427,8 +428,9 @@ proptest! {
             states.high_watermark_moved(Offset(model.log_end_offset()));
             prop_assert_eq!(states.first_unstable_offset(), model.first_open_offset());
 
-            // What a snapshot would keep is the same whichever way the state came about, but for
-            // the time of a batch that a marker followed: a snapshot has the marker's.
+            // A rebuilt state has the same snapshot entries as one replayed from the whole log,
+            // except for timestamps: a snapshot stores the marker's timestamp for a batch that a
+            // marker followed.
             let mut live = ProducerStates::new();
             for (header, marker) in &model.log {
                 live.replay(header, *marker);
@@ -439,7 +441,7 @@ proptest! {
     }
 
     #[test]
-    fn a_snapshot_of_a_snapshot_is_the_same(steps in vec((0_i64..5, 1..4), 0..40)) {
+    fn snapshot_round_trips(steps in vec((0_i64..5, 1..4), 0..40)) {
         let mut states = ProducerStates::new();
         let mut offset = 0;
         for (id, records) in steps {

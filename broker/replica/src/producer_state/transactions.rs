@@ -1,4 +1,4 @@
-//! The transactions that keep the last stable offset back.
+//! The transactions that hold back the last stable offset.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use protocol::{Offset, ProducerId};
 pub struct CompletedTransaction {
     /// The producer.
     pub producer_id: ProducerId,
-    /// Its first record's offset.
+    /// The offset of the transaction's first record.
     pub first_offset: Offset,
     /// The marker's offset.
     pub last_offset: Offset,
@@ -17,11 +17,11 @@ pub struct CompletedTransaction {
     pub committed: bool,
 }
 
-/// By first offset: transactions that are open, and those that ended beyond the high watermark.
+/// Open transactions, and completed ones whose marker isn't replicated, keyed by first offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Transactions {
     open: BTreeMap<Offset, ProducerId>,
-    /// To the marker's offset.
+    /// Maps the first offset to the marker's offset.
     unreplicated: BTreeMap<Offset, Offset>,
 }
 
@@ -30,10 +30,14 @@ impl Transactions {
         self.open.insert(first_offset, producer_id);
     }
 
-    /// The outcome counts for nothing before the marker is replicated.
+    /// Completes a transaction. It stays unstable until its marker is replicated.
     pub(super) fn complete(&mut self, completed: &CompletedTransaction) {
         let producer_id = self.open.remove(&completed.first_offset);
-        assert_eq!(producer_id, Some(completed.producer_id), "what ends was open");
+        assert_eq!(
+            producer_id,
+            Some(completed.producer_id),
+            "the completed transaction must be open"
+        );
         self.unreplicated.insert(completed.first_offset, completed.last_offset);
     }
 

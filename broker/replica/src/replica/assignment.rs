@@ -1,4 +1,4 @@
-//! What the controller decides for a partition, and what a replica becomes by it.
+//! Leader and follower transitions, driven by the partition state from the controller.
 
 use std::time::Duration;
 
@@ -7,76 +7,76 @@ use protocol::{BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 use super::{Advance, Replica};
 use crate::Leader;
 
-/// What the controller has decided for a partition.
+/// A partition's state as committed by the controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
-    /// Grows with every decision.
+    /// Increases with every change of the partition's state.
     pub partition_epoch: PartitionEpoch,
-    /// Grows with every election.
+    /// Increases with every leader election.
     pub leader_epoch: LeaderEpoch,
     /// The leader, or -1.
     pub leader: BrokerId,
     /// All replicas.
     pub replicas: Vec<BrokerId>,
-    /// Those that are in sync.
+    /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
-    /// Whether the leader was elected though it may lack what was acknowledged, and nobody else has been in sync
-    /// since (KIP-704).
+    /// Whether the leader was elected uncleanly and no other replica has joined the ISR since
+    /// (KIP-704).
     pub is_recovering: bool,
 }
 
-/// What a replica is at the moment.
+/// A replica's current role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Its disk or its own state failed: it answers KAFKA_STORAGE_ERROR until it's opened anew.
+    /// The disk failed or the state is inconsistent. Requests get KAFKA_STORAGE_ERROR until the
+    /// replica is reopened.
     Offline,
-    /// It follows a leader, or waits for one.
+    /// A follower, possibly of a partition without a leader.
     Follower {
         /// The leader, if there is one.
         leader: Option<BrokerId>,
     },
-    /// It leads.
+    /// The partition leader.
     Leader(Leader),
 }
 
-/// What an assignment changed.
+/// The role change that an assignment caused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transition {
-    /// Nothing: it's known already, or older than what is.
+    /// No change: the assignment is stale, a duplicate, or doesn't affect this follower.
     None,
-    /// The replica leads a new epoch. The log's epoch checkpoint must have its start before the
-    /// first batch is appended.
+    /// The replica became leader of a new epoch. The leader epoch checkpoint must record the start
+    /// offset before the first append.
     LeaderEpochStarted {
-        /// The epoch.
+        /// The new leader epoch.
         leader_epoch: LeaderEpoch,
-        /// The log's end, where it starts.
+        /// The epoch's start offset: the current log end offset.
         start_offset: Offset,
     },
-    /// It leads on in the same epoch, with other replicas or in-sync replicas.
+    /// The replica remains leader in the same epoch, with a changed replica set or ISR.
     ReplicasChanged,
-    /// It follows, in a new epoch.
+    /// The replica became a follower in a new epoch.
     Following {
         /// The leader, if there is one.
         leader: Option<BrokerId>,
-        /// The epoch.
+        /// The new leader epoch.
         leader_epoch: LeaderEpoch,
     },
 }
 
-/// What came of an assignment.
+/// The result of applying an assignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 pub struct Assigned {
-    /// What it changed. Whatever it was but [`Transition::None`], every produce that waits is to
-    /// be looked at again.
+    /// The role change. Unless it is [`Transition::None`], every delayed produce must be rechecked.
     pub transition: Transition,
-    /// Whether consumers see more.
+    /// Set if the high watermark or last stable offset moved.
     pub advance: Option<Advance>,
 }
 
 impl Replica {
-    /// Takes a decision of the controller. Decisions may come late or twice, and each only counts
-    /// if it's newer than the last. `now` is the time since some moment, the same in all calls.
+    /// Applies partition state from the controller. Late and duplicate assignments are ignored, by
+    /// partition epoch. `now` is monotonic time, with the same origin in all calls.
     pub fn assign(&mut self, assignment: &Assignment, now: Duration) -> Assigned {
         let known = self.partition_epoch.is_some_and(|epoch| assignment.partition_epoch <= epoch);
         if known || self.role == Role::Offline {
@@ -85,7 +85,7 @@ impl Replica {
         let before = self.visible();
         let leader_epoch = assignment.leader_epoch;
         let elected = leader_epoch != self.leader_epoch;
-        assert!(leader_epoch >= self.leader_epoch, "leader epochs ascend with partition epochs");
+        assert!(leader_epoch >= self.leader_epoch, "the leader epoch must not decrease");
         self.partition_epoch = Some(assignment.partition_epoch);
         self.leader_epoch = leader_epoch;
 
@@ -112,7 +112,7 @@ impl Replica {
                 leader.reassign(assignment);
                 Transition::ReplicasChanged
             }
-            // What followers fetched from an earlier epoch says nothing of this one (KIP-320).
+            // Follower progress from an earlier leader epoch is not valid in this one (KIP-320).
             role => {
                 *role = Role::Leader(Leader::new(self.local, assignment, start_offset, now));
                 Transition::LeaderEpochStarted { leader_epoch: self.leader_epoch, start_offset }
@@ -120,7 +120,7 @@ impl Replica {
         }
     }
 
-    /// Its disk or its own state failed. There is no way back but to open it anew.
+    /// Takes the replica offline after a disk failure or an inconsistency, until it is reopened.
     pub fn failed(&mut self) {
         self.role = Role::Offline;
     }

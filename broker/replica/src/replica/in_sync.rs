@@ -1,15 +1,15 @@
-//! What a leader does about its followers: takes their fetches, and has those in sync that are.
+//! The leader side of replication: follower fetches and ISR changes.
 
 use super::*;
 use crate::IsrProposal;
 
 impl Replica {
-    /// A follower fetches, and so acknowledges everything before the offset. Its epochs have been
-    /// checked, and that its log doesn't diverge before the offset (KAFKA-8400).
+    /// Records a follower's fetch, which acknowledges everything before `fetch_offset`. The caller
+    /// has checked the leader epoch, and that the follower's log doesn't diverge (KAFKA-8400).
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR; UNKNOWN_LEADER_EPOCH for a replica that isn't
-    /// assigned here, as far as is known.
+    /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR, OFFSET_OUT_OF_RANGE; UNKNOWN_LEADER_EPOCH for a
+    /// broker that is not in the local assignment.
     pub fn follower_fetched(
         &mut self,
         broker: BrokerId,
@@ -49,15 +49,15 @@ impl Replica {
         self.advance(before)
     }
 
-    /// A follower has told with its fetch where its log begins.
+    /// Records the log start offset from a follower's fetch.
     pub fn follower_begins_at(&mut self, broker: BrokerId, log_start_offset: Offset) {
         if let Role::Leader(leader) = &mut self.role {
             leader.follower_begins_at(broker, log_start_offset);
         }
     }
 
-    /// Where every replica in service begins, or a later offset: what is before it is deleted (KIP-107). -1 while one
-    /// hasn't told.
+    /// The smallest log start offset among the replicas on active brokers (KIP-107). -1 until each
+    /// of them has reported one.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
@@ -66,21 +66,21 @@ impl Replica {
         Ok(leader.followers_begin_at(&self.active).fold(self.log.log_start_offset, Offset::min))
     }
 
-    /// Whether a follower that has just fetched is worth [`Replica::isr_change`].
+    /// Whether a follower qualifies for the ISR, so that [`Replica::isr_change`] would add it.
     #[must_use]
     pub fn may_join_isr(&self, broker: BrokerId) -> bool {
         let leader = self.leader();
         leader.is_ok_and(|leader| leader.may_join(broker, self.high_watermark, &self.active))
     }
 
-    /// Whether any follower is.
+    /// Whether any follower qualifies for the ISR.
     #[must_use]
     pub fn may_anyone_join_isr(&self) -> bool {
         let leader = self.leader();
         leader.is_ok_and(|leader| leader.may_anyone_join(self.high_watermark, &self.active))
     }
 
-    /// Which brokers are in service has changed.
+    /// Updates the set of active brokers.
     pub fn brokers_changed(&mut self, active: Arc<ActiveBrokers>) -> Option<Advance> {
         let before = self.visible();
         if let Role::Leader(leader) = &mut self.role {
@@ -90,8 +90,8 @@ impl Replica {
         self.advance(before)
     }
 
-    /// Time has passed: the high watermark stops waiting for replicas that were about to become in
-    /// sync, and lag behind for longer than `replica.lag.time.max.ms`.
+    /// Stops the high watermark from waiting for ISR candidates that have lagged for longer than
+    /// `replica.lag.time.max.ms`.
     pub fn time_passed(&mut self, now: Duration, lag_time_max: Duration) -> Option<Advance> {
         let before = self.visible();
         let end = self.log.log_end_offset;
@@ -101,9 +101,8 @@ impl Replica {
         self.advance(before)
     }
 
-    /// What the controller should be asked to decide: those in sync without the ones that lag
-    /// behind, with the ones that caught up. `None` if that's how it is, while an earlier proposal
-    /// isn't decided, or where this replica doesn't lead.
+    /// The ISR change to propose: a shrink by lagging followers and an expansion by caught-up ones.
+    /// `None` if no change is needed, a proposal is pending, or this replica is not the leader.
     #[must_use]
     pub fn isr_change(&self, now: Duration, lag_time_max: Duration) -> Option<IsrProposal> {
         let leader = self.leader().ok()?;
@@ -113,8 +112,8 @@ impl Replica {
         Some(IsrProposal { isr, leader_epoch: self.leader_epoch, partition_epoch })
     }
 
-    /// Other in-sync replicas have been proposed to the controller. Until it decides, the high
-    /// watermark waits for the old ones and the new ones.
+    /// Records that an ISR was proposed to the controller. While the proposal is pending, the high
+    /// watermark waits for both the old and the new members.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
@@ -124,8 +123,8 @@ impl Replica {
         Ok(self.advance(before))
     }
 
-    /// The controller has refused a proposal for certain. A timeout is no refusal: the proposal
-    /// may still be accepted, and counts. Nor is it one if something newer is known since.
+    /// Drops a proposal that the controller definitely rejected, unless newer partition state has
+    /// arrived since. A timeout is not a rejection: the proposal may still be committed.
     pub fn isr_refused(
         &mut self,
         leader_epoch: LeaderEpoch,

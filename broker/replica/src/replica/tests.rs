@@ -1,4 +1,4 @@
-//! A replica through produces, syncs, fetches and elections.
+//! Tests of one replica under produces, syncs, fetches and leader elections.
 
 use proptest::{collection::vec, prelude::*};
 use protocol::{
@@ -63,7 +63,7 @@ fn leader(min_insync_replicas: usize, isr: &[i32]) -> Replica {
     replica
 }
 
-/// Appends as the shell does, and returns what the produce waits for.
+/// Appends a batch as the broker does, and returns the condition that the produce waits for.
 fn produce(
     replica: &mut Replica,
     header: BatchHeader,
@@ -83,7 +83,7 @@ fn fetch(replica: &mut Replica, broker: BrokerId, offset: i64) -> Option<Offset>
 }
 
 #[test]
-fn a_leader_alone_in_sync_sees_what_it_appends() {
+fn sole_isr_member_commits_immediately() {
     let mut replica = leader(1, &[1]);
     let wait = produce(&mut replica, plain(3), Acks::All).unwrap();
     assert_eq!(wait.end, Offset(3));
@@ -92,7 +92,7 @@ fn a_leader_alone_in_sync_sees_what_it_appends() {
 }
 
 #[test]
-fn the_high_watermark_waits_for_every_replica_in_sync() {
+fn high_watermark_waits_for_every_isr_member() {
     let mut replica = leader(1, &[1, 2, 3]);
     let wait = produce(&mut replica, plain(3), Acks::All).unwrap();
     assert_eq!(replica.completion(&wait), None);
@@ -104,7 +104,7 @@ fn the_high_watermark_waits_for_every_replica_in_sync() {
 }
 
 #[test]
-fn acks_one_waits_for_nobody_else() {
+fn acks_one_does_not_wait_for_followers() {
     let mut replica = leader(1, &[1, 2]);
     let one = produce(&mut replica, plain(1), Acks::Leader).unwrap();
     let none = produce(&mut replica, plain(1), Acks::None).unwrap();
@@ -114,7 +114,7 @@ fn acks_one_waits_for_nobody_else() {
 }
 
 #[test]
-fn only_what_is_synced_is_acknowledged_where_every_message_is_flushed() {
+fn flush_messages_one_acknowledges_only_synced_records() {
     let mut replica = leader(1, &[1]);
     let config = ReplicaConfig { min_insync_replicas: 1, acknowledge_synced: true };
     assert_eq!(replica.configured(config), None);
@@ -130,7 +130,7 @@ fn only_what_is_synced_is_acknowledged_where_every_message_is_flushed() {
 }
 
 #[test]
-fn too_few_replicas_in_sync_freeze_the_high_watermark_for_every_acks() {
+fn high_watermark_is_frozen_below_min_isr() {
     let mut replica = leader(2, &[1]);
     let refused = produce(&mut replica, plain(1), Acks::All);
     assert_eq!(refused, Err(ErrorCode::NotEnoughReplicas));
@@ -140,7 +140,7 @@ fn too_few_replicas_in_sync_freeze_the_high_watermark_for_every_acks() {
 }
 
 #[test]
-fn the_minimum_is_no_more_than_there_are_replicas() {
+fn min_isr_is_capped_at_the_replication_factor() {
     let mut replica = replica(ReplicaConfig { min_insync_replicas: 2, acknowledge_synced: false });
     let alone = Assignment { replicas: vec![LOCAL], ..assignment(1, LOCAL, &[1]) };
     let _ = replica.assign(&alone, NOW);
@@ -149,7 +149,7 @@ fn the_minimum_is_no_more_than_there_are_replicas() {
 }
 
 #[test]
-fn the_replicas_in_sync_are_counted_again_when_a_produce_completes() {
+fn min_isr_is_rechecked_when_a_produce_completes() {
     let mut replica = leader(2, &[1, 2]);
     let wait = produce(&mut replica, plain(1), Acks::All).unwrap();
     assert!(fetch(&mut replica, OTHERS[0], 1).is_some());
@@ -159,7 +159,7 @@ fn the_replicas_in_sync_are_counted_again_when_a_produce_completes() {
 }
 
 #[test]
-fn a_shrink_counts_only_when_it_is_decided() {
+fn isr_shrink_takes_effect_only_once_committed() {
     let mut replica = leader(1, &[1, 2]);
     let wait = produce(&mut replica, plain(1), Acks::All).unwrap();
     assert_eq!(replica.isr_proposed([LOCAL].into()), Ok(None));
@@ -170,7 +170,7 @@ fn a_shrink_counts_only_when_it_is_decided() {
 }
 
 #[test]
-fn a_replica_that_is_to_join_holds_the_high_watermark_at_once() {
+fn pending_isr_expansion_holds_back_the_high_watermark() {
     let mut replica = leader(1, &[1]);
     assert_eq!(fetch(&mut replica, OTHERS[0], 0), None);
     assert_eq!(replica.isr_proposed([LOCAL, OTHERS[0]].into()), Ok(None));
@@ -181,7 +181,7 @@ fn a_replica_that_is_to_join_holds_the_high_watermark_at_once() {
 }
 
 #[test]
-fn a_produce_is_not_acknowledged_in_a_later_epoch() {
+fn produce_is_not_acknowledged_in_a_later_leader_epoch() {
     let mut replica = leader(1, &[1, 2]);
     let wait = produce(&mut replica, plain(2), Acks::All).unwrap();
     let _ = replica.assign(&assignment(2, OTHERS[0], &[1, 2]), NOW);
@@ -194,7 +194,7 @@ fn a_produce_is_not_acknowledged_in_a_later_epoch() {
 }
 
 #[test]
-fn what_a_follower_fetched_counts_for_one_leader_epoch() {
+fn new_leader_epoch_resets_follower_progress() {
     let mut replica = leader(1, &[1, 2]);
     produce(&mut replica, plain(1), Acks::All).unwrap();
     assert!(fetch(&mut replica, OTHERS[0], 1).is_some());
@@ -204,7 +204,7 @@ fn what_a_follower_fetched_counts_for_one_leader_epoch() {
 }
 
 #[test]
-fn a_fetch_from_before_a_restart_says_nothing() {
+fn fetch_with_stale_broker_epoch_is_rejected() {
     let mut replica = leader(1, &[1, 2]);
     produce(&mut replica, plain(4), Acks::All).unwrap();
     let _ = replica.follower_fetched(OTHERS[0], BrokerEpoch(5), Offset(0), NOW).unwrap();
@@ -214,7 +214,7 @@ fn a_fetch_from_before_a_restart_says_nothing() {
 }
 
 #[test]
-fn fetches_that_cannot_be_are_refused() {
+fn fetch_from_unknown_replica_or_beyond_the_log_end_is_rejected() {
     let mut replica = leader(1, &[1, 2]);
     let stranger = replica.follower_fetched(BrokerId(9), BrokerEpoch(1), Offset(0), NOW);
     assert_eq!(stranger, Err(ErrorCode::UnknownLeaderEpoch));
@@ -223,7 +223,7 @@ fn fetches_that_cannot_be_are_refused() {
 }
 
 #[test]
-fn a_leader_epoch_is_checked_from_both_sides() {
+fn older_and_newer_leader_epochs_are_rejected() {
     let mut replica = replica(ReplicaConfig::default());
     let _ = replica.assign(&assignment(5, LOCAL, &[1]), NOW);
     assert_eq!(replica.check_leader_epoch(LeaderEpoch(-1)), Ok(()));
@@ -233,7 +233,7 @@ fn a_leader_epoch_is_checked_from_both_sides() {
 }
 
 #[test]
-fn only_a_leader_appends() {
+fn only_the_leader_accepts_appends() {
     let mut replica = replica(ReplicaConfig::default());
     let refused = replica.append(&plain(1), Acks::Leader);
     assert_eq!(refused, Err(ErrorCode::NotLeaderOrFollower));
@@ -247,7 +247,7 @@ fn only_a_leader_appends() {
 }
 
 #[test]
-fn an_old_assignment_changes_nothing() {
+fn stale_assignment_is_ignored() {
     let mut replica = leader(1, &[1]);
     let _ = replica.assign(&assignment(3, OTHERS[0], &[2]), NOW);
     let old = replica.assign(&assignment(2, LOCAL, &[1]), NOW);
@@ -259,7 +259,7 @@ fn an_old_assignment_changes_nothing() {
 }
 
 #[test]
-fn a_duplicate_is_answered_as_the_first_time_and_waits_like_it() {
+fn duplicate_gets_the_original_offset_and_waits_for_replication() {
     let mut replica = leader(1, &[1, 2]);
     produce(&mut replica, plain(5), Acks::Leader).unwrap();
     let first = produce(&mut replica, idempotent(0, 3), Acks::All).unwrap();
@@ -272,7 +272,7 @@ fn a_duplicate_is_answered_as_the_first_time_and_waits_like_it() {
 }
 
 #[test]
-fn a_read_is_bounded_by_what_the_reader_may_see() {
+fn read_bounds_follow_the_isolation_level() {
     let mut replica = leader(1, &[1, 2]);
     produce(&mut replica, plain(1), Acks::All).unwrap();
     produce(&mut replica, transactional(0), Acks::All).unwrap();
@@ -292,7 +292,7 @@ fn a_read_is_bounded_by_what_the_reader_may_see() {
 }
 
 #[test]
-fn a_transaction_is_stable_once_its_marker_is_replicated() {
+fn transaction_is_stable_once_its_marker_is_replicated() {
     let mut replica = leader(1, &[1, 2]);
     produce(&mut replica, transactional(0), Acks::All).unwrap();
     let marker = EndTransactionMarker { committed: true, coordinator_epoch: 1 };
@@ -310,7 +310,7 @@ fn a_transaction_is_stable_once_its_marker_is_replicated() {
 }
 
 #[test]
-fn a_follower_takes_the_high_watermark_of_its_leader() {
+fn follower_adopts_the_leaders_high_watermark() {
     let mut replica = replica(ReplicaConfig::default());
     let _ = replica.assign(&assignment(1, OTHERS[0], &[1, 2]), NOW);
     let header = BatchHeader { base_offset: Offset(3), ..plain(2) };
@@ -321,7 +321,7 @@ fn a_follower_takes_the_high_watermark_of_its_leader() {
 }
 
 #[test]
-fn a_high_watermark_from_before_a_crash_is_fitted_to_the_log() {
+fn checkpointed_high_watermark_is_clamped_to_the_log() {
     let log = LogOffsets {
         log_start_offset: Offset(10),
         log_end_offset: Offset(20),
@@ -350,14 +350,14 @@ fn active(epochs: &[(i32, i64)]) -> Arc<ActiveBrokers> {
     Arc::new(epochs.collect())
 }
 
-/// The brokers that the leader wants in sync, if it wants others than there are.
+/// The ISR that the leader would propose, if it differs from the current one.
 fn wanted(replica: &Replica, ms: u64) -> Option<Vec<i32>> {
     let change = replica.isr_change(at(ms), LAG)?;
     Some(change.isr.keys().map(|broker| broker.0).collect())
 }
 
 #[test]
-fn a_leader_that_all_in_sync_fetch_from_hasnt_been_replaced() {
+fn fetches_from_the_whole_isr_confirm_leadership() {
     let mut replica = leader(2, &[1, 2, 3]);
     let second = Duration::from_secs(1);
     let is_followed = |replica: &Replica, then, min_insync_replicas| {
@@ -368,27 +368,27 @@ fn a_leader_that_all_in_sync_fetch_from_hasnt_been_replaced() {
         fetch(replica, broker, 0);
     };
     fetch_twice(&mut replica, OTHERS[0]);
-    assert!(!is_followed(&replica, NOW, 2), "the other one may lead");
+    assert!(!is_followed(&replica, NOW, 2), "the other follower may have been elected");
     fetch(&mut replica, OTHERS[1], 0);
-    assert!(!is_followed(&replica, NOW, 2), "that may have waited here for long");
+    assert!(!is_followed(&replica, NOW, 2), "a single fetch may have been queued for long");
     fetch(&mut replica, OTHERS[1], 0);
     assert!(is_followed(&replica, NOW, 2));
-    assert!(!is_followed(&replica, second, 2), "since then nobody has fetched");
+    assert!(!is_followed(&replica, second, 2), "no follower has fetched since");
     let mut alone = leader(2, &[1]);
     fetch_twice(&mut alone, OTHERS[0]);
-    assert!(!is_followed(&alone, NOW, 2), "one that was in sync may be eligible");
+    assert!(!is_followed(&alone, NOW, 2), "an eligible leader replica may have been elected");
     assert!(is_followed(&alone, NOW, 1));
 }
 
 #[test]
-fn a_follower_that_lags_is_to_leave() {
+fn isr_shrinks_when_a_follower_lags() {
     let mut replica = leader(1, &[1, 2, 3]);
     produce(&mut replica, plain(5), Acks::All).unwrap();
     replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(5), at(90)).unwrap();
-    assert_eq!(wanted(&replica, 100), None, "the other one gets its time from the election on");
+    assert_eq!(wanted(&replica, 100), None, "broker 3's lag counts from the election");
     assert_eq!(wanted(&replica, 101), Some(vec![1, 2]));
     let _ = replica.isr_proposed([LOCAL, OTHERS[0]].into()).unwrap();
-    assert_eq!(wanted(&replica, 101), None, "one proposal at a time");
+    assert_eq!(wanted(&replica, 101), None, "a proposal is already pending");
 }
 
 fn stall(replica: &mut Replica, broker: BrokerId, offset: i64) -> Option<Advance> {
@@ -400,7 +400,7 @@ fn stalled_follower_leaves_the_isr_as_soon_as_it_lacks_a_record() {
     let mut replica = leader(2, &[1, 2, 3]);
     fetch(&mut replica, OTHERS[1], 0);
     assert_eq!(stall(&mut replica, OTHERS[1], 0), None);
-    assert_eq!(wanted(&replica, 0), None, "it has everything");
+    assert_eq!(wanted(&replica, 0), None, "the follower is at the log end");
     let wait = produce(&mut replica, plain(5), Acks::All).unwrap();
     fetch(&mut replica, OTHERS[0], 5);
     assert_eq!(wanted(&replica, 0), Some(vec![1, 2]));
@@ -408,7 +408,8 @@ fn stalled_follower_leaves_the_isr_as_soon_as_it_lacks_a_record() {
     assert_eq!(replica.completion(&wait), None, "the controller has not committed the shrink");
 }
 
-/// Below the minimum ISR the high watermark stands still, so the stalled follower always has all that is committed.
+/// Below the minimum ISR the high watermark is frozen, so the stalled follower always has every
+/// committed record.
 #[test]
 fn stalled_follower_rejoins_the_isr_only_after_progress() {
     let mut replica = leader(2, &[1]);
@@ -432,7 +433,7 @@ fn stall_from_an_older_leader_epoch_or_broker_epoch_is_ignored() {
 }
 
 #[test]
-fn a_follower_may_join_with_all_that_is_committed_and_the_start_of_the_epoch() {
+fn isr_expansion_requires_the_high_watermark_and_the_epoch_start_offset() {
     let log = LogOffsets { log_end_offset: Offset(10), ..LogOffsets::default() };
     let config = ReplicaConfig::default();
     let mut replica = Replica::open(LOCAL, config, log, Offset(4), ProducerStates::new());
@@ -444,11 +445,11 @@ fn a_follower_may_join_with_all_that_is_committed_and_the_start_of_the_epoch() {
     }
     let change = replica.isr_change(NOW, LAG).unwrap();
     assert_eq!(change.isr[&OTHERS[0]], BrokerEpoch(7));
-    assert_eq!(change.isr[&OTHERS[1]], BrokerEpoch(-1), "it hasn't fetched in this epoch");
+    assert_eq!(change.isr[&OTHERS[1]], BrokerEpoch(-1), "no fetch in this leader epoch");
 }
 
 #[test]
-fn who_is_fenced_or_registered_anew_since_its_fetch_may_not_join() {
+fn fenced_or_reregistered_broker_cannot_join_the_isr() {
     let mut replica = leader(1, &[1, 3]);
     replica.follower_fetched(OTHERS[0], BrokerEpoch(7), Offset(0), NOW).unwrap();
     for (epochs, may_join) in [(&[(2, 8)][..], false), (&[(3, 7)], false), (&[(2, 7)], true)] {
@@ -458,7 +459,7 @@ fn who_is_fenced_or_registered_anew_since_its_fetch_may_not_join() {
 }
 
 #[test]
-fn the_high_watermark_waits_for_who_is_about_to_join_but_not_for_ever() {
+fn high_watermark_waits_for_an_isr_candidate_until_it_lags_or_is_fenced() {
     let mut replica = leader(1, &[1]);
     let _ = replica.brokers_changed(active(&[(1, 1), (2, 1)]));
     replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(0), at(10)).unwrap();
@@ -466,7 +467,7 @@ fn the_high_watermark_waits_for_who_is_about_to_join_but_not_for_ever() {
     assert_eq!(replica.high_watermark(), Offset(0));
     assert_eq!(replica.time_passed(at(110), LAG), None);
     assert_eq!(replica.time_passed(at(111), LAG).unwrap().high_watermark, Offset(3));
-    assert_eq!(wanted(&replica, 111), None, "it has missed what is committed by now");
+    assert_eq!(wanted(&replica, 111), None, "the follower is now below the high watermark");
 
     replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(3), at(120)).unwrap();
     produce(&mut replica, plain(1), Acks::All).unwrap();
@@ -476,7 +477,7 @@ fn the_high_watermark_waits_for_who_is_about_to_join_but_not_for_ever() {
 }
 
 #[test]
-fn who_was_dropped_for_its_silence_returns_by_a_fetch_alone() {
+fn removed_follower_must_fetch_before_rejoining_the_isr() {
     let mut replica = leader(2, &[1, 2]);
     let _ = replica.brokers_changed(active(&[(1, 1), (2, 1)]));
     replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(0), at(10)).unwrap();
@@ -484,7 +485,8 @@ fn who_was_dropped_for_its_silence_returns_by_a_fetch_alone() {
     assert_eq!(wanted(&replica, 200), Some(vec![1]));
     let dropped = Assignment { partition_epoch: PartitionEpoch(2), ..assignment(1, LOCAL, &[1]) };
     let _ = replica.assign(&dropped, at(200));
-    // Too few are in sync, so nothing was committed that it lacks; but nobody knows where it is.
+    // Below the minimum ISR nothing was committed, so the follower is at the high watermark. It may
+    // be dead, though.
     assert_eq!(replica.high_watermark(), Offset(0));
     assert!(!replica.may_anyone_join_isr());
     assert_eq!(wanted(&replica, 201), None);
@@ -494,7 +496,7 @@ fn who_was_dropped_for_its_silence_returns_by_a_fetch_alone() {
 }
 
 #[test]
-fn who_is_refused_holds_up_nobody_else() {
+fn rejected_follower_does_not_block_other_isr_expansions() {
     let mut replica = leader(1, &[1]);
     let _ = replica.brokers_changed(active(&[(1, 1), (2, 1), (3, 1)]));
     for follower in OTHERS {
@@ -503,7 +505,7 @@ fn who_is_refused_holds_up_nobody_else() {
     assert_eq!(wanted(&replica, 0), Some(vec![1, 2, 3]));
     let _ = replica.isr_proposed([LOCAL, OTHERS[0], OTHERS[1]].into()).unwrap();
     let _ = replica.isr_refused(LeaderEpoch(1), PartitionEpoch(1));
-    assert_eq!(wanted(&replica, 0), None, "the same would be refused again");
+    assert_eq!(wanted(&replica, 0), None, "the same proposal would be rejected again");
     fetch(&mut replica, OTHERS[1], 0);
     assert_eq!(wanted(&replica, 0), Some(vec![1, 3]));
     produce(&mut replica, plain(1), Acks::All).unwrap();
@@ -511,7 +513,7 @@ fn who_is_refused_holds_up_nobody_else() {
 }
 
 #[test]
-fn a_refusal_counts_for_the_proposal_that_it_answers() {
+fn rejection_applies_only_to_the_matching_epochs() {
     let mut replica = leader(1, &[1]);
     let _ = replica.isr_proposed([LOCAL, OTHERS[0]].into()).unwrap();
     produce(&mut replica, plain(1), Acks::All).unwrap();
@@ -521,29 +523,29 @@ fn a_refusal_counts_for_the_proposal_that_it_answers() {
 }
 
 #[test]
-fn what_is_asked_is_answered_to_the_same_replica_or_not_at_all() {
+fn stale_fetch_response_is_discarded() {
     let mut replica = replica(ReplicaConfig::default());
-    assert_eq!(replica.fetch_position(), None, "nobody leads");
+    assert_eq!(replica.fetch_position(), None, "the partition has no leader");
     let _ = replica.assign(&assignment(1, OTHERS[0], &[1, 2]), NOW);
     let asked = replica.fetch_position().unwrap();
     assert_eq!((asked.leader, asked.offset), (OTHERS[0], Offset(0)));
     assert!(replica.may_take(&asked));
 
     let _ = replica.appended(&plain(2), None);
-    assert!(!replica.may_take(&asked), "the log has grown");
+    assert!(!replica.may_take(&asked), "the log end offset changed");
     replica.truncated(LogOffsets::default(), ProducerStates::new());
-    assert!(!replica.may_take(&asked), "and was cut");
+    assert!(!replica.may_take(&asked), "the log was truncated");
     let asked = replica.fetch_position().unwrap();
     let _ = replica.assign(&assignment(2, OTHERS[0], &[1, 2]), NOW);
-    assert!(!replica.may_take(&asked), "the same leader leads another epoch");
+    assert!(!replica.may_take(&asked), "the leader epoch changed");
     let asked = replica.fetch_position().unwrap();
     let _ = replica.assign(&assignment(3, LOCAL, &[1, 2]), NOW);
-    assert!(!replica.may_take(&asked), "a leader takes nothing");
+    assert!(!replica.may_take(&asked), "the replica became leader");
     assert_eq!(replica.fetch_position(), None);
 }
 
 #[test]
-fn what_is_not_synced_is_not_acknowledged_by_a_fetch() {
+fn follower_does_not_fetch_past_unsynced_records() {
     let config = ReplicaConfig { min_insync_replicas: 1, acknowledge_synced: true };
     let mut replica = replica(config);
     let _ = replica.assign(&assignment(1, OTHERS[0], &[1, 2]), NOW);
@@ -586,10 +588,10 @@ fn chosen(others: &[bool]) -> Vec<i32> {
 }
 
 proptest! {
-    /// Whatever happens to a leader: what is visible stays visible, is on every replica that may
-    /// be elected, and is told about when it grows.
+    /// The high watermark never decreases, advances only to offsets that every electable replica
+    /// has, and every advance is reported.
     #[test]
-    fn the_high_watermark_ascends_and_is_everywhere(steps in steps()) {
+    fn high_watermark_is_monotonic_and_covered_by_the_maximal_isr(steps in steps()) {
         let mut replica = leader(1, &[1, 2, 3]);
         let mut epoch = 1;
         let mut proposed: Option<Vec<i32>> = None;

@@ -1,8 +1,9 @@
-//! Three replicas of a partition, their controller, and a network that delays, loses and repeats.
+//! A property test of three replicas, a controller, and a network that delays, drops and duplicates
+//! messages.
 //!
-//! Whatever the order of things, no acknowledged record is missing from an elected leader, and what
-//! two replicas take for committed is the same. Logs are vectors here, the controller a few lines:
-//! what is tested are the replicas' rules.
+//! In any order of events, an elected leader has every acknowledged record, and replicas agree on
+//! the committed records. Logs and controller are minimal models: only the replica rules are under
+//! test.
 
 use std::collections::BTreeMap;
 
@@ -16,24 +17,24 @@ const NODES: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 const MIN_ISR: usize = 2;
 const LAG_TIME_MAX: Duration = Duration::from_millis(100);
 
-/// A record: the epoch in which it was written, and a number of its own.
+/// A record: its leader epoch and a unique value.
 type Record = (LeaderEpoch, u32);
 
 struct Node {
     replica: Replica,
     log: Vec<Record>,
-    /// How much of the log a power failure leaves.
+    /// The number of records that survive a power failure.
     synced: usize,
-    /// How many of the controller's decisions it has heard of.
+    /// The index of the next assignment that this node will apply.
     heard: usize,
     broker_epoch: BrokerEpoch,
     alive: bool,
-    /// Whether the controller has heard nothing of it for too long.
+    /// Whether the controller has fenced the broker for missing heartbeats.
     fenced: bool,
     waits: Vec<(ProduceWait, u32)>,
 }
 
-/// Where epochs start in a log.
+/// The start offset of each leader epoch in a log.
 fn epochs(log: &[Record]) -> BTreeMap<LeaderEpoch, usize> {
     let mut starts = BTreeMap::new();
     for (offset, (epoch, _)) in log.iter().enumerate() {
@@ -59,7 +60,7 @@ impl Node {
         }
     }
 
-    /// The largest epoch up to another, and where it ends here.
+    /// The largest epoch not above `requested`, and its end offset in this log.
     fn epoch_end(&self, requested: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         let mut starts = epochs(&self.log);
         if self.replica.leader().is_ok() {
@@ -108,7 +109,7 @@ enum Answer {
     Diverging(LeaderEpoch, Offset),
 }
 
-/// What may happen.
+/// One randomly chosen event.
 #[derive(Clone, Debug)]
 enum Step {
     Produce(usize, bool),
@@ -131,13 +132,13 @@ enum Step {
 struct Cluster {
     nodes: Vec<Node>,
     network: Vec<Message>,
-    /// What the controller decided, one after the other.
+    /// The assignments that the controller has committed, in order.
     decisions: Vec<Assignment>,
     elr: BTreeSet<BrokerId>,
     next_broker_epoch: i64,
     next_value: u32,
     acknowledged: Vec<(usize, u32)>,
-    /// Who lost power, and hasn't told the controller yet.
+    /// Brokers that lost power and haven't registered again yet.
     damaged: BTreeSet<BrokerId>,
     now: Duration,
 }
@@ -194,10 +195,11 @@ impl Cluster {
         self.node_of(id).is_some_and(|node| node.alive && !node.fenced)
     }
 
-    /// The controller decides who is in sync, and elects where the leader is none any more.
+    /// Commits an ISR, and elects a new leader if one is preferred or the current one is
+    /// unavailable.
     fn decide(&mut self, isr: Vec<BrokerId>, prefers: Option<BrokerId>) {
         let before = self.decided().clone();
-        // KIP-966: who leaves while too few are left has all that is committed.
+        // KIP-966: a replica that leaves an ISR below the minimum has every committed record.
         let left = before.isr.iter().filter(|broker| !isr.contains(broker));
         self.elr.extend(left);
         if isr.len() >= MIN_ISR {
@@ -228,7 +230,7 @@ impl Cluster {
         });
     }
 
-    /// The controller hears that a broker is gone.
+    /// Fences a broker, which removes it from the ISR.
     fn fence(&mut self, id: BrokerId) {
         let isr = self.decided().isr.iter().copied().filter(|broker| *broker != id).collect();
         self.decide(isr, None);
@@ -263,7 +265,7 @@ impl Cluster {
         }
     }
 
-    /// A leader answers a fetch, in the order of the broker's `Partition::read`.
+    /// Handles a fetch on the leader, with the checks in the same order as in the broker.
     fn answer_fetch(
         &mut self,
         from: usize,
@@ -308,7 +310,7 @@ impl Cluster {
             Answer::Diverging(epoch, end) => {
                 let own = node.epoch_end(epoch).filter(|_| !node.log.is_empty());
                 let cut = truncation_offset((epoch, end), own, asked.offset);
-                assert!(cut < asked.offset, "every answer brings the logs nearer");
+                assert!(cut < asked.offset, "each diverging epoch must shorten the log");
                 node.truncate(cut);
             }
         }
@@ -321,7 +323,7 @@ impl Cluster {
             || decided.leader_epoch != proposal.leader_epoch
             || decided.partition_epoch != proposal.partition_epoch
         {
-            return; // The sender will hear of the newer decision.
+            return; // The sender will receive the newer assignment.
         }
         let is_eligible = |(broker, epoch): (&BrokerId, &BrokerEpoch)| {
             let known = self.node_of(*broker).unwrap();
@@ -329,7 +331,7 @@ impl Cluster {
             is_known && self.is_in_service(*broker)
         };
         let decision = proposal.isr.iter().all(is_eligible).then_some(self.decisions.len());
-        // What is refused is over, whoever comes back.
+        // A rejection also bumps the partition epoch, so that no duplicate is accepted later.
         let isr = match decision {
             Some(_) => proposal.isr.keys().copied().collect(),
             None => self.decided().isr.clone(),
@@ -348,7 +350,8 @@ impl Cluster {
             }
             Step::Repeat(which) if !self.network.is_empty() => {
                 let message = which.get(&self.network).clone();
-                // Whoever is asked again answers once more. Nobody waits for that.
+                // A duplicated request gets a second response, but responses to AlterPartition are
+                // not duplicated.
                 if !matches!(message, Message::Altered { .. }) {
                     self.deliver(message);
                 }
@@ -394,7 +397,7 @@ impl Cluster {
         }
     }
 
-    /// A broker hears of the controller's next decision, and of who is in service.
+    /// Delivers the active brokers and the next assignment to a broker.
     fn hear(&mut self, at: usize) {
         let in_service = NODES.iter().zip(&self.nodes).filter(|(id, _)| self.is_in_service(**id));
         let active = Arc::new(in_service.map(|(id, node)| (*id, node.broker_epoch)).collect());
@@ -421,7 +424,7 @@ impl Cluster {
         if self.nodes[at].alive {
             self.nodes[at].alive = false;
             self.nodes[at].waits.clear();
-            // Answers find nobody. What was asked may still arrive.
+            // Responses to the crashed broker are dropped. Its requests may still arrive.
             self.network.retain(|message| match message {
                 Message::Fetched { to, .. } | Message::Altered { to, .. } => *to != at,
                 Message::Fetch { .. } | Message::Alter { .. } => true,
@@ -430,7 +433,7 @@ impl Cluster {
         }
     }
 
-    /// Of those that may be elected, one must be left that has lost nothing (KIP-966).
+    /// Loses power, unless no other electable replica with a complete log would remain (KIP-966).
     fn lose_power(&mut self, at: usize) {
         let electable = self.decided().isr.iter().chain(&self.elr);
         let mut others = electable.filter(|id| **id != NODES[at] && !self.damaged.contains(id));
@@ -452,7 +455,7 @@ impl Cluster {
         }
         let node = &mut self.nodes[at];
         node.alive = true;
-        // It hears of nothing that was decided before its registration.
+        // A restarted broker skips the assignments from before its registration.
         node.heard = self.decisions.len() - 1;
         node.broker_epoch = BrokerEpoch(self.next_broker_epoch);
         self.next_broker_epoch += 1;
@@ -464,7 +467,7 @@ impl Cluster {
         self.speak(at);
     }
 
-    /// The controller hears of a broker, maybe again.
+    /// Unfences a broker, and holds an election if the partition has no leader.
     fn speak(&mut self, at: usize) {
         self.nodes[at].fenced = false;
         if self.decided().leader < BrokerId(0) {
@@ -472,7 +475,7 @@ impl Cluster {
         }
     }
 
-    /// Answers what can be answered.
+    /// Completes the produces that are no longer waiting.
     fn acknowledge(&mut self) {
         for node in &mut self.nodes {
             let (replica, acknowledged) = (&node.replica, &mut self.acknowledged);
@@ -487,22 +490,23 @@ impl Cluster {
     }
 
     fn check(&self) {
-        // Nothing acknowledged is missing from an elected leader.
+        // The elected leader has every acknowledged record.
         if let Some(leader) = self.node_of(self.decided().leader) {
             for (place, value) in &self.acknowledged {
                 let found = leader.log.get(*place).map(|(_, value)| value);
-                assert_eq!(found, Some(value), "acknowledged at {place}");
+                assert_eq!(found, Some(value), "acknowledged record lost at offset {place}");
             }
         }
         for (a, b) in [(0, 1), (0, 2), (1, 2)] {
             let (a, b) = (&self.nodes[a], &self.nodes[b]);
-            // The same epoch at the same offset: the same record, and the same before it.
+            // Log matching: the same epoch at the same offset implies identical logs up to that
+            // offset.
             let shared = a.log.iter().zip(&b.log).rposition(|(a, b)| a.0 == b.0);
             let shared = shared.map_or(0, |last| last + 1);
-            assert_eq!(a.log[..shared], b.log[..shared], "logs match");
+            assert_eq!(a.log[..shared], b.log[..shared], "logs differ within a shared epoch");
             let both = a.replica.high_watermark().min(b.replica.high_watermark());
             let both = len(both).min(a.log.len()).min(b.log.len());
-            assert_eq!(a.log[..both], b.log[..both], "what is committed is the same");
+            assert_eq!(a.log[..both], b.log[..both], "committed records differ");
         }
     }
 }
@@ -533,7 +537,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
 
     #[test]
-    fn nothing_acknowledged_is_lost_and_logs_agree(steps in steps()) {
+    fn acknowledged_records_survive_and_logs_match(steps in steps()) {
         let mut cluster = Cluster::new();
         for step in &steps {
             cluster.take_step(step);
@@ -544,7 +548,7 @@ proptest! {
 }
 
 #[test]
-fn the_model_gets_on() {
+fn model_cluster_makes_progress() {
     let mut cluster = Cluster::new();
     for round in 0..200 {
         for at in 0..3 {

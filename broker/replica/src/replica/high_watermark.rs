@@ -1,0 +1,45 @@
+//! High watermark updates: a leader derives it from the ISR, and a follower adopts the leader's.
+
+use super::*;
+
+impl Replica {
+    /// On a leader, advances the high watermark as far as the ISR allows. Called after any of its
+    /// inputs changed. Returns the visible offsets if they differ from `before`.
+    pub(super) fn advance(&mut self, before: Advance) -> Option<Advance> {
+        if let Role::Leader(leader) = &self.role {
+            let min_insync_replicas = self.config.min_insync_replicas;
+            if let Some(end) = leader.replicated_end(self.acknowledged_end(), min_insync_replicas) {
+                self.raise_high_watermark(end);
+            }
+        }
+        self.check();
+        let after = self.visible();
+        (after != before).then_some(after)
+    }
+
+    /// Applies the leader's high watermark from a fetch response, after its records were appended.
+    /// Has no effect unless this replica is a follower.
+    pub fn leader_high_watermark(&mut self, high_watermark: Offset) -> Option<Advance> {
+        if !matches!(self.role, Role::Follower { .. }) {
+            return None;
+        }
+        let before = self.visible();
+        self.raise_high_watermark(high_watermark.min(self.log.log_end_offset));
+        self.advance(before)
+    }
+
+    pub(super) fn visible(&self) -> Advance {
+        Advance {
+            high_watermark: self.high_watermark,
+            last_stable_offset: self.last_stable_offset(),
+        }
+    }
+
+    /// Never lowers the high watermark, even if a follower that lost its log fetches from below it.
+    fn raise_high_watermark(&mut self, high_watermark: Offset) {
+        if high_watermark > self.high_watermark {
+            self.high_watermark = high_watermark;
+            self.producers.high_watermark_moved(high_watermark);
+        }
+    }
+}
