@@ -1,8 +1,8 @@
-//! A group of the classic protocol: its members share out the work themselves, one of them for all.
+//! A group of the classic protocol, in which one member, the group leader, computes the assignment.
 //!
-//! Who is a member, and what waits for whom, lives in memory only. A record is written at three
-//! moments: when the leader's assignment has come, when a static member has a new member id, and
-//! when the last member has left.
+//! Membership and pending requests live in memory only. A record is written when the group is
+//! created, when the leader's assignment arrives, when a static member gets a new member id, and
+//! when the last member leaves.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,16 +37,17 @@ pub(crate) use protocols::PROTOCOLS_MAX;
 pub(crate) use rebalance::Purpose;
 use rebalance::State;
 
-/// How long a rebalance waits for somebody who was given an id. Kafka waits for a whole session; but clients die in between,
-/// and librdkafka sometimes asks for two ids and uses one. Who comes later starts the next rebalance.
+/// How long a rebalance waits for a pending member. Kafka waits for a whole session timeout, but
+/// clients may die before they rejoin, and librdkafka sometimes requests two member ids and uses
+/// one. A later join starts another rebalance.
 const PENDING_PATIENCE: Duration = Duration::from_secs(3);
 
-/// Somebody who was given an id.
+/// A client that received a member id and hasn't joined with it yet.
 #[derive(Clone, Copy, Debug)]
 struct Pending {
-    /// Until when they may join with it.
+    /// When the member id expires.
     until: Duration,
-    /// Until when the others wait for that, unless it's over.
+    /// Until when a rebalance waits for this member; `None` once that time has passed.
     awaited_until: Option<Duration>,
 }
 
@@ -55,19 +56,19 @@ struct Pending {
 pub(crate) struct ClassicGroup {
     id: GroupId,
     state: State,
-    /// When it came into its state. -1 = not known.
+    /// When the group entered its current state; -1 if unknown.
     state_since: Timestamp,
     generation_id: GenerationId,
-    /// What it's for: `consumer`, `connect`, .. `None` = it only keeps offsets.
+    /// `consumer`, `connect`, etc. `None` for a group that only stores offsets.
     protocol_type: Option<String>,
-    /// What the members of this generation speak.
+    /// The protocol selected for this generation.
     protocol_name: Option<String>,
-    /// The member that assigns partitions to all. There is one where there are members.
+    /// The member that computes the assignment. `None` in an empty or just downgraded group.
     leader: Option<MemberId>,
     members: BTreeMap<MemberId, Member>,
-    /// Those that were given an id and haven't joined with it yet (KIP-394).
+    /// Clients that received a member id and haven't joined with it yet (KIP-394).
     pending_members: BTreeMap<MemberId, Pending>,
-    /// Until when the members of this generation may ask for their assignment.
+    /// The deadline for the members of this generation to send SyncGroup.
     sync_until: Option<Duration>,
 }
 
@@ -87,8 +88,8 @@ impl ClassicGroup {
         }
     }
 
-    /// An empty group that takes the place of one of the other kind: its generations go on rising, so that
-    /// nothing that was said in an earlier one is taken for the latest.
+    /// An empty classic group that replaces an empty consumer group. Generations continue from the
+    /// group epoch, so that a stale request never matches a new generation.
     pub(crate) fn after(before: &ConsumerGroup, id: GroupId, since: Timestamp) -> Self {
         Self { generation_id: GenerationId(before.epoch().0), ..Self::new(id, since) }
     }
@@ -111,7 +112,8 @@ impl ClassicGroup {
         self.members.iter().find(|(_, member)| is_it(member)).map(|(member_id, _)| member_id)
     }
 
-    /// Checks that somebody is a member, and not one whose place another process has taken.
+    /// Checks that a member exists and hasn't been fenced by another with the same
+    /// `group.instance.id`.
     fn check_member(
         &self,
         member_id: &MemberId,
@@ -127,8 +129,8 @@ impl ClassicGroup {
         if self.members.contains_key(member_id) { Ok(()) } else { Err(ErrorCode::UnknownMemberId) }
     }
 
-    /// Checks that a member speaks of the group's generation. One that was of the other kind until now has had none of
-    /// this kind yet: its members may not have heard of the latest epoch, and have lost nothing.
+    /// Checks a request's generation. A just downgraded group also accepts older ones: its members
+    /// may not have seen the latest group epoch, and still own their partitions.
     fn check_generation(&self, generation_id: GenerationId) -> Result<(), ErrorCode> {
         let was_changed = self.leader.is_none() && !self.members.is_empty();
         match generation_id == self.generation_id
@@ -139,8 +141,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Checks that somebody may commit offsets: a member in the group's generation, or anybody where
-    /// there are no members.
+    /// Checks that an offset commit comes from a member of the current generation, or that the
+    /// group is empty.
     pub(crate) fn check_offset_commit(
         &self,
         generation_id: GenerationId,
@@ -157,15 +159,16 @@ impl ClassicGroup {
         }
         self.check_member(member_id, instance)?;
         self.check_generation(generation_id)?;
-        // The member knows its generation and not yet its partitions: these offsets are of earlier
-        // ones. While the group only prepares, it commits before it gives them away.
+        // The member has the new generation but not its assignment, so these offsets are for its
+        // earlier partitions. PreparingRebalance allows commits, which precede revocation.
         if let State::CompletingRebalance { .. } = self.state {
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())
     }
 
-    /// The topics that the members read, where they say so in a way that is understood here.
+    /// The topics that the members subscribe to. `None` unless all subscriptions can be parsed as
+    /// the consumer protocol.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<TopicName>> {
         if self.protocol_type.as_deref() != Some("consumer") {
             return None;
@@ -177,17 +180,17 @@ impl ClassicGroup {
         Some(topics)
     }
 
-    /// What one member reads, if it says so in a way that is understood here.
+    /// The topics that one member subscribes to, if its subscription can be parsed.
     fn topics_of(&self, member: &Member) -> Option<BTreeSet<TopicName>> {
         let metadata = member.metadata(self.protocol_name.as_deref());
         Some(read_subscription(metadata).ok()?.topics.into_iter().collect())
     }
 
-    /// Which offsets may expire, and from when on that counts (KIP-211).
+    /// The group's offset expiration rule (KIP-211).
     pub(crate) fn offset_expiry(&self) -> OffsetExpiry {
         match self.state {
             _ if self.protocol_type.is_none() => OffsetExpiry::since_commit(),
-            // KAFKA-13636: a group that rebalances has members, however long ago it was empty.
+            // KAFKA-13636: a rebalancing group has members, so its offsets must not expire.
             _ if self.is_empty() || bug!(OffsetsExpireWithMembers) => {
                 OffsetExpiry::SinceEmpty(self.state_since)
             }
@@ -199,7 +202,7 @@ impl ClassicGroup {
         }
     }
 
-    /// When it wants to be called.
+    /// The group's earliest timeout.
     pub(crate) fn deadline(&self) -> Option<Duration> {
         let sessions = self.members.values().map(|member| member.session_until);
         let pending = self.pending_members.values();
@@ -211,7 +214,7 @@ impl ClassicGroup {
         sessions.chain(pending).chain(rebalance).min()
     }
 
-    /// Tells everybody who waits that it's over.
+    /// Fails every pending JoinGroup and SyncGroup with `error`.
     pub(crate) fn dismiss_all(&mut self, error: ErrorCode, turn: &mut Turn) {
         for (member_id, member) in &mut self.members {
             member.dismiss(member_id.clone(), error, turn);
@@ -219,7 +222,7 @@ impl ClassicGroup {
     }
 }
 
-/// Every version begins with the fields of the first, and what comes after them is for the members.
+/// Parses only the version 0 fields, which every later version starts with.
 fn read_subscription(metadata: Bytes) -> Result<ConsumerProtocolSubscription, DecodeError> {
     let mut from = Reader::new(metadata);
     let _version: [u8; 2] = from.array()?;

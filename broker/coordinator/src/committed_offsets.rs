@@ -1,12 +1,11 @@
-//! What groups have committed: kept by the shell, read here.
+//! Read access to committed offsets, which the caller stores.
 
 use protocol::{
     GroupId, TopicPartition,
     group_record::{GroupRecord, OffsetCommitKey, OffsetCommitValue},
 };
 
-/// What groups have committed, with all that has been appended to the log: also what isn't below the
-/// high watermark yet.
+/// The groups' offsets as of the log end, including records above the high watermark.
 pub trait CommittedOffsets {
     /// All offsets of a group, in any order.
     fn of_group(
@@ -14,23 +13,23 @@ pub trait CommittedOffsets {
         group_id: &GroupId,
     ) -> impl Iterator<Item = (TopicPartition, OffsetCommitValue)>;
 
-    /// Some of a group's offsets, in an order that stays the same: the next ones after a partition's, or the
-    /// first. A group may have a million; where it never has many, they are one page.
+    /// One page of a group's offsets in a stable order, starting after `after`. A group may have a
+    /// million offsets; the default implementation returns them all as one page.
     fn page_of_group(&self, group_id: &GroupId, after: Option<&TopicPartition>) -> OffsetsPage {
-        assert!(after.is_none(), "there is one page");
+        assert!(after.is_none(), "the default implementation has one page");
         OffsetsPage { offsets: self.of_group(group_id).collect(), next_after: None }
     }
 
-    /// Whether a group has committed an offset of a partition.
+    /// Whether a group has a committed offset for a partition.
     fn contains(&self, group_id: &GroupId, partition: &TopicPartition) -> bool;
 }
 
-/// Some of a group's offsets.
+/// One page of a group's offsets.
 #[derive(Clone, Debug, Default)]
 pub struct OffsetsPage {
     /// The offsets.
     pub offsets: Vec<(TopicPartition, OffsetCommitValue)>,
-    /// Where the next page begins: after this partition. None behind the last one.
+    /// The next page starts after this partition. `None` on the last page.
     pub next_after: Option<TopicPartition>,
 }
 

@@ -1,10 +1,10 @@
-//! What a coordinator goes by.
+//! The group coordinator's configuration.
 
 use std::time::Duration;
 
 use crate::{Assignor, MigrationPolicy};
 
-/// The broker's configurations that groups go by, under Kafka's names.
+/// The broker configuration that applies to groups, with Kafka's keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupConfig {
     /// `group.min.session.timeout.ms`.
@@ -21,7 +21,7 @@ pub struct GroupConfig {
     pub consumer_heartbeat_interval: Duration,
     /// `group.consumer.max.size`.
     pub consumer_max_size: usize,
-    /// `group.consumer.assignors`. The first is for groups whose members don't ask for any.
+    /// `group.consumer.assignors`. The first is the default for groups whose members request none.
     pub consumer_assignors: &'static [Assignor],
     /// `group.consumer.migration.policy`.
     pub consumer_migration_policy: MigrationPolicy,

@@ -1,14 +1,14 @@
-//! A group of the consumer protocol (KIP-848): the coordinator assigns the partitions, and every
-//! member comes to its own by heartbeats. Nobody waits for everybody.
+//! A group of the consumer protocol (KIP-848). The coordinator assigns the partitions, and each
+//! member reconciles its assignment through heartbeats, without a group-wide barrier.
 //!
 //! ```text
-//! a member comes, goes or reads other topics, or a topic changes:  group epoch + 1
-//! the next heartbeat, whosever it is:                              target assignment of that epoch
-//! each member's heartbeats:    give up what isn't in it ──> take what others have given up
+//! a member joins, leaves or resubscribes, or a topic changes:  group epoch + 1
+//! the next heartbeat of any member:                            target assignment for that epoch
+//! each member's heartbeats:   revoke partitions not in its target ──> acquire released partitions
 //! ```
 //!
-//! The group is what its records say. A request only makes records; they change the group when they
-//! are in the log. Nothing but the members' sessions lives in memory alone.
+//! The group's state is derived from its records. A request only produces records, which take
+//! effect once appended. Only the members' timeouts are not persisted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,14 +54,14 @@ pub(crate) use rejection::Rejection;
 pub(crate) struct ConsumerGroup {
     id: GroupId,
     epoch: GroupEpoch,
-    /// Of the topics that its members read, as they were when the epoch began.
+    /// The hash of the subscribed topics' metadata at the start of the epoch.
     metadata_hash: i64,
-    /// The latest version of the topics that is known to have that hash.
+    /// The latest topics version known to match `metadata_hash`.
     known_topics_version: Option<i64>,
-    /// The epoch that the members' target assignments are for.
+    /// The group epoch of the current target assignment.
     assignment_epoch: GroupEpoch,
     members: BTreeMap<MemberId, Member>,
-    /// Who has a partition, or has yet to give it up.
+    /// The member that holds each partition, as assigned or pending revocation.
     owners: BTreeMap<Partition, MemberId>,
     regular_expressions: RegularExpressions,
 }
@@ -80,7 +80,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// The same in the place of an empty classic group: epochs go on where its generations end.
+    /// An empty consumer group that replaces an empty classic group. Epochs continue from its
+    /// generation.
     pub(crate) fn after(before: &ClassicGroup, id: GroupId) -> Self {
         Self { epoch: GroupEpoch(before.generation_id().0), ..Self::new(id) }
     }
@@ -99,7 +100,7 @@ impl ConsumerGroup {
         self.members.iter().find(|(_, member)| is_it(member)).map(|(member_id, _)| member_id)
     }
 
-    /// The member that somebody says it is, unless another process has taken its place.
+    /// Looks up a member, and checks that no other member has taken over its `group.instance.id`.
     fn member(
         &self,
         member_id: &MemberId,
@@ -110,7 +111,9 @@ impl ConsumerGroup {
             && member.is_none_or(|member| member.metadata.instance_id.as_ref() != Some(instance))
             && let Some(current) = self.static_member(instance)
         {
-            let message = format!("Member {current} has taken the place of instance {instance}.");
+            let message = format!(
+                "Static member with instance id {instance} was fenced by member {current}."
+            );
             return Err(Rejection::new(ErrorCode::FencedInstanceId, message));
         }
         let is_it = |member: &&Member| {
@@ -135,15 +138,15 @@ impl ConsumerGroup {
             return Ok(());
         }
         let Some(member) = self.members.get(member_id) else {
-            // An old process of the classic protocol that isn't told so joins again, and throws out the one
-            // that has its place, which does the same, and so on.
+            // A replaced classic member must get FENCED_INSTANCE_ID. Otherwise it rejoins and
+            // evicts its replacement, and the two evict each other forever.
             let heir = instance.and_then(|instance| self.static_member(instance));
             return Err(match heir {
                 Some(_) => ErrorCode::FencedInstanceId,
                 None => ErrorCode::UnknownMemberId,
             });
         };
-        // An older client would take the error for a generation's.
+        // Before version 9 a client can't handle STALE_MEMBER_EPOCH, only generation errors.
         if api_version < 9 && member.classic().is_none() {
             return Err(ErrorCode::UnsupportedVersion);
         }
@@ -153,8 +156,7 @@ impl ConsumerGroup {
         member.check_commit_epoch(member_epoch, partitions)
     }
 
-    /// Checks that somebody may read offsets: a member in its present epoch, or whoever doesn't say
-    /// that it's one.
+    /// Checks that an offset fetch comes from a member with its current epoch, or names no member.
     pub(crate) fn check_offset_fetch(
         &self,
         member_epoch: MemberEpoch,
@@ -171,14 +173,14 @@ impl ConsumerGroup {
         member.check_epoch(member_epoch)
     }
 
-    /// The topics that members read.
+    /// The topics that the members subscribe to, by name or by regular expression.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<TopicName> {
         let topics =
             self.members.values().flat_map(|member| self.regular_expressions.topics_of(member));
         topics.cloned().collect()
     }
 
-    /// Which offsets may expire, and from when on that counts.
+    /// The group's offset expiration rule.
     pub(crate) fn offset_expiry(&self) -> OffsetExpiry {
         OffsetExpiry::SinceCommit { except: self.subscribed_topics() }
     }

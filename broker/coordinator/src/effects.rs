@@ -1,4 +1,4 @@
-//! What the shell is to do after a request, or after time has passed.
+//! The effects that the caller must perform after a request or a timeout.
 
 use protocol::{
     ErrorCode, GroupId,
@@ -13,20 +13,20 @@ use protocol::{
 
 use crate::{GroupConfig, Now, classic_group::Purpose};
 
-/// Who asked. The shell draws a new number for every request and finds the client by it.
+/// Identifies a request. The caller allocates one per request and uses it to route the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// An answer to somebody who waits for one.
+/// A response, with the id of the request that it is for.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answer {
-    /// Who asked.
+    /// The request to respond to.
     pub ticket: Ticket,
-    /// What it's told.
+    /// The response to send.
     pub response: Response,
 }
 
-/// The response to a request that had to wait, or could have had to.
+/// The response to a request that may be deferred.
 #[derive(Clone, Debug, PartialEq)]
 #[allow(missing_docs)]
 pub enum Response {
@@ -40,7 +40,7 @@ pub enum Response {
 }
 
 impl Response {
-    /// The same response if nothing could be written.
+    /// Turns this into the error response for a failed write.
     fn refused(mut self, error: ErrorCode) -> Self {
         match &mut self {
             Self::JoinGroup(response) => response.error_code = error,
@@ -69,39 +69,39 @@ impl Response {
     }
 }
 
-/// What is to be done after a request, or after time has passed.
+/// The responses to send and the records to append after a request or a timeout.
 #[derive(Debug, Default)]
 #[must_use]
 pub struct Effects {
-    /// To be sent at once.
+    /// Responses to send immediately.
     pub answers: Vec<Answer>,
-    /// To be appended at once, before anything else is asked.
+    /// Records to append before the next call to the state machine.
     pub write: Option<Write>,
 }
 
-/// Records for the log, and what waits for them.
+/// Records to append, and the responses and state changes that wait for them.
 ///
-/// It goes back to [`Groups`](crate::Groups) when the records are refused, or appended and then
-/// committed. Without records it's committed as soon as everything is that was appended before it.
+/// The caller returns it to [`Groups`](crate::Groups) when the append fails or the records are
+/// committed. A write without records is committed as soon as all earlier writes are.
 #[derive(Debug, Default)]
 #[must_use]
 pub struct Write {
-    /// To be appended as one batch: all of them, or none; but see [`Write::is_divisible`].
+    /// Appended atomically as one batch, unless [`Write::is_divisible`] is set.
     pub records: Vec<GroupRecord>,
-    /// Whether the records may be appended as several batches, in their order, where they don't fit into one. Each
-    /// only deletes, and who asked for it asks again if not all are gone.
+    /// Whether the records may be split, in order, into several batches if they don't fit into one.
+    /// They are all tombstones, and a partial deletion is retried.
     pub is_divisible: bool,
-    /// To be sent once the records are committed.
+    /// Responses to send once the records are committed.
     pub(crate) answers: Vec<Answer>,
-    /// When they were made: sessions begin then.
+    /// When the records were created; new sessions start at this time.
     pub(crate) made_at: Now,
-    /// What a classic group waits for.
+    /// The classic group change that waits for this write.
     pub(crate) purpose: Option<(GroupId, Purpose)>,
-    /// Whether it's of the search for offsets that nobody wants any more.
+    /// Whether the write comes from offset expiration.
     pub(crate) is_expiry: bool,
 }
 
-/// One call of the machine: when it happens, by which configuration, and what comes of it.
+/// Collects the effects of one call to the state machine, and carries its time and configuration.
 #[derive(Debug)]
 pub(crate) struct Turn {
     pub(crate) now: Now,
@@ -111,13 +111,13 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    /// Notes that what it appends is of the search for offsets that nobody wants any more.
+    /// Marks the write as coming from offset expiration.
     pub(crate) fn expires(&mut self) {
         self.write.is_expiry = true;
         self.may_be_divided();
     }
 
-    /// Notes that what it appends may be appended in parts.
+    /// Allows the write to be split into several batches.
     pub(crate) fn may_be_divided(&mut self) {
         self.write.is_divisible = true;
     }
@@ -127,17 +127,17 @@ impl Turn {
         Self { now, config, answers: Vec::new(), write }
     }
 
-    /// Answers at once.
+    /// Responds immediately.
     pub(crate) fn answer(&mut self, ticket: Ticket, response: Response) {
         self.answers.push(Answer { ticket, response });
     }
 
-    /// Answers once everything is committed that has been appended, this turn's records included.
+    /// Responds once all appended records are committed, including those of this call.
     pub(crate) fn answer_when_committed(&mut self, ticket: Ticket, response: Response) {
         self.write.answers.push(Answer { ticket, response });
     }
 
-    /// Answers at once that nothing could be written.
+    /// Fails the responses of a write with `error`, immediately.
     pub(crate) fn refuse(&mut self, answers: Vec<Answer>, error: ErrorCode) {
         for Answer { ticket, response } in answers {
             self.answer(ticket, response.refused(error));
@@ -148,9 +148,10 @@ impl Turn {
         self.write.records.push(record);
     }
 
-    /// Appends a classic group's record, and comes back to the group when it's committed or refused.
+    /// Appends a classic group's record, with the change to complete or undo once its outcome is
+    /// known.
     pub(crate) fn append_for(&mut self, purpose: Purpose, group_id: GroupId, record: GroupRecord) {
-        assert!(self.write.purpose.is_none(), "a turn writes a group once");
+        assert!(self.write.purpose.is_none(), "a write has at most one pending change");
         self.append(record);
         self.write.purpose = Some((group_id, purpose));
     }

@@ -1,4 +1,4 @@
-//! A group of any kind, and what all kinds are asked.
+//! The operations common to classic and consumer groups.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,7 +13,7 @@ use crate::{
     offset_expiry::OffsetExpiry,
 };
 
-/// A group of any kind.
+/// A group of either type.
 #[derive(Clone, Debug)]
 pub(crate) enum Group {
     Classic(ClassicGroup),
@@ -21,7 +21,7 @@ pub(crate) enum Group {
 }
 
 impl Group {
-    /// Whether it has no members.
+    /// Whether the group has no members.
     pub(crate) fn is_empty(&self) -> bool {
         match self {
             Self::Classic(group) => group.is_empty(),
@@ -29,7 +29,7 @@ impl Group {
         }
     }
 
-    /// When it wants to be called.
+    /// The group's earliest timeout.
     pub(crate) fn deadline(&self) -> Option<Duration> {
         match self {
             Self::Classic(group) => group.deadline(),
@@ -44,7 +44,7 @@ impl Group {
         }
     }
 
-    /// It has been read from the log, and begins to live.
+    /// Starts the group's timeouts after it was loaded from the log.
     pub(crate) fn loaded(&mut self, turn: &mut Turn) {
         match self {
             Self::Classic(group) => group.loaded(turn),
@@ -52,7 +52,7 @@ impl Group {
         }
     }
 
-    /// Has all sessions begin anew.
+    /// Restarts the members' session timeouts.
     pub(crate) fn excuse_silence(&mut self, turn: &Turn) {
         match self {
             Self::Classic(group) => group.excuse_silence(turn),
@@ -60,7 +60,7 @@ impl Group {
         }
     }
 
-    /// Tells everybody who waits for other members that it's over.
+    /// Fails every request that waits for other members.
     pub(crate) fn dismiss_all(&mut self, error: ErrorCode, turn: &mut Turn) {
         match self {
             Self::Classic(group) => group.dismiss_all(error, turn),
@@ -68,7 +68,7 @@ impl Group {
         }
     }
 
-    /// Checks that somebody may commit offsets. In a classic group that prolongs its session.
+    /// Validates an offset commit. In a classic group, this also renews the member's session.
     pub(crate) fn offset_commit(
         &mut self,
         api_version: i16,
@@ -97,7 +97,7 @@ impl Group {
         }
     }
 
-    /// One line about it.
+    /// The group's ListGroups entry.
     pub(crate) fn list(&self) -> ListedGroup {
         match self {
             Self::Classic(group) => group.list(),
@@ -105,7 +105,7 @@ impl Group {
         }
     }
 
-    /// Which of its offsets may expire, and from when on that counts.
+    /// The group's offset expiration rule.
     pub(crate) fn offset_expiry(&self) -> OffsetExpiry {
         match self {
             Self::Classic(group) => group.offset_expiry(),
@@ -113,7 +113,7 @@ impl Group {
         }
     }
 
-    /// The records that delete it, when it has no members.
+    /// The records that delete an empty group.
     pub(crate) fn tombstones(&self) -> Vec<GroupRecord> {
         match self {
             Self::Classic(group) => vec![group.tombstone()],

@@ -1,4 +1,4 @@
-//! All groups of one partition of `__consumer_offsets`, on the broker that leads it.
+//! The group coordinator's state machine for one partition of `__consumer_offsets`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,7 +33,8 @@ mod wakeups;
 use expiry::ExpiryRound;
 use wakeups::Wakeups;
 
-/// All groups of one partition of `__consumer_offsets`. See the crate's front page.
+/// All groups of one partition of `__consumer_offsets`, like Kafka's `GroupCoordinatorShard`. See
+/// the crate documentation.
 #[derive(Debug)]
 pub struct Groups {
     config: GroupConfig,
@@ -44,7 +45,7 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// No groups yet: [`Groups::replay`] brings them, [`Groups::loaded`] lets them begin.
+    /// Creates an empty state. Load it with [`Groups::replay`], then call [`Groups::on_loaded`].
     #[must_use]
     pub fn new(config: GroupConfig) -> Self {
         Self {
@@ -56,8 +57,8 @@ impl Groups {
         }
     }
 
-    /// Takes over a record of the log, while loading. Of each key the latest is enough, and of a
-    /// group's offsets any one: it tells that the group exists.
+    /// Applies a record during loading. The latest record of each key is enough, and any one of a
+    /// group's offsets, which shows that the group exists.
     pub fn replay(&mut self, record: &GroupRecord) {
         match record {
             GroupRecord::GroupMetadata(key, Some(value)) => {
@@ -68,7 +69,7 @@ impl Groups {
         }
     }
 
-    /// Everything has been replayed: the members' sessions begin.
+    /// Finishes loading and starts the members' sessions.
     pub fn loaded(&mut self, now: Now) {
         let mut turn = Turn::new(now, self.config);
         for (group_id, group) in &mut self.groups {
@@ -78,7 +79,7 @@ impl Groups {
         self.expiry_round.begin_at(now.elapsed + self.config.offsets_retention_check_interval);
     }
 
-    /// Nobody could make itself heard until now: the members' sessions begin anew.
+    /// Restarts all sessions, after a period in which the coordinator could not receive heartbeats.
     pub fn excuse_silence(&mut self, now: Now) {
         for (group_id, group) in &mut self.groups {
             group.excuse_silence(&Turn::new(now, self.config));
@@ -86,7 +87,7 @@ impl Groups {
         }
     }
 
-    /// The records are in the log. Whether they stay there isn't known yet.
+    /// Applies records that were appended but are not committed yet.
     pub fn appended(&mut self, write: &Write) {
         write.records.iter().for_each(|record| self.replay_live(record, write.made_at));
         let changed: BTreeSet<&GroupId> =
@@ -94,8 +95,8 @@ impl Groups {
         changed.into_iter().for_each(|group_id| self.reschedule(group_id));
     }
 
-    /// Offsets are kept elsewhere, and a classic group is ahead of its own record: what it writes is
-    /// what it already is. A consumer group becomes what it has written.
+    /// Applies an appended record. A consumer group changes only through its records. A classic
+    /// group has already changed when it writes one, and offsets are stored by the caller.
     fn replay_live(&mut self, record: &GroupRecord, now: Now) {
         match record {
             GroupRecord::GroupMetadata(key, None) => {
@@ -109,7 +110,7 @@ impl Groups {
                 let group = ClassicGroup::downgraded(key.group.clone(), value, &mut turn);
                 self.groups.insert(key.group.clone(), Group::Classic(group));
             }
-            // Whoever commits without being a member makes a group that only keeps offsets.
+            // A commit from a non-member creates a group that only stores offsets.
             GroupRecord::OffsetCommit(key, Some(value))
                 if !self.groups.contains_key(&key.group) =>
             {
@@ -124,7 +125,7 @@ impl Groups {
         }
     }
 
-    /// Whether there is a classic group of that name.
+    /// Whether the group exists and is a classic group.
     fn is_classic(&self, group_id: &GroupId) -> bool {
         matches!(self.groups.get(group_id), Some(Group::Classic(_)))
     }
@@ -135,7 +136,7 @@ impl Groups {
                 self.groups.remove(group_id);
             }
             (Some(Group::Consumer(group)), _) => group.replay(record, now.elapsed, &self.config),
-            // A classic group has taken its place.
+            // A classic group has replaced the consumer group.
             (
                 _,
                 GroupRecord::ConsumerGroupMetadata(_, None)
@@ -149,13 +150,13 @@ impl Groups {
         }
     }
 
-    /// Notes when a group wants to be called next, if there is such a group.
+    /// Updates a group's timer, or cancels it if the group no longer exists.
     fn reschedule(&mut self, group_id: &GroupId) {
         let deadline = self.groups.get(group_id).and_then(Group::deadline);
         self.wakeups.set(group_id, deadline);
     }
 
-    /// The records, and all before them, are below the high watermark.
+    /// Completes a write whose records, and all before them, are below the high watermark.
     pub fn committed(&mut self, write: Write, now: Now) -> Effects {
         let mut turn = Turn::new(now, self.config);
         if let Some((group_id, purpose)) = write.purpose
@@ -170,11 +171,12 @@ impl Groups {
         turn.into_effects()
     }
 
-    /// The log didn't take the records, for a reason that a produce would be told.
+    /// Fails a write whose append was rejected. `error` is the error code that a producer would
+    /// get.
     pub fn refused(&mut self, write: Write, error: ErrorCode, now: Now) -> Effects {
         let error = coordinator_error(error);
         if write.is_expiry {
-            // It would only be refused again.
+            // An immediate retry would fail again, so wait for the next check interval.
             let interval = self.config.offsets_retention_check_interval;
             self.expiry_round.begin_at(now.elapsed + interval);
         }
@@ -198,8 +200,8 @@ impl Groups {
         turn.into_effects()
     }
 
-    /// The records have been in the log for `offsets.commit.timeout.ms`, and aren't committed.
-    /// Whoever waits hears so. Nobody is to hear of them again.
+    /// Fails a write that wasn't committed within `offsets.commit.timeout.ms`. The caller must not
+    /// report its outcome again.
     pub fn timed_out(&mut self, write: Write, now: Now) -> Effects {
         let error = coordinator_error(ErrorCode::RequestTimedOut);
         let mut turn = Turn::new(now, self.config);
@@ -213,8 +215,8 @@ impl Groups {
         turn.into_effects()
     }
 
-    /// The broker leads the partition no longer: answers everybody who waits, for the writes given
-    /// that weren't committed or for other members.
+    /// Gives up the partition after a leadership loss. Returns NOT_COORDINATOR responses for the
+    /// uncommitted `writes` and for all pending JoinGroup and SyncGroup requests.
     #[must_use]
     pub fn resign(mut self, writes: impl IntoIterator<Item = Write>) -> Vec<Answer> {
         let mut turn = Turn::new(Now::default(), self.config);
@@ -227,20 +229,20 @@ impl Groups {
         turn.into_effects().answers
     }
 
-    /// When [`Groups::time_passed`] is to be called.
+    /// When to call [`Groups::process_timeouts`] next.
     #[must_use]
     pub fn deadline(&self) -> Duration {
         let expiry = self.expiry_round.next_at();
         self.wakeups.first().map_or(expiry, |first| first.min(expiry))
     }
 
-    /// Whether a group has something to do for its members.
+    /// Whether a group's timer is due, as opposed to only offset expiration.
     #[must_use]
     pub fn is_member_due(&self, now: Duration) -> bool {
         self.wakeups.due(now).is_some()
     }
 
-    /// Does one thing that is due. To be called again as long as [`Groups::deadline`] has passed.
+    /// Handles one due timer. Call it repeatedly while [`Groups::deadline`] is in the past.
     pub fn time_passed(&mut self, offsets: &impl CommittedOffsets, now: Now) -> Effects {
         let mut turn = Turn::new(now, self.config);
         if let Some(group_id) = self.wakeups.due(now.elapsed).cloned() {
@@ -255,7 +257,7 @@ impl Groups {
     }
 }
 
-/// What a client of a group is told where a producer would be told `error`.
+/// Maps the error of an append to the error code for a group client.
 fn coordinator_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::UnknownTopicOrPartition

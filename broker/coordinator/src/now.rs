@@ -1,14 +1,14 @@
-//! A moment, by two clocks.
+//! The current time, on the monotonic clock and the wall clock.
 
 use std::time::Duration;
 
 use protocol::Timestamp;
 
-/// A moment, by two clocks.
+/// The current time, on both clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Now {
-    /// Since some moment in the past. Never goes back: sessions and rebalances go by it.
+    /// Monotonic time since an arbitrary origin, for session and rebalance timeouts.
     pub elapsed: Duration,
-    /// By the wall clock: what records say, and what the expiry of offsets goes by.
+    /// Wall-clock time, for record timestamps and offset expiration.
     pub timestamp: Timestamp,
 }

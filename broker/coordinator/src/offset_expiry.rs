@@ -1,27 +1,27 @@
-//! How long offsets are kept (KIP-211).
+//! Offset retention rules (KIP-211).
 
 use std::{collections::BTreeSet, time::Duration};
 
 use protocol::{Timestamp, TopicName, group_record::OffsetCommitValue};
 
-/// Which offsets of a group may expire, and from when on that counts.
+/// Which offsets of a group may expire, and when their retention starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OffsetExpiry {
-    /// None of them: the group is at work.
+    /// No offset expires: the group is active.
     Never,
-    /// All of them, since the group has no members, or since a later commit. -1 = nobody knows since when.
+    /// Retention starts when the group became empty (-1 if unknown), or at a later commit.
     SinceEmpty(Timestamp),
-    /// Each since its commit, except those of the topics that members read.
+    /// Retention starts at each offset's commit. Offsets of the subscribed topics don't expire.
     SinceCommit { except: BTreeSet<TopicName> },
 }
 
 impl OffsetExpiry {
-    /// For a group that never has members.
+    /// The rule for a group that only stores offsets.
     pub(crate) fn since_commit() -> Self {
         Self::SinceCommit { except: BTreeSet::new() }
     }
 
-    /// Whether an offset is kept no longer.
+    /// Whether an offset has expired.
     pub(crate) fn is_expired(
         &self,
         topic: &TopicName,
@@ -32,11 +32,11 @@ impl OffsetExpiry {
         let since = match self {
             Self::Never => return false,
             Self::SinceCommit { except } if except.contains(topic) => return false,
-            // Who commits without being a member is at work too.
+            // A commit from a non-member also restarts the retention.
             Self::SinceEmpty(since) => (*since).max(committed.commit_timestamp),
             Self::SinceCommit { .. } => committed.commit_timestamp,
         };
-        // Before version 5 of OffsetCommit a client said how long.
+        // Before version 5, OffsetCommit carries its own retention time.
         if committed.expire_timestamp >= Timestamp(0) {
             return now >= committed.expire_timestamp;
         }

@@ -1,4 +1,4 @@
-//! A coordinator for tests, with a log that takes what it's given and clients that know their lines.
+//! The test harness: a coordinator with an in-memory log and scripted clients.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -39,7 +39,7 @@ pub(crate) use consumer::Consumer;
 
 pub(crate) const GROUP: &str = "readers";
 
-/// What groups have committed.
+/// An in-memory store of committed offsets.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Offsets(pub(crate) BTreeMap<(GroupId, TopicPartition), OffsetCommitValue>);
 
@@ -79,10 +79,10 @@ impl CommittedOffsets for Offsets {
     }
 }
 
-/// What the log takes at a time.
+/// The largest batch that the log accepts.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
-/// A coordinator, its log, and whoever has been answered.
+/// A coordinator, its log, and the responses that it has sent.
 #[derive(Debug)]
 pub(crate) struct Scenario {
     pub(crate) groups: Groups,
@@ -90,17 +90,17 @@ pub(crate) struct Scenario {
     pub(crate) cluster: Cluster,
     pub(crate) now: Now,
     pub(crate) log: Vec<GroupRecord>,
-    /// How much of the log the replicas have.
+    /// The number of committed records.
     high_watermark: usize,
     pub(crate) offsets: Offsets,
-    /// Whether replicas lag behind: writes stay uncommitted.
+    /// Whether followers lag, so that writes stay uncommitted.
     pub(crate) is_lagging: bool,
-    /// Whether the log takes nothing.
+    /// If set, appends fail with this error.
     pub(crate) refuses: Option<ErrorCode>,
     uncommitted: VecDeque<Write>,
     answers: BTreeMap<Ticket, Response>,
     pub(crate) tickets: u64,
-    /// Who hasn't been answered.
+    /// The requests without a response yet.
     pub(crate) waiting: BTreeSet<Ticket>,
 }
 
@@ -136,10 +136,14 @@ impl Scenario {
         Ticket(self.tickets)
     }
 
-    /// Does what the coordinator wants.
+    /// Performs the coordinator's effects.
     pub(crate) fn apply(&mut self, effects: Effects) {
         for answer in effects.answers {
-            assert!(self.waiting.remove(&answer.ticket), "{:?} is answered once", answer.ticket);
+            assert!(
+                self.waiting.remove(&answer.ticket),
+                "{:?} got a second response",
+                answer.ticket
+            );
             self.answers.insert(answer.ticket, answer.response);
         }
         let Some(write) = effects.write else { return };
@@ -162,7 +166,7 @@ impl Scenario {
         }
     }
 
-    /// The replicas have everything.
+    /// Commits all appended writes.
     pub(crate) fn catch_up(&mut self) {
         while let Some(write) = self.uncommitted.pop_front() {
             let effects = self.groups.committed(write, self.now);
@@ -171,7 +175,7 @@ impl Scenario {
         self.high_watermark = self.log.len();
     }
 
-    /// The replicas take too long.
+    /// Times out all uncommitted writes.
     pub(crate) fn time_out(&mut self) {
         for write in std::mem::take(&mut self.uncommitted) {
             let effects = self.groups.timed_out(write, self.now);
@@ -179,7 +183,7 @@ impl Scenario {
         }
     }
 
-    /// Time goes by.
+    /// Advances the clock, firing the timers that become due.
     pub(crate) fn after(&mut self, time: Duration) {
         let end = self.now.elapsed + time;
         while self.groups.deadline() <= end {
@@ -197,7 +201,7 @@ impl Scenario {
         self.now = Now { elapsed, timestamp: Timestamp(timestamp) };
     }
 
-    /// The groups as another broker finds them: by the latest record of each key.
+    /// Loads the groups as a new coordinator would, from the latest record of each key.
     pub(crate) fn load(&self) -> Groups {
         let latest: BTreeMap<_, _> = self.log.iter().map(GroupRecord::to_bytes).collect();
         let mut groups = Groups::new(self.config);
@@ -209,7 +213,8 @@ impl Scenario {
         groups
     }
 
-    /// Another broker takes over, with all that is in the log. Returns who waited for the old one.
+    /// Fails over to a coordinator with the whole log. Returns the number of pending requests that
+    /// failed.
     pub(crate) fn fail_over(&mut self) -> usize {
         let groups = self.load();
         let resigned = std::mem::replace(&mut self.groups, groups);
@@ -220,7 +225,7 @@ impl Scenario {
         dismissed
     }
 
-    /// Another broker takes over that has what is committed, and nothing else.
+    /// Fails over to a coordinator that has only the committed records.
     pub(crate) fn fail_over_with_loss(&mut self) {
         self.log.truncate(self.high_watermark);
         self.offsets = Offsets::default();
@@ -228,7 +233,7 @@ impl Scenario {
         self.fail_over();
     }
 
-    /// What somebody was told, if it was.
+    /// Takes the response to a request, if it has been sent.
     pub(crate) fn answer(&mut self, ticket: Ticket) -> Option<Response> {
         self.answers.remove(&ticket)
     }
@@ -257,7 +262,7 @@ impl Scenario {
         ticket
     }
 
-    /// Joins, the second time with the id that it has been given.
+    /// Sends JoinGroup, and again with the assigned id after MEMBER_ID_REQUIRED.
     pub(crate) fn enter(&mut self, client: &mut Client) -> Ticket {
         let ticket = self.join(client);
         match self.answers.get(&ticket) {
@@ -271,10 +276,10 @@ impl Scenario {
         }
     }
 
-    /// The response to a JoinGroup, from which the client learns who it is.
+    /// Takes a JoinGroup response, and updates the client's member id and generation from it.
     pub(crate) fn joined(&mut self, client: &mut Client, ticket: Ticket) -> JoinGroupResponse {
         let Some(Response::JoinGroup(response)) = self.answer(ticket) else {
-            panic!("{} still waits to join", client.name)
+            panic!("{} has no JoinGroup response yet", client.name)
         };
         if response.error_code == ErrorCode::None {
             client.member_id = response.member_id.clone();
@@ -283,7 +288,7 @@ impl Scenario {
         response
     }
 
-    /// Asks for the assignment. The leader gives every member its own id to do.
+    /// Sends SyncGroup. The leader uses each member's id as its assignment.
     pub(crate) fn sync(&mut self, client: &Client, joined: &JoinGroupResponse) -> Ticket {
         let part = |member_id: &MemberId| SyncGroupRequestAssignment {
             member_id: member_id.clone(),
@@ -293,7 +298,7 @@ impl Scenario {
         self.sync_with(client, parts.collect())
     }
 
-    /// Asks for the assignment, or hands it in.
+    /// Sends SyncGroup with the given assignments.
     pub(crate) fn sync_with(
         &mut self,
         client: &Client,
@@ -316,29 +321,33 @@ impl Scenario {
     pub(crate) fn synced(&mut self, ticket: Ticket) -> Option<SyncGroupResponse> {
         match self.answer(ticket)? {
             Response::SyncGroup(response) => Some(response),
-            other => panic!("{other:?} answers no SyncGroup"),
+            other => panic!("expected a SyncGroup response, got {other:?}"),
         }
     }
 
-    /// Lets clients make up a new group, up to the point where everybody has its assignment.
+    /// Joins the clients into a new group and runs it until it is stable.
     pub(crate) fn form_group(&mut self, clients: &mut [&mut Client]) {
         let tickets: Vec<Ticket> = clients.iter_mut().map(|client| self.enter(client)).collect();
         self.after(self.config.initial_rebalance_delay);
         self.settle(clients, tickets);
     }
 
-    /// Lets clients whose JoinGroups are answered get their assignments.
+    /// Completes SyncGroup for clients that have their JoinGroup responses.
     pub(crate) fn settle(&mut self, clients: &mut [&mut Client], joins: Vec<Ticket>) {
         let mut syncs = Vec::new();
         for (client, ticket) in clients.iter_mut().zip(joins) {
             let joined = self.joined(client, ticket);
-            assert_eq!(joined.error_code, ErrorCode::None, "{} joins", client.name);
+            assert_eq!(joined.error_code, ErrorCode::None, "JoinGroup of {} failed", client.name);
             syncs.push(self.sync(client, &joined));
         }
         for (client, ticket) in clients.iter().zip(syncs) {
             let synced = self.synced(ticket).expect("the leader has synced");
-            assert_eq!(synced.error_code, ErrorCode::None, "{} syncs", client.name);
-            assert_eq!(synced.assignment, client.member_id.as_str(), "each gets its own part");
+            assert_eq!(synced.error_code, ErrorCode::None, "SyncGroup of {} failed", client.name);
+            assert_eq!(
+                synced.assignment,
+                client.member_id.as_str(),
+                "each member gets its own assignment"
+            );
         }
     }
 
@@ -356,7 +365,7 @@ impl Scenario {
         self.leave_together(&[client])
     }
 
-    /// Several leave with one request, which is the first one's.
+    /// Removes several members with one LeaveGroup, in the first client's API version.
     pub(crate) fn leave_together(&mut self, clients: &[&Client]) -> LeaveGroupResponse {
         let client = clients[0];
         let member = |client: &&Client| MemberIdentity {
@@ -374,7 +383,7 @@ impl Scenario {
         self.apply(effects);
         match self.answer(ticket) {
             Some(Response::LeaveGroup(response)) => response,
-            other => panic!("{other:?} answers no LeaveGroup"),
+            other => panic!("expected a LeaveGroup response, got {other:?}"),
         }
     }
 
@@ -410,17 +419,17 @@ impl Scenario {
         ticket
     }
 
-    /// What came of the first partition of a commit, if anything did.
+    /// The error code of a commit's first partition, if the response has been sent.
     pub(crate) fn commit_result(&mut self, ticket: Ticket) -> Option<ErrorCode> {
         match self.answer(ticket)? {
             Response::OffsetCommit(response) => Some(response.topics[0].partitions[0].error_code),
-            other => panic!("{other:?} answers no OffsetCommit"),
+            other => panic!("expected an OffsetCommit response, got {other:?}"),
         }
     }
 
     pub(crate) fn commit(&mut self, client: &Client, topic: &str, offset: i64) -> ErrorCode {
         let ticket = self.send_commit(client, topic, offset);
-        self.commit_result(ticket).expect("the commit is answered")
+        self.commit_result(ticket).expect("the commit has a response")
     }
 
     /// The offset that the group has committed for the first partition of `topic`.

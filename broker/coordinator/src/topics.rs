@@ -1,4 +1,4 @@
-//! The topics of the cluster, as far as groups want to know them.
+//! The topic metadata that groups depend on.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -7,30 +7,30 @@ use protocol::{TopicId, TopicName};
 /// A topic of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
-    /// Another one each time a topic of the same name is created.
+    /// The topic id, which changes when the topic is recreated.
     pub id: TopicId,
-    /// Its name.
+    /// The topic name.
     pub name: TopicName,
-    /// How many partitions it has, counted from 0.
+    /// The number of partitions.
     pub partitions: i32,
 }
 
-/// The topics of the cluster at one moment. The shell has them from its metadata image.
+/// A snapshot of the cluster's topics. The caller implements it over its metadata image.
 pub trait Topics: fmt::Debug + Send + Sync {
-    /// Grows whenever anything of the topics changes: the metadata log's offset will do.
+    /// A version that increases with every topic change, such as the metadata log offset.
     fn version(&self) -> i64;
 
-    /// The topic that has a name.
+    /// Looks up a topic by name.
     fn by_name(&self, name: &TopicName) -> Option<Topic>;
 
-    /// The topic that has an id.
+    /// Looks up a topic by id.
     fn by_id(&self, id: TopicId) -> Option<Topic>;
 
     /// The names of all topics.
     fn names(&self) -> Box<dyn Iterator<Item = &TopicName> + '_>;
 }
 
-/// Before the first word from the shell: none.
+/// The empty snapshot, used until the caller supplies one.
 #[derive(Debug)]
 pub(crate) struct NoTopics;
 
@@ -52,16 +52,17 @@ impl Topics for NoTopics {
     }
 }
 
-/// A number that changes when one of these topics comes, goes or grows (KIP-1101). 0 = none exists.
+/// A hash that changes when one of these topics is created, deleted or expanded (KIP-1101). 0 if
+/// none exists.
 ///
-/// It's written down, so that the next coordinator sees what changed in between. Kafka computes
-/// another one: whoever takes over its log assigns anew once.
+/// It is stored in the log, so that the next coordinator detects changes. Kafka uses a different
+/// hash, so taking over a log written by Kafka causes one reassignment.
 pub(crate) fn metadata_hash(names: &BTreeSet<&TopicName>, topics: &dyn Topics) -> i64 {
     let mut found = names.iter().filter_map(|name| topics.by_name(name)).peekable();
     if found.peek().is_none() {
         return 0;
     }
-    // FNV-1a: whatever an id is made of, it's drawn by the cluster.
+    // FNV-1a is enough: the cluster generates topic ids, so clients can't force collisions.
     let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
     let bytes =
         found.flat_map(|topic| topic.id.0.into_iter().chain(topic.partitions.to_be_bytes()));

@@ -1,4 +1,4 @@
-//! What administrators are told of a group.
+//! DescribeGroups and ListGroups entries of a classic group.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ impl ClassicGroup {
         }
     }
 
-    /// One line about the group.
+    /// The group's ListGroups entry.
     pub(crate) fn list(&self) -> ListedGroup {
         ListedGroup {
             group_id: self.id.clone(),
@@ -32,9 +32,9 @@ impl ClassicGroup {
         }
     }
 
-    /// The group and its members.
+    /// The group's DescribeGroups entry.
     pub(crate) fn describe(&self) -> DescribedGroup {
-        // During a rebalance the protocol is undecided.
+        // The protocol is undecided during a rebalance.
         let protocol_name = self.protocol_name.as_deref().filter(|_| self.state == State::Stable);
         let describe = |(member_id, member): (&MemberId, &Member)| DescribedGroupMember {
             member_id: member_id.clone(),

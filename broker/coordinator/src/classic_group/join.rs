@@ -1,4 +1,4 @@
-//! JoinGroup: who may come in, and who has to wait for the others.
+//! JoinGroup: admits new members and handles rejoins.
 
 use std::time::Duration;
 
@@ -15,36 +15,36 @@ use super::{
 };
 use crate::{Response, Ticket, effects::Turn};
 
-/// How long a new member may wait for its first generation. It can't send heartbeats before that,
-/// and a client that has gone away must not be waited for in one rebalance after the other.
+/// How long a new member may wait for its first generation. It can't heartbeat until then, so
+/// without this limit a dead client would hold up one rebalance after another.
 const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// Who sends a JoinGroup or a ConsumerGroupHeartbeat.
+/// The sender of a JoinGroup or ConsumerGroupHeartbeat request.
 #[derive(Clone, Debug)]
 pub struct Joiner {
     /// The request's version.
     pub api_version: i16,
-    /// The client's name for itself.
+    /// The `client.id` from the request header.
     pub client_id: String,
-    /// Where it connects from.
+    /// The client's address.
     pub client_host: String,
-    /// Makes its member id unique, if it's to get one.
+    /// Randomness for a new member id, if one is needed.
     pub random: Uuid,
 }
 
-/// How many bytes a member may say of itself. Kafka bounds them when the group's record is written, and answers the
-/// same then: they count against the offsets topic's `max.message.bytes`, a megabyte by default.
+/// The limit on a member's protocol metadata. Kafka returns the same error when it writes the
+/// group's record, which must fit the offsets topic's `max.message.bytes` (1 MB by default).
 const METADATA_BYTES_MAX: usize = 4 << 20;
 
 impl Joiner {
-    /// A member id that nobody else has.
+    /// A new unique member id.
     pub(crate) fn new_id(&self) -> MemberId {
         MemberId::from(self.random.to_string())
     }
 }
 
 impl ClassicGroup {
-    /// Lets somebody in, or in again.
+    /// Handles a JoinGroup from a new or an existing member.
     pub(crate) fn join(
         &mut self,
         ticket: Ticket,
@@ -53,7 +53,7 @@ impl ClassicGroup {
         turn: &mut Turn,
     ) {
         let member_id = request.member_id.clone();
-        // They outlive the request, whose other parts would stay with them.
+        // Copy the metadata, so that it doesn't keep the whole request buffer alive.
         for protocol in &mut request.protocols {
             protocol.metadata = Bytes::copy_from_slice(&protocol.metadata);
         }
@@ -83,7 +83,8 @@ impl ClassicGroup {
         self.pending_members.contains_key(member_id)
     }
 
-    /// While the group rebalances, those count that have joined: the last ones to come stay outside.
+    /// Checks `group.max.size`. During a rebalance only members that have rejoined count, so the
+    /// last to arrive are rejected.
     fn has_room_for(&self, member_id: &MemberId, max_size: usize) -> bool {
         let member = self.members.get(member_id);
         match self.state {
@@ -109,8 +110,8 @@ impl ClassicGroup {
         if let Some(twin) = instance.and_then(|instance| self.static_member(instance)).cloned() {
             self.replace_twin(twin, member_id, ticket, joiner, request, turn);
         } else if instance.is_none() && joiner.api_version >= 4 {
-            // KIP-394: a client that loses the answer comes back under the same id, instead of
-            // leaving a member behind that nobody is.
+            // KIP-394: the client must rejoin with this id, so a lost response leaves no orphaned
+            // member.
             let session = timeout(request.session_timeout_ms);
             let pending = Pending {
                 until: turn.now.elapsed + session,
@@ -154,16 +155,16 @@ impl ClassicGroup {
         self.rebalance(turn);
     }
 
-    /// A member joins that knows its id.
+    /// Handles a JoinGroup from an existing member.
     fn join_again(&mut self, ticket: Ticket, request: JoinGroupRequest, turn: &mut Turn) {
         let member_id = request.member_id.clone();
         let is_leader = self.is_leader(&member_id);
-        let member = self.members.get_mut(&member_id).expect("it has been checked");
+        let member = self.members.get_mut(&member_id).expect("the member was validated");
         let changes_nothing = match self.state {
-            // It may have missed the answer to its last JoinGroup.
+            // The member may have missed the response to its last JoinGroup.
             State::CompletingRebalance { .. } => member.protocols == request.protocols,
-            // A leader that joins wants a rebalance: it knows more than the coordinator, such as
-            // that a topic has more partitions now.
+            // A rejoin by the leader always triggers a rebalance: the leader may have seen a change
+            // that the coordinator hasn't, such as new partitions.
             State::Stable => member.protocols == request.protocols && !is_leader,
             _ => false,
         };
@@ -176,7 +177,7 @@ impl ClassicGroup {
         }
     }
 
-    /// What a member is told that is in the group's generation.
+    /// The JoinGroup response for a member of the current generation.
     pub(super) fn joined(&self, member_id: &MemberId) -> Response {
         let to_response = |(member_id, member): (&MemberId, &Member)| JoinGroupResponseMember {
             member_id: member_id.clone(),

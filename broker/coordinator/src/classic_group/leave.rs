@@ -1,4 +1,4 @@
-//! LeaveGroup: members go, and the others don't have to wait for their sessions to end.
+//! LeaveGroup: removes members without waiting for their sessions to expire.
 
 use protocol::{
     ErrorCode, MemberId,
@@ -9,7 +9,7 @@ use super::{ClassicGroup, Member};
 use crate::effects::Turn;
 
 impl ClassicGroup {
-    /// Removes members, and begins a rebalance if any of them was there.
+    /// Removes members, and starts a rebalance if any was in the group.
     pub(crate) fn leave(
         &mut self,
         members: Vec<MemberIdentity>,
@@ -32,7 +32,7 @@ impl ClassicGroup {
         responses
     }
 
-    /// Finds who is to leave. Whoever administers the group may name the instance alone.
+    /// Resolves the leaving member's id. Admin clients may give only the `group.instance.id`.
     fn check_leave(&self, member: &MemberIdentity) -> Result<MemberId, ErrorCode> {
         let MemberIdentity { member_id, group_instance_id, .. } = member;
         if member_id.as_str().is_empty() {
@@ -46,8 +46,7 @@ impl ClassicGroup {
         Ok(member_id.clone())
     }
 
-    /// Removes a member, or somebody who was about to become one. If a request of it still waits,
-    /// the client learns that it has to begin anew.
+    /// Removes a member or a pending member. Its pending request, if any, gets UNKNOWN_MEMBER_ID.
     pub(super) fn remove(&mut self, member_id: &MemberId, turn: &mut Turn) {
         self.pending_members.remove(member_id);
         if let Some(mut member) = self.members.remove(member_id) {
@@ -58,7 +57,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Removes the members that are of that sort, and tells whether there were any.
+    /// Removes the members that match `predicate`, and returns whether there were any.
     pub(super) fn remove_all(&mut self, sort: impl Fn(&Member) -> bool, turn: &mut Turn) -> bool {
         let members = self.members.iter().filter(|(_, member)| sort(member));
         let member_ids: Vec<MemberId> = members.map(|(member_id, _)| member_id.clone()).collect();

@@ -11,7 +11,7 @@ use protocol::{
 
 use crate::{Response, Ticket, effects::Turn};
 
-/// A request of a member that is answered when the others have done their part.
+/// A member's request whose response waits for other members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Waiting {
     Join(Ticket),
@@ -26,26 +26,26 @@ pub(super) struct Member {
     pub(super) client_host: String,
     pub(super) rebalance_timeout_ms: i32,
     pub(super) session_timeout_ms: i32,
-    /// What it speaks, the preferred first.
+    /// The supported protocols, in order of preference.
     pub(super) protocols: Vec<JoinGroupRequestProtocol>,
-    /// What the leader assigned to it, as bytes that only members understand.
+    /// The assignment from the leader, opaque to the coordinator.
     pub(super) assignment: Bytes,
-    /// When it's taken for dead.
+    /// When the session expires.
     pub(super) session_until: Duration,
-    /// Whether it waits for its first generation: it can't send heartbeats yet.
+    /// Whether the member awaits its first generation, and so can't heartbeat yet.
     pub(super) is_new: bool,
-    /// Whether it asked for its assignment in this generation.
+    /// Whether the member has sent SyncGroup in this generation.
     pub(super) has_synced: bool,
     pub(super) waiting: Option<Waiting>,
 }
 
-/// A timeout of a request; a negative one is none at all.
+/// Converts a request's timeout; a negative value becomes zero.
 pub(super) fn timeout(ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 
 impl Member {
-    /// Takes over what a JoinGroup says.
+    /// Updates the timeouts and protocols from a JoinGroup.
     pub(super) fn update(&mut self, request: JoinGroupRequest) {
         self.rebalance_timeout_ms = request.rebalance_timeout_ms;
         self.session_timeout_ms = request.session_timeout_ms;
@@ -64,25 +64,25 @@ impl Member {
         self.protocols.iter().any(|protocol| protocol.name == protocol_name)
     }
 
-    /// What the member wants the leader to know, in that protocol.
+    /// The member's metadata for a protocol, which the leader receives.
     pub(super) fn metadata(&self, protocol_name: Option<&str>) -> Bytes {
         let protocol = self.protocols.iter().find(|p| Some(p.name.as_str()) == protocol_name);
         protocol.map(|protocol| protocol.metadata.clone()).unwrap_or_default()
     }
 
-    /// Begins its session anew.
+    /// Restarts the session timeout.
     pub(super) fn touch(&mut self, now: Duration) {
         self.session_until = now + timeout(self.session_timeout_ms);
     }
 
-    /// Lets a request wait. A member has one connection at a time, so that an earlier request can
-    /// only be one that it has given up; whoever still waits for that is told to join again.
+    /// Parks a request. A member has one connection at a time, so it must have abandoned any
+    /// earlier pending request, which gets REBALANCE_IN_PROGRESS.
     pub(super) fn wait(&mut self, waiting: Waiting, turn: &mut Turn) {
         self.dismiss(MemberId::default(), ErrorCode::RebalanceInProgress, turn);
         self.waiting = Some(waiting);
     }
 
-    /// Answers with an error, if the member waits for anything.
+    /// Fails the member's pending request, if it has one.
     pub(super) fn dismiss(&mut self, member_id: MemberId, error: ErrorCode, turn: &mut Turn) {
         match self.waiting.take() {
             Some(Waiting::Join(ticket)) => turn.answer(ticket, join_error(member_id, error)),

@@ -1,15 +1,16 @@
-//! Which protocol the members speak with each other: one that all of them know.
+//! Selection of a protocol that all members support.
 
 use protocol::api::join_group::JoinGroupRequestProtocol;
 
 use super::ClassicGroup;
 
-/// How many protocols a member may offer. Every one is compared with those of all others; clients
-/// offer a handful.
+/// The limit on a member's protocols. Each is compared with those of every other member; real
+/// clients offer a handful.
 pub(crate) const PROTOCOLS_MAX: usize = 100;
 
 impl ClassicGroup {
-    /// Whether somebody who offers these protocols could talk with all members.
+    /// Whether a joining member shares the protocol type and at least one protocol with all
+    /// members.
     pub(super) fn supports(
         &self,
         protocol_type: &str,
@@ -29,8 +30,8 @@ impl ClassicGroup {
         self.members.values().all(|member| member.speaks(protocol_name))
     }
 
-    /// Every member votes for the first in its list that all speak. Of those with the most votes,
-    /// the first by name wins. `None` without members.
+    /// Each member votes for its first protocol that all members support. Ties go to the first name
+    /// in sort order. `None` for an empty group.
     pub(super) fn select_protocol(&self) -> Option<String> {
         let first = self.members.values().next()?;
         let names = first.protocols.iter().map(|protocol| protocol.name.as_str());

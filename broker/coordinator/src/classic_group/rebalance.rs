@@ -1,11 +1,11 @@
-//! How a group gets from one generation to the next.
+//! The rebalance state machine, which takes a group from one generation to the next.
 //!
 //! ```text
 //! Empty ──────> PreparingRebalance ──────> CompletingRebalance ──────> Stable
 //!   ^  joins      │   ^     all have joined    │   the leader's         │
-//!   └─────────────┘   │     or time is up      │   assignment is        │
-//!     nobody is left  └────────────────────────┴── committed ───────────┘
-//!                          somebody comes or goes
+//!   └─────────────┘   │     or timeout         │   assignment is        │
+//!     no member left  └────────────────────────┴── committed ───────────┘
+//!                          a member joins or leaves
 //! ```
 
 use std::time::Duration;
@@ -20,44 +20,46 @@ use super::{
 };
 use crate::{Ticket, effects::Turn, group::Group};
 
-/// Where a group stands. Each is told under Kafka's name.
+/// The group's state, with Kafka's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// Without members.
+    /// The group has no members.
     Empty,
-    /// Members are asked to join again, and their JoinGroups wait for each other.
+    /// Members must rejoin; their JoinGroup responses wait until all have.
     PreparingRebalance {
-        /// Who hasn't joined by then is out.
+        /// Dynamic members that haven't rejoined by then are removed.
         until: Duration,
-        /// Set where the group was empty: it waits for more members, anew for each that comes, but no longer
-        /// than this.
+        /// Set for the first rebalance of an empty group. Each new member extends the initial
+        /// delay, up to this time.
         initial_until_at_most: Option<Duration>,
     },
-    /// The members know their generation, and their SyncGroups wait for the leader's.
+    /// The members have their generation; their SyncGroup responses wait for the leader's
+    /// assignment.
     CompletingRebalance {
-        /// The leader's, if it has come: its record isn't committed yet.
+        /// The leader's SyncGroup, once it has arrived and while its record is uncommitted.
         assigned_by: Option<Ticket>,
     },
-    /// The members know what they have to do.
+    /// The assignment is committed.
     Stable,
 }
 
-/// What a group does once the record is committed that it has written, or refused.
+/// A state change that completes when the group's record is committed, or is undone if the append
+/// fails.
 #[derive(Clone, Debug)]
 pub(crate) enum Purpose {
-    /// The group is new, or takes the place of an empty one of another kind.
+    /// The group is new, or replaces an empty consumer group.
     Creation { before: Option<Box<Group>> },
-    /// Hands out what the leader has assigned.
+    /// The leader's assignment, to be sent to the members.
     Assignment { ticket: Ticket },
-    /// Lets a static member go on under its new member id.
+    /// A static member continues under a new member id.
     Rejoin(Box<Twin>),
 }
 
-/// How long to wait at least for somebody who could lead the group, whatever its members ask for.
+/// The minimum wait for a member that can become leader, even if the rebalance timeouts are zero.
 const LEADER_PAUSE: Duration = Duration::from_millis(500);
 
 impl ClassicGroup {
-    /// Somebody has come or gone.
+    /// Starts or continues a rebalance after a membership change.
     pub(super) fn rebalance(&mut self, turn: &mut Turn) {
         match self.state {
             State::PreparingRebalance { .. } => self.complete_join_if_all_joined(turn),
@@ -65,7 +67,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Asks all members to join again.
+    /// Enters PreparingRebalance, in which all members must rejoin.
     pub(super) fn prepare_rebalance(&mut self, turn: &mut Turn) {
         if let State::CompletingRebalance { .. } = self.state {
             self.take_back_assignment(ErrorCode::RebalanceInProgress, turn);
@@ -84,7 +86,8 @@ impl ClassicGroup {
         }
     }
 
-    /// A new group waits its time out: others start at the same time as the first.
+    /// Completes the join phase once every member has rejoined. An initial rebalance always waits
+    /// for its delay, since consumers tend to start together.
     pub(super) fn complete_join_if_all_joined(&mut self, turn: &mut Turn) {
         let is_initial =
             !matches!(self.state, State::PreparingRebalance { initial_until_at_most: None, .. });
@@ -95,8 +98,8 @@ impl ClassicGroup {
         }
     }
 
-    /// A new member has come. Others may come as late after it as it came after the first. Kafka looks for that
-    /// only when the delay is over, and then waits for all of it once more.
+    /// Restarts `group.initial.rebalance.delay.ms` when a new member joins. Kafka instead checks
+    /// for new members when the delay ends, and then waits for a whole further period.
     pub(super) fn wait_for_others(&mut self, turn: &Turn) {
         if let State::PreparingRebalance { until, initial_until_at_most: Some(at_most) } =
             &mut self.state
@@ -105,9 +108,9 @@ impl ClassicGroup {
         }
     }
 
-    /// Begins the next generation with those who have joined.
+    /// Starts the next generation with the members that have rejoined.
     pub(super) fn complete_join(&mut self, turn: &mut Turn) {
-        // KIP-345: a static member keeps its place for as long as its session lasts.
+        // KIP-345: a static member stays in the group until its session expires.
         let is_absent = |member: &Member| !member.is_joining() && !member.is_static();
         self.remove_all(is_absent, turn);
         if !self.members.is_empty() && !self.elect_leader() {
@@ -131,9 +134,10 @@ impl ClassicGroup {
         let member_ids: Vec<MemberId> = self.members.keys().cloned().collect();
         for member_id in member_ids {
             let response = self.joined(&member_id);
-            let member = self.members.get_mut(&member_id).expect("it's a member");
+            let member = self.members.get_mut(&member_id).expect("the member exists");
             if let Some(Waiting::Join(ticket)) = member.waiting.take() {
-                // What it had, it has said. The generation has no assignment yet.
+                // The member's JoinGroup reported its owned partitions, and the new generation has
+                // no assignment yet.
                 member.assignment = Bytes::new();
                 turn.answer(ticket, response);
             }
@@ -143,8 +147,8 @@ impl ClassicGroup {
         }
     }
 
-    /// The leader stays if it has joined; otherwise the first who has takes over. Tells whether
-    /// anybody has.
+    /// Keeps the leader if it has rejoined, or else elects the first member that has. Returns false
+    /// if none has.
     fn elect_leader(&mut self) -> bool {
         let has_joined = |id: &&MemberId| self.members.get(*id).is_some_and(Member::is_joining);
         let stays = self.leader.as_ref().filter(has_joined);
@@ -155,7 +159,7 @@ impl ClassicGroup {
         true
     }
 
-    /// The longest that any member asks for.
+    /// The largest rebalance timeout of any member.
     fn rebalance_timeout(&self) -> Duration {
         let timeouts = self.members.values().map(|member| timeout(member.rebalance_timeout_ms));
         timeouts.max().unwrap_or_default()
@@ -166,18 +170,18 @@ impl ClassicGroup {
         self.state_since = turn.now.timestamp;
     }
 
-    /// The record is committed.
+    /// Completes a change whose record was committed.
     pub(crate) fn committed(&mut self, purpose: Purpose, turn: &mut Turn) {
         match purpose {
             Purpose::Creation { .. } => {}
-            // Somebody may have come or gone in the meantime: then another generation follows.
+            // A membership change may have started another rebalance in the meantime.
             Purpose::Assignment { ticket } if self.is_assigned_by(ticket) => self.hand_out(turn),
             Purpose::Assignment { .. } => {}
             Purpose::Rejoin(twin) => self.rejoined(&twin, turn),
         }
     }
 
-    /// The record is not in the log, and never will be.
+    /// Undoes a change whose record could not be appended.
     pub(crate) fn refused(&mut self, purpose: Purpose, error: ErrorCode, turn: &mut Turn) {
         match purpose {
             Purpose::Creation { .. } => self.dismiss_all(error, turn),
@@ -186,8 +190,8 @@ impl ClassicGroup {
         }
     }
 
-    /// The record is in the log, and has been for too long without being committed. Whoever waits
-    /// for it begins anew, and nothing is done any more when it's committed after all.
+    /// Abandons a change whose record was appended but not committed in time. Waiting members get
+    /// `error` and retry; a later commit of the record triggers nothing.
     pub(crate) fn timed_out(&mut self, purpose: Purpose, error: ErrorCode, turn: &mut Turn) {
         match purpose {
             Purpose::Assignment { ticket } if self.is_assigned_by(ticket) => {

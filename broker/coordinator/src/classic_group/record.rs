@@ -1,4 +1,4 @@
-//! What is written down of a classic group, in Kafka's format.
+//! Conversion between a classic group and Kafka's GroupMetadata record.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,7 +13,7 @@ use super::{ClassicGroup, Member, rebalance::State};
 use crate::effects::Turn;
 
 impl ClassicGroup {
-    /// The group as it is.
+    /// The record of the group's current state.
     pub(crate) fn to_record(&self) -> GroupRecord {
         let key = GroupMetadataKey { group: self.id.clone() };
         GroupRecord::GroupMetadata(key, Some(self.to_value()))
@@ -40,26 +40,27 @@ impl ClassicGroup {
         }
     }
 
-    /// The group for one of the other kind that takes its place. `None` = an assignment is on its way
-    /// to the log, so that nobody knows who has what.
+    /// The group's state for an upgrade to a consumer group. `None` while an assignment is
+    /// uncommitted, since partition ownership is then unknown.
     pub(crate) fn to_upgrade(&self) -> Option<GroupMetadataValue> {
         if let State::CompletingRebalance { assigned_by: Some(_) } = self.state {
             return None;
         }
-        // In a rebalance the next protocol counts. Members that speak another one than the last have joined.
+        // During a rebalance, use the next protocol: members that lack the previous one may have
+        // joined.
         let protocol_name = match self.state {
             State::PreparingRebalance { .. } => self.select_protocol(),
             _ => self.protocol_name.clone().or_else(|| self.select_protocol()),
         };
         let mut group = Self { protocol_name, ..self.clone() };
-        // Who joins has said what it has left of the last assignment.
+        // A rejoining member's subscription lists the partitions that it still owns.
         let joining = group.members.values_mut().filter(|member| member.is_joining());
         joining.for_each(|member| member.assignment = Bytes::new());
         Some(group.to_value())
     }
 
-    /// The group as it was when it was of the other kind until now. Its members have to join again,
-    /// and nobody waits for anything yet.
+    /// The classic group that results from a downgrade. Its members must rejoin; none has a pending
+    /// request.
     pub(crate) fn downgraded(id: GroupId, value: &GroupMetadataValue, turn: &mut Turn) -> Self {
         let mut group = Self::from_record(id, value);
         group.loaded(turn);
@@ -71,7 +72,7 @@ impl ClassicGroup {
         GroupRecord::GroupMetadata(GroupMetadataKey { group: self.id.clone() }, None)
     }
 
-    /// The group as it was when the record was written. Sessions begin when it's loaded.
+    /// Restores a group from its record. Sessions start in `on_loaded`.
     pub(crate) fn from_record(id: GroupId, value: &GroupMetadataValue) -> Self {
         let to_member = |metadata: &MemberMetadata| {
             let member = Member {

@@ -1,4 +1,4 @@
-//! Sessions: members that aren't heard of are dead.
+//! Heartbeats, and the session and rebalance timeouts of a classic group.
 
 use protocol::{ErrorCode, MemberId, api::heartbeat::HeartbeatRequest};
 
@@ -6,7 +6,7 @@ use super::{ClassicGroup, rebalance::State};
 use crate::effects::Turn;
 
 impl ClassicGroup {
-    /// A member is alive. Tells whether it's to join again.
+    /// Renews a member's session. Returns REBALANCE_IN_PROGRESS if the member must rejoin.
     pub(crate) fn heartbeat(
         &mut self,
         request: &HeartbeatRequest,
@@ -21,37 +21,38 @@ impl ClassicGroup {
         }
     }
 
-    /// Begins a member's session anew.
+    /// Restarts a member's session timeout.
     pub(crate) fn touch(&mut self, member_id: &MemberId, turn: &Turn) {
         if let Some(member) = self.members.get_mut(member_id) {
             member.touch(turn.now.elapsed);
         }
     }
 
-    /// Begins the sessions of all members: the group has just been loaded.
+    /// Starts all sessions after the group was loaded.
     pub(crate) fn loaded(&mut self, turn: &mut Turn) {
         self.excuse_silence(turn);
-        // It was a consumer group until now, whose members have no leader.
+        // A downgraded consumer group has members but no leader.
         let had_no_leader = !self.members.is_empty() && self.leader.is_none();
-        // The limit may have been lowered: whoever joins last stays outside.
+        // `group.max.size` may have been lowered; the rebalance rejects the last members to rejoin.
         if had_no_leader || self.members.len() > turn.config.max_size {
             self.prepare_rebalance(turn);
         }
     }
 
-    /// Has all sessions begin anew.
+    /// Restarts the session timeouts of the members.
     pub(crate) fn excuse_silence(&mut self, turn: &Turn) {
-        // A new member says nothing before it has joined, and has more time for that.
+        // A new member can't heartbeat yet, and has the longer join timeout instead.
         for member in self.members.values_mut().filter(|member| !member.is_new) {
             member.touch(turn.now.elapsed);
         }
     }
 
-    /// Removes everybody whose time is up, and goes on without them.
+    /// Removes expired members, and advances a rebalance whose deadline has passed.
     pub(crate) fn time_passed(&mut self, turn: &mut Turn) {
         let now = turn.now.elapsed;
         for member in self.members.values_mut() {
-            // While it waits for an answer it has nothing to say. A new member may have given up.
+            // A member with a pending request can't heartbeat. New members still expire, since the
+            // client may have given up.
             if member.session_until <= now && member.waiting.is_some() && !member.is_new {
                 member.touch(now);
             }
@@ -70,7 +71,7 @@ impl ClassicGroup {
             State::PreparingRebalance { until, .. } if until <= now => self.complete_join(turn),
             _ if self.sync_until.is_some_and(|until| until <= now) => {
                 self.sync_until = None;
-                // They have heard of the generation and don't want their assignment.
+                // Remove the members that joined this generation but never sent SyncGroup.
                 if self.remove_all(|member| !member.has_synced, turn) {
                     self.prepare_rebalance(turn);
                 }

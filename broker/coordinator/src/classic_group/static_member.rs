@@ -1,4 +1,5 @@
-//! Static members (KIP-345): a process that starts again takes the place of the one before it.
+//! Static members (KIP-345): a restarted process replaces the member with the same
+//! `group.instance.id`.
 
 use std::collections::BTreeSet;
 
@@ -14,20 +15,20 @@ use protocol::{
 use super::{ClassicGroup, Member, Purpose, member::Waiting, rebalance::State};
 use crate::{Joiner, Response, Ticket, effects::Turn};
 
-/// A static member whose place another process takes, without a rebalance.
+/// The replacement of a static member without a rebalance, pending the commit of its record.
 #[derive(Clone, Debug)]
 pub(crate) struct Twin {
-    /// The version of the new one's JoinGroup.
+    /// The version of the new member's JoinGroup.
     api_version: i16,
     member_id: MemberId,
-    /// The one that was there before, and who led the group then.
+    /// The replaced member and the leader at that time, to undo the replacement.
     old_member_id: MemberId,
     old_member: Member,
     old_leader: Option<MemberId>,
 }
 
 impl ClassicGroup {
-    /// Gives a static member's place to the process that names the same instance.
+    /// Replaces a static member with a new one that has the same `group.instance.id`.
     pub(super) fn replace_twin(
         &mut self,
         old_member_id: MemberId,
@@ -37,9 +38,9 @@ impl ClassicGroup {
         request: JoinGroupRequest,
         turn: &mut Turn,
     ) {
-        // KAFKA-8500: from here on the old process is fenced, whatever state the group is in.
+        // KAFKA-8500: the old process is fenced from here on, in every group state.
         let member_id = if bug!(StaticMemberNotFenced) { old_member_id.clone() } else { member_id };
-        let mut old_member = self.members.remove(&old_member_id).expect("it's a member");
+        let mut old_member = self.members.remove(&old_member_id).expect("the static member exists");
         old_member.dismiss(old_member_id.clone(), ErrorCode::FencedInstanceId, turn);
         let old_leader = self.leader.clone();
         if self.is_leader(&old_member_id) {
@@ -64,20 +65,22 @@ impl ClassicGroup {
                 let purpose = Purpose::Rejoin(Box::new(twin));
                 turn.append_for(purpose, self.id.clone(), self.to_record());
             }
-            // In CompletingRebalance too: the leader may be assigning to the old member id.
+            // Also in CompletingRebalance: the leader may be assigning partitions to the old member
+            // id.
             _ => self.rebalance(turn),
         }
     }
 
-    /// Whether a member wants other topics than the one before it. Without a rebalance it would never be given any of them
-    /// (KAFKA-12759).
+    /// Whether the replacement subscribes to different topics. Without a rebalance it would never
+    /// be assigned their partitions (KAFKA-12759).
     fn reads_others(&self, member: &Member, before: &Member) -> bool {
         self.protocol_type.as_deref() == Some("consumer")
             && self.topics_of(member) != self.topics_of(before)
     }
 
-    /// Whether a member was to join again. KIP-429: it was given less than it had, and nobody has the rest
-    /// before it has joined without that. The process that takes its place knows nothing of it.
+    /// Whether a cooperative member (KIP-429) still had to rejoin: it was assigned fewer partitions
+    /// than it owned, and the rest stay unassigned until it rejoins. Its replacement doesn't know
+    /// that.
     fn owes_rebalance(&self, member: &Member) -> bool {
         if self.protocol_type.as_deref() != Some("consumer") || member.assignment.is_empty() {
             return false;
@@ -85,13 +88,13 @@ impl ClassicGroup {
         let metadata = member.metadata(self.protocol_name.as_deref());
         let had = ConsumerProtocolSubscription::from_bytes(metadata);
         let given = ConsumerProtocolAssignment::from_bytes(member.assignment.clone());
-        // What only the members understand is theirs to see to.
+        // Formats that the coordinator can't parse are left to the members.
         let (Ok(had), Ok(given)) = (had, given) else { return false };
         let given: BTreeSet<_> = flat(&given.assigned_partitions).collect();
         !flat(&had.owned_partitions).all(|partition| given.contains(&partition))
     }
 
-    /// The new member id is committed: the member goes on with the assignment of its twin.
+    /// Responds once the new member id is committed. The member keeps its predecessor's assignment.
     pub(super) fn rejoined(&mut self, twin: &Twin, turn: &mut Turn) {
         let Some(member) = self.rejoining(twin) else { return };
         let Some(Waiting::Join(ticket)) = member.waiting else { return };
@@ -103,7 +106,8 @@ impl ClassicGroup {
             if twin.api_version >= 9 {
                 response.skip_assignment = is_leader;
             } else if is_leader {
-                // KIP-814: an older client would assign anew if it heard that it leads.
+                // KIP-814: an older client would compute a new assignment if it saw itself as
+                // leader.
                 response.leader = twin.old_leader.clone().unwrap_or_default();
                 response.members.clear();
             }
@@ -111,19 +115,20 @@ impl ClassicGroup {
         turn.answer(ticket, response);
     }
 
-    /// The new process hears nothing of its id. It asks again, and gets another one.
+    /// Fails the JoinGroup without a member id. The client retries and gets another id.
     pub(super) fn rejoin_timed_out(&mut self, twin: &Twin, error: ErrorCode, turn: &mut Turn) {
         if let Some(member) = self.rejoining(twin) {
             member.dismiss(MemberId::default(), error, turn);
         }
     }
 
-    /// The member, unless a rebalance has begun in the meantime: that answers it like all others.
+    /// The new member, unless a rebalance has started since; the rebalance then responds to its
+    /// JoinGroup.
     fn rejoining(&mut self, twin: &Twin) -> Option<&mut Member> {
         if self.state == State::Stable { self.members.get_mut(&twin.member_id) } else { None }
     }
 
-    /// The new member id couldn't be written: everything is as it was.
+    /// Restores the old member, because the new member id could not be appended.
     pub(super) fn rejoin_refused(&mut self, twin: Twin, error: ErrorCode, turn: &mut Turn) {
         if let Some(mut member) = self.members.remove(&twin.member_id) {
             member.dismiss(MemberId::default(), error, turn);

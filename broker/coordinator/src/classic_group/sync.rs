@@ -1,4 +1,4 @@
-//! SyncGroup: the leader hands in the assignment, every member gets its part.
+//! SyncGroup: the leader submits the assignment, and each member receives its share.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +16,12 @@ use super::{
 use crate::{Response, Ticket, effects::Turn};
 
 impl ClassicGroup {
-    /// Gives a member its assignment, as soon as it's known.
+    /// Responds with the member's assignment as soon as it is committed.
     pub(crate) fn sync(&mut self, ticket: Ticket, request: SyncGroupRequest, turn: &mut Turn) {
         if let Err(error) = self.check_sync(&request) {
             return turn.answer(ticket, sync_error(error));
         }
-        let member = self.members.get_mut(&request.member_id).expect("it has been checked");
+        let member = self.members.get_mut(&request.member_id).expect("the member was validated");
         match self.state {
             State::Stable => {
                 member.has_synced = true;
@@ -30,7 +30,7 @@ impl ClassicGroup {
             State::CompletingRebalance { assigned_by } => {
                 member.has_synced = true;
                 member.wait(Waiting::Sync(ticket), turn);
-                // A leader that asks again may have changed its mind: a generation has one assignment.
+                // A generation has one assignment, so ignore a second one from a retrying leader.
                 if self.is_leader(&request.member_id) && assigned_by.is_none() {
                     self.assign(ticket, request, turn);
                 }
@@ -44,7 +44,7 @@ impl ClassicGroup {
         if request.generation_id != self.generation_id {
             return Err(ErrorCode::IllegalGeneration);
         }
-        // KIP-559.
+        // KIP-559: the request's protocol type and name must match the group's.
         let differs = |theirs: &Option<String>, ours: &Option<String>| {
             theirs.is_some() && ours.is_some() && theirs != ours
         };
@@ -56,12 +56,12 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// Writes down what the leader has assigned. Nobody hears of it before it's committed.
+    /// Appends the leader's assignment. Members receive it only after it is committed.
     fn assign(&mut self, ticket: Ticket, request: SyncGroupRequest, turn: &mut Turn) {
         let mut assignments: BTreeMap<MemberId, Bytes> =
             request.assignments.into_iter().map(|part| (part.member_id, part.assignment)).collect();
         for (member_id, member) in &mut self.members {
-            // Copied, as it outlives the request, whose other parts would stay with it.
+            // Copy the assignment, so that it doesn't keep the whole request buffer alive.
             let assignment = assignments.remove(member_id).unwrap_or_default();
             member.assignment = Bytes::copy_from_slice(&assignment);
         }
@@ -69,7 +69,7 @@ impl ClassicGroup {
         turn.append_for(Purpose::Assignment { ticket }, self.id.clone(), self.to_record());
     }
 
-    /// What a member has to do in this generation.
+    /// The SyncGroup response with a member's assignment.
     fn synced(&self, member: &Member) -> Response {
         Response::SyncGroup(SyncGroupResponse {
             protocol_type: self.protocol_type.clone(),
@@ -79,7 +79,7 @@ impl ClassicGroup {
         })
     }
 
-    /// Tells the members what they have to do, now that it's committed.
+    /// Sends the committed assignment to the waiting members.
     pub(super) fn hand_out(&mut self, turn: &mut Turn) {
         for member in self.members.values() {
             if let Some(Waiting::Sync(ticket)) = member.waiting {
@@ -90,7 +90,7 @@ impl ClassicGroup {
         self.enter(State::Stable, turn);
     }
 
-    /// Tells the members of a generation that it has no assignment.
+    /// Discards the generation's assignment and fails the pending SyncGroup requests.
     pub(super) fn take_back_assignment(&mut self, error: ErrorCode, turn: &mut Turn) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();

@@ -1,4 +1,4 @@
-//! Stories of classic groups.
+//! Tests of classic groups.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ mod syncing;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A group of two, the first of which leads it.
+/// A stable group of two members; the first is the leader.
 fn two_members() -> (Scenario, Client, Client) {
     let mut group = Scenario::new();
     let (mut a, mut b) = (Client::new("a"), Client::new("b"));
@@ -23,7 +23,7 @@ fn two_members() -> (Scenario, Client, Client) {
     (group, a, b)
 }
 
-/// Lets both be heard of for a while.
+/// Heartbeats for the members once a second, for the given time.
 fn stay_alive(group: &mut Scenario, members: &[&Client], time: Duration) {
     let end = group.now.elapsed + time;
     while group.now.elapsed < end {
@@ -35,7 +35,7 @@ fn stay_alive(group: &mut Scenario, members: &[&Client], time: Duration) {
 }
 
 #[test]
-fn a_heartbeat_tells_where_the_group_stands() {
+fn heartbeat_error_reflects_the_group_state() {
     let (mut group, mut a, mut b) = two_members();
     let nobody = Client { member_id: "nobody".into(), ..a.clone() };
     let late = Client { generation_id: GenerationId(0), ..a.clone() };
@@ -44,16 +44,20 @@ fn a_heartbeat_tells_where_the_group_stands() {
     assert_eq!(group.heartbeat(&late), ErrorCode::IllegalGeneration);
 
     let join = group.join(&a);
-    assert_eq!(group.heartbeat(&b), ErrorCode::RebalanceInProgress, "the leader wants a rebalance");
+    assert_eq!(
+        group.heartbeat(&b),
+        ErrorCode::RebalanceInProgress,
+        "the leader's rejoin starts a rebalance"
+    );
     let rejoin = group.join(&b);
-    assert_eq!(group.heartbeat(&b), ErrorCode::IllegalGeneration, "a generation further");
+    assert_eq!(group.heartbeat(&b), ErrorCode::IllegalGeneration, "the generation has advanced");
     group.joined(&mut a, join);
     group.joined(&mut b, rejoin);
-    assert_eq!(group.heartbeat(&b), ErrorCode::None, "while it waits for the leader's assignment");
+    assert_eq!(group.heartbeat(&b), ErrorCode::None, "heartbeats succeed in CompletingRebalance");
 }
 
 #[test]
-fn a_silent_member_is_out_after_its_session() {
+fn member_is_removed_when_its_session_expires() {
     let (mut group, mut a, b) = two_members();
     stay_alive(&mut group, &[&a], 9 * SECOND);
     assert_eq!(group.heartbeat(&a), ErrorCode::None);
@@ -63,12 +67,12 @@ fn a_silent_member_is_out_after_its_session() {
 
     let join = group.join(&a);
     let joined = group.joined(&mut a, join);
-    assert_eq!(joined.members.len(), 1, "nobody waits for the dead");
+    assert_eq!(joined.members.len(), 1, "the rebalance does not wait for the expired member");
     assert_eq!(a.generation_id, GenerationId(2));
 }
 
 #[test]
-fn commits_keep_a_session_alive() {
+fn offset_commits_renew_the_session() {
     let (mut group, a, b) = two_members();
     for offset in 0..30 {
         assert_eq!(group.heartbeat(&b), ErrorCode::None);

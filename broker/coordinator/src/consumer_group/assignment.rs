@@ -1,16 +1,16 @@
-//! Partitions that are assigned to somebody.
+//! Sets of assigned partitions, and their record and wire forms.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{PartitionIndex, TopicId, api::consumer_group_heartbeat, group_record};
 
-/// A partition, by its topic's id: it isn't that of another topic which has the name later.
+/// A partition, identified by topic id so that a recreated topic is distinct.
 pub(super) type Partition = (TopicId, PartitionIndex);
 
-/// Partitions that are assigned to somebody.
+/// The partitions assigned to one member.
 pub(super) type Assignment = BTreeSet<Partition>;
 
-/// The partitions of each topic.
+/// Groups the partitions by topic.
 pub(super) fn by_topic(assignment: &Assignment) -> BTreeMap<TopicId, Vec<PartitionIndex>> {
     let mut topics: BTreeMap<TopicId, Vec<PartitionIndex>> = BTreeMap::new();
     for (topic_id, partition) in assignment {

@@ -1,4 +1,4 @@
-//! Who decides which member is to have which partition.
+//! Server-side assignors, which compute the target assignment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,20 +6,20 @@ use protocol::{GroupInstanceId, MemberId, TopicId};
 
 use super::{assignment::Assignment, range_assignor, uniform_assignor};
 
-/// A way to share out partitions, under Kafka's name for it.
+/// A server-side assignor, with Kafka's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Assignor {
-    /// To everybody as many as to the others, and as few changes as possible.
+    /// Balances partition counts across members while moving as few partitions as possible.
     Uniform,
-    /// To everybody a range of each topic: the same one of topics that are of the same size.
+    /// Gives each member a range of each topic, the same range for topics of equal size.
     Range,
 }
 
 impl Assignor {
-    /// All there are, in Kafka's order: the first is the default.
+    /// All assignors in Kafka's order; the first is the default.
     pub const ALL: &[Self] = &[Self::Uniform, Self::Range];
 
-    /// Its name in requests and configurations.
+    /// The name used in requests and configuration.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -28,7 +28,7 @@ impl Assignor {
         }
     }
 
-    /// Shares out all partitions of topics that anybody reads.
+    /// Assigns all partitions of the subscribed topics.
     pub(super) fn assign(
         self,
         subscribers: &BTreeMap<&MemberId, Subscriber<'_>>,
@@ -41,15 +41,15 @@ impl Assignor {
     }
 }
 
-/// How many partitions each topic has.
+/// The partition count of each topic.
 pub(super) type TopicSizes = BTreeMap<TopicId, i32>;
 
-/// What an assignor knows of a member.
+/// An assignor's view of a member.
 #[derive(Clone, Debug)]
 pub(super) struct Subscriber<'a> {
     pub(super) instance: Option<&'a GroupInstanceId>,
-    /// The topics that it reads, as far as they exist.
+    /// The subscribed topics that exist.
     pub(super) topics: BTreeSet<TopicId>,
-    /// What it was to have so far.
+    /// The previous target assignment.
     pub(super) target: &'a Assignment,
 }

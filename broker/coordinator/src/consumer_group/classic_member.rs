@@ -1,8 +1,7 @@
-//! Members of a consumer group that speak the classic protocol, while its processes change over to the
-//! new one.
+//! Classic protocol members of a consumer group, during an online migration.
 //!
-//! Such a member joins again for each step towards its assignment, and is told by heartbeats when to.
-//! It doesn't wait for the others, nobody leads, and its generation is its epoch.
+//! Such a member rejoins for each reconciliation step, prompted by REBALANCE_IN_PROGRESS. It
+//! doesn't wait for other members, there is no leader, and its generation is its member epoch.
 
 use std::collections::BTreeSet;
 
@@ -34,12 +33,12 @@ use crate::{
     topics::metadata_hash,
 };
 
-/// What such members say that their protocol is for.
+/// The protocol type that classic members must use.
 pub(super) const PROTOCOL_TYPE: &str = "consumer";
 
 impl ConsumerGroup {
-    /// JoinGroup: the next step towards the member's assignment. The response is for when the records
-    /// are committed.
+    /// JoinGroup: one reconciliation step. The response must be held until the records are
+    /// committed.
     pub(crate) fn join(
         &mut self,
         joiner: &Joiner,
@@ -95,8 +94,8 @@ impl ConsumerGroup {
         Ok((records, response))
     }
 
-    /// Checks that all who speak the classic protocol have one in common, and reads what the member
-    /// wants.
+    /// Checks that the member shares a protocol with all classic members, and parses its
+    /// subscription.
     fn check_protocols(
         &self,
         request: &JoinGroupRequest,
@@ -131,7 +130,7 @@ impl ConsumerGroup {
         self.admit(member_id, None, true)
     }
 
-    /// SyncGroup: what the member has, at its present step.
+    /// SyncGroup: returns the member's current assignment.
     pub(crate) fn sync(
         &mut self,
         request: &SyncGroupRequest,
@@ -151,11 +150,12 @@ impl ConsumerGroup {
         {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
-        // Who has partitions to give up has to hear of it first.
+        // A member behind the group epoch must rejoin, unless it first has to learn of a
+        // revocation.
         let has_to_join = self.epoch.0 > member.current.epoch.0
             && member.current.state != State::UnrevokedPartitions;
         let assignment = classic_assignment(member, &member.current.assigned, topics);
-        let member = self.members.get_mut(&request.member_id).expect("it has been checked");
+        let member = self.members.get_mut(&request.member_id).expect("the member was validated");
         if has_to_join {
             member.await_join(now);
             return Err(ErrorCode::RebalanceInProgress);
@@ -170,7 +170,7 @@ impl ConsumerGroup {
         })
     }
 
-    /// Heartbeat: tells whether there is a next step to join for.
+    /// Heartbeat: returns REBALANCE_IN_PROGRESS if the member must rejoin for its next step.
     pub(crate) fn classic_heartbeat(
         &mut self,
         request: &HeartbeatRequest,
@@ -178,7 +178,8 @@ impl ConsumerGroup {
         config: &GroupConfig,
         now: Now,
     ) -> Result<(), ErrorCode> {
-        // Nobody leads who would look for new partitions, and perhaps nobody speaks the new protocol any more.
+        // There is no leader to detect new partitions, and possibly no consumer protocol member
+        // either.
         let have_topics_changed = self.have_topics_changed(topics);
         let (member_id, instance) = (&request.member_id, request.group_instance_id.as_ref());
         let member = self.classic_member(member_id, instance, request.generation_id)?;
@@ -191,7 +192,7 @@ impl ConsumerGroup {
                 missing.all(|partition| !self.owners.contains_key(partition))
             }
         };
-        let member = self.members.get_mut(member_id).expect("it has been checked");
+        let member = self.members.get_mut(member_id).expect("the member was validated");
         member.touch(now.elapsed, config);
         if has_to_join {
             member.await_join(now);
@@ -200,7 +201,7 @@ impl ConsumerGroup {
         Ok(())
     }
 
-    /// Whether what the members read is other than when the epoch began.
+    /// Whether the subscribed topics' metadata has changed since the start of the epoch.
     fn have_topics_changed(&mut self, topics: &dyn Topics) -> bool {
         if self.known_topics_version == Some(topics.version()) {
             return false;
@@ -214,7 +215,7 @@ impl ConsumerGroup {
         false
     }
 
-    /// LeaveGroup. Whoever administers the group may remove members of either protocol.
+    /// LeaveGroup. Admin clients may remove members of either protocol.
     pub(crate) fn leave_classic(
         &self,
         members: Vec<MemberIdentity>,
@@ -226,7 +227,8 @@ impl ConsumerGroup {
         let mut responses = Vec::with_capacity(members.len());
         for MemberIdentity { member_id, group_instance_id, .. } in members {
             let instance = group_instance_id.as_ref();
-            // The instance may be named alone. Then it's also what the answer is looked up by.
+            // A request may give only the instance id. The response echoes the ids as they were
+            // sent.
             let current = instance.and_then(|instance| self.static_member(instance));
             let current = current.filter(|_| member_id.as_str().is_empty()).unwrap_or(&member_id);
             let error_code = match self.member(current, instance) {
@@ -245,7 +247,7 @@ impl ConsumerGroup {
         (records, responses)
     }
 
-    /// A member that speaks the classic protocol, in its present generation.
+    /// Looks up a classic protocol member and checks its generation.
     fn classic_member(
         &self,
         member_id: &MemberId,
@@ -262,7 +264,7 @@ impl ConsumerGroup {
 }
 
 impl Member {
-    /// It's told to join again. How often that is doesn't give it more time.
+    /// Starts the rejoin deadline, unless it is already running.
     fn await_join(&mut self, now: Now) {
         let until = now.elapsed + self.rebalance_timeout();
         self.act_until.get_or_insert(until);
@@ -273,7 +275,7 @@ pub(super) fn speaks(member: &ClassicMemberMetadata, protocol_name: &str) -> boo
     member.supported_protocols.iter().any(|protocol| protocol.name == protocol_name)
 }
 
-/// What a member has said of itself by now.
+/// The member's metadata, updated from a JoinGroup.
 fn metadata(
     before: &ConsumerGroupMemberMetadataValue,
     joiner: &Joiner,
@@ -302,7 +304,7 @@ fn metadata(
     }
 }
 
-/// An assignment in the words of the members, who know topics by their names.
+/// Converts the classic protocol's partitions, which use topic names, to topic ids.
 pub(super) fn with_ids(
     topic_partitions: &[consumer_protocol::TopicPartitions],
     topics: &dyn Topics,
@@ -316,7 +318,7 @@ pub(super) fn with_ids(
     assignment
 }
 
-/// What a member is told that it has, in the version in which it asked.
+/// Encodes an assignment in the consumer protocol version of the member's subscription.
 pub(super) fn classic_assignment(
     member: &Member,
     assignment: &Assignment,

@@ -1,4 +1,4 @@
-//! What administrators are told of a group.
+//! ConsumerGroupDescribe and ListGroups entries of a consumer group.
 
 use protocol::{
     MemberEpoch, MemberId,
@@ -32,7 +32,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// One line about the group.
+    /// The group's ListGroups entry.
     pub(crate) fn list(&self) -> ListedGroup {
         ListedGroup {
             group_id: self.id.clone(),
@@ -42,7 +42,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The group and its members.
+    /// The group's ConsumerGroupDescribe entry.
     pub(crate) fn describe(&self, topics: &dyn Topics, assignors: &[Assignor]) -> DescribedGroup {
         let describe = |(member_id, member): (&MemberId, &Member)| {
             let metadata = &member.metadata;
@@ -76,7 +76,7 @@ impl ConsumerGroup {
     }
 }
 
-/// Topics that don't exist any more have no names, and are left out.
+/// Adds topic names to an assignment, omitting deleted topics.
 fn with_names(assignment: &Assignment, topics: &dyn Topics) -> consumer_group_describe::Assignment {
     let named = by_topic(assignment).into_iter().filter_map(|(topic_id, partitions)| {
         let topic_name = topics.by_id(topic_id)?.name;

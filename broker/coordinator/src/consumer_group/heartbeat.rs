@@ -1,4 +1,5 @@
-//! ConsumerGroupHeartbeat: a member says what it wants and has, and hears what it's to have.
+//! ConsumerGroupHeartbeat: a member reports its subscription and owned partitions, and receives its
+//! assignment.
 
 use protocol::{
     ErrorCode, GroupInstanceId, MemberEpoch, MemberId,
@@ -17,10 +18,10 @@ use super::{
 };
 use crate::{GroupConfig, Joiner, Now, topics::Topics};
 
-/// How long a name may be: the keys of records have no room for more.
+/// The longest string that a record key can hold.
 const NAME_BYTES_MAX: usize = i16::MAX as usize;
 
-/// Checks what a heartbeat says by itself, whatever group it's for.
+/// Validates a heartbeat request, independently of any group state.
 pub(crate) fn check_heartbeat(
     api_version: i16,
     request: &ConsumerGroupHeartbeatRequest,
@@ -31,7 +32,8 @@ pub(crate) fn check_heartbeat(
     let epoch = request.member_epoch;
     let instance = request.instance_id.as_ref().map(|instance| instance.as_str());
     let regex = request.subscribed_topic_regex.as_deref();
-    // KIP-1082: since version 1 a member makes its own id, so that a lost answer leaves nobody behind.
+    // KIP-1082: since version 1 the client generates its member id, so a lost response leaves no
+    // orphaned member.
     if (api_version >= 1 || epoch != JOINS) && is_blank(request.member_id.as_str()) {
         return invalid("MemberId can't be empty.");
     }
@@ -52,18 +54,20 @@ pub(crate) fn check_heartbeat(
     }
     if epoch == JOINS {
         if request.rebalance_timeout_ms == -1 {
-            return invalid("RebalanceTimeoutMs must be set to join.");
+            return invalid("RebalanceTimeoutMs must be set when joining.");
         }
         if request.topic_partitions.as_ref().is_none_or(|owned| !owned.is_empty()) {
-            return invalid("TopicPartitions must be empty to join.");
+            return invalid("TopicPartitions must be empty when joining.");
         }
-        // Either may be empty: a member that reads nothing yet.
+        // Either may be empty, for a member with no subscription yet.
         if request.subscribed_topic_names.is_none() && regex.is_none() {
-            return invalid("SubscribedTopicNames or SubscribedTopicRegex must be set to join.");
+            return invalid(
+                "SubscribedTopicNames or SubscribedTopicRegex must be set when joining.",
+            );
         }
     }
     if epoch == LEAVES_FOR_A_WHILE && instance.is_none() {
-        return invalid("InstanceId must be set to leave for a while.");
+        return invalid("InstanceId must be set when MemberEpoch is -2.");
     }
     if epoch < LEAVES_FOR_A_WHILE {
         return invalid("MemberEpoch can't be below -2.");
@@ -71,27 +75,30 @@ pub(crate) fn check_heartbeat(
     match &request.server_assignor {
         Some(name) if !config.consumer_assignors.iter().any(|known| known.name() == name) => {
             let known: Vec<&str> = config.consumer_assignors.iter().map(|a| a.name()).collect();
-            let message = format!("There is no assignor {name}, only {}.", known.join(", "));
+            let message = format!(
+                "ServerAssignor {name} is not supported. Supported assignors: {}.",
+                known.join(", ")
+            );
             Err(Rejection::new(ErrorCode::UnsupportedAssignor, message))
         }
         _ => Ok(()),
     }
 }
 
-/// What comes of a heartbeat: records, and the response once they're committed.
+/// The result of a heartbeat: the records, and the response to send once they are committed.
 pub(super) type Outcome = Result<(Vec<GroupRecord>, ConsumerGroupHeartbeatResponse), Rejection>;
 
-/// Who sends a heartbeat.
+/// The member that sent a heartbeat.
 pub(super) struct Sender {
     pub(super) member_id: MemberId,
-    /// As it is before the heartbeat.
+    /// The member's state before the heartbeat.
     pub(super) member: Member,
-    /// The static member whose place it takes.
+    /// The static member that this one replaces.
     pub(super) replaces: Option<MemberId>,
 }
 
 impl ConsumerGroup {
-    /// Answers a heartbeat that has been checked.
+    /// Handles a validated heartbeat.
     pub(crate) fn heartbeat(
         &mut self,
         joiner: &Joiner,
@@ -138,7 +145,7 @@ impl ConsumerGroup {
         Ok((records, response))
     }
 
-    /// Finds the member that a heartbeat comes from, or lets somebody in.
+    /// Looks up the heartbeat's member, or admits a joining one.
     fn sender(
         &self,
         joiner: &Joiner,
@@ -177,8 +184,8 @@ impl ConsumerGroup {
         Err(Rejection::new(ErrorCode::GroupMaxSizeReached, message))
     }
 
-    /// Lets somebody in, by one of the protocols. Whoever lost the answer to that joins again, and is
-    /// the same member; a static member's next process takes over what the last one had.
+    /// Admits a member of either protocol. A repeated join after a lost response resolves to the
+    /// same member, and a static member's replacement inherits its predecessor's state.
     pub(super) fn admit(
         &self,
         member_id: MemberId,
@@ -192,7 +199,8 @@ impl ConsumerGroup {
         if let Some(twin) = twin
             && !(has_left || is_classic || member.classic().is_some())
         {
-            let message = format!("Member {twin} still has the place of this instance.");
+            let message =
+                format!("The instance id is still owned by member {twin}, which must leave first.");
             return Err(Rejection::new(ErrorCode::UnreleasedInstanceId, message));
         }
         if has_left || twin.is_some() {
@@ -201,7 +209,7 @@ impl ConsumerGroup {
         Ok(Sender { member_id, member, replaces: twin.cloned() })
     }
 
-    /// A member goes, for good or until its next process comes.
+    /// Handles a leave: permanent (epoch -1), or a static member's temporary leave (epoch -2).
     fn leave(
         &self,
         request: &ConsumerGroupHeartbeatRequest,
@@ -238,21 +246,22 @@ fn check_epoch(member: &Member, request: &ConsumerGroupHeartbeatRequest) -> Resu
         return Ok(());
     }
     let message = format!(
-        "The member is in epoch {} and not in {said}. It has to give up all partitions and join again.",
+        "The member epoch {said} does not match the current member epoch {}. The member must \
+         abandon all its partitions and rejoin.",
         current.epoch
     );
     Err(Rejection::new(ErrorCode::FencedMemberEpoch, message))
 }
 
-/// Whether a member says everything of itself: it has just joined, or doesn't know what the coordinator
-/// knows, and wants to hear everything too.
+/// Whether this is a full request, which a member sends on joining or after an error. The response
+/// must then include the assignment.
 fn is_full(request: &ConsumerGroupHeartbeatRequest) -> bool {
     let says_topics =
         request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
     request.rebalance_timeout_ms != -1 && says_topics && request.topic_partitions.is_some()
 }
 
-/// What a member has said of itself by now. What is null hasn't changed.
+/// The member's metadata, updated from a heartbeat. Null fields are unchanged.
 fn metadata(
     before: &ConsumerGroupMemberMetadataValue,
     joiner: &Joiner,
@@ -276,7 +285,7 @@ fn metadata(
         metadata.subscribed_topic_names.dedup();
     }
     if let Some(regex) = &request.subscribed_topic_regex {
-        // An empty one ends the subscription.
+        // An empty regular expression unsubscribes.
         metadata.subscribed_topic_regex = Some(regex.clone()).filter(|regex| !regex.is_empty());
     }
     metadata

@@ -1,4 +1,4 @@
-//! Members go: of their own will, or because nobody hears of them.
+//! Removal of members that leave or time out.
 
 use std::collections::BTreeSet;
 
@@ -13,8 +13,8 @@ use super::{
 use crate::topics::{Topics, metadata_hash};
 
 impl ConsumerGroup {
-    /// The records by which members go. Their partitions are free from then on, and the next heartbeat
-    /// of anybody finds others for them.
+    /// The records that remove members. Their partitions become free, and the next heartbeat of any
+    /// member reassigns them.
     pub(super) fn without(
         &self,
         leaving: &BTreeSet<&MemberId>,
@@ -38,7 +38,7 @@ impl ConsumerGroup {
         records
     }
 
-    /// The patterns that none of these members reads by.
+    /// The regular expressions that none of these members subscribes to.
     pub(super) fn unused_patterns<'a>(
         &'a self,
         members: impl Iterator<Item = &'a Member>,
@@ -48,8 +48,8 @@ impl ConsumerGroup {
         self.regular_expressions.patterns().filter(move |pattern| !used.contains(pattern))
     }
 
-    /// The record by which a static member keeps its place and its partitions for its next process,
-    /// as long as its session lasts.
+    /// The record for a static member's temporary leave. Its partitions stay reserved for its
+    /// replacement until the session expires.
     pub(super) fn leave_for_a_while(&self, member_id: &MemberId, member: &Member) -> GroupRecord {
         let current = CurrentAssignment {
             epoch: LEAVES_FOR_A_WHILE,

@@ -12,30 +12,30 @@ use super::{
     current_assignment::CurrentAssignment,
 };
 
-/// The epoch of a member that joins.
+/// The member epoch in a join request.
 pub(super) const JOINS: MemberEpoch = MemberEpoch(0);
-/// The epoch of a member that leaves.
+/// The member epoch in a leave request.
 pub(super) const LEAVES: MemberEpoch = MemberEpoch(-1);
-/// The epoch of a static member that leaves, and whose next process takes its place.
+/// The member epoch of a static member that leaves temporarily and will be replaced.
 pub(super) const LEAVES_FOR_A_WHILE: MemberEpoch = MemberEpoch(-2);
 
 /// One member of a consumer group.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Member {
-    /// What it said of itself.
+    /// The subscription and client details from the member's requests.
     pub(super) metadata: ConsumerGroupMemberMetadataValue,
-    /// What it's to have.
+    /// The member's target assignment.
     pub(super) target: Assignment,
     pub(super) current: CurrentAssignment,
-    /// When it's taken for dead.
+    /// When the session expires.
     pub(super) session_until: Duration,
-    /// When it's out if it hasn't done by then what it's asked for: to give up partitions, or to join
-    /// and sync where it speaks the classic protocol.
+    /// The rebalance timeout: the member is removed unless by then it has revoked its partitions
+    /// or, for a classic member, rejoined and synced.
     pub(super) act_until: Option<Duration>,
 }
 
 impl Member {
-    /// How it joined, if it speaks the classic protocol.
+    /// The classic protocol metadata, if the member uses that protocol.
     pub(super) fn classic(&self) -> Option<&ClassicMemberMetadata> {
         self.metadata.classic_member_metadata.as_ref()
     }
@@ -62,12 +62,12 @@ impl Member {
         self.check_epoch(epoch)
     }
 
-    /// How long it may take to give up partitions.
+    /// How long the member may take to revoke partitions.
     pub(super) fn rebalance_timeout(&self) -> Duration {
         Duration::from_millis(u64::try_from(self.metadata.rebalance_timeout_ms).unwrap_or(0))
     }
 
-    /// When something is due about it.
+    /// The member's earliest timeout.
     pub(super) fn deadline(&self) -> Duration {
         self.act_until.map_or(self.session_until, |until| until.min(self.session_until))
     }

@@ -1,5 +1,5 @@
-//! Groups whose processes change over to the consumer protocol, or back, one after the other
-//! (KIP-848): the group changes its kind with the first of them, or when the last has gone.
+//! Online migration between the classic and consumer protocols (KIP-848). A group is upgraded when
+//! its first consumer protocol member joins, and downgraded when the last one leaves.
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
@@ -21,29 +21,29 @@ use super::{
 };
 use crate::{GroupConfig, Now, Topics, classic_group::ClassicGroup};
 
-/// A group is written down as a classic one in one batch, which the log has to take (`max.message.bytes`). One that
-/// needs more stays as it is, with nobody but classic members.
+/// A downgrade is written as one batch, which must fit `max.message.bytes`. A larger group stays a
+/// consumer group with only classic members.
 const DOWNGRADE_BYTES_MAX: usize = 512 << 10;
 
-/// Which groups with members may change their kind: `group.consumer.migration.policy`. Those without
-/// any always do.
+/// `group.consumer.migration.policy`: the conversions allowed for non-empty groups. Empty groups
+/// can always be converted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MigrationPolicy {
-    /// None.
+    /// No conversion.
     Disabled,
-    /// Classic groups, to consumer groups.
+    /// Only from classic group to consumer group.
     Upgrade,
-    /// Consumer groups, to classic ones.
+    /// Only from consumer group to classic group.
     Downgrade,
-    /// Both.
+    /// Both directions.
     Bidirectional,
 }
 
 impl MigrationPolicy {
-    /// All there are.
+    /// All policies.
     pub const ALL: &[Self] = &[Self::Disabled, Self::Upgrade, Self::Downgrade, Self::Bidirectional];
 
-    /// Its name in configurations, which may be spelled in any case.
+    /// The configuration value, which is case-insensitive.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -63,7 +63,7 @@ impl MigrationPolicy {
     }
 }
 
-/// The records that make a consumer group of a classic one, whose members keep what they have.
+/// The records that convert a classic group to a consumer group. Members keep their partitions.
 pub(crate) fn upgrade(
     group_id: &GroupId,
     group: &ClassicGroup,
@@ -71,17 +71,21 @@ pub(crate) fn upgrade(
     config: &GroupConfig,
 ) -> Result<Vec<GroupRecord>, Rejection> {
     let refuse = |reason: &str| {
-        let message = format!("Group {group_id} can't become a consumer group: {reason}.");
+        let message =
+            format!("Cannot upgrade classic group {group_id} to a consumer group: {reason}.");
         Rejection::new(ErrorCode::GroupIdNotFound, message)
     };
     if !config.consumer_migration_policy.allows_upgrade() {
         return Err(refuse("group.consumer.migration.policy doesn't allow it"));
     }
     let value = group.to_upgrade().ok_or_else(|| {
-        Rejection::new(ErrorCode::CoordinatorNotAvailable, "The group is just being assigned.")
+        Rejection::new(
+            ErrorCode::CoordinatorNotAvailable,
+            "The group's assignment is being committed. Retry the heartbeat.",
+        )
     })?;
     if value.protocol_type != PROTOCOL_TYPE {
-        return Err(refuse("its members aren't consumers"));
+        return Err(refuse("its protocol type is not consumer"));
     }
     if value.members.len() > config.consumer_max_size {
         let (size, max) = (value.members.len(), config.consumer_max_size);
@@ -92,7 +96,7 @@ pub(crate) fn upgrade(
     let members = value.members.iter().map(|metadata| Classic::read(metadata, &value, topics));
     let members: Result<Option<Vec<Classic>>, DecodeError> = members.collect();
     let Ok(Some(members)) = members else {
-        return Err(refuse("its members assign in a way that would be lost"));
+        return Err(refuse("its members use a custom assignor or an unsupported metadata format"));
     };
     let new = ConsumerGroup::new(group_id.clone());
     let mut records = vec![group.tombstone()];
@@ -102,17 +106,17 @@ pub(crate) fn upgrade(
         records.push(new.target_assignment_record(member_id, &member.target));
         records.push(new.current_assignment_record(member_id, &member.current));
     }
-    // The member that joins begins the next epoch.
+    // The joining member bumps the epoch.
     let epoch = GroupEpoch(value.generation.0);
     records.push(new.epoch_record(epoch, 0));
     records.push(new.assignment_epoch_record(epoch));
     Ok(records)
 }
 
-/// Says what each member has. `None` = a partition is assigned to two of them.
+/// Derives each member's current assignment. `None` if a partition is assigned to two members.
 ///
-/// KIP-429: members may give partitions up one by one, and then join again. Until it does, a member has what
-/// it had when it joined last, whatever it was given since.
+/// KIP-429: a cooperative member revokes partitions and then rejoins. Until it does, it may still
+/// own the partitions reported in its last join, whatever it was assigned since.
 fn share_out(mut members: Vec<Classic>) -> Option<Vec<(MemberId, Member)>> {
     let mut taken = Assignment::new();
     for partition in members.iter().flat_map(|member| member.assigned.iter().flatten()) {
@@ -120,7 +124,7 @@ fn share_out(mut members: Vec<Classic>) -> Option<Vec<(MemberId, Member)>> {
             return None;
         }
     }
-    // KIP-792: of two members that say so, the one that was in a later generation has it.
+    // KIP-792: if two members claim a partition, the one with the later generation owns it.
     members.sort_by_key(|member| Reverse(member.generation_id));
     let to_member = |Classic { member_id, metadata, epoch, assigned, had, .. }| {
         let still_has: Assignment = had.into_iter().filter(|at| taken.insert(*at)).collect();
@@ -147,20 +151,21 @@ fn share_out(mut members: Vec<Classic>) -> Option<Vec<(MemberId, Member)>> {
     Some(members.into_iter().map(to_member).collect())
 }
 
-/// A member as it was in its classic group.
+/// A member of the classic group being upgraded.
 struct Classic {
     member_id: MemberId,
     metadata: ConsumerGroupMemberMetadataValue,
     epoch: MemberEpoch,
-    /// What it was given since it joined last, if it was told.
+    /// The assignment since the member's last join, if there is one.
     assigned: Option<Assignment>,
-    /// What it said that it had when it joined last, and since which generation.
+    /// The owned partitions reported in the last join, as of `generation_id`.
     had: Assignment,
     generation_id: GenerationId,
 }
 
 impl Classic {
-    /// Reads it from its group's record. `None` = only its leader understands what it assigned.
+    /// Parses a member of the group's record. `None` if its assignment has user data, which only a
+    /// custom assignor understands.
     fn read(
         member: &MemberMetadata,
         group: &GroupMetadataValue,
@@ -206,8 +211,8 @@ impl Classic {
 }
 
 impl ConsumerGroup {
-    /// The records by which members go. If nobody is left who speaks the consumer protocol, the others
-    /// are a classic group from then on, unless they are too many.
+    /// The records that remove members. If only classic members remain, the group is downgraded,
+    /// provided that the policy and the size limits allow it.
     pub(super) fn remove(
         &self,
         leaving: BTreeSet<&MemberId>,
@@ -253,15 +258,17 @@ impl ConsumerGroup {
         let protocol = names.find(|name| classic.iter().all(|member| speaks(member, name)))?;
 
         let members = left.iter().map(|(member_id, member)| {
-            to_classic(member_id, member, protocol, topics).expect("it speaks the classic protocol")
+            to_classic(member_id, member, protocol, topics)
+                .expect("all remaining members support the protocol")
         });
         let value = GroupMetadataValue {
             protocol_type: PROTOCOL_TYPE.to_owned(),
-            // The latest, also if nobody who stays has heard of it: those who leave had partitions in it, and the next
-            // one mustn't have its number.
+            // Use the latest group epoch even if no remaining member has seen it. The leaving
+            // members held partitions in it, so the next generation must not reuse its number.
             generation: GenerationId(self.epoch.0),
             protocol: Some(protocol.clone()),
-            // Whoever loads this has to begin a rebalance: nobody has what those who left had.
+            // No leader forces a rebalance on load, which reassigns the leaving members'
+            // partitions.
             leader: None,
             current_state_timestamp: now.timestamp,
             members: members.collect(),

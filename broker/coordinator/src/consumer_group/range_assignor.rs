@@ -1,5 +1,5 @@
-//! `range`: everybody gets a range of each topic. Of topics that are of the same size it's the same
-//! one, so that records with the same key, which belong together, come to the same member.
+//! The `range` assignor: each member gets a range of each topic. Topics of equal size get the same
+//! ranges, so co-partitioned records with the same key reach the same member.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,8 @@ pub(super) fn assign(
     subscribers: &BTreeMap<&MemberId, Subscriber<'_>>,
     topics: &TopicSizes,
 ) -> BTreeMap<MemberId, Assignment> {
-    // Static members come first, by names that outlive their member ids: they find their ranges again.
+    // Static members come first, sorted by instance id, so that they keep their ranges across
+    // restarts.
     let mut in_order: Vec<(&MemberId, &Subscriber<'_>)> =
         subscribers.iter().map(|(member_id, subscriber)| (*member_id, subscriber)).collect();
     in_order.sort_by_key(|(_, subscriber)| (subscriber.instance.is_none(), subscriber.instance));
@@ -27,10 +28,10 @@ pub(super) fn assign(
         let mut left = i32::try_from(readers.clone().count()).unwrap_or(i32::MAX);
         let mut start = 0;
         for (member_id, _) in readers {
-            // The first ones take what can't be divided.
+            // The first members take the remainder.
             let end = start + (size - start + left - 1) / left;
             let range = (start..end).map(|partition| (*topic_id, PartitionIndex(partition)));
-            assignments.get_mut(*member_id).expect("everybody has one").extend(range);
+            assignments.get_mut(*member_id).expect("every member has an entry").extend(range);
             (start, left) = (end, left - 1);
         }
     }

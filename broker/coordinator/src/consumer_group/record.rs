@@ -1,4 +1,4 @@
-//! What is written down of a consumer group, in Kafka's formats, and how the group follows from it.
+//! A consumer group's records, in Kafka's formats, and their replay.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::GroupConfig;
 
-/// The consumer group that a record is about, if it's about one.
+/// The id of the consumer group that a record belongs to, if any.
 pub(crate) fn consumer_group_of(record: &GroupRecord) -> Option<&GroupId> {
     match record {
         GroupRecord::ConsumerGroupMetadata(key, _) => Some(&key.group_id),
@@ -30,8 +30,8 @@ pub(crate) fn consumer_group_of(record: &GroupRecord) -> Option<&GroupId> {
         GroupRecord::ConsumerGroupTargetAssignmentMember(key, _) => Some(&key.group_id),
         GroupRecord::ConsumerGroupCurrentMemberAssignment(key, _) => Some(&key.group_id),
         GroupRecord::ConsumerGroupRegularExpression(key, _) => Some(&key.group_id),
-        // Kafka before 4.1 wrote down the topics themselves. The hash in their place is another one
-        // then, and they are looked up again.
+        // Kafka before 4.1 stored the topic metadata instead of its hash. The hash then doesn't
+        // match, so the topics are resolved again.
         GroupRecord::ConsumerGroupPartitionMetadata(..)
         | GroupRecord::GroupMetadata(..)
         | GroupRecord::OffsetCommit(..) => None,
@@ -39,8 +39,7 @@ pub(crate) fn consumer_group_of(record: &GroupRecord) -> Option<&GroupId> {
 }
 
 impl ConsumerGroup {
-    /// Becomes what a record says, written at that time. Of each key the latest is enough, in any
-    /// order.
+    /// Applies a record written at `now`. The latest record of each key is enough, in any order.
     pub(crate) fn replay(&mut self, record: &GroupRecord, now: Duration, config: &GroupConfig) {
         match record {
             GroupRecord::ConsumerGroupMetadata(_, Some(value)) => {
@@ -86,7 +85,7 @@ impl ConsumerGroup {
     ) {
         let member = self.members.entry(member_id.clone()).or_default();
         for partition in member.current.partitions() {
-            // KAFKA-16147: it may have its next owner already.
+            // KAFKA-16147: the partition may already have its next owner.
             if self.owners.get(partition) == Some(member_id) {
                 self.owners.remove(partition);
             }
@@ -159,7 +158,7 @@ impl ConsumerGroup {
         ]
     }
 
-    /// The records that delete the group, which has no members.
+    /// The records that delete an empty group.
     pub(crate) fn tombstones(&self) -> Vec<GroupRecord> {
         let group_id = self.id.clone();
         let assignment = ConsumerGroupTargetAssignmentMetadataKey { group_id: group_id.clone() };

@@ -1,5 +1,5 @@
-//! Members may read all topics whose names match a pattern, whenever they are created. What each
-//! pattern stands for is written down, so that the next coordinator assigns the same topics.
+//! Subscriptions by regular expression. The resolved topics are stored in the log, so that the next
+//! coordinator assigns the same ones.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,18 +11,18 @@ use regex::bytes::{Regex, RegexBuilder};
 use super::{Rejection, member::Member};
 use crate::topics::Topics;
 
-/// How long a pattern stands for the same topics at least: many may be created one after the other.
+/// The minimum time between two resolutions of a pattern, since topics are often created in bursts.
 const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
-/// How much memory a compiled pattern may take: a short one can ask for a lot.
+/// The memory limit of a compiled pattern: even a short one can be very large.
 const COMPILED_BYTES_MAX: usize = 1 << 20;
 
-/// The patterns that members read by, each with the topics that it stands for.
+/// The subscribed patterns, each with its resolved topics.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct RegularExpressions(BTreeMap<String, ConsumerGroupRegularExpressionValue>);
 
 impl RegularExpressions {
-    /// The names of the topics that a member reads. A name may come twice.
+    /// The topics that a member subscribes to, by name or by pattern. May contain duplicates.
     pub(super) fn topics_of<'a>(
         &'a self,
         member: &'a Member,
@@ -41,10 +41,10 @@ impl RegularExpressions {
         self.0.contains_key(pattern)
     }
 
-    /// The patterns whose topics are to be looked up again: there may be others by now.
+    /// The patterns to resolve again because the topics have changed.
     pub(super) fn outdated(&self, version: i64, now: Timestamp) -> impl Iterator<Item = &String> {
         let is_outdated = move |found: &ConsumerGroupRegularExpressionValue| {
-            // The clock may have been ahead.
+            // Use the absolute difference: the writer's clock may have been ahead.
             let age_ms = now.0.abs_diff(found.timestamp.0);
             found.version != version && u128::from(age_ms) >= REFRESH_INTERVAL_MIN.as_millis()
         };
@@ -60,7 +60,7 @@ impl RegularExpressions {
     }
 }
 
-/// Finds the topics that a pattern stands for.
+/// Resolves a pattern to the topics that match it.
 pub(super) fn look_up(
     pattern: &str,
     topics: &dyn Topics,
@@ -75,22 +75,23 @@ pub(super) fn look_up(
     })
 }
 
-/// A pattern that matches whole names. The notation is RE2's: its classes are those of ASCII, and it
-/// takes time in proportion to the name.
+/// Compiles a pattern to match whole names. As in RE2, character classes are ASCII and matching
+/// takes linear time.
 fn compile(pattern: &str) -> Result<Regex, Rejection> {
     let pattern = &unquoted(pattern);
     let build = |pattern: &str| {
         RegexBuilder::new(pattern).unicode(false).size_limit(COMPILED_BYTES_MAX).build()
     };
-    // By itself first: its parentheses are not to close ours.
+    // Compile the pattern alone first, so that an unbalanced parenthesis can't close the anchoring
+    // group.
     build(pattern).and_then(|_| build(&format!("^(?:{pattern})$"))).map_err(|error| {
         let message = format!("SubscribedTopicRegex is not valid: {error}");
         Rejection::new(ErrorCode::InvalidRegularExpression, message)
     })
 }
 
-/// Escapes what stands between `\Q` and `\E`, one by one: Java's `Pattern.quote` writes it so, and only the
-/// library here doesn't know it.
+/// Replaces each `\Q..\E` section with escaped characters. Java's `Pattern.quote` produces this
+/// syntax, and the `regex` crate doesn't support it.
 fn unquoted(mut pattern: &str) -> String {
     let mut escaped = String::with_capacity(pattern.len());
     while let Some(at) = pattern.find('\\') {

@@ -1,8 +1,8 @@
-//! Why a heartbeat is turned away, in a code for the client and in words for its log.
+//! The error code and message of a rejected heartbeat.
 
 use protocol::{ErrorCode, api::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse};
 
-/// Why a heartbeat is turned away.
+/// The reason for rejecting a heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Rejection {
     error_code: ErrorCode,

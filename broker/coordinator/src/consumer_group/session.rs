@@ -1,5 +1,4 @@
-//! Sessions: members that aren't heard of are dead, and those that don't give up partitions in time
-//! are out.
+//! Session and rebalance timeouts of a consumer group's members.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -8,20 +7,21 @@ use protocol::MemberId;
 use super::{ConsumerGroup, current_assignment::State, member::Member};
 use crate::{GroupConfig, effects::Turn, topics::Topics};
 
-/// When to try again to remove a member, if the log hasn't taken that.
+/// The delay before retrying a member's removal, in case the append fails.
 const REMOVAL_BACKOFF: Duration = Duration::from_millis(500);
 
-/// How many members are removed at a time: what that changes has to fit in one batch of the log.
+/// The limit on members removed in one write, whose records must fit in one batch.
 const REMOVED_AT_ONCE_MAX: usize = 200;
 
-/// No further member joins them once the names in their tombstones have so many bytes: names may be long.
+/// A write takes no further member once the ids in its tombstones reach this size, since ids may be
+/// long.
 const REMOVED_BYTES_MAX: usize = 32 << 10;
 
-/// A member's own record, what it has, and what it is to have.
+/// Member metadata, current assignment and target assignment.
 const TOMBSTONES_OF_A_MEMBER: usize = 3;
 
 impl Member {
-    /// Begins its session anew.
+    /// Restarts the session timeout.
     pub(super) fn touch(&mut self, now: Duration, config: &GroupConfig) {
         let classic = self.classic().map(|classic| classic.session_timeout_ms);
         let timeout = classic.and_then(|timeout_ms| u64::try_from(timeout_ms).ok());
@@ -29,8 +29,8 @@ impl Member {
             now + timeout.map_or(config.consumer_session_timeout, Duration::from_millis);
     }
 
-    /// Gives it the time that it asks for to give up partitions, if it has to. One that speaks the
-    /// classic protocol joins again for that.
+    /// Starts the rebalance timeout if the member has partitions to revoke, and cancels it
+    /// otherwise. Classic members use the join timeout instead.
     pub(super) fn await_revocation(&mut self, now: Duration) {
         if self.classic().is_none() {
             let has_to_revoke = self.current.state == State::UnrevokedPartitions;
@@ -40,7 +40,7 @@ impl Member {
 }
 
 impl ConsumerGroup {
-    /// Begins the sessions of all members: the group has just been loaded.
+    /// Starts all sessions after the group was loaded.
     pub(crate) fn loaded(&mut self, turn: &Turn) {
         let now = turn.now.elapsed;
         for member in self.members.values_mut() {
@@ -49,12 +49,12 @@ impl ConsumerGroup {
         }
     }
 
-    /// When it wants to be called.
+    /// The group's earliest timeout.
     pub(crate) fn deadline(&self) -> Option<Duration> {
         self.members.values().map(Member::deadline).min()
     }
 
-    /// Removes everybody whose time is up.
+    /// Removes the members whose session or rebalance timeout has expired.
     pub(crate) fn time_passed(&mut self, topics: &dyn Topics, turn: &mut Turn) {
         let now = turn.now.elapsed;
         let is_late = |(_, member): &(&MemberId, &Member)| member.deadline() <= now;

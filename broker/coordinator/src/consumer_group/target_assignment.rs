@@ -1,4 +1,4 @@
-//! What every member is to have in an epoch.
+//! The target assignment: the partitions that each member should own in a group epoch.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::topics::{Topic, Topics};
 
-/// Shares out the topics that members read, as most of them want it.
+/// Computes the target assignment with the group's preferred assignor.
 pub(super) fn assign(
     members: &BTreeMap<&MemberId, &Member>,
     regular_expressions: &RegularExpressions,
@@ -39,7 +39,7 @@ pub(super) fn assign(
     preferred(members.values().copied(), assignors).assign(&subscribers, &sizes)
 }
 
-/// The assignor that most members ask for, and of those the first one configured.
+/// The assignor that most members request. Ties go to the first one configured.
 pub(super) fn preferred<'a>(
     members: impl Iterator<Item = &'a Member>,
     assignors: &[Assignor],

@@ -1,4 +1,4 @@
-//! Stories of consumer groups.
+//! Tests of consumer groups.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! `uniform`: everybody gets as many partitions as the others, give or take one, and keeps what it
-//! has. Where members read different topics, that holds as far as those allow.
+//! The `uniform` assignor: partition counts differ by at most one, and members keep their
+//! partitions where possible. With differing subscriptions, the balance is as good as those allow.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +10,8 @@ use super::{
     assignor::{Subscriber, TopicSizes},
 };
 
-/// How often all topics are gone through to even things out. Once is enough where everybody reads the
-/// same; otherwise what remains uneven after that isn't worth the coordinator's time.
+/// The limit on balancing passes over all topics. One is enough for equal subscriptions; any
+/// imbalance left at the limit isn't worth more coordinator time.
 const ROUNDS_MAX: usize = 16;
 
 pub(super) fn assign(
@@ -29,16 +29,16 @@ pub(super) fn assign(
     sharing.assignments.into_iter().map(to_owned).collect()
 }
 
-/// An assignment that is being made.
+/// An assignment under construction.
 struct Sharing<'a> {
     assignments: BTreeMap<&'a MemberId, Assignment>,
-    /// Who reads each topic. Those come first that have the most partitions for a reader: what they
-    /// leave uneven, others can make good.
+    /// The subscribers of each topic. Topics with the most partitions per subscriber come first, so
+    /// that later topics can correct the imbalance they leave.
     readers: Vec<(TopicId, Vec<&'a MemberId>)>,
 }
 
 impl<'a> Sharing<'a> {
-    /// Lets everybody keep what it has of the topics that it reads.
+    /// Starts with each member keeping its partitions of the topics that it still subscribes to.
     fn new(subscribers: &BTreeMap<&'a MemberId, Subscriber<'a>>, topics: &TopicSizes) -> Self {
         let mut readers: BTreeMap<TopicId, Vec<&MemberId>> = BTreeMap::new();
         let mut assignments = BTreeMap::new();
@@ -68,7 +68,7 @@ impl<'a> Sharing<'a> {
         self.assignments[member_id].len()
     }
 
-    /// Gives each partition that nobody has to the reader with the fewest.
+    /// Assigns each unassigned partition to the least loaded subscriber.
     fn assign_the_rest(&mut self, topics: &TopicSizes) {
         let mut rest: Assignment = topics.iter().flat_map(partitions_of).collect();
         for assignment in self.assignments.values() {
@@ -80,16 +80,18 @@ impl<'a> Sharing<'a> {
             let mut by_load: BTreeSet<(usize, &MemberId)> =
                 readers.iter().map(|member_id| (self.load(member_id), *member_id)).collect();
             for partition in rest.range(all_of(*topic_id)) {
-                let (load, member_id) = by_load.pop_first().expect("a topic here has readers");
-                let assignment = self.assignments.get_mut(member_id).expect("it's a member");
+                let (load, member_id) =
+                    by_load.pop_first().expect("every listed topic has a subscriber");
+                let assignment =
+                    self.assignments.get_mut(member_id).expect("every member has an entry");
                 assignment.insert(*partition);
                 by_load.insert((load + 1, member_id));
             }
         }
     }
 
-    /// Moves partitions of each topic from readers that have many to readers that have few. Tells
-    /// whether there were any to move.
+    /// Moves each topic's partitions from the most loaded subscribers to the least loaded. Returns
+    /// whether any moved.
     fn even_out(&mut self) -> bool {
         let mut has_moved = false;
         for (topic_id, readers) in &self.readers {
@@ -104,11 +106,14 @@ impl<'a> Sharing<'a> {
                 && fewest.0 + 1 < most.0
             {
                 let (fewest, most) = (*fewest, *most);
-                let giver = self.assignments.get_mut(most.1).expect("it's a member");
-                let partition = *giver.range(all_of(*topic_id)).next_back().expect("it gives");
+                let giver = self.assignments.get_mut(most.1).expect("every member has an entry");
+                let partition = *giver
+                    .range(all_of(*topic_id))
+                    .next_back()
+                    .expect("a donor has a partition of the topic");
                 giver.remove(&partition);
                 let still_gives = giver.range(all_of(*topic_id)).next().is_some();
-                let taker = self.assignments.get_mut(fewest.1).expect("it's a member");
+                let taker = self.assignments.get_mut(fewest.1).expect("every member has an entry");
                 taker.insert(partition);
 
                 for (before, after) in [(most, most.0 - 1), (fewest, fewest.0 + 1)] {

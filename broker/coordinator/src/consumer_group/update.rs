@@ -1,5 +1,5 @@
-//! What a heartbeat changes in a group, step by step. The group itself stays as it is until the
-//! records are in the log.
+//! The steps by which a heartbeat updates a group. They only produce records: the group itself
+//! changes when those are appended.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -23,7 +23,7 @@ use crate::{
     topics::{Topics, metadata_hash},
 };
 
-/// A group as it will be.
+/// A view of the group with the pending changes applied.
 pub(super) struct Update<'a> {
     group: &'a ConsumerGroup,
     topics: &'a dyn Topics,
@@ -33,7 +33,7 @@ pub(super) struct Update<'a> {
     regular_expressions: Cow<'a, RegularExpressions>,
     pub(super) epoch: GroupEpoch,
     assignment_epoch: GroupEpoch,
-    /// Whether anybody reads other topics than before, by name or by pattern.
+    /// Whether the member's subscription has changed, by name or by pattern.
     reads_others: bool,
     /// Whether the member's `server_assignor` has changed.
     has_other_assignor: bool,
@@ -65,7 +65,7 @@ impl<'a> Update<'a> {
         }
     }
 
-    /// All members, the sender as it is now.
+    /// All members, with the sender in its updated state.
     fn members(&self) -> impl Iterator<Item = (&MemberId, &Member)> {
         let is_other = |member_id: &MemberId| {
             *member_id != self.member_id && Some(member_id) != self.replaces.as_ref()
@@ -74,7 +74,7 @@ impl<'a> Update<'a> {
         others.chain([(&self.member_id, &self.member)])
     }
 
-    /// Takes over what the member says of itself.
+    /// Applies the member's new metadata and subscription.
     pub(super) fn change_metadata(
         &mut self,
         metadata: ConsumerGroupMemberMetadataValue,
@@ -101,7 +101,7 @@ impl<'a> Update<'a> {
         Ok(())
     }
 
-    /// Finds the topics of the member's pattern if it's new, and of those that may have others by now.
+    /// Resolves the member's pattern if it is new, and refreshes the outdated ones.
     fn look_up_patterns(&mut self, now: Now) -> Result<(), Rejection> {
         let known = &self.group.regular_expressions;
         let is_new = |pattern: &&String| !known.contains(pattern);
@@ -118,7 +118,8 @@ impl<'a> Update<'a> {
 
     /// Bumps the group epoch if a subscription, a subscribed topic or the group's assignor changed.
     pub(super) fn change_epoch(&mut self, assignors: &[Assignor]) {
-        // The first member begins one, also after a classic group: its generations go on.
+        // The first member always bumps the epoch, also when it continues from a classic group's
+        // generation.
         let is_new = self.group.epoch == GroupEpoch(0) || self.group.members.is_empty();
         let must_bump = is_new || self.reads_others || self.changes_assignor(assignors);
         let may_have_changed = self.group.known_topics_version != Some(self.topics.version())
@@ -141,7 +142,7 @@ impl<'a> Update<'a> {
                 != preferred(self.group.members.values(), assignors)
     }
 
-    /// Assigns anew if the epoch has no assignment yet.
+    /// Computes a new target assignment if the group epoch is ahead of the assignment epoch.
     pub(super) fn change_target_assignment(&mut self, assignors: &[Assignor]) {
         if self.assignment_epoch == self.epoch {
             return;
@@ -160,7 +161,8 @@ impl<'a> Update<'a> {
         self.records.push(self.group.assignment_epoch_record(self.epoch));
     }
 
-    /// Brings the member closer to what it's to have. `owned` is what it says that it has.
+    /// Moves the member one step towards its target assignment. `owned` is the partitions that it
+    /// reports.
     pub(super) fn reconcile(&mut self, owned: Option<&Assignment>) {
         let is_free = |partition: &_| {
             let owner = self.group.owners.get(partition);

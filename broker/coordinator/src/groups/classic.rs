@@ -1,4 +1,4 @@
-//! The requests of classic groups' members. What happens then is for their group to decide.
+//! Validates classic protocol requests and routes them to their group.
 
 use protocol::{
     ErrorCode, GroupId,
@@ -19,7 +19,7 @@ use crate::{
 };
 
 impl Groups {
-    /// JoinGroup. The answer may wait until all others have joined.
+    /// JoinGroup. The response may wait until all members have joined.
     pub fn join_group(
         &mut self,
         ticket: Ticket,
@@ -86,7 +86,7 @@ impl Groups {
         }
     }
 
-    /// SyncGroup. The answer waits until the leader's assignment is committed.
+    /// SyncGroup. The response waits until the leader's assignment is committed.
     pub fn sync_group(&mut self, ticket: Ticket, request: SyncGroupRequest, now: Now) -> Effects {
         let mut turn = Turn::new(now, self.config);
         let group_id = request.group_id.clone();
@@ -124,13 +124,13 @@ impl Groups {
         });
         let error_code = result.err().unwrap_or_default();
         if error_code == ErrorCode::RebalanceInProgress && !self.is_classic(&request.group_id) {
-            // The member has to join by some time.
+            // The member now has a rejoin deadline.
             self.reschedule(&request.group_id);
         }
         HeartbeatResponse { error_code, ..Default::default() }
     }
 
-    /// LeaveGroup. The others hear of it at once.
+    /// LeaveGroup. Starts a rebalance of the remaining members immediately.
     pub fn leave_group(
         &mut self,
         ticket: Ticket,
@@ -162,7 +162,7 @@ impl Groups {
             }
             None => members.into_iter().map(unknown).collect(),
         };
-        // Before version 3 the one member's result is the whole response's.
+        // Before version 3 the single member's error is the top-level error.
         let response = match members.first() {
             Some(only) if api_version < 3 => {
                 LeaveGroupResponse { error_code: only.error_code, ..Default::default() }
@@ -182,7 +182,7 @@ fn unknown(member: MemberIdentity) -> MemberResponse {
     }
 }
 
-/// Members need a group with a name. Offsets alone may be kept under the empty one, as ever.
+/// Rejects the empty group id. For compatibility, offsets may still be committed under it.
 pub(super) fn check_group_id(group_id: &GroupId) -> Result<(), ErrorCode> {
     if group_id.as_str().is_empty() { Err(ErrorCode::InvalidGroupId) } else { Ok(()) }
 }

@@ -1,4 +1,4 @@
-//! The requests of the consumer protocol's members (KIP-848), and of whoever wants to know of them.
+//! Routes consumer protocol requests (KIP-848) to their group.
 
 use std::sync::Arc;
 
@@ -19,13 +19,13 @@ use crate::{
 };
 
 impl Groups {
-    /// Topics were created or deleted, or have got more partitions. Who reads them hears of it by the
-    /// next heartbeats. To be called before [`Groups::loaded`] too.
+    /// Updates the topic metadata. Subscribers see the change in their next heartbeats. Must also
+    /// be called before [`Groups::on_loaded`].
     pub fn topics_changed(&mut self, topics: Arc<dyn Topics>) {
         self.topics = topics;
     }
 
-    /// ConsumerGroupHeartbeat. Topics that the client may not read are not to be in the request.
+    /// ConsumerGroupHeartbeat. The caller must already have authorized the subscribed topics.
     pub fn consumer_group_heartbeat(
         &mut self,
         ticket: Ticket,
@@ -71,16 +71,21 @@ impl Groups {
                 &mut new
             }
             _ => {
-                // Kafka says GROUP_ID_NOT_FOUND. That ends a Java consumer whose group changed or expired while it was
-                // away, and librdkafka's asks for ever; told this, both join again.
-                let message = format!("There is no consumer group {} any more.", request.group_id);
+                // Kafka returns GROUP_ID_NOT_FOUND. That is fatal to a Java consumer whose group
+                // was converted or expired while it was away, and librdkafka retries forever. With
+                // UNKNOWN_MEMBER_ID both rejoin.
+                let message = format!(
+                    "Consumer group {} no longer exists. The member must rejoin.",
+                    request.group_id
+                );
                 return Err(Rejection::new(ErrorCode::UnknownMemberId, message));
             }
         };
         let (changes, response) =
             group.heartbeat(joiner, request, &*self.topics, &turn.config, turn.now)?;
         records.extend(changes);
-        // Whoever waits for others in a classic group joins the one that it becomes.
+        // Pending requests of the classic group fail, so that their members rejoin the upgraded
+        // group.
         if let Some(Group::Classic(before)) = self.groups.get_mut(&request.group_id) {
             before.dismiss_all(ErrorCode::RebalanceInProgress, turn);
         }
@@ -88,8 +93,8 @@ impl Groups {
         Ok(response)
     }
 
-    /// ConsumerGroupDescribe, one group of it. What the client may do with the group is the shell's to
-    /// say, and whether it may hear of all topics in it.
+    /// ConsumerGroupDescribe for one group. The caller fills in the authorized operations, and
+    /// checks that the client may describe the topics.
     #[must_use]
     pub fn describe_consumer_group(&self, group_id: &GroupId) -> DescribedGroup {
         if let Err(error_code) = check_group_id(group_id) {
@@ -101,13 +106,13 @@ impl Groups {
         DescribedGroup {
             group_id: group_id.clone(),
             error_code: ErrorCode::GroupIdNotFound,
-            error_message: Some(format!("There is no consumer group {group_id}.")),
+            error_message: Some(format!("Consumer group {group_id} not found.")),
             ..Default::default()
         }
     }
 
-    /// Checks that the sender of an OffsetFetch is who it says, where it says that it's a member. What
-    /// the group has committed is read elsewhere.
+    /// Validates the member id and epoch of an OffsetFetch, if it has any. The caller reads the
+    /// offsets.
     ///
     /// # Errors
     /// UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH.

@@ -1,4 +1,4 @@
-//! DeleteGroups: groups without members go, and all their offsets with them.
+//! DeleteGroups: deletes empty groups and all their offsets.
 
 use protocol::{
     ErrorCode, GroupId,
@@ -37,7 +37,7 @@ impl Groups {
             };
             response.results.push(DeletableGroupResult { group_id, error_code });
         }
-        // A group that can still be found can be deleted again.
+        // Group tombstones go last, so that a partially written deletion can be retried.
         of_groups.into_iter().for_each(|record| turn.append(record));
         turn.answer_when_committed(ticket, Response::DeleteGroups(response));
         turn.into_effects()

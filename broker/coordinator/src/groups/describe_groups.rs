@@ -6,7 +6,7 @@ use super::Groups;
 use crate::group::Group;
 
 impl Groups {
-    /// DescribeGroups, one group of it. What the client may do with the group is the shell's to say.
+    /// DescribeGroups for one group. The caller fills in the authorized operations.
     #[must_use]
     pub fn describe_group(&self, api_version: i16, group_id: &GroupId) -> DescribedGroup {
         if let Some(Group::Classic(group)) = self.groups.get(group_id) {
@@ -17,7 +17,7 @@ impl Groups {
             group_state: "Dead".to_owned(),
             ..Default::default()
         };
-        // KIP-1043: older clients take a dead group for one that they may create.
+        // KIP-1043: before version 6 a missing group is reported as Dead, without an error.
         if api_version < 6 {
             return dead;
         }

@@ -1,4 +1,4 @@
-//! The search for offsets that nobody wants any more, and for groups that have none left.
+//! Periodic deletion of expired offsets, and of empty groups that have no offsets left.
 
 use std::{collections::BTreeMap, ops::Bound, time::Duration};
 
@@ -13,22 +13,23 @@ use crate::{
     effects::Turn,
 };
 
-/// How far a search has come. It looks at one page of one group's offsets at a time, so that nobody waits for it.
+/// The progress of an expiration round. Each step handles one page of one group's offsets, so that
+/// requests aren't held up.
 #[derive(Debug, Default)]
 pub(super) struct ExpiryRound {
     next_at: Duration,
-    /// When the next round is due that nobody asked for. Groups are deleted in such a one alone: somebody may have
-    /// just joined who has committed nothing yet, and is away for a moment.
+    /// When the next periodic round is due. Only periodic rounds delete groups: a new group without
+    /// offsets may be empty just briefly, and must survive a round triggered by a topic deletion.
     regular_at: Duration,
-    /// The last group that was asked in this round.
+    /// The last group completed in this round.
     last: Option<GroupId>,
-    /// Set in the middle of a group's offsets.
+    /// Set while a group's offsets are partly scanned.
     within: Option<Within>,
-    /// What was committed for these topics before then is of no use.
+    /// Deleted topics and their deletion times. Offsets committed before then are obsolete.
     deleted_topics: BTreeMap<TopicName, Timestamp>,
 }
 
-/// How far a search has come in a group.
+/// The position within a group's offsets.
 #[derive(Debug)]
 struct Within {
     group_id: GroupId,
@@ -36,25 +37,26 @@ struct Within {
 }
 
 impl ExpiryRound {
-    /// When the next group is to be asked.
+    /// When the next step is due.
     pub(super) fn next_at(&self) -> Duration {
         self.next_at
     }
 
-    /// Begins anew, with the first group, at that time.
+    /// Schedules a periodic round, starting from the first group.
     pub(super) fn begin_at(&mut self, time: Duration) {
         self.regular_at = time;
         self.begin_early(time);
     }
 
-    /// Has a round before the next one that is due.
+    /// Schedules an extra round before the next periodic one.
     fn begin_early(&mut self, time: Duration) {
         self.next_at = time;
         self.last = None;
         self.within = None;
     }
 
-    /// Offsets that don't say which topic they are of are told from those of the next one of its name by their time.
+    /// Whether an offset belongs to a deleted topic rather than a recreated one of the same name.
+    /// Compares topic ids where possible, and timestamps otherwise.
     fn is_of_deleted_topic(
         &self,
         topic: &TopicName,
@@ -69,14 +71,14 @@ impl ExpiryRound {
 }
 
 impl Groups {
-    /// Topics don't exist any more: what was committed for them goes too, as time passes from now on.
+    /// Schedules the deletion of the offsets of deleted topics.
     pub fn topics_deleted(&mut self, topics: impl IntoIterator<Item = TopicName>, now: Now) {
         let topics = topics.into_iter().map(|topic| (topic, now.timestamp));
         self.expiry_round.deleted_topics.extend(topics);
         self.expiry_round.begin_early(now.elapsed);
     }
 
-    /// Lets some of the next group's offsets expire, or ends the round.
+    /// Expires one page of the next group's offsets, or ends the round.
     pub(super) fn expire_offsets(&mut self, offsets: &impl CommittedOffsets, turn: &mut Turn) {
         turn.expires();
         let now = turn.now.elapsed;
@@ -95,7 +97,8 @@ impl Groups {
         let retention = self.config.offsets_retention;
         let within = within.filter(|within| within.group_id == *group_id);
         let page = offsets.page_of_group(group_id, within.as_ref().map(|within| &within.after));
-        // What was seen on an earlier page may not be all by now: such a group is for the next round.
+        // Earlier pages may have gained offsets since, so a multi-page group is deleted in a later
+        // round.
         let mut may_have_offsets_left = within.is_some();
         for (partition, committed) in page.offsets {
             let topic = &partition.topic;

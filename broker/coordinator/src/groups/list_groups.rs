@@ -1,11 +1,11 @@
-//! ListGroups: the groups that there are.
+//! ListGroups: lists groups, filtered by state and type.
 
 use protocol::api::list_groups::{ListGroupsRequest, ListedGroup};
 
 use super::Groups;
 
 impl Groups {
-    /// ListGroups: the groups whose state and type are among those asked for, in any spelling.
+    /// ListGroups. The state and type filters are case-insensitive.
     pub fn list_groups(&self, request: &ListGroupsRequest) -> impl Iterator<Item = ListedGroup> {
         let is_wanted = |filter: &[String], name: &str| {
             filter.is_empty()

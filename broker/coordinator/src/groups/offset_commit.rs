@@ -1,4 +1,4 @@
-//! OffsetCommit: how far a group has read.
+//! OffsetCommit: stores a group's consumed positions.
 
 use protocol::{
     ErrorCode, Timestamp,
@@ -13,8 +13,8 @@ use super::Groups;
 use crate::{Effects, Now, Response, Ticket, effects::Turn};
 
 impl Groups {
-    /// OffsetCommit. Topics that don't exist, or that the client may not read, are not to be in the
-    /// request; all others have their names. The answer waits until the offsets are committed.
+    /// OffsetCommit. The caller removes unknown and unauthorized topics, and fills in the names of
+    /// the rest. The response waits until the records are committed.
     pub fn offset_commit(
         &mut self,
         ticket: Ticket,
@@ -30,7 +30,7 @@ impl Groups {
         }
         let is_too_large = |partition: &OffsetCommitRequestPartition| {
             let metadata = partition.committed_metadata.as_deref().unwrap_or_default();
-            // Kafka counts as Java does.
+            // Kafka measures the length in UTF-16 code units, as Java does.
             metadata.len() > self.config.offset_metadata_max
                 && metadata.encode_utf16().count() > self.config.offset_metadata_max
         };
@@ -74,7 +74,7 @@ impl Groups {
     ) -> Result<(), ErrorCode> {
         match self.groups.get_mut(&request.group_id) {
             Some(group) => group.offset_commit(api_version, request, turn),
-            // Whoever isn't a member may keep offsets under any name.
+            // A client that isn't a member may commit offsets under any group id.
             None if request.generation_id_or_member_epoch < 0 => Ok(()),
             None if api_version >= 9 => Err(ErrorCode::GroupIdNotFound),
             None => Err(ErrorCode::IllegalGeneration),

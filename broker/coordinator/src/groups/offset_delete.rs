@@ -1,4 +1,4 @@
-//! OffsetDelete: a group forgets how far it has come, in topics that it doesn't read.
+//! OffsetDelete: deletes a group's offsets for topics that it doesn't subscribe to.
 
 use protocol::{
     ErrorCode, TopicPartition,
@@ -14,8 +14,7 @@ use crate::{
 };
 
 impl Groups {
-    /// OffsetDelete. Topics that don't exist, or that the client may not read, are not to be in the
-    /// request.
+    /// OffsetDelete. The caller removes unknown and unauthorized topics from the request.
     pub fn offset_delete(
         &mut self,
         ticket: Ticket,

@@ -1,4 +1,4 @@
-//! Stories of offsets, and of what groups have in common.
+//! Tests of offsets, and of behaviour common to both group types.
 
 mod administering;
 mod committing;

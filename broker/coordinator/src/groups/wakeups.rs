@@ -1,4 +1,4 @@
-//! When each group wants to be called.
+//! The timers of the groups.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,8 +7,8 @@ use std::{
 
 use protocol::GroupId;
 
-/// When each group wants to be called. It may be too early, never too late: heartbeats only postpone
-/// what is due, and don't come by here.
+/// Each group's next timeout. A timer may fire early but never late: heartbeats only postpone
+/// deadlines, and don't update it.
 #[derive(Debug, Default)]
 pub(super) struct Wakeups {
     by_time: BTreeSet<(Duration, GroupId)>,
@@ -16,17 +16,17 @@ pub(super) struct Wakeups {
 }
 
 impl Wakeups {
-    /// The earliest of all.
+    /// The earliest timer.
     pub(super) fn first(&self) -> Option<Duration> {
         self.by_time.first().map(|(time, _)| *time)
     }
 
-    /// A group whose time has come.
+    /// A group whose timer is due.
     pub(super) fn due(&self, now: Duration) -> Option<&GroupId> {
         self.by_time.first().filter(|(time, _)| *time <= now).map(|(_, group_id)| group_id)
     }
 
-    /// Notes when a group wants to be called next.
+    /// Sets or cancels a group's timer.
     pub(super) fn set(&mut self, group_id: &GroupId, time: Option<Duration>) {
         let before = match time {
             Some(time) => self.by_group.insert(group_id.clone(), time),

@@ -1,4 +1,4 @@
-//! A consumer of `orders` that speaks the classic protocol, and gives up everything before it joins.
+//! A test consumer of `orders` that uses the classic protocol with eager rebalancing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::{Ticket, Topics};
 #[derive(Clone, Debug)]
 pub(crate) struct ClassicConsumer {
     pub(crate) client: Client,
-    /// What it reads.
+    /// The partitions that the consumer owns.
     pub(crate) owned: BTreeSet<(TopicId, PartitionIndex)>,
     activity: Activity,
 }
@@ -45,7 +45,7 @@ impl ClassicConsumer {
 }
 
 impl Scenario {
-    /// Lets a consumer do what comes next. Tells whether the coordinator has taken it for alive.
+    /// Runs the consumer's next protocol step. Returns whether that was a successful heartbeat.
     pub(crate) fn poll(&mut self, consumer: &mut ClassicConsumer) -> bool {
         match &consumer.activity {
             Activity::Idle => {
@@ -68,7 +68,7 @@ impl Scenario {
                 consumer.activity = Activity::Syncs(self.sync_with(&consumer.client, parts));
             }
             Activity::Syncs(ticket) => {
-                let synced = self.synced(*ticket).expect("it's answered");
+                let synced = self.synced(*ticket).expect("the SyncGroup has a response");
                 if synced.error_code != ErrorCode::None {
                     consumer.begin_anew(synced.error_code);
                     return false;
@@ -90,7 +90,7 @@ impl Scenario {
         false
     }
 
-    /// What the leader of a classic group assigns: partitions of `orders` in turns.
+    /// The leader's round-robin assignment of the partitions of `orders`.
     fn share_out(&self, joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
         let topic = TopicName::from("orders");
         let size = self.cluster.by_name(&topic).map_or(0, |topic| topic.partitions);

@@ -1,4 +1,4 @@
-//! A client of the classic protocol for tests, which only says what it's told to say.
+//! A passive classic protocol client, whose requests the test sends one by one.
 
 use bytes::Bytes;
 use protocol::{
@@ -9,7 +9,7 @@ use protocol::{
     },
 };
 
-/// A consumer: what it's called, and what it was told last.
+/// A client's settings, and its last member id and generation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Client {
     pub(crate) name: String,
@@ -22,7 +22,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// A consumer of the topic `orders`, up to date.
+    /// A consumer of the topic `orders` that uses the latest API version.
     pub(crate) fn new(name: &str) -> Self {
         let (name, api_version) = (name.to_owned(), 9);
         Self {
@@ -44,7 +44,7 @@ impl Client {
         self
     }
 
-    /// The same, and it gives partitions up one by one: it still has these of `orders`.
+    /// Switches to the cooperative protocol, owning these partitions of `orders`.
     pub(crate) fn owning(mut self, partitions: &[i32]) -> Self {
         let subscription = ConsumerProtocolSubscription {
             topics: vec!["orders".into()],
@@ -72,7 +72,7 @@ pub(crate) fn subscription(protocol_name: &str, topic: &str) -> JoinGroupRequest
     JoinGroupRequestProtocol { name: protocol_name.to_owned(), metadata: Bytes::from(metadata) }
 }
 
-/// Partitions of `orders`, as a leader gives them to a member.
+/// The encoded assignment of these partitions of `orders`.
 pub(crate) fn assignment(partitions: &[i32]) -> Bytes {
     let assigned_partitions = of_orders(partitions);
     ConsumerProtocolAssignment { assigned_partitions, user_data: None }.to_bytes(3)

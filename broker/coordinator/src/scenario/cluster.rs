@@ -1,4 +1,4 @@
-//! The topics that there are in a test.
+//! The topic metadata of a test.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -7,7 +7,7 @@ use protocol::{TopicId, TopicName, Uuid};
 use super::Scenario;
 use crate::{Topic, Topics};
 
-/// The topics that there are in a test.
+/// An in-memory implementation of [`Topics`].
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cluster {
     version: i64,
@@ -15,7 +15,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Creates a topic, or changes how many partitions it has. 0 = deletes it.
+    /// Creates a topic or sets its partition count; 0 deletes it.
     pub(crate) fn set(&mut self, name: &str, partitions: i32) {
         self.version += 1;
         let name = TopicName::from(name);
@@ -58,7 +58,7 @@ impl Scenario {
         group
     }
 
-    /// Creates a topic, or changes how many partitions it has. 0 = deletes it.
+    /// Creates a topic or sets its partition count; 0 deletes it.
     pub(crate) fn set_topic(&mut self, name: &str, partitions: i32) {
         self.cluster.set(name, partitions);
         self.groups.topics_changed(Arc::new(self.cluster.clone()));

@@ -1,4 +1,4 @@
-//! A member of the consumer protocol, which does what its coordinator says.
+//! A well-behaved test member of the consumer protocol.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use protocol::{
 use super::{Client, GROUP, Scenario};
 use crate::{Joiner, Response, Ticket};
 
-/// A member of the consumer protocol: what it wants, and what it was told last.
+/// A member's subscription, and its last epoch and assignment.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Consumer {
     pub(crate) member_id: MemberId,
@@ -23,7 +23,7 @@ pub(crate) struct Consumer {
     pub(crate) regex: Option<String>,
     pub(crate) assignor: Option<String>,
     pub(crate) rebalance_timeout_ms: i32,
-    /// What it reads.
+    /// The partitions that the member owns.
     pub(crate) owned: BTreeSet<(TopicId, PartitionIndex)>,
 }
 
@@ -55,12 +55,12 @@ impl Consumer {
         self
     }
 
-    /// The numbers of its partitions, of whatever topic.
+    /// The indexes of the owned partitions, across all topics.
     pub(crate) fn partitions(&self) -> Vec<i32> {
         self.owned.iter().map(|(_, partition)| partition.0).collect()
     }
 
-    /// All that it has to say: the first time, and when it doubts.
+    /// A heartbeat with every field set, as sent on joining and after an error.
     pub(crate) fn full_request(&self) -> ConsumerGroupHeartbeatRequest {
         ConsumerGroupHeartbeatRequest {
             rebalance_timeout_ms: self.rebalance_timeout_ms,
@@ -86,7 +86,7 @@ impl Consumer {
         }
     }
 
-    /// Does what it's told. A member that is out gives up everything, and joins again.
+    /// Applies a response. A fenced or unknown member drops its partitions and rejoins.
     pub(crate) fn hear(&mut self, response: &ConsumerGroupHeartbeatResponse) {
         match response.error_code {
             ErrorCode::None => {
@@ -100,7 +100,7 @@ impl Consumer {
                     self.owned = partitions.collect();
                 }
             }
-            // The group may be a classic one again by now.
+            // The group may have been downgraded to a classic group.
             ErrorCode::FencedMemberEpoch
             | ErrorCode::UnknownMemberId
             | ErrorCode::GroupIdNotFound => {
@@ -111,7 +111,7 @@ impl Consumer {
         }
     }
 
-    /// As who it commits offsets.
+    /// The identity with which the member commits offsets.
     pub(crate) fn client(&self) -> Client {
         Client {
             member_id: self.member_id.clone(),
@@ -142,23 +142,23 @@ impl Scenario {
     pub(crate) fn heard(&mut self, ticket: Ticket) -> Option<ConsumerGroupHeartbeatResponse> {
         match self.answer(ticket)? {
             Response::ConsumerGroupHeartbeat(response) => Some(response),
-            other => panic!("{other:?} answers no ConsumerGroupHeartbeat"),
+            other => panic!("expected a ConsumerGroupHeartbeat response, got {other:?}"),
         }
     }
 
-    /// Sends a heartbeat and does what the answer says.
+    /// Sends a heartbeat and applies the response.
     pub(crate) fn beat(&mut self, consumer: &mut Consumer) -> ErrorCode {
         let request = match consumer.epoch {
             MemberEpoch(0) => consumer.full_request(),
             _ => consumer.request(),
         };
         let ticket = self.send_heartbeat(1, &request);
-        let response = self.heard(ticket).expect("a heartbeat waits for nobody");
+        let response = self.heard(ticket).expect("the heartbeat has a response");
         consumer.hear(&response);
         response.error_code
     }
 
-    /// Sends heartbeats of all, in turns, until everybody has had the time to reach its assignment.
+    /// Sends rounds of heartbeats, and checks that the group becomes stable.
     pub(crate) fn reconcile(&mut self, consumers: &mut [&mut Consumer]) {
         for _ in 0..4 {
             for consumer in &mut *consumers {
@@ -168,18 +168,18 @@ impl Scenario {
         assert_eq!(self.state(), "Stable");
     }
 
-    /// The state of the group that is coordinated.
+    /// The consumer group's state name.
     pub(crate) fn state(&self) -> String {
         self.groups.describe_consumer_group(&GroupId::from(GROUP)).group_state
     }
 
-    /// Leaves by one of the epochs for that.
+    /// Sends a heartbeat with a leave epoch: -1 or -2.
     pub(crate) fn depart(&mut self, consumer: &Consumer, epoch: i32) -> ErrorCode {
         let request = ConsumerGroupHeartbeatRequest {
             member_epoch: MemberEpoch(epoch),
             ..consumer.request()
         };
         let ticket = self.send_heartbeat(1, &request);
-        self.heard(ticket).expect("a heartbeat waits for nobody").error_code
+        self.heard(ticket).expect("the heartbeat has a response").error_code
     }
 }

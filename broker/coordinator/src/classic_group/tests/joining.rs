@@ -1,4 +1,4 @@
-//! How members come in, and who waits for whom.
+//! Tests of JoinGroup and the join phase of a rebalance.
 
 use protocol::{
     ErrorCode, GenerationId, GroupId, MemberId, Uuid,
@@ -17,7 +17,7 @@ fn error(group: &mut Scenario, client: &Client) -> ErrorCode {
 }
 
 #[test]
-fn a_new_member_is_told_its_id_and_asked_to_come_back() {
+fn new_member_must_rejoin_with_its_assigned_id() {
     let mut group = Scenario::new();
     let mut a = Client::new("a");
     let ticket = group.join(&a);
@@ -27,7 +27,7 @@ fn a_new_member_is_told_its_id_and_asked_to_come_back() {
 
     a.member_id = told.member_id;
     let ticket = group.join(&a);
-    assert_eq!(group.answer(ticket), None, "others may come");
+    assert_eq!(group.answer(ticket), None, "the initial rebalance delay is running");
     group.after(3 * SECOND);
     let joined = group.joined(&mut a, ticket);
     assert_eq!((joined.error_code, joined.generation_id), (ErrorCode::None, GenerationId(1)));
@@ -36,7 +36,7 @@ fn a_new_member_is_told_its_id_and_asked_to_come_back() {
 }
 
 #[test]
-fn before_version_4_a_new_member_is_in_at_once() {
+fn member_id_is_not_required_before_version_4() {
     let mut group = Scenario::new();
     let mut a = Client::new("a").with_version(3);
     let ticket = group.join(&a);
@@ -45,7 +45,7 @@ fn before_version_4_a_new_member_is_in_at_once() {
 }
 
 #[test]
-fn a_new_group_waits_again_for_each_that_comes_but_not_for_ever() {
+fn initial_delay_is_extended_up_to_the_rebalance_timeout() {
     let mut group = Scenario::new();
     let mut clients: Vec<Client> = (0..40).map(|i| Client::new(&format!("c{i}"))).collect();
     let mut tickets = Vec::new();
@@ -59,11 +59,11 @@ fn a_new_group_waits_again_for_each_that_comes_but_not_for_ever() {
     }
     group.after(2 * SECOND);
     let joined = group.joined(&mut clients[0], tickets[0]);
-    assert_eq!(joined.members.len(), 39, "after the rebalance timeout of a minute");
+    assert_eq!(joined.members.len(), 39, "the join completes at the 60 s rebalance timeout");
 }
 
 #[test]
-fn a_new_group_begins_as_long_after_its_last_member_as_is_configured() {
+fn initial_delay_counts_from_the_last_join() {
     let mut group = Scenario::new();
     let (mut a, mut b) = (Client::new("a"), Client::new("b"));
     let first = group.enter(&mut a);
@@ -76,7 +76,7 @@ fn a_new_group_begins_as_long_after_its_last_member_as_is_configured() {
 }
 
 #[test]
-fn the_leader_alone_hears_who_the_members_are() {
+fn only_the_leader_receives_the_member_list() {
     let mut group = Scenario::new();
     let (mut a, mut b) = (Client::new("a"), Client::new("b"));
     let tickets = [group.enter(&mut a), group.enter(&mut b)];
@@ -88,7 +88,7 @@ fn the_leader_alone_hears_who_the_members_are() {
 }
 
 #[test]
-fn who_cannot_join_hears_why() {
+fn unknown_member_and_inconsistent_protocols_are_rejected() {
     let (mut group, a, _) = two_members();
     let unknown = Client { member_id: "nobody".into(), ..a };
     assert_eq!(error(&mut group, &unknown), ErrorCode::UnknownMemberId);
@@ -102,7 +102,7 @@ fn who_cannot_join_hears_why() {
 }
 
 #[test]
-fn a_request_is_checked_before_its_group_is() {
+fn invalid_join_requests_are_rejected() {
     let ask = |group_id: &str, session_timeout_ms, protocol_type: &str| {
         let mut group = Scenario::new();
         let joiner = Joiner {
@@ -123,7 +123,7 @@ fn a_request_is_checked_before_its_group_is() {
         group.apply(effects);
         match group.answer(ticket) {
             Some(Response::JoinGroup(JoinGroupResponse { error_code, .. })) => error_code,
-            other => panic!("{other:?} answers no JoinGroup"),
+            other => panic!("expected a JoinGroup response, got {other:?}"),
         }
     };
     assert_eq!(ask("", 10_000, "consumer"), ErrorCode::InvalidGroupId);
@@ -135,16 +135,16 @@ fn a_request_is_checked_before_its_group_is() {
 }
 
 #[test]
-fn a_full_group_takes_nobody_in() {
+fn full_group_rejects_new_members() {
     let mut group = Scenario::with_config(GroupConfig { max_size: 2, ..GroupConfig::default() });
     let (mut a, mut b) = (Client::new("a"), Client::new("b"));
     group.form_group(&mut [&mut a, &mut b]);
     assert_eq!(error(&mut group, &Client::new("c")), ErrorCode::GroupMaxSizeReached);
-    assert_eq!(error(&mut group, &b), ErrorCode::None, "members stay");
+    assert_eq!(error(&mut group, &b), ErrorCode::None, "existing members may rejoin");
 }
 
 #[test]
-fn the_members_vote_for_a_protocol_that_all_speak() {
+fn members_vote_for_a_common_protocol() {
     let mut group = Scenario::new();
     let mut a = Client::new("a").with_protocols(&["sticky", "range", "roundrobin"]);
     let mut b = Client::new("b").with_protocols(&["roundrobin", "range"]);
@@ -156,12 +156,12 @@ fn the_members_vote_for_a_protocol_that_all_speak() {
 }
 
 #[test]
-fn only_news_start_a_rebalance() {
+fn follower_rejoin_rebalances_only_if_its_metadata_changed() {
     let (mut group, a, mut b) = two_members();
     let ticket = group.join(&b);
     let joined = group.joined(&mut b, ticket);
     assert_eq!((joined.error_code, joined.generation_id), (ErrorCode::None, GenerationId(1)));
-    assert_eq!(group.heartbeat(&a), ErrorCode::None, "a follower that asks again changes nothing");
+    assert_eq!(group.heartbeat(&a), ErrorCode::None, "an unchanged rejoin starts no rebalance");
 
     b.protocols = vec![subscription("range", "payments")];
     let ticket = group.join(&b);
@@ -170,7 +170,7 @@ fn only_news_start_a_rebalance() {
 }
 
 #[test]
-fn who_does_not_join_again_in_time_is_out_and_the_next_leads() {
+fn leader_that_misses_the_rebalance_timeout_is_replaced() {
     let (mut group, a, mut b) = two_members();
     b.protocols = vec![subscription("range", "payments")];
     let ticket = group.join(&b);
@@ -182,7 +182,7 @@ fn who_does_not_join_again_in_time_is_out_and_the_next_leads() {
     assert_eq!(group.heartbeat(&a), ErrorCode::UnknownMemberId);
 }
 
-/// Two members join again while a third was given an id.
+/// Two members rejoin while a third is pending: it has a member id but hasn't used it.
 fn joining_with_a_promised_third() -> (Scenario, [(Client, Ticket); 2], Client) {
     let (mut group, a, b) = two_members();
     let ticket = group.join(&Client::new("c"));
@@ -197,26 +197,26 @@ fn joining_with_a_promised_third() -> (Scenario, [(Client, Ticket); 2], Client) 
 }
 
 #[test]
-fn the_others_wait_a_moment_for_a_member_that_was_given_an_id() {
+fn rebalance_waits_briefly_for_a_pending_member() {
     let (mut group, joining, late) = joining_with_a_promised_third();
     group.after(3 * SECOND);
     for (mut client, ticket) in joining {
         assert_eq!(group.joined(&mut client, ticket).error_code, ErrorCode::None);
     }
-    // It comes after all, and starts the next rebalance.
+    // The pending member joins late, which starts another rebalance.
     let ticket = group.join(&late);
     assert_eq!(group.answer(ticket), None);
 }
 
 #[test]
-fn an_id_is_good_for_a_session() {
+fn pending_member_id_expires_after_the_session_timeout() {
     let (mut group, _, late) = joining_with_a_promised_third();
     group.after(10 * SECOND);
     assert_eq!(error(&mut group, &late), ErrorCode::UnknownMemberId);
 }
 
 #[test]
-fn a_group_that_could_not_be_written_does_not_exist() {
+fn group_is_not_created_if_the_append_fails() {
     let mut group = Scenario::new();
     group.refuses = Some(ErrorCode::NotEnoughReplicas);
     let a = Client::new("a").with_version(3);

@@ -1,4 +1,4 @@
-//! How members go.
+//! Tests of LeaveGroup.
 
 use protocol::{ErrorCode, GenerationId, MemberId, group_record::GroupRecord};
 
@@ -6,7 +6,7 @@ use super::two_members;
 use crate::scenario::{Client, Scenario};
 
 #[test]
-fn the_others_hear_at_once_that_somebody_has_left() {
+fn leave_starts_a_rebalance_immediately() {
     let (mut group, mut a, b) = two_members();
     let left = group.leave(&b);
     assert_eq!(left.error_code, ErrorCode::None);
@@ -17,7 +17,7 @@ fn the_others_hear_at_once_that_somebody_has_left() {
 }
 
 #[test]
-fn several_leave_with_one_request_and_each_is_answered() {
+fn batch_leave_returns_a_result_per_member() {
     let (mut group, a, b) = two_members();
     let nobody = Client { member_id: "nobody".into(), ..a.clone() };
     let left = group.leave_together(&[&a, &nobody, &b]);
@@ -32,13 +32,13 @@ fn several_leave_with_one_request_and_each_is_answered() {
         ]
     );
     let Some(GroupRecord::GroupMetadata(_, Some(last))) = group.log.last() else {
-        panic!("it's written down")
+        panic!("expected a GroupMetadata record")
     };
     assert!(last.members.is_empty());
 }
 
 #[test]
-fn who_leaves_need_not_be_waited_for() {
+fn leave_completes_a_waiting_rebalance() {
     let (mut group, mut a, b) = two_members();
     let ticket = group.join(&a);
     assert_eq!(group.answer(ticket), None);
@@ -47,12 +47,12 @@ fn who_leaves_need_not_be_waited_for() {
 }
 
 #[test]
-fn an_empty_group_is_a_generation_of_its_own() {
+fn last_leave_bumps_the_generation() {
     let (mut group, a, b) = two_members();
     group.leave(&a);
     group.leave(&b);
     let Some(GroupRecord::GroupMetadata(_, Some(last))) = group.log.last() else {
-        panic!("it's written down")
+        panic!("expected a GroupMetadata record")
     };
     assert_eq!((last.generation, last.members.len()), (GenerationId(2), 0));
     assert_eq!((last.leader.as_ref(), last.protocol.as_ref()), (None, None));
@@ -60,7 +60,7 @@ fn an_empty_group_is_a_generation_of_its_own() {
 }
 
 #[test]
-fn who_is_no_member_cannot_leave() {
+fn unknown_member_cannot_leave() {
     let (mut group, a, _) = two_members();
     let nobody = Client { member_id: "nobody".into(), ..a.clone() };
     let left = group.leave(&nobody);
@@ -69,14 +69,14 @@ fn who_is_no_member_cannot_leave() {
     assert_eq!(group.heartbeat(&a), ErrorCode::None);
 
     let left = group.leave(&nobody.clone().with_version(2));
-    assert_eq!(left.error_code, ErrorCode::UnknownMemberId, "there are no members in it yet");
+    assert_eq!(left.error_code, ErrorCode::UnknownMemberId, "version 2 has only a top-level error");
     assert!(left.members.is_empty());
     let left = Scenario::new().leave(&nobody);
     assert_eq!(left.members[0].error_code, ErrorCode::UnknownMemberId);
 }
 
 #[test]
-fn an_administrator_removes_a_static_member_by_its_instance() {
+fn admin_removes_a_static_member_by_instance_id() {
     let mut group = Scenario::new();
     let (mut a, mut b) = (Client::new("a"), Client::new("b").with_instance("left"));
     group.form_group(&mut [&mut a, &mut b]);

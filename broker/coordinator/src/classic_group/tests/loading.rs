@@ -1,4 +1,4 @@
-//! What another broker knows of a group when it takes over.
+//! Tests of classic groups across a coordinator failover.
 
 use protocol::{ErrorCode, GenerationId};
 
@@ -6,30 +6,30 @@ use super::{SECOND, two_members};
 use crate::scenario::Client;
 
 #[test]
-fn members_go_on_with_the_next_coordinator() {
+fn members_survive_a_coordinator_failover() {
     let (mut group, a, b) = two_members();
     group.after(9 * SECOND);
     assert_eq!(group.fail_over(), 0);
     group.after(9 * SECOND);
-    assert_eq!(group.heartbeat(&a), ErrorCode::None, "a session begins anew");
+    assert_eq!(group.heartbeat(&a), ErrorCode::None, "loading restarts the session");
     assert_eq!(group.commit(&b, "orders", 1), ErrorCode::None);
     let ticket = group.sync(&b, &Default::default());
     assert_eq!(group.synced(ticket).unwrap().assignment, b.member_id.as_str());
 }
 
 #[test]
-fn members_that_could_not_be_heard_are_not_given_up() {
+fn reset_sessions_extends_every_session() {
     let (mut group, a, b) = two_members();
     group.after(9 * SECOND);
     group.groups.excuse_silence(group.now);
     group.after(9 * SECOND);
     assert_eq!(group.heartbeat(&a), ErrorCode::None);
     group.after(2 * SECOND);
-    assert_eq!(group.heartbeat(&b), ErrorCode::UnknownMemberId, "it could have been");
+    assert_eq!(group.heartbeat(&b), ErrorCode::UnknownMemberId, "the new session expired");
 }
 
 #[test]
-fn a_group_never_goes_back_a_generation() {
+fn generation_does_not_decrease_after_failover() {
     let (mut group, a, b) = two_members();
     group.leave(&a);
     group.leave(&b);
@@ -40,7 +40,7 @@ fn a_group_never_goes_back_a_generation() {
 }
 
 #[test]
-fn everybody_who_waits_hears_that_the_coordinator_is_gone() {
+fn pending_requests_get_not_coordinator_on_failover() {
     let (mut group, a, b) = two_members();
     let join = group.join(&a);
     group.is_lagging = true;
@@ -51,11 +51,15 @@ fn everybody_who_waits_hears_that_the_coordinator_is_gone() {
 }
 
 #[test]
-fn under_a_lower_limit_the_last_to_come_stay_outside() {
+fn lowered_max_size_rejects_the_last_members_to_rejoin() {
     let (mut group, mut a, mut b) = two_members();
     group.config.max_size = 1;
     group.fail_over();
-    assert_eq!(group.heartbeat(&a), ErrorCode::RebalanceInProgress, "they may commit before");
+    assert_eq!(
+        group.heartbeat(&a),
+        ErrorCode::RebalanceInProgress,
+        "members can still commit before rejoining"
+    );
     let (first, last) = (group.join(&a), group.join(&b));
     assert_eq!(group.joined(&mut b, last).error_code, ErrorCode::GroupMaxSizeReached);
     assert_eq!(group.joined(&mut a, first).members.len(), 1);

@@ -1,4 +1,4 @@
-//! Static members: processes that start again and take their old place.
+//! Tests of static membership in classic groups (KIP-345).
 
 use protocol::{ErrorCode, GenerationId, MemberId, api::sync_group::SyncGroupRequestAssignment};
 
@@ -18,7 +18,7 @@ fn restarted(client: &Client) -> Client {
 }
 
 #[test]
-fn a_restart_disturbs_nobody_and_fences_the_old_process() {
+fn restart_fences_the_old_member_without_a_rebalance() {
     let (mut group, a, b) = led_by_static_member();
     let mut twin = restarted(&a);
     let ticket = group.join(&twin);
@@ -26,11 +26,15 @@ fn a_restart_disturbs_nobody_and_fences_the_old_process() {
     assert_eq!((joined.error_code, joined.generation_id), (ErrorCode::None, GenerationId(1)));
     assert_ne!(twin.member_id, a.member_id);
     assert_eq!(joined.leader, twin.member_id);
-    assert!(joined.skip_assignment, "it leads, and everybody has an assignment");
+    assert!(joined.skip_assignment, "the leader must keep the existing assignment");
     assert_eq!(joined.members.len(), 2);
 
     let ticket = group.sync(&twin, &Default::default());
-    assert_eq!(group.synced(ticket).unwrap().assignment, a.member_id.as_str(), "as it was");
+    assert_eq!(
+        group.synced(ticket).unwrap().assignment,
+        a.member_id.as_str(),
+        "the assignment is unchanged"
+    );
     assert_eq!(group.heartbeat(&b), ErrorCode::None);
     assert_eq!(group.heartbeat(&a), ErrorCode::FencedInstanceId);
     assert_eq!(group.commit(&a, "orders", 1), ErrorCode::FencedInstanceId);
@@ -38,7 +42,7 @@ fn a_restart_disturbs_nobody_and_fences_the_old_process() {
 }
 
 #[test]
-fn an_older_leader_does_not_hear_that_it_leads() {
+fn restarted_leader_before_version_9_sees_the_old_leader_id() {
     let (mut group, a, _) = led_by_static_member();
     let mut twin = restarted(&a).with_version(8);
     let ticket = group.join(&twin);
@@ -48,7 +52,7 @@ fn an_older_leader_does_not_hear_that_it_leads() {
 }
 
 #[test]
-fn a_restart_with_another_protocol_starts_a_rebalance() {
+fn restart_with_another_protocol_starts_a_rebalance() {
     let mut group = Scenario::new();
     let mut a = Client::new("a").with_instance("one").with_protocols(&["range", "sticky"]);
     group.form_group(&mut [&mut a]);
@@ -60,7 +64,7 @@ fn a_restart_with_another_protocol_starts_a_rebalance() {
 }
 
 #[test]
-fn a_restart_that_reads_other_topics_starts_a_rebalance() {
+fn restart_with_other_topics_starts_a_rebalance() {
     let (mut group, a, b) = led_by_static_member();
     let mut twin = restarted(&a);
     twin.protocols = vec![subscription("range", "payments")];
@@ -70,7 +74,7 @@ fn a_restart_that_reads_other_topics_starts_a_rebalance() {
 }
 
 #[test]
-fn a_restart_of_a_member_that_was_to_join_again_starts_the_rebalance_that_it_owes() {
+fn restart_with_a_pending_revocation_starts_a_rebalance() {
     for (given, generation) in [(&[0, 1][..], 1), (&[0][..], 2)] {
         let mut group = Scenario::new();
         let mut a = Client::new("a").with_instance("one").owning(&[0, 1]);
@@ -86,12 +90,12 @@ fn a_restart_of_a_member_that_was_to_join_again_starts_the_rebalance_that_it_owe
         let mut twin = restarted(&a).owning(&[]);
         let ticket = group.join(&twin);
         let joined = group.joined(&mut twin, ticket);
-        assert_eq!(joined.generation_id, GenerationId(generation), "it was given {given:?}");
+        assert_eq!(joined.generation_id, GenerationId(generation), "assigned {given:?}");
     }
 }
 
 #[test]
-fn a_restart_that_could_not_be_written_has_not_happened() {
+fn replacement_is_reverted_if_the_append_fails() {
     let (mut group, a, _) = led_by_static_member();
     group.refuses = Some(ErrorCode::NotEnoughReplicas);
     let mut twin = restarted(&a);
@@ -102,7 +106,7 @@ fn a_restart_that_could_not_be_written_has_not_happened() {
 }
 
 #[test]
-fn the_old_process_is_fenced_also_while_it_waits() {
+fn pending_join_of_the_old_member_is_fenced() {
     let (mut group, a, mut b) = led_by_static_member();
     let old = group.join(&a);
     let mut twin = restarted(&a);
@@ -115,12 +119,12 @@ fn the_old_process_is_fenced_also_while_it_waits() {
 }
 
 #[test]
-fn a_rebalance_that_overtakes_a_restart_answers_it() {
+fn rebalance_completes_an_uncommitted_static_rejoin() {
     let (mut group, a, mut b) = led_by_static_member();
     group.is_lagging = true;
     let mut twin = restarted(&a);
     let restart = group.join(&twin);
-    assert_eq!(group.answer(restart), None, "its id isn't committed");
+    assert_eq!(group.answer(restart), None, "the new member id is not committed");
     b.protocols = vec![subscription("range", "payments")];
     let join = group.join(&b);
     assert_eq!(group.joined(&mut twin, restart).generation_id, GenerationId(2));
@@ -129,7 +133,7 @@ fn a_rebalance_that_overtakes_a_restart_answers_it() {
 }
 
 #[test]
-fn a_rebalance_keeps_the_place_of_a_static_member_for_its_session() {
+fn rebalance_waits_for_a_static_member_until_its_session_expires() {
     let (mut group, a, b) = led_by_static_member();
     let mut joining = b.clone();
     joining.protocols = vec![subscription("range", "payments")];
@@ -143,7 +147,7 @@ fn a_rebalance_keeps_the_place_of_a_static_member_for_its_session() {
 }
 
 #[test]
-fn a_group_that_nobody_can_lead_waits_a_moment_whatever_its_members_ask_for() {
+fn group_without_a_leader_candidate_does_not_busy_loop() {
     let mut group = Scenario::new();
     let mut a = Client::new("a").with_instance("one");
     let mut b = Client::new("b").with_instance("two");
@@ -154,5 +158,8 @@ fn a_group_that_nobody_can_lead_waits_a_moment_whatever_its_members_ask_for() {
     group.leave(&b);
     let effects = group.groups.time_passed(&group.offsets, group.now);
     group.apply(effects);
-    assert!(group.groups.deadline() > group.now.elapsed, "its coordinator would do nothing else");
+    assert!(
+        group.groups.deadline() > group.now.elapsed,
+        "a deadline in the past would spin the coordinator"
+    );
 }

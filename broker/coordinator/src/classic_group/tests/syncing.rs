@@ -1,11 +1,11 @@
-//! How assignments get from the leader to the others.
+//! Tests of SyncGroup.
 
 use protocol::{ErrorCode, GenerationId};
 
 use super::{SECOND, stay_alive, two_members};
 use crate::scenario::{Client, Scenario};
 
-/// Two members of a new generation that know of each other, and what the leader was told.
+/// Rejoins both members into a new generation, and returns the leader's JoinGroup response.
 fn two_that_joined(
     group: &mut Scenario,
     a: &mut Client,
@@ -18,21 +18,21 @@ fn two_that_joined(
 }
 
 #[test]
-fn an_assignment_is_told_when_it_is_committed() {
+fn assignment_is_sent_only_once_committed() {
     let (mut group, mut a, mut b) = two_members();
     let joined = two_that_joined(&mut group, &mut a, &mut b);
     let follower = group.sync(&b, &Default::default());
-    assert_eq!(group.synced(follower), None, "the leader hasn't said anything");
+    assert_eq!(group.synced(follower), None, "the leader has not synced");
     group.is_lagging = true;
     let leader = group.sync(&a, &joined);
-    assert_eq!(group.synced(follower), None, "another coordinator may not know of it");
+    assert_eq!(group.synced(follower), None, "the assignment is not committed");
     group.catch_up();
     assert_eq!(group.synced(follower).unwrap().assignment, b.member_id.as_str());
     assert_eq!(group.synced(leader).unwrap().assignment, a.member_id.as_str());
 }
 
 #[test]
-fn a_generation_has_one_assignment() {
+fn second_assignment_in_a_generation_is_ignored() {
     let (mut group, mut a, mut b) = two_members();
     let joined = two_that_joined(&mut group, &mut a, &mut b);
     group.is_lagging = true;
@@ -44,7 +44,7 @@ fn a_generation_has_one_assignment() {
 }
 
 #[test]
-fn an_assignment_that_could_not_be_written_is_asked_for_again() {
+fn failed_assignment_append_starts_a_rebalance() {
     let (mut group, mut a, mut b) = two_members();
     let joined = two_that_joined(&mut group, &mut a, &mut b);
     let follower = group.sync(&b, &Default::default());
@@ -59,7 +59,7 @@ fn an_assignment_that_could_not_be_written_is_asked_for_again() {
 }
 
 #[test]
-fn an_assignment_that_is_not_committed_in_time_is_asked_for_again() {
+fn assignment_commit_timeout_starts_a_rebalance() {
     let (mut group, mut a, mut b) = two_members();
     let joined = two_that_joined(&mut group, &mut a, &mut b);
     group.is_lagging = true;
@@ -71,7 +71,7 @@ fn an_assignment_that_is_not_committed_in_time_is_asked_for_again() {
 }
 
 #[test]
-fn an_assignment_is_void_once_somebody_has_come() {
+fn new_member_discards_an_uncommitted_assignment() {
     let (mut group, mut a, mut b) = two_members();
     let joined = two_that_joined(&mut group, &mut a, &mut b);
     group.is_lagging = true;
@@ -83,7 +83,7 @@ fn an_assignment_is_void_once_somebody_has_come() {
 }
 
 #[test]
-fn a_member_that_never_asks_for_its_assignment_is_out() {
+fn member_that_never_syncs_is_removed() {
     let (mut group, mut a, mut b) = two_members();
     let joined = two_that_joined(&mut group, &mut a, &mut b);
     let ticket = group.sync(&a, &joined);
@@ -96,7 +96,7 @@ fn a_member_that_never_asks_for_its_assignment_is_out() {
 }
 
 #[test]
-fn a_sync_from_elsewhere_is_refused() {
+fn sync_with_stale_generation_or_unknown_member_is_rejected() {
     let (mut group, a, _) = two_members();
     let mut error = |client: &Client| {
         let ticket = group.sync(client, &Default::default());

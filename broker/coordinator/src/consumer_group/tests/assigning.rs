@@ -1,4 +1,4 @@
-//! How partitions are shared out.
+//! Tests of the server-side assignors.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,10 @@ fn topic(number: u8) -> TopicId {
     Uuid([number; 16])
 }
 
-/// Members with the topics that they read.
+/// Each member's subscribed topics.
 type Readers = BTreeMap<MemberId, BTreeSet<TopicId>>;
 
-/// Shares out topics among members that had those partitions.
+/// Runs an assignor, given the previous assignments.
 fn assign(
     assignor: Assignor,
     readers: &Readers,
@@ -37,7 +37,7 @@ fn numbers(assignment: &Assignment) -> Vec<i32> {
 }
 
 #[test]
-fn range_gives_the_same_range_of_each_topic() {
+fn range_assigns_the_same_range_of_each_topic() {
     let sizes = TopicSizes::from([(topic(1), 5), (topic(2), 5)]);
     let topics = BTreeSet::from([topic(1), topic(2)]);
     let readers: Readers = ["a", "b", "c"].map(|name| (name.into(), topics.clone())).into();
@@ -48,7 +48,7 @@ fn range_gives_the_same_range_of_each_topic() {
 }
 
 #[test]
-fn range_lets_static_members_keep_their_ranges_under_other_member_ids() {
+fn range_is_stable_for_static_members_with_new_member_ids() {
     let sizes = TopicSizes::from([(topic(1), 3)]);
     let instances = ["1", "2"].map(GroupInstanceId::from);
     let nothing = Assignment::new();
@@ -70,7 +70,7 @@ fn range_lets_static_members_keep_their_ranges_under_other_member_ids() {
 }
 
 #[test]
-fn uniform_moves_no_more_than_it_has_to() {
+fn uniform_moves_the_fewest_partitions() {
     let sizes = TopicSizes::from([(topic(1), 6)]);
     let reads = BTreeSet::from([topic(1)]);
     let mut readers: Readers = ["a", "b"].map(|name| (name.into(), reads.clone())).into();
@@ -81,7 +81,7 @@ fn uniform_moves_no_more_than_it_has_to() {
     assert_eq!(three.values().map(BTreeSet::len).collect::<Vec<_>>(), [2, 2, 2]);
 }
 
-/// Up to 5 topics, and up to 6 members that read some of them, or all.
+/// Up to 5 topics, and up to 6 members that subscribe to some or all of them.
 fn group() -> impl Strategy<Value = (TopicSizes, Readers)> {
     let sizes = prop::collection::btree_map((0..5_u8).prop_map(topic), 0..12_i32, 1..=5);
     let reads = prop_oneof![Just(u8::MAX), any::<u8>()];
@@ -98,7 +98,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn every_partition_has_one_owner_that_reads_it(
+    fn every_partition_has_one_subscribed_owner(
         (before, (sizes, readers)) in (group(), group()),
         assignor in prop::sample::select(Assignor::ALL),
     ) {
@@ -107,7 +107,7 @@ proptest! {
         let mut owned = Assignment::new();
         for (member_id, assignment) in &assigned {
             prop_assert!(assignment.iter().all(|(topic, _)| readers[member_id].contains(topic)));
-            prop_assert!(assignment.is_disjoint(&owned), "two owners");
+            prop_assert!(assignment.is_disjoint(&owned), "a partition has two owners");
             owned.extend(assignment);
         }
         let is_read = |topic: &TopicId| readers.values().any(|reads| reads.contains(topic));
@@ -115,11 +115,11 @@ proptest! {
             (0..*size).map(|partition| (*topic, PartitionIndex(partition)))
         });
         prop_assert_eq!(owned, read.collect::<Assignment>());
-        prop_assert_eq!(assign(assignor, &readers, &assigned, &sizes), assigned, "and it stays so");
+        prop_assert_eq!(assign(assignor, &readers, &assigned, &sizes), assigned, "not stable");
     }
 
     #[test]
-    fn uniform_is_even_where_all_read_the_same(
+    fn uniform_is_balanced_for_equal_subscriptions(
         (before, (sizes, mut readers)) in (group(), group()),
     ) {
         readers.values_mut().for_each(|reads| *reads = sizes.keys().copied().collect());

@@ -1,4 +1,4 @@
-//! Who gets in, who stays in, and who is out.
+//! Tests of joining, fencing and session expiry in consumer groups.
 
 use protocol::{
     ErrorCode, GroupId, MemberEpoch, MemberId, Offset,
@@ -9,7 +9,7 @@ use super::SECOND;
 use crate::scenario::{Client, Consumer, GROUP, Scenario};
 
 #[test]
-fn a_heartbeat_that_says_nonsense_is_turned_away() {
+fn invalid_heartbeats_are_rejected() {
     let mut group = Scenario::with_topics(&[("orders", 2)]);
     let join = Consumer::new("a").full_request();
     let unknown = Some("sticky".to_owned());
@@ -61,7 +61,7 @@ fn a_heartbeat_that_says_nonsense_is_turned_away() {
 }
 
 #[test]
-fn a_member_of_version_0_is_given_an_id() {
+fn version_0_member_gets_a_generated_id() {
     let mut group = Scenario::with_topics(&[("orders", 2)]);
     let mut a = Consumer::new("");
     let ticket = group.send_heartbeat(0, &a.full_request());
@@ -74,7 +74,7 @@ fn a_member_of_version_0_is_given_an_id() {
 }
 
 #[test]
-fn an_assignment_is_told_when_it_changes_or_everything_is_said() {
+fn unchanged_assignment_is_sent_only_for_a_full_request() {
     let mut group = Scenario::with_topics(&[("orders", 2)]);
     let mut a = Consumer::new("a");
     group.beat(&mut a);
@@ -89,18 +89,18 @@ fn an_assignment_is_told_when_it_changes_or_everything_is_said() {
 }
 
 #[test]
-fn who_joins_again_is_the_same_member() {
+fn repeated_join_resolves_to_the_same_member() {
     let mut group = Scenario::with_topics(&[("orders", 2)]);
     let mut a = Consumer::new("a");
     group.send_heartbeat(1, &a.full_request());
     let records = group.log.len();
-    assert_eq!(group.beat(&mut a), ErrorCode::None, "the first answer is lost");
+    assert_eq!(group.beat(&mut a), ErrorCode::None, "a retry after a lost response succeeds");
     assert_eq!((a.epoch, a.partitions().as_slice()), (MemberEpoch(1), &[0, 1][..]));
     assert_eq!(group.log.len(), records);
 }
 
 #[test]
-fn a_group_takes_so_many_members_and_no_more() {
+fn full_group_rejects_new_members() {
     let mut group = Scenario::with_topics(&[("orders", 2)]);
     group.config.consumer_max_size = 1;
     group.fail_over();
@@ -111,7 +111,7 @@ fn a_group_takes_so_many_members_and_no_more() {
 }
 
 #[test]
-fn a_member_in_another_epoch_is_fenced_unless_it_missed_an_answer() {
+fn wrong_epoch_is_fenced_unless_a_response_was_lost() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
     group.beat(&mut a);
@@ -119,28 +119,32 @@ fn a_member_in_another_epoch_is_fenced_unless_it_missed_an_answer() {
     let before = a.clone();
     group.depart(&b, -1);
     group.send_heartbeat(1, &a.request());
-    assert_eq!(group.beat(&mut a), ErrorCode::None, "the answer with the next epoch is lost");
+    assert_eq!(
+        group.beat(&mut a),
+        ErrorCode::None,
+        "the previous epoch is accepted after a lost response"
+    );
     assert_eq!(a.epoch, MemberEpoch(before.epoch.0 + 1));
 
     let mut ahead = Consumer { epoch: MemberEpoch(9), ..a.clone() };
     assert_eq!(group.beat(&mut ahead), ErrorCode::FencedMemberEpoch);
     let mut behind = Consumer { epoch: MemberEpoch(1), ..a.clone() };
     assert_eq!(group.beat(&mut behind), ErrorCode::FencedMemberEpoch);
-    assert_eq!(group.beat(&mut behind), ErrorCode::None, "it begins anew");
+    assert_eq!(group.beat(&mut behind), ErrorCode::None, "the fenced member rejoins");
 }
 
 #[test]
-fn a_silent_member_is_out_after_its_session_also_with_the_next_coordinator() {
+fn session_expires_after_a_coordinator_failover() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
     group.reconcile(&mut [&mut a, &mut b]);
     group.after(30 * SECOND);
     group.fail_over();
     group.after(30 * SECOND);
-    assert_eq!(group.beat(&mut a), ErrorCode::None, "a session begins anew");
+    assert_eq!(group.beat(&mut a), ErrorCode::None, "loading restarts the session");
     group.refuses = Some(ErrorCode::NotEnoughReplicas);
     group.after(20 * SECOND);
-    assert_eq!(group.beat(&mut b), ErrorCode::None, "its removal couldn't be written");
+    assert_eq!(group.beat(&mut b), ErrorCode::None, "the removal could not be appended");
     group.refuses = None;
     group.after(44 * SECOND);
     assert_eq!(group.beat(&mut b), ErrorCode::None);
@@ -149,7 +153,7 @@ fn a_silent_member_is_out_after_its_session_also_with_the_next_coordinator() {
 }
 
 #[test]
-fn a_join_that_could_not_be_written_has_not_happened() {
+fn group_is_not_created_if_the_append_fails() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     group.refuses = Some(ErrorCode::NotEnoughReplicas);
     assert_eq!(group.beat(&mut Consumer::new("a")), ErrorCode::CoordinatorNotAvailable);
@@ -158,7 +162,7 @@ fn a_join_that_could_not_be_written_has_not_happened() {
 }
 
 #[test]
-fn members_commit_and_read_offsets_in_their_epoch() {
+fn offset_commit_and_fetch_check_the_member_epoch() {
     let mut group = Scenario::with_topics(&[("orders", 1)]);
     let mut a = Consumer::new("a");
     group.beat(&mut a);
@@ -181,12 +185,16 @@ fn members_commit_and_read_offsets_in_their_epoch() {
 }
 
 #[test]
-fn an_empty_group_becomes_one_of_the_other_kind() {
+fn empty_group_converts_to_the_other_type() {
     let mut group = Scenario::with_topics(&[("orders", 1)]);
     let (mut old, mut new) = (Client::new("old"), Consumer::new("new"));
     group.form_group(&mut [&mut old]);
     group.commit(&old, "orders", 5);
-    assert_eq!(group.beat(&mut new), ErrorCode::GroupIdNotFound, "who knows what they assigned");
+    assert_eq!(
+        group.beat(&mut new),
+        ErrorCode::GroupIdNotFound,
+        "an unparsable assignment prevents the upgrade"
+    );
     group.leave(&old);
     assert_eq!(group.beat(&mut new), ErrorCode::None);
     group.fail_over();
@@ -194,7 +202,7 @@ fn an_empty_group_becomes_one_of_the_other_kind() {
     group.depart(&new, -1);
     group.refuses = Some(ErrorCode::NotEnoughReplicas);
     group.join(&Client::new("old"));
-    assert_eq!(group.state(), "Empty", "what couldn't be written hasn't happened");
+    assert_eq!(group.state(), "Empty", "the failed append must leave the group unchanged");
     group.refuses = None;
     group.form_group(&mut [&mut Client::new("old")]);
     group.fail_over();

@@ -1,4 +1,4 @@
-//! Groups whose processes change over to the consumer protocol, and back, one after the other.
+//! Tests of online migration between the classic and consumer protocols.
 
 use protocol::{
     ErrorCode, GroupId, Versioned, api::sync_group::SyncGroupRequestAssignment,
@@ -11,7 +11,7 @@ use crate::{
     scenario::{ClassicConsumer, Client, Consumer, GROUP, Scenario, assignment},
 };
 
-/// A classic group of two that share four partitions.
+/// A classic group of two members that share four partitions.
 fn classic_group(policy: MigrationPolicy) -> (Scenario, ClassicConsumer, ClassicConsumer) {
     let config = GroupConfig { consumer_migration_policy: policy, ..GroupConfig::default() };
     let mut group = Scenario::with_config(config);
@@ -36,12 +36,16 @@ fn state_of_classic(group: &Scenario) -> String {
 }
 
 #[test]
-fn a_group_changes_with_its_first_process_and_back_when_the_last_has_gone() {
+fn group_upgrades_on_first_join_and_downgrades_on_last_leave() {
     let (mut group, mut a, mut b) = classic_group(MigrationPolicy::Bidirectional);
     let mut c = Consumer::new("c");
     assert_eq!(group.beat(&mut c), ErrorCode::None);
-    assert_eq!(c.owned.len(), 0, "the others have everything");
-    assert_eq!(group.commit(&a.client, "orders", 1), ErrorCode::None, "it may before it joins");
+    assert_eq!(c.owned.len(), 0, "the classic members own every partition");
+    assert_eq!(
+        group.commit(&a.client, "orders", 1),
+        ErrorCode::None,
+        "a commit before the rejoin is accepted"
+    );
     assert_eq!(group.heartbeat(&a.client), ErrorCode::RebalanceInProgress);
     group.fail_over();
     for _ in 0..3 {
@@ -59,7 +63,7 @@ fn a_group_changes_with_its_first_process_and_back_when_the_last_has_gone() {
     assert_eq!(state_of_classic(&group), "Stable");
 }
 
-/// A group that has changed, with its partitions shared among two members of either protocol.
+/// An upgraded group with two members of each protocol.
 fn two_of_each_protocol() -> (Scenario, [ClassicConsumer; 2], [Consumer; 2]) {
     let (mut group, mut a, mut b) = classic_group(MigrationPolicy::Bidirectional);
     let (mut c, mut d) = (Consumer::new("c"), Consumer::new("d"));
@@ -72,7 +76,7 @@ fn two_of_each_protocol() -> (Scenario, [ClassicConsumer; 2], [Consumer; 2]) {
 }
 
 #[test]
-fn who_has_not_heard_of_the_last_epochs_may_commit_when_the_group_changes_back() {
+fn member_with_an_older_epoch_can_commit_after_a_downgrade() {
     let (mut group, [mut a, mut b], [c, d]) = two_of_each_protocol();
     group.depart(&c, -1);
     group.depart(&d, -1);
@@ -83,22 +87,22 @@ fn who_has_not_heard_of_the_last_epochs_may_commit_when_the_group_changes_back()
     assert_eq!((a.owned.len(), b.owned.len()), (2, 2));
 }
 
-/// Assignors tell by the number which of two members has had a partition last (found by seed 64421 of the groups' swarm).
+/// Client-side assignors use the generation to decide which of two members owned a partition last.
 #[test]
-fn no_generation_has_the_number_of_an_epoch_before_the_group_changed_back() {
+fn generation_after_a_downgrade_exceeds_every_member_epoch() {
     let (mut group, [mut a, mut b], [c, mut d]) = two_of_each_protocol();
     group.depart(&c, -1);
     group.beat(&mut d);
     let last = d.epoch;
-    assert!(last.0 > a.client.generation_id.0, "only this one has heard of it");
+    assert!(last.0 > a.client.generation_id.0, "only the leaving member has seen the latest epoch");
     group.depart(&d, -1);
     go_on(&mut group, &mut [&mut a, &mut b]);
     assert!(a.client.generation_id.0 > last.0);
 }
 
-/// Its last member of the other protocol was dead, and couldn't be removed.
+/// An oversized downgrade must not block the removal of the last consumer protocol member.
 #[test]
-fn a_group_that_fits_into_no_batch_as_a_classic_one_stays_what_it_is() {
+fn group_too_large_for_one_batch_is_not_downgraded() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let mut last = Consumer::new("last");
     group.beat(&mut last);
@@ -124,7 +128,7 @@ fn a_group_that_fits_into_no_batch_as_a_classic_one_stays_what_it_is() {
 }
 
 #[test]
-fn a_group_stays_what_it_is_where_the_policy_says_so() {
+fn migration_policy_restricts_conversions() {
     let (mut group, a, b) = classic_group(MigrationPolicy::Downgrade);
     assert_eq!(group.beat(&mut Consumer::new("c")), ErrorCode::GroupIdNotFound);
     group.leave(&a.client);
@@ -148,7 +152,7 @@ fn a_group_stays_what_it_is_where_the_policy_says_so() {
 }
 
 #[test]
-fn who_speaks_the_old_protocol_is_out_if_it_does_not_join_in_time() {
+fn classic_member_that_does_not_rejoin_is_removed() {
     let (mut group, a, _) = classic_group(MigrationPolicy::Upgrade);
     let mut c = Consumer::new("c");
     group.beat(&mut c);
@@ -164,7 +168,7 @@ fn who_speaks_the_old_protocol_is_out_if_it_does_not_join_in_time() {
 }
 
 #[test]
-fn generations_go_on_rising_where_an_empty_group_changes() {
+fn epochs_keep_increasing_when_an_empty_group_converts() {
     let (mut group, a, b) = classic_group(MigrationPolicy::Disabled);
     group.leave(&a.client);
     group.leave(&b.client);
@@ -180,7 +184,7 @@ fn generations_go_on_rising_where_an_empty_group_changes() {
 }
 
 #[test]
-fn a_static_members_old_process_is_fenced_where_the_others_have_changed() {
+fn replaced_classic_static_member_is_fenced_in_a_consumer_group() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let mut c = Consumer::new("c");
     let mut start = |group: &mut Scenario| {
@@ -202,8 +206,8 @@ fn a_static_members_old_process_is_fenced_where_the_others_have_changed() {
     assert_eq!(group.commit(&new.client, "orders", 1), ErrorCode::FencedInstanceId);
 }
 
-/// Three moments of a rebalance in which a cooperative member has four partitions, or half of them to give
-/// up, and nobody else has any.
+/// A classic group at one of three stages of a cooperative rebalance. One member owns all four
+/// partitions, and in the last stage has yet to revoke two of them.
 fn in_a_rebalance(moment: usize) -> (Scenario, Client) {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let assign = |group: &mut Scenario, a: &Client, partitions| {
@@ -239,7 +243,7 @@ fn in_a_rebalance(moment: usize) -> (Scenario, Client) {
 }
 
 #[test]
-fn what_a_member_has_not_given_up_stays_its_own_where_the_group_changes_in_a_rebalance() {
+fn upgrade_during_a_rebalance_waits_for_unrevoked_partitions() {
     for moment in 0..3 {
         let (mut group, a) = in_a_rebalance(moment);
         let mut d = Consumer::new("d");
@@ -249,12 +253,12 @@ fn what_a_member_has_not_given_up_stays_its_own_where_the_group_changes_in_a_reb
 
         group.join(&a.owning(&[0]));
         group.beat(&mut d);
-        assert!(!d.owned.is_empty(), "it has given them up");
+        assert!(!d.owned.is_empty(), "the classic member has revoked its partitions");
     }
 }
 
 #[test]
-fn a_group_that_changed_back_shares_out_what_the_last_one_had_whoever_coordinates_it() {
+fn downgrade_reassigns_partitions_even_after_a_failover() {
     let (mut group, mut a, mut b) = classic_group(MigrationPolicy::Bidirectional);
     let mut c = Consumer::new("c");
     for _ in 0..3 {

@@ -1,4 +1,4 @@
-//! How members get from what they have to what they are to have.
+//! Tests of the reconciliation of current and target assignments.
 
 use protocol::{ErrorCode, GroupId, MemberEpoch};
 
@@ -6,22 +6,30 @@ use super::SECOND;
 use crate::scenario::{Consumer, GROUP, Scenario};
 
 #[test]
-fn a_partition_is_given_away_when_its_owner_has_given_it_up() {
+fn partition_is_reassigned_only_after_revocation() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
     group.beat(&mut a);
     assert_eq!((a.epoch, a.partitions().len()), (MemberEpoch(1), 4));
     group.beat(&mut b);
-    assert_eq!((b.epoch, b.partitions().len()), (MemberEpoch(2), 0), "they are all taken");
+    assert_eq!(
+        (b.epoch, b.partitions().len()),
+        (MemberEpoch(2), 0),
+        "the first member owns every partition"
+    );
 
     let mut before = a.clone();
     group.beat(&mut a);
-    assert_eq!((a.epoch, a.partitions().len()), (MemberEpoch(1), 2), "it's asked to give up two");
+    assert_eq!(
+        (a.epoch, a.partitions().len()),
+        (MemberEpoch(1), 2),
+        "the member must revoke two partitions"
+    );
     group.beat(&mut b);
-    assert_eq!(b.partitions().len(), 0, "nobody knows yet that it has");
+    assert_eq!(b.partitions().len(), 0, "the revocation is not acknowledged yet");
     group.beat(&mut before);
     group.beat(&mut b);
-    assert_eq!(b.partitions().len(), 0, "it says that it hasn't");
+    assert_eq!(b.partitions().len(), 0, "the member still reports all four partitions");
     group.beat(&mut a);
     assert_eq!((a.epoch, a.partitions().len()), (MemberEpoch(2), 2));
     assert_eq!(group.state(), "Reconciling");
@@ -32,14 +40,18 @@ fn a_partition_is_given_away_when_its_owner_has_given_it_up() {
 }
 
 #[test]
-fn who_does_not_give_up_partitions_in_time_is_out() {
+fn member_that_misses_the_revocation_timeout_is_removed() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
     group.beat(&mut a);
     group.beat(&mut b);
     for _ in 0..59 {
         group.after(SECOND);
-        assert_eq!(group.beat(&mut a.clone()), ErrorCode::None, "it keeps all that it has");
+        assert_eq!(
+            group.beat(&mut a.clone()),
+            ErrorCode::None,
+            "the member never acknowledges the revocation"
+        );
         assert_eq!(group.beat(&mut b), ErrorCode::None);
     }
     group.after(2 * SECOND);
@@ -49,7 +61,7 @@ fn who_does_not_give_up_partitions_in_time_is_out() {
 }
 
 #[test]
-fn the_next_coordinator_goes_on_where_the_last_one_was() {
+fn failover_preserves_the_reconciliation_state() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
     for _ in 0..4 {
@@ -65,7 +77,7 @@ fn the_next_coordinator_goes_on_where_the_last_one_was() {
 }
 
 #[test]
-fn what_others_leave_is_shared_out() {
+fn partitions_of_a_leaving_member_are_reassigned() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
     group.reconcile(&mut [&mut a, &mut b]);
@@ -79,7 +91,7 @@ fn what_others_leave_is_shared_out() {
 }
 
 #[test]
-fn most_members_choose_the_assignor() {
+fn majority_selects_the_assignor() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let mut members = [
         Consumer::new("a"),

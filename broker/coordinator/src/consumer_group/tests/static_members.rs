@@ -1,4 +1,4 @@
-//! Static members: processes that start again and take their old place.
+//! Tests of static membership in consumer groups.
 
 use protocol::ErrorCode;
 
@@ -13,14 +13,18 @@ fn with_static_member() -> (Scenario, Consumer, Consumer) {
 }
 
 #[test]
-fn a_restart_disturbs_nobody() {
+fn restart_keeps_the_assignment_without_a_rebalance() {
     let (mut group, a, mut b) = with_static_member();
     let (a_had, b_had) = (a.owned.clone(), b.clone());
     let mut twin = Consumer::new("twin").with_instance("one");
-    assert_eq!(group.beat(&mut twin), ErrorCode::UnreleasedInstanceId, "the old process lives");
+    assert_eq!(
+        group.beat(&mut twin),
+        ErrorCode::UnreleasedInstanceId,
+        "the old member has not left"
+    );
     assert_eq!(group.depart(&a, -2), ErrorCode::None);
     group.beat(&mut b);
-    assert_eq!((&b.owned, b.epoch), (&b_had.owned, b_had.epoch), "the place is kept");
+    assert_eq!((&b.owned, b.epoch), (&b_had.owned, b_had.epoch), "the partitions stay reserved");
     assert_eq!(group.beat(&mut twin), ErrorCode::None);
     assert_eq!((&twin.owned, twin.epoch), (&a_had, b.epoch));
     group.fail_over();
@@ -32,9 +36,9 @@ fn a_restart_disturbs_nobody() {
 }
 
 #[test]
-fn an_administrator_frees_a_place_without_the_members_epoch() {
+fn admin_removes_a_static_member_without_its_epoch() {
     let (mut group, a, mut b) = with_static_member();
-    // As Kafka's tools do: by the instance alone, in the classic protocol's request.
+    // Kafka's tools send LeaveGroup with only the instance id.
     let one = a.client().with_instance("one").with_version(5);
     let one = Client { member_id: "".into(), ..one };
     assert_eq!(group.leave(&one).members[0].error_code, ErrorCode::None);
@@ -45,7 +49,7 @@ fn an_administrator_frees_a_place_without_the_members_epoch() {
 }
 
 #[test]
-fn a_place_is_kept_for_a_session() {
+fn partitions_stay_reserved_until_the_session_expires() {
     let (mut group, a, mut b) = with_static_member();
     group.depart(&a, -2);
     for _ in 0..45 {
@@ -57,7 +61,7 @@ fn a_place_is_kept_for_a_session() {
 }
 
 #[test]
-fn the_same_process_may_come_back() {
+fn static_member_can_rejoin_with_the_same_member_id() {
     let (mut group, a, _) = with_static_member();
     group.depart(&a, -2);
     let mut again = Consumer::new("a").with_instance("one");

@@ -1,4 +1,4 @@
-//! What members read, and what happens when topics change.
+//! Tests of subscriptions and topic metadata changes.
 
 use protocol::{
     ErrorCode, GroupId, MemberEpoch, api::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
@@ -9,14 +9,18 @@ use super::SECOND;
 use crate::scenario::{Consumer, GROUP, Scenario};
 
 #[test]
-fn a_topic_that_changes_begins_another_epoch() {
+fn change_of_a_subscribed_topic_bumps_the_group_epoch() {
     let mut group = Scenario::with_topics(&[("orders", 1)]);
     let mut a = Consumer::new("a");
     group.beat(&mut a);
     let records = group.log.len();
     group.set_topic("payments", 3);
     group.beat(&mut a);
-    assert_eq!((a.epoch, group.log.len()), (MemberEpoch(1), records), "nobody reads it");
+    assert_eq!(
+        (a.epoch, group.log.len()),
+        (MemberEpoch(1), records),
+        "no member subscribes to the new topic"
+    );
     group.set_topic("orders", 3);
     group.beat(&mut a);
     assert_eq!((a.epoch, a.partitions().as_slice()), (MemberEpoch(2), &[0, 1, 2][..]));
@@ -29,11 +33,11 @@ fn a_topic_that_changes_begins_another_epoch() {
     group.set_topic("orders", 1);
     group.fail_over();
     group.beat(&mut a);
-    assert_eq!(a.partitions(), [0], "the next coordinator sees the change too");
+    assert_eq!(a.partitions(), [0], "the new coordinator detects the change");
 }
 
 #[test]
-fn a_member_may_read_other_topics_from_now_on() {
+fn member_can_change_its_subscription() {
     let mut group = Scenario::with_topics(&[("orders", 1), ("payments", 2)]);
     let mut a = Consumer::new("a").with_topics(&["payments", "orders", "missing"]);
     group.beat(&mut a);
@@ -50,19 +54,19 @@ fn a_member_may_read_other_topics_from_now_on() {
 }
 
 #[test]
-fn a_pattern_stands_for_topics_that_are_yet_to_come() {
+fn regex_subscription_picks_up_new_topics() {
     let mut group = Scenario::with_topics(&[("eu.orders", 1), ("orders", 1), ("eu.orders.old", 1)]);
     let mut a = Consumer::new("a").with_regex(r"(eu|us)\.\w+");
     group.beat(&mut a);
-    assert_eq!(a.partitions(), [0], "whole names match");
+    assert_eq!(a.partitions(), [0], "the pattern must match the whole name");
     group.set_topic("us.orders", 2);
     group.beat(&mut a);
-    assert_eq!(a.partitions(), [0], "many may be created one after the other");
+    assert_eq!(a.partitions(), [0], "the refresh interval has not passed");
     group.after(10 * SECOND);
     group.fail_over();
     group.beat(&mut a);
     assert_eq!(a.partitions(), [0, 0, 1]);
-    // Its clock was ahead.
+    // The clock steps back, so the stored resolution has a future timestamp.
     group.now.timestamp.0 -= 600_000;
     group.set_topic("us.payments", 1);
     group.beat(&mut a);
@@ -78,11 +82,11 @@ fn a_pattern_stands_for_topics_that_are_yet_to_come() {
     let is_tombstone = |record: &GroupRecord| {
         matches!(record, GroupRecord::ConsumerGroupRegularExpression(_, None))
     };
-    assert!(group.log.iter().any(is_tombstone), "nobody reads by it any more");
+    assert!(group.log.iter().any(is_tombstone), "the unused pattern must be deleted");
 }
 
 #[test]
-fn what_java_has_quoted_in_a_pattern_stands_for_itself() {
+fn java_quoted_sections_match_literally() {
     let topics = [("eu.orders", 1), ("eu.orders-1", 1), ("euxorders-1", 1)];
     for (pattern, expected) in [
         (r"\Qeu.orders\E.*", &["eu.orders", "eu.orders-1"][..]),
@@ -103,7 +107,7 @@ fn what_java_has_quoted_in_a_pattern_stands_for_itself() {
 }
 
 #[test]
-fn offsets_of_topics_that_members_read_are_kept() {
+fn offsets_of_subscribed_topics_do_not_expire() {
     let mut group = Scenario::with_topics(&[("orders", 1), ("payments", 1)]);
     let mut a = Consumer::new("a");
     group.beat(&mut a);
@@ -118,5 +122,5 @@ fn offsets_of_topics_that_members_read_are_kept() {
     group.after(8 * 24 * 3600 * SECOND);
     assert_eq!(group.committed("orders"), None);
     let described = group.groups.describe_consumer_group(&GroupId::from(GROUP));
-    assert_eq!(described.error_code, ErrorCode::GroupIdNotFound, "nothing is left of the group");
+    assert_eq!(described.error_code, ErrorCode::GroupIdNotFound, "the group must be deleted");
 }

@@ -1,4 +1,4 @@
-//! What administrators ask: which groups there are, what they do, and that they go.
+//! Tests of the admin APIs: describing, listing and deleting groups and offsets.
 
 use protocol::{
     ErrorCode, GroupId, PartitionIndex, TopicName,
@@ -25,12 +25,12 @@ fn one_member() -> (Scenario, Client) {
 }
 
 #[test]
-fn a_group_is_described_with_its_members() {
+fn describe_returns_the_group_and_its_members() {
     let (mut group, a) = one_member();
     let described = group.groups.describe_group(6, &GroupId::from(GROUP));
     assert_eq!(described.group_state, "Stable");
     assert_eq!((&*described.protocol_type, &*described.protocol_data), ("consumer", "range"));
-    let [member] = described.members.as_slice() else { panic!("there is one member") };
+    let [member] = described.members.as_slice() else { panic!("expected exactly one member") };
     assert_eq!((&member.member_id, &*member.client_id), (&a.member_id, "a"));
     assert_eq!(member.member_metadata, subscription("range", "orders").metadata);
     assert_eq!(member.member_assignment, a.member_id.as_str());
@@ -56,7 +56,7 @@ fn consumer_group_describe_refuses_an_empty_group_id() {
 }
 
 #[test]
-fn a_group_that_does_not_exist_is_dead_or_not_found() {
+fn missing_group_is_dead_or_not_found_by_version() {
     let groups = Scenario::new().groups;
     let described = groups.describe_group(5, &GroupId::from(GROUP));
     assert_eq!((described.error_code, &*described.group_state), (ErrorCode::None, "Dead"));
@@ -81,7 +81,7 @@ fn groups_are_listed_by_state_and_type() {
 }
 
 #[test]
-fn a_group_is_deleted_with_its_offsets_once_it_is_empty() {
+fn only_an_empty_group_is_deleted_with_its_offsets() {
     let (mut group, a) = one_member();
     let delete = |group: &mut Scenario| {
         let ticket = group.ticket();
@@ -91,7 +91,7 @@ fn a_group_is_deleted_with_its_offsets_once_it_is_empty() {
         group.apply(effects);
         match group.answer(ticket) {
             Some(Response::DeleteGroups(response)) => response.results[0].error_code,
-            other => panic!("{other:?} answers no DeleteGroups"),
+            other => panic!("expected a DeleteGroups response, got {other:?}"),
         }
     };
     assert_eq!(delete(&mut group), ErrorCode::NonEmptyGroup);
@@ -103,7 +103,7 @@ fn a_group_is_deleted_with_its_offsets_once_it_is_empty() {
 }
 
 #[test]
-fn offsets_of_topics_that_nobody_reads_may_be_deleted() {
+fn only_offsets_of_unsubscribed_topics_can_be_deleted() {
     let (mut group, a) = one_member();
     let delete = |group: &mut Scenario, topic: &str| {
         let partition = OffsetDeleteRequestPartition { partition_index: PartitionIndex(0) };
@@ -119,12 +119,12 @@ fn offsets_of_topics_that_nobody_reads_may_be_deleted() {
                 Some(topic) => topic.partitions[0].error_code,
                 None => response.error_code,
             },
-            other => panic!("{other:?} answers no OffsetDelete"),
+            other => panic!("expected an OffsetDelete response, got {other:?}"),
         }
     };
     assert_eq!(delete(&mut group, "orders"), ErrorCode::GroupSubscribedToTopic);
     assert_eq!(delete(&mut group, "payments"), ErrorCode::None);
-    assert_eq!(delete(&mut group, "payments"), ErrorCode::None, "it's gone either way");
+    assert_eq!(delete(&mut group, "payments"), ErrorCode::None, "deletion is idempotent");
     assert_eq!((group.committed("orders").is_some(), group.committed("payments")), (true, None));
     group.leave(&a);
     assert_eq!(delete(&mut group, "orders"), ErrorCode::None);

@@ -1,4 +1,4 @@
-//! Who may commit offsets, and when that counts.
+//! Tests of OffsetCommit validation and durability.
 
 use std::time::Duration;
 
@@ -18,13 +18,13 @@ fn one_member() -> (Scenario, Client) {
     (group, a)
 }
 
-/// Somebody who doesn't take part in any group.
+/// A client that is not a member of any group.
 fn stranger() -> Client {
     Client { generation_id: GenerationId(-1), ..Client::new("stranger") }
 }
 
 #[test]
-fn a_member_commits_in_its_generation_only() {
+fn commit_requires_a_member_of_the_current_generation() {
     let (mut group, a) = one_member();
     let nobody = Client { member_id: "nobody".into(), ..a.clone() };
     let late = Client { generation_id: GenerationId(0), ..a.clone() };
@@ -43,7 +43,7 @@ fn a_member_commits_in_its_generation_only() {
 }
 
 #[test]
-fn a_rebalance_lets_members_commit_before_they_join_and_not_after() {
+fn commit_is_allowed_in_preparing_but_not_in_completing_rebalance() {
     let (mut group, mut a) = one_member();
     let mut b = Client::new("b");
     let b_joins = group.enter(&mut b);
@@ -56,7 +56,7 @@ fn a_rebalance_lets_members_commit_before_they_join_and_not_after() {
 }
 
 #[test]
-fn offsets_may_be_kept_under_a_name_that_nobody_joins() {
+fn non_member_can_commit_to_a_new_group() {
     let mut group = Scenario::new();
     assert_eq!(group.commit(&stranger(), "orders", 1), ErrorCode::None);
     group.fail_over();
@@ -79,7 +79,7 @@ fn offsets_may_be_kept_under_a_name_that_nobody_joins() {
 }
 
 #[test]
-fn a_commit_is_answered_when_it_cannot_be_lost() {
+fn commit_response_waits_for_replication() {
     let (mut group, a) = one_member();
     group.is_lagging = true;
     let ticket = group.send_commit(&a, "orders", 1);
@@ -96,7 +96,7 @@ fn a_commit_is_answered_when_it_cannot_be_lost() {
 }
 
 #[test]
-fn a_partition_with_too_much_text_does_not_spoil_the_others() {
+fn oversized_metadata_fails_only_its_partition() {
     let mut group = Scenario::new();
     let partition = |text: String| OffsetCommitRequestPartition {
         committed_offset: Offset(7),
@@ -104,7 +104,7 @@ fn a_partition_with_too_much_text_does_not_spoil_the_others() {
         ..Default::default()
     };
     let name = TopicName::from("orders");
-    // Java's characters count, not the bytes of UTF-8.
+    // The limit counts UTF-16 code units, not UTF-8 bytes.
     let partitions = vec![partition("ä".repeat(4096)), partition("a".repeat(4097))];
     let request = OffsetCommitRequest {
         group_id: GroupId::from(GROUP),
@@ -114,12 +114,12 @@ fn a_partition_with_too_much_text_does_not_spoil_the_others() {
     };
     let ticket = group.send_commit_request(4, request);
     let Some(crate::Response::OffsetCommit(response)) = group.answer(ticket) else {
-        panic!("the commit is answered")
+        panic!("expected an OffsetCommit response")
     };
     let results = response.topics[0].partitions.iter().map(|partition| partition.error_code);
     assert_eq!(results.collect::<Vec<_>>(), [ErrorCode::None, ErrorCode::OffsetMetadataTooLarge]);
     let [GroupRecord::OffsetCommit(_, Some(value))] = group.log.as_slice() else {
-        panic!("one partition is written: {:?}", group.log)
+        panic!("expected exactly one offset record: {:?}", group.log)
     };
     let expected = OffsetCommitValue {
         offset: Offset(7),
@@ -132,7 +132,7 @@ fn a_partition_with_too_much_text_does_not_spoil_the_others() {
 }
 
 #[test]
-fn a_session_of_a_committer_goes_on() {
+fn commit_renews_the_session() {
     let (mut group, a) = one_member();
     group.after(Duration::from_secs(9));
     assert_eq!(group.commit(&a, "orders", 1), ErrorCode::None);

@@ -1,4 +1,4 @@
-//! How long offsets are kept (KIP-211): a week, when nothing else is said.
+//! Tests of offset expiration (KIP-211), with the default retention of one week.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::scenario::{Client, GROUP, Scenario};
 
 const DAY: Duration = Duration::from_hours(24);
 
-/// Lets a member be heard of for a while, every few seconds of it.
+/// Heartbeats for a member every few seconds, for the given time.
 fn stay_alive(group: &mut Scenario, member: &Client, time: Duration) {
     let end = group.now.elapsed + time;
     while group.now.elapsed < end {
@@ -28,7 +28,7 @@ fn is_deleted(group: &Scenario) -> bool {
 }
 
 #[test]
-fn an_empty_group_keeps_its_offsets_for_a_week_from_when_it_became_empty() {
+fn offsets_expire_a_week_after_the_group_became_empty() {
     let (mut group, mut a) = (Scenario::new(), Client::new("a"));
     group.form_group(&mut [&mut a]);
     assert_eq!(group.commit(&a, "orders", 1), ErrorCode::None);
@@ -38,18 +38,18 @@ fn an_empty_group_keeps_its_offsets_for_a_week_from_when_it_became_empty() {
     assert_eq!(group.committed("orders"), Some(Offset(1)));
     group.after(Duration::from_hours(2));
     assert_eq!(group.committed("orders"), None);
-    assert!(is_deleted(&group), "nothing is left of the group");
+    assert!(is_deleted(&group), "the group must be deleted");
 }
 
 #[test]
-fn what_is_committed_to_an_empty_group_is_kept_for_a_week_from_then_on() {
+fn commit_to_an_empty_group_expires_a_week_after_the_commit() {
     let (mut group, mut a) = (Scenario::new(), Client::new("a"));
     group.form_group(&mut [&mut a]);
     group.commit(&a, "orders", 1);
     group.commit(&a, "payments", 1);
     group.leave(&a);
     group.after(6 * DAY);
-    // As an operator does who sends the group back.
+    // An operator resets the group's offsets.
     let stranger = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
     assert_eq!(group.commit(&stranger, "orders", 0), ErrorCode::None);
     group.after(6 * DAY);
@@ -59,7 +59,7 @@ fn what_is_committed_to_an_empty_group_is_kept_for_a_week_from_then_on() {
 }
 
 #[test]
-fn a_group_at_work_forgets_the_topics_that_it_reads_no_longer() {
+fn active_group_expires_offsets_of_unsubscribed_topics() {
     let (mut group, mut a) = (Scenario::new(), Client::new("a"));
     group.form_group(&mut [&mut a]);
     group.commit(&a, "orders", 1);
@@ -69,7 +69,7 @@ fn a_group_at_work_forgets_the_topics_that_it_reads_no_longer() {
 }
 
 #[test]
-fn offsets_without_a_group_are_kept_for_a_week_from_their_commit() {
+fn standalone_offsets_expire_a_week_after_the_commit() {
     let mut group = Scenario::new();
     let stranger = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
     group.commit(&stranger, "orders", 1);
@@ -81,9 +81,9 @@ fn offsets_without_a_group_are_kept_for_a_week_from_their_commit() {
     assert!(is_deleted(&group));
 }
 
-/// Before version 5 of OffsetCommit a client said itself how long.
+/// Before version 5, OffsetCommit carries its own retention time.
 #[test]
-fn offsets_are_kept_for_as_long_as_an_old_client_said() {
+fn retention_time_in_the_request_overrides_the_default() {
     let mut group = Scenario::new();
     let partition =
         OffsetCommitRequestPartition { committed_offset: Offset(1), ..Default::default() };
@@ -107,7 +107,7 @@ fn offsets_are_kept_for_as_long_as_an_old_client_said() {
 }
 
 #[test]
-fn a_log_that_takes_nothing_is_asked_again_later() {
+fn failed_expiration_is_retried_after_the_check_interval() {
     let mut group = Scenario::new();
     let stranger = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
     group.commit(&stranger, "orders", 1);
@@ -120,7 +120,7 @@ fn a_log_that_takes_nothing_is_asked_again_later() {
 }
 
 #[test]
-fn whoever_commits_what_the_log_refuses_does_not_keep_the_others_offsets() {
+fn failed_commits_do_not_postpone_expiration() {
     let mut group = Scenario::new();
     let stranger = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
     group.commit(&stranger, "orders", 1);
@@ -135,11 +135,11 @@ fn whoever_commits_what_the_log_refuses_does_not_keep_the_others_offsets() {
 }
 
 #[test]
-fn offsets_of_a_long_name_expire_too_and_hold_up_no_others() {
+fn long_group_id_does_not_block_expiration() {
     let mut group = Scenario::new();
     let stranger = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
     group.commit(&stranger, "orders", 1);
-    // It's asked before the other one.
+    // This group id sorts first, so it is scanned before the other group.
     let long = GroupId::from("a".repeat(30_000).as_str());
     for partition_index in (0..40).map(PartitionIndex) {
         let partition = OffsetCommitRequestPartition { partition_index, ..Default::default() };
@@ -161,22 +161,26 @@ fn offsets_of_a_long_name_expire_too_and_hold_up_no_others() {
     assert!(group.offsets.0.is_empty(), "{} are left", group.offsets.0.len());
 }
 
-/// Its only member has just joined, and its process stands still for a moment.
+/// The group's only member has just joined, and then pauses for longer than its session.
 #[test]
-fn a_group_without_offsets_does_not_go_with_somebody_elses_topic() {
+fn topic_deletion_does_not_delete_an_unrelated_empty_group() {
     let (mut group, mut a) = (Scenario::new(), Client::new("a"));
     group.form_group(&mut [&mut a]);
     group.after(Duration::from_mins(1));
     group.groups.topics_deleted(["payments".into()], group.now);
     group.after(Duration::ZERO);
     assert!(!is_deleted(&group));
-    assert_eq!(group.commit(&a, "orders", 1), ErrorCode::UnknownMemberId, "so it joins again");
+    assert_eq!(
+        group.commit(&a, "orders", 1),
+        ErrorCode::UnknownMemberId,
+        "this error makes the member rejoin"
+    );
     group.after(Duration::from_mins(20));
     assert!(is_deleted(&group));
 }
 
 #[test]
-fn offsets_go_with_their_topic_and_not_with_the_next_one_of_its_name() {
+fn topic_deletion_removes_only_earlier_offsets() {
     let (mut group, mut a) = (Scenario::new(), Client::new("a"));
     group.form_group(&mut [&mut a]);
     group.commit(&a, "orders", 1);
@@ -190,7 +194,7 @@ fn offsets_go_with_their_topic_and_not_with_the_next_one_of_its_name() {
 }
 
 #[test]
-fn offsets_of_a_topic_that_was_created_again_stay_though_the_clock_went_back() {
+fn offsets_of_a_recreated_topic_survive_a_clock_step_back() {
     let mut group = Scenario::with_topics(&[("orders", 1)]);
     group.groups.topics_deleted(["orders".into()], group.now);
     let commit = |group: &mut Scenario, topic_id| {

@@ -1,6 +1,6 @@
-//! Consumers of both protocols that come, go, stall and come back, topics that change, a log that
-//! lags and refuses, brokers that take over: no partition ever has two owners, and left alone
-//! everybody comes to have its own.
+//! A property test of consumer groups. Members of both protocols join, leave, stall and restart,
+//! while topics change, the log lags or rejects appends, and the coordinator fails over. No
+//! partition may have two owners, and the group must converge once the faults stop.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -19,21 +19,21 @@ const CLASSIC_SESSION: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// A process hears the answer to its last heartbeat, or sends the next one.
+    /// A process handles the response to its last heartbeat, or sends the next one.
     Poll(usize),
     /// The response to a process's heartbeat is lost.
     LoseResponse(usize),
-    /// A process says everything of itself, because it doubts.
+    /// A process sends a full request next.
     Repeat(usize),
-    /// A process reads other topics from now on.
+    /// A process changes its subscription.
     Subscribe(usize, usize),
     Leave(usize),
-    /// Another process begins, and a static one takes its place if it said good-bye.
+    /// A process restarts. A static member first sends a temporary leave.
     Restart(usize),
     Commit(usize),
-    /// A process that speaks the classic protocol does what comes next.
+    /// A classic protocol process takes its next step.
     PollClassic(usize),
-    /// It ends, and another one begins.
+    /// A classic protocol process restarts.
     RestartClassic(usize),
     SetTopic(usize, i32),
     Wait(u64),
@@ -70,15 +70,15 @@ const TOPICS: [&str; 3] = ["orders", "orders.old", "payments"];
 const SUBSCRIPTIONS: [(&[&str], &str); 4] =
     [(&["orders"], ""), (&["orders", "payments"], ""), (&[], r"orders.*"), (&["payments"], "o.*")];
 
-/// A process, and what it may still believe.
+/// A consumer process and its client-side state.
 #[derive(Debug)]
 struct Process {
     consumer: Consumer,
-    /// Its heartbeat that isn't answered yet, and when it was sent.
+    /// The heartbeat in flight, and when it was sent.
     asks: Option<(Ticket, Duration)>,
-    /// Whether it has more to say than that it lives.
+    /// Whether the next heartbeat must be a full request.
     says_all: bool,
-    /// By its own clock it's a member until then.
+    /// When the session expires, by the process's own clock.
     session_until: Duration,
 }
 
@@ -86,8 +86,8 @@ impl Process {
     /// The first two are static members.
     fn new(number: usize, life: u64) -> Self {
         let mut consumer = Consumer::new(&format!("m{number}-{life}"));
-        // Who is asked to give up partitions, and doesn't hear it for longer than this, is out and reads
-        // on until its next heartbeat. Nobody can help that but the fence at its commits.
+        // A member that misses a revocation for longer than this is removed, yet keeps consuming
+        // until its next heartbeat. Only commit fencing covers that case, so the test avoids it.
         consumer.rebalance_timeout_ms = 3_600_000;
         let consumer = match number {
             0 | 1 => consumer.with_instance(&format!("instance {number}")),
@@ -101,7 +101,7 @@ impl Process {
 struct Story {
     group: Scenario,
     processes: Vec<Process>,
-    /// Each with the time until which it's a member by its own clock.
+    /// The classic consumers, each with its session deadline by its own clock.
     classic: Vec<(ClassicConsumer, Duration)>,
     lives: u64,
 }
@@ -188,7 +188,7 @@ impl Story {
         }
     }
 
-    /// A process ends, and tells the coordinator if it can. Another one takes over from it.
+    /// Stops a process, sends its leave heartbeat if it has one, and starts its replacement.
     fn end(&mut self, number: usize, epoch: MemberEpoch) {
         let consumer = &self.processes[number].consumer;
         if epoch == MemberEpoch(-1) || consumer.instance.is_some() {
@@ -204,8 +204,8 @@ impl Story {
         self.processes[number] = Process::new(number, self.lives);
     }
 
-    /// Nobody reads what another one still reads. Who hasn't heard of the coordinator for a session
-    /// has stopped.
+    /// Checks that no partition has two owners. A process whose session has expired has stopped
+    /// consuming.
     fn check_owners(&self) {
         let now = self.group.now.elapsed;
         let mut owned = BTreeSet::new();
@@ -227,7 +227,7 @@ impl Story {
         }
     }
 
-    /// The next coordinator would find the group as it is.
+    /// Checks that loading the log reproduces the group.
     fn check_log(&self) {
         let loaded = self.group.load();
         let group_id = GroupId::from(GROUP);
@@ -235,7 +235,7 @@ impl Story {
         assert_eq!(describe(&loaded), describe(&self.group.groups));
     }
 
-    /// Nothing happens any more, except that everybody goes on.
+    /// Stops the faults and checks that the group converges.
     fn calm_down(&mut self) {
         self.play(Step::Refuse(false));
         self.play(Step::Lag(false));
@@ -271,6 +271,6 @@ proptest! {
         story.calm_down();
         story.check_log();
         story.group.fail_over();
-        prop_assert!(story.group.waiting.is_empty(), "everybody is answered");
+        prop_assert!(story.group.waiting.is_empty(), "a request got no response");
     }
 }

@@ -1,5 +1,6 @@
-//! Processes that join, forget, restart and rise from the dead, a log that lags and refuses, brokers
-//! that take over: whatever happens, a group keeps its word.
+//! A property test of classic groups. Members join, leave, restart and commit as zombies, while the
+//! log lags or rejects appends and the coordinator fails over. Generations, assignments and fencing
+//! must stay consistent.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -22,13 +23,13 @@ const PROCESSES: usize = 4;
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// A process does what a consumer does next.
+    /// A process takes its next step in the group protocol.
     Poll(usize),
     Commit(usize),
     Leave(usize),
-    /// Another process begins under the same name. The old one doesn't know that it's over.
+    /// A process restarts under the same name. The old one lives on as a zombie.
     Restart(usize),
-    /// One of the old processes commits.
+    /// A zombie commits an offset.
     Haunt(usize),
     Wait(u64),
     Lag(bool),
@@ -55,7 +56,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What a process is about.
+/// A process's stage in the group protocol.
 #[derive(Clone, Debug, Default)]
 enum Activity {
     #[default]
@@ -82,11 +83,11 @@ impl Process {
     }
 }
 
-/// An old process that doesn't know that it's over.
+/// A replaced process that is still running.
 #[derive(Clone, Debug)]
 struct Ghost {
     client: Client,
-    /// Whether this coordinator has let the new one in, in its place.
+    /// Whether the current coordinator has admitted the zombie's replacement.
     is_fenced: bool,
 }
 
@@ -94,11 +95,11 @@ struct Story {
     group: Scenario,
     processes: Vec<Process>,
     ghosts: Vec<Ghost>,
-    /// The first request to the present coordinator.
+    /// The id of the first request to the current coordinator.
     first: Ticket,
-    /// The latest generation in which anybody was told what to do.
+    /// The latest generation in which any member received an assignment.
     generation: GenerationId,
-    /// Who owned what in which generation: a static member, or one by its id.
+    /// The owner of each assignment in each generation: an instance id or a member id.
     owners: BTreeMap<(GenerationId, Bytes), String>,
 }
 
@@ -153,7 +154,7 @@ impl Story {
                 self.group.refuses = refuses.then_some(ErrorCode::NotEnoughReplicas);
             }
             Step::FailOver { with_loss } => {
-                // The next coordinator knows of the new process by the next assignment only.
+                // The next coordinator may not learn of the replacement until the next assignment.
                 self.ghosts.iter_mut().for_each(|ghost| ghost.is_fenced = false);
                 self.first = Ticket(self.group.tickets + 1);
                 match with_loss {
@@ -186,7 +187,7 @@ impl Story {
             Activity::Joined(joined) => Activity::Syncs(self.group.sync(client, &joined)),
             Activity::Syncs(ticket) if self.group.waiting.contains(&ticket) => activity,
             Activity::Syncs(ticket) => {
-                let synced = self.group.synced(ticket).expect("it's answered");
+                let synced = self.group.synced(ticket).expect("the SyncGroup has a response");
                 if synced.error_code != ErrorCode::None {
                     return Activity::Idle;
                 }
@@ -200,20 +201,20 @@ impl Story {
         }
     }
 
-    /// Somebody was told what to do in its generation, now or a while ago.
+    /// Records that a member received an assignment, and checks that no other member has it.
     fn owns(&mut self, client: &Client, assignment: Bytes) {
         self.generation = self.generation.max(client.generation_id);
         let owner = match &client.instance {
             Some(instance) => instance.to_string(),
             None => client.member_id.to_string(),
         };
-        assert!(!assignment.is_empty(), "the leader forgets nobody");
+        assert!(!assignment.is_empty(), "the leader assigns to every member");
         let known =
             self.owners.entry((client.generation_id, assignment)).or_insert_with(|| owner.clone());
-        assert_eq!(*known, owner, "one owner in {:?}", client.generation_id);
+        assert_eq!(*known, owner, "an assignment has two owners in {:?}", client.generation_id);
     }
 
-    /// A process has joined: those that had its place before are out.
+    /// Marks the predecessors of a static member that has joined as fenced.
     fn fence(&mut self, client: &Client) {
         let is_its = |ghost: &&mut Ghost| ghost.client.instance == client.instance;
         let twins = self.ghosts.iter_mut().filter(|_| client.instance.is_some()).filter(is_its);
@@ -227,18 +228,21 @@ impl Story {
         let before = self.group.log.len();
         self.group.send_commit(client, "orders", 1);
         if self.group.log.len() > before {
-            assert!(client.generation_id >= self.generation, "a commit of an earlier generation");
-            assert!(!is_fenced, "a commit of a process whose place is taken");
+            assert!(
+                client.generation_id >= self.generation,
+                "accepted a commit from a stale generation"
+            );
+            assert!(!is_fenced, "accepted a commit from a fenced member");
         }
     }
 
-    /// The group as it would be written down now.
+    /// The record value of the group's current state.
     fn group_now(&self) -> Option<GroupMetadataValue> {
         let Some(Group::Classic(group)) = self.group.groups.groups.get(GROUP) else { return None };
         Some(written(group))
     }
 
-    /// What is in the log is what there is, as far as both say the same generation.
+    /// Checks that the last record matches the group, if both are in the same generation.
     fn check_log(&mut self) {
         let is_group = |record: &&GroupRecord| matches!(record, GroupRecord::GroupMetadata(..));
         let last = self.group.log.iter().rfind(is_group);
@@ -257,7 +261,7 @@ impl Story {
 
 fn written(group: &ClassicGroup) -> GroupMetadataValue {
     let GroupRecord::GroupMetadata(_, Some(value)) = group.to_record() else {
-        panic!("a group is written as one")
+        panic!("expected a GroupMetadata record")
     };
     GroupMetadataValue { current_state_timestamp: Timestamp(0), ..value }
 }
@@ -266,16 +270,16 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn a_group_keeps_its_word(steps in prop::collection::vec(step(), 1..600)) {
+    fn classic_group_invariants_hold_under_faults(steps in prop::collection::vec(step(), 1..600)) {
         let mut story = Story::new();
         for step in steps {
             let generation = story.group_now().map(|now| now.generation);
             story.play(step);
             let fell = story.group_now().map(|now| now.generation) < generation;
-            prop_assert!(!fell || matches!(step, Step::FailOver { .. }), "a generation falls");
+            prop_assert!(!fell || matches!(step, Step::FailOver { .. }), "generation decreased");
             story.check_log();
         }
         story.group.fail_over();
-        prop_assert!(story.group.waiting.is_empty(), "everybody is answered");
+        prop_assert!(story.group.waiting.is_empty(), "a request got no response");
     }
 }
