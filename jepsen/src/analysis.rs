@@ -1,4 +1,5 @@
-//! The verdict on a history: all that is wrong with it, and what of that the test allows.
+//! Runs all checkers over a history, and separates the errors from the anomalies that the test
+//! allows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,30 +9,30 @@ use crate::facts::Facts;
 use crate::history::History;
 use crate::op::Key;
 
-/// How many findings of one anomaly a verdict shows in words.
+/// The number of findings per anomaly that a verdict displays.
 const SHOWN_MAX: usize = 8;
 
-/// What kind of test it was.
+/// The test settings that decide which anomalies are allowed.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
     pub sub_via: SubVia,
-    /// What this test cannot exclude: duplicates, where producers aren't idempotent; lost writes,
-    /// where they don't wait for all replicas.
+    /// Anomalies that this test allows, such as duplicates without idempotence, or lost writes
+    /// without `acks=all`.
     pub tolerated: BTreeSet<Anomaly>,
 }
 
-/// How consumers come by their partitions.
+/// How consumers get their partitions: Jepsen's `:sub-via`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum SubVia {
-    /// They choose them.
+    /// Manual assignment.
     #[default]
     Assign,
-    /// Their group does, and may choose anew between any two operations.
+    /// Group subscription, which may rebalance between any two operations.
     Subscribe,
 }
 
 impl Options {
-    /// Whether a test like this may show an anomaly and be valid.
+    /// Whether a history may contain this anomaly and still be valid.
     #[must_use]
     pub fn allow(&self, anomaly: Anomaly) -> bool {
         let by_kind = match anomaly {
@@ -43,22 +44,22 @@ impl Options {
     }
 }
 
-/// Findings by anomaly. None is empty.
+/// Findings by anomaly. No list is empty.
 pub type Findings<'h> = BTreeMap<Anomaly, Vec<Finding<'h>>>;
 
-/// What is wrong with a history.
+/// The result of checking a history.
 #[derive(Debug, Clone)]
 pub struct Verdict<'h> {
-    /// What must not be.
+    /// Findings that make the history invalid.
     pub errors: Findings<'h>,
-    /// What may be, in a test like this.
+    /// Findings that the options allow.
     pub allowed: Findings<'h>,
-    /// The keys with inconsistent offsets or duplicates, in whose log values have no certain
-    /// place: what else is found of them may be a consequence.
+    /// The keys with inconsistent offsets or duplicates. Their version order is ambiguous, so other
+    /// findings on them may be side effects.
     pub suspect: BTreeSet<Key>,
 }
 
-/// Judges a history.
+/// Checks a history.
 #[must_use]
 pub fn analysis<'h>(history: &'h History, options: &Options) -> Verdict<'h> {
     let facts = Facts::of(history);
@@ -78,13 +79,13 @@ pub fn analysis<'h>(history: &'h History, options: &Options) -> Verdict<'h> {
 }
 
 impl<'h> Verdict<'h> {
-    /// Whether nothing was found that must not be.
+    /// Whether there are no errors.
     #[must_use]
     pub fn valid(&self) -> bool {
         self.errors.is_empty()
     }
 
-    /// Whether every key behaved as one log at which everybody looks, whatever the test allows.
+    /// Whether every key behaved as a linearizable log, regardless of the options.
     #[must_use]
     pub fn linearizable(&self) -> bool {
         let against =
@@ -100,7 +101,7 @@ impl<'h> Verdict<'h> {
     }
 }
 
-/// For a person: the worst first, a few of each.
+/// A human-readable summary: the most severe anomalies first, with a few findings of each.
 impl fmt::Display for Verdict<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.valid() { "valid" } else { "invalid" })?;

@@ -1,4 +1,4 @@
-//! What can be wrong with a history: one file for each, with its definition and its evidence.
+//! The anomalies. Each has one file with its definition, checker and evidence type.
 
 use std::fmt;
 
@@ -33,10 +33,10 @@ pub use phantom_read::PhantomRead;
 pub use precommitted_read::PrecommittedRead;
 pub use unseen::Unseen;
 
-/// Declares every anomaly once: its name in a history's verdict, what it is told by, and its file.
+/// Declares each anomaly once, with its Jepsen name, module and evidence type.
 macro_rules! anomalies {
     ($($(#[$doc:meta])* $anomaly:ident, $name:literal, $file:ident, $evidence:ty;)*) => {
-        /// What can be wrong. Ordered by how much of the rest it makes doubtful.
+        /// A kind of anomaly. Earlier kinds cast more doubt on the remaining findings.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Anomaly {
             $($(#[$doc])* $anomaly,)*
@@ -51,7 +51,7 @@ macro_rules! anomalies {
         impl Anomaly {
             pub const ALL: &'static [Self] = &[$(Self::$anomaly,)*];
 
-            /// Its name in Jepsen's verdicts.
+            /// The anomaly's name in Jepsen's results.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self {
@@ -59,7 +59,7 @@ macro_rules! anomalies {
                 }
             }
 
-            /// Every occurrence, in an order that the history alone decides.
+            /// Finds every occurrence, in a deterministic order.
             #[must_use]
             pub fn find<'h>(self, facts: &Facts<'h>) -> Vec<Finding<'h>> {
                 match self {
@@ -79,7 +79,7 @@ macro_rules! anomalies {
             }
         }
 
-        /// The evidence, in words.
+        /// A human-readable description of the evidence.
         impl fmt::Display for Finding<'_> {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
@@ -91,37 +91,37 @@ macro_rules! anomalies {
 }
 
 anomalies! {
-    /// Nothing was sent or polled: nothing is shown by that.
+    /// Nothing was sent or polled, so the test proves nothing.
     EmptyHistory, "empty-transaction-graph", empty_history, EmptyHistory;
     /// An offset holds two values.
     InconsistentOffsets, "inconsistent-offsets", inconsistent_offsets, InconsistentOffset<'h>;
-    /// A value is at two offsets.
+    /// A value appears at two offsets.
     Duplicate, "duplicate", duplicate, Duplicate<'h>;
-    /// A value was polled that nobody sent.
+    /// A polled value was never sent.
     PhantomRead, "phantom-read", phantom_read, PhantomRead<'h>;
-    /// A value was polled whose send failed.
+    /// A poll returned a value whose send failed.
     AbortedRead, "G1a", aborted_read, AbortedRead<'h>;
-    /// An operation polled what it sent itself.
+    /// An operation polled a value that it sent itself.
     PrecommittedRead, "precommitted-read", precommitted_read, PrecommittedRead<'h>;
-    /// A value that was sent was never polled, though a later one was.
+    /// A sent value was never polled, though a later one was.
     LostWrite, "lost-write", lost_write, LostWrite<'h>;
-    /// A value that was acknowledged was never polled.
+    /// An acknowledged value was never polled.
     Unseen, "unseen", unseen, Unseen<'h>;
-    /// One operation's polls passed over a value.
+    /// One operation's polls skipped a value.
     IntPollSkip, "int-poll-skip", int_poll_skip, Skip<'h>;
-    /// One operation's polls went back.
+    /// One operation's polls repeated a value or went backwards.
     IntNonmonotonicPoll, "int-nonmonotonic-poll", int_nonmonotonic_poll, Setback<'h>;
-    /// A process's next poll passed over a value.
+    /// A process skipped a value between two operations' polls.
     PollSkip, "poll-skip", poll_skip, Skip<'h>;
-    /// A process's next poll went back.
+    /// A process repeated a value or went backwards between two operations' polls.
     NonmonotonicPoll, "nonmonotonic-poll", nonmonotonic_poll, Setback<'h>;
-    /// Another's value came between two sends of one operation.
+    /// Another value lies between two sends of one operation.
     IntSendSkip, "int-send-skip", int_send_skip, Skip<'h>;
-    /// Two sends of one operation are in the log the other way round.
+    /// Two sends of one operation appear in the log in reverse order.
     IntNonmonotonicSend, "int-nonmonotonic-send", int_nonmonotonic_send, Setback<'h>;
-    /// Two sends of a process are in the log the other way round.
+    /// Two sends of one process appear in the log in reverse order.
     NonmonotonicSend, "nonmonotonic-send", nonmonotonic_send, Setback<'h>;
-    /// The log did not grow as one that all look at.
+    /// A key's log is not linearizable.
     NonlinearizableLog, "nonlinearizable-log", nonlinearizable_log, NonlinearizableLog<'h>;
 }
 
@@ -132,7 +132,7 @@ impl fmt::Display for Anomaly {
 }
 
 impl Finding<'_> {
-    /// The key it is about.
+    /// The key that the finding concerns, if any.
     #[must_use]
     pub fn key(&self) -> Option<Key> {
         match self {

@@ -1,16 +1,16 @@
-//! Evidence in the length that a person reads.
+//! Abbreviated display of operations and lists, for findings.
 
 use std::fmt::{self, Display};
 
 use crate::op::Op;
 
-/// How many characters of an operation are shown.
+/// The number of characters shown of an operation.
 const OP_CHARS_MAX: usize = 240;
 
-/// How many elements of a list are shown.
+/// The number of elements shown of a list.
 const LISTED_MAX: usize = 12;
 
-/// An operation as its line of EDN, or the beginning of it.
+/// Displays an operation as EDN, truncated if it is long.
 pub(crate) struct Brief<'h>(pub &'h Op);
 
 impl Display for Brief<'_> {
@@ -23,7 +23,7 @@ impl Display for Brief<'_> {
     }
 }
 
-/// Writes the first of `total` things, and how many more there are.
+/// Writes the first items of a list of `total`, followed by the number omitted.
 pub(crate) fn list<T: Display>(
     f: &mut fmt::Formatter<'_>,
     things: &[T],

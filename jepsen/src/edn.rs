@@ -1,6 +1,6 @@
-//! EDN, the notation of Clojure's data: what Jepsen's histories are written in.
+//! EDN, Clojure's data notation and the format of Jepsen's histories.
 //!
-//! Whole but for ratios and integers beyond 64 bits. Knows nothing of operations.
+//! Supports all of EDN except ratios and integers beyond 64 bits. Independent of the history types.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ mod tests;
 
 pub use parser::EdnError;
 
-/// A value of EDN.
+/// An EDN value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Edn {
     Nil,
@@ -23,19 +23,19 @@ pub enum Edn {
     Symbol(Name),
     List(Vec<Self>),
     Vector(Vec<Self>),
-    /// In the order in which they were written. That no key comes twice is the writer's business.
+    /// Entries in source order. Duplicate keys are not checked.
     Map(Vec<(Self, Self)>),
     Set(Vec<Self>),
     /// `#tag value`. A tag begins with a letter.
     Tagged(Name, Box<Self>),
 }
 
-/// The text of a keyword, a symbol or a tag, without the sign before it.
+/// The text of a keyword, symbol or tag, without its `:` or `#` prefix.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name(String);
 
 impl Name {
-    /// `None` if this text would read as something else.
+    /// Validates a name. `None` if the text would not parse back as one.
     #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         let begins_like_a_number = {
@@ -67,33 +67,32 @@ fn ends_a_token(c: char) -> bool {
     is_space(c) || c.is_control() || matches!(c, '(' | ')' | '[' | ']' | '{' | '}' | '"' | ';')
 }
 
-/// A comma is a space in EDN.
+/// Commas are whitespace in EDN.
 fn is_space(c: char) -> bool {
     c == ',' || c.is_whitespace()
 }
 
 impl Edn {
-    /// Reads text that holds one value and nothing else.
+    /// Parses text that contains exactly one value.
     ///
     /// # Errors
     ///
-    /// When it does not, or when values are nested deeper than 64.
+    /// If the text is not a single valid value, or nests deeper than 64 levels.
     pub fn parse(text: &str) -> Result<Self, EdnError> {
         parser::parse(text)
     }
 
-    /// A keyword.
+    /// Creates a keyword from a constant name.
     ///
     /// # Panics
     ///
-    /// On text that is no [`Name`]. For names known when the program is written.
+    /// If `name` is not a valid [`Name`].
     #[must_use]
     pub fn keyword(name: &str) -> Self {
         Self::Keyword(Name::new(name).expect("a constant name is valid"))
     }
 
-    /// The value at a keyword of a map. A string of the same text will do, because JSON has no
-    /// keywords.
+    /// Looks up a keyword in a map. A string key also matches, because JSON has no keywords.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Self> {
         let Self::Map(entries) = self else { return None };
@@ -110,7 +109,8 @@ impl Edn {
         }
     }
 
-    /// An integer, also one in a string: JSON's maps have no other keys.
+    /// The value as an integer. Strings are parsed too, because JSON object keys are always
+    /// strings.
     #[must_use]
     pub fn as_int(&self) -> Option<i64> {
         match self {
@@ -130,7 +130,7 @@ impl Edn {
     }
 }
 
-/// On one line, whatever the value holds.
+/// Writes the value on a single line.
 impl fmt::Display for Edn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -170,7 +170,7 @@ fn write_map(f: &mut fmt::Formatter<'_>, entries: &[(Edn, Edn)]) -> fmt::Result 
     f.write_str("}")
 }
 
-/// The characters with names, which is how they must be written.
+/// The characters that must be written by name.
 const NAMED_CHARS: [(&str, char); 6] = [
     ("newline", '\n'),
     ("return", '\r'),

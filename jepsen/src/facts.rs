@@ -1,4 +1,4 @@
-//! What follows from a history before anything is judged.
+//! Indexes derived from a history, shared by all checkers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,14 +6,14 @@ use crate::history::History;
 use crate::op::{Key, Kind, Offset, Op, Value};
 use crate::version_order::VersionOrder;
 
-/// What all checkers share.
+/// The writers, readers and version order of every key in a history.
 #[derive(Debug)]
 pub struct Facts<'h> {
     history: &'h History,
     partitions: BTreeMap<Key, Partition<'h>>,
 }
 
-/// What is known of one key.
+/// The writers, readers and version order of one key.
 #[derive(Debug, Default)]
 pub struct Partition<'h> {
     order: VersionOrder,
@@ -24,7 +24,7 @@ pub struct Partition<'h> {
 type Logs = BTreeMap<Key, BTreeMap<Offset, BTreeSet<Value>>>;
 
 impl<'h> Facts<'h> {
-    /// Collects them.
+    /// Builds the indexes for a history.
     #[must_use]
     pub fn of(history: &'h History) -> Self {
         let mut facts = Self { history, partitions: BTreeMap::new() };
@@ -43,8 +43,8 @@ impl<'h> Facts<'h> {
         facts
     }
 
-    /// The logs as told by the sends that must have committed, and by all polls: what a poll
-    /// returns is to be true even where its transaction is aborted.
+    /// The logs observed by the sends that must have committed, and by all polls. Polled records
+    /// must be correct even if the poll's transaction aborts.
     fn logs(&self) -> Logs {
         let mut logs = Logs::new();
         let mut note = |key, offset, value| {
@@ -80,8 +80,8 @@ impl<'h> Facts<'h> {
         self.partitions.get(&key)
     }
 
-    /// Whether the sends of an operation certainly took place: it is ok, or its outcome is unknown
-    /// and an ok poll saw one of them.
+    /// Whether an operation's sends definitely took effect: it is ok, or it is indeterminate and an
+    /// ok poll returned one of its values.
     #[must_use]
     pub fn must_have_committed(&self, op: &Op) -> bool {
         let seen =
@@ -100,36 +100,36 @@ impl<'h> Partition<'h> {
         &self.order
     }
 
-    /// How the operation that sent a value ended.
+    /// The outcome of the operation that sent a value.
     #[must_use]
     pub fn writer_of(&self, value: Value) -> Option<&'h Op> {
         self.writer_of.get(&value).copied()
     }
 
-    /// Every value that anybody tried to send, and how the operation ended.
+    /// Every value that an operation tried to send, with that operation's outcome.
     pub fn writers(&self) -> impl Iterator<Item = (Value, &'h Op)> {
         self.writer_of.iter().map(|(value, op)| (*value, *op))
     }
 
-    /// Every operation whose polls saw a value, however it ended.
+    /// Every operation that polled a value, whatever its outcome.
     #[must_use]
     pub fn readers_of(&self, value: Value) -> &[&'h Op] {
         self.readers_of.get(&value).map_or(&[], Vec::as_slice)
     }
 
-    /// The first ok operation whose polls saw a value.
+    /// The first ok operation that polled a value.
     #[must_use]
     pub fn ok_reader_of(&self, value: Value) -> Option<&'h Op> {
         self.readers_of(value).iter().find(|op| op.is_ok()).copied()
     }
 
-    /// Whether an ok poll saw a value.
+    /// Whether an ok poll returned a value.
     #[must_use]
     pub fn is_read(&self, value: Value) -> bool {
         self.ok_reader_of(value).is_some()
     }
 
-    /// Every value that an ok poll saw.
+    /// Every value that an ok poll returned.
     pub fn values_read(&self) -> impl Iterator<Item = Value> {
         let of_ok = |readers: &Vec<&Op>| readers.iter().any(|op| op.is_ok());
         self.readers_of.iter().filter(move |(_, readers)| of_ok(readers)).map(|(value, _)| *value)

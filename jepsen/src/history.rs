@@ -1,7 +1,7 @@
-//! All operations of a test, in the order in which they began and ended.
+//! A history: the invocations and completions of a test, in real-time order.
 //!
-//! Only well-formed histories exist: checkers need not ask whether one is. How a history is
-//! written is told in `text`.
+//! A `History` is well-formed by construction, so checkers need not validate it. `text` has the
+//! file formats.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -15,25 +15,25 @@ mod text;
 
 pub use decode::DecodeError;
 
-/// A well-formed history: dense indexes, one operation at a time for every process, completions
-/// that say what their invocations said, and no value sent twice to a key.
+/// A well-formed history: indexes are dense, each process runs one operation at a time, completions
+/// match their invocations, and no value is sent twice to a key.
 #[derive(Debug, Clone, PartialEq)]
 pub struct History {
     ops: Vec<Op>,
-    /// The completion of an invocation and the invocation of a completion, by index.
+    /// By index: each invocation's completion, and each completion's invocation.
     partners: Vec<Option<usize>>,
 }
 
-/// Why something is no history.
+/// The reason that a history is malformed.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum HistoryError {
-    #[error("the operation at place {place} has the index {index}")]
+    #[error("operation at position {place} has index {index}; indexes must count up from 0")]
     Index { place: usize, index: usize },
-    #[error("process {process} begins operation {index} before it ended operation {open}")]
+    #[error("process {process} invokes operation {index} before completing operation {open}")]
     Busy { process: Process, index: usize, open: usize },
-    #[error("process {process} ends an operation at {index} that it did not begin")]
+    #[error("operation {index} of process {process} is a completion without an invocation")]
     NotInvoked { process: Process, index: usize },
-    #[error("operation {index} does not complete what {invocation} began")]
+    #[error("completion {index} does not match its invocation {invocation}")]
     Mismatch { index: usize, invocation: usize },
     #[error("value {value} is sent a second time to key {key} by operation {index}")]
     SentTwice { key: Key, value: Value, index: usize },
@@ -46,14 +46,14 @@ pub enum HistoryError {
 }
 
 impl History {
-    /// Checks these operations and ties completions to invocations.
+    /// Validates the operations and pairs each completion with its invocation.
     ///
-    /// Whether a process goes on after an operation of unknown outcome is not checked: Jepsen's
-    /// clients must not, but its checkers bear it.
+    /// A process may continue after an indeterminate operation. Jepsen's clients must not do that,
+    /// but its checkers tolerate it.
     ///
     /// # Errors
     ///
-    /// When they are not a history: see [`HistoryError`].
+    /// If the operations are not well-formed: see [`HistoryError`].
     pub fn new(ops: Vec<Op>) -> Result<Self, HistoryError> {
         let mut partners = vec![None; ops.len()];
         let mut open: BTreeMap<Process, usize> = BTreeMap::new();
@@ -92,25 +92,25 @@ impl History {
         &self.ops
     }
 
-    /// What the clients did, without the nemesis.
+    /// The operations of the clients, without those of the nemesis.
     pub fn client_ops(&self) -> impl Iterator<Item = &Op> {
         self.ops.iter().filter(|op| op.process != Process::Nemesis)
     }
 
-    /// How every operation of a client ended: its completion or, if it has none, its invocation.
-    /// That it never ended means what [`Kind::Info`] means.
+    /// The outcome of every client operation: its completion, or its invocation if it never
+    /// completed. The latter is indeterminate, like [`Kind::Info`].
     pub fn outcomes(&self) -> impl Iterator<Item = &Op> {
         self.client_ops().filter(|op| op.kind != Kind::Invoke || self.partners[op.index].is_none())
     }
 
-    /// The invocation of an operation of which either end is given.
+    /// The invocation of an operation, given its invocation or completion.
     #[must_use]
     pub fn invocation_of(&self, op: &Op) -> &Op {
         let invocation = if op.kind == Kind::Invoke { None } else { self.partners[op.index] };
         &self.ops[invocation.unwrap_or(op.index)]
     }
 
-    /// The completion of an operation of which either end is given, if it has one.
+    /// The completion of an operation, if any, given its invocation or completion.
     #[must_use]
     pub fn completion_of(&self, op: &Op) -> Option<&Op> {
         match op.kind {
@@ -119,14 +119,14 @@ impl History {
         }
     }
 
-    /// The operations, for someone who wants to change them.
+    /// Takes the operations out of the history.
     #[must_use]
     pub fn into_ops(self) -> Vec<Op> {
         self.ops
     }
 }
 
-/// Whether one operation can be the end of another.
+/// Whether `completion` matches `invocation`.
 fn completes(invocation: &Op, completion: &Op) -> bool {
     let same_mop = |(a, b): (&Mop, &Mop)| match (a, b) {
         (Mop::Send { key, value, .. }, Mop::Send { key: other_key, value: other, .. }) => {

@@ -1,28 +1,29 @@
-//! Linearizability (Herlihy and Wing 1990): whether all that clients were told may come of one object that
-//! does one thing after another, each of them between its call and its answer.
+//! A linearizability checker (Herlihy and Wing 1990): whether one sequential object explains all
+//! results, with each call taking effect between its invocation and its completion.
 //!
-//! What the object does, a function says. Calls are put in order only when an answer needs it, which is Lowe's
-//! way ("Testing for linearizability", 2017). The work grows with the number of orders that calls may have had
-//! which overlap, or were never answered: histories of a few clients who share one object.
+//! A function models the object. Calls are ordered only when a completion requires it, as in Lowe's
+//! just-in-time linearization ("Testing for linearizability", 2017). The cost grows with the
+//! possible orders of concurrent and incomplete calls, so this suits a few clients that share one
+//! object.
 
 use std::{collections::BTreeSet, time::Duration};
 
-/// Something that the object was asked to do.
+/// One call on the object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Call<O> {
-    /// What that was, and what was answered.
+    /// The operation and its result.
     pub operation: O,
-    /// When it was asked.
+    /// The invocation time.
     pub began: Duration,
-    /// When it was answered. None: it may happen at any time since, or never.
+    /// The completion time. `None` if the call may take effect at any later time, or never.
     pub ended: Option<Duration>,
 }
 
-/// One way in which everything may have been so far.
+/// One possible linearization of the history so far.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Possibility<S> {
     state: S,
-    /// The calls that are open and have happened.
+    /// The open calls that have already been linearized.
     happened: BTreeSet<usize>,
 }
 
@@ -32,11 +33,11 @@ enum Side {
     Ends,
 }
 
-/// Judges the calls of an object that began in a state. `apply` says which state an operation leads to; none
-/// if it would have been answered otherwise.
+/// Checks that the calls are linearizable from `initial`. `apply` returns the state after an
+/// operation, or `None` if the operation's result is impossible in that state.
 ///
 /// # Errors
-/// The index of the first call whose answer can't be explained.
+/// The index of the first call whose result cannot be linearized.
 pub fn check<S: Clone + Ord, O>(
     initial: S,
     calls: &[Call<O>],
@@ -59,7 +60,7 @@ pub fn check<S: Clone + Ord, O>(
             let may_happen = open.difference(&before.happened).copied();
             let after = may_happen.filter_map(|call| {
                 let state = apply(&before.state, &calls[call].operation)?;
-                // One that was never answered and changes nothing needn't have happened.
+                // An incomplete call that changes nothing need not be linearized.
                 let matters = calls[call].ended.is_some() || state != before.state;
                 let mut happened = before.happened.clone();
                 happened.insert(call);
@@ -76,7 +77,7 @@ pub fn check<S: Clone + Ord, O>(
     Ok(())
 }
 
-/// All that may have been when a call has happened. It isn't open any more then.
+/// Extends each configuration until `call` is linearized, and removes the call from the open ones.
 fn where_happened<S: Clone + Ord>(
     call: usize,
     possible: BTreeSet<Possibility<S>>,
@@ -105,7 +106,7 @@ mod tests {
 
     use super::*;
 
-    /// A register of a number.
+    /// Operations on an integer register.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     enum Register {
         Write(u8),
@@ -130,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_reads_during_a_write_may_see_it_or_not() {
+    fn concurrent_read_may_or_may_not_see_a_write() {
         let write = call(Write(1), 10, 50);
         for seen in [0, 1] {
             assert_eq!(judge(&[write.clone(), call(Read(seen), 20, 30)]), Ok(()));
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_once_stays() {
+    fn later_read_cannot_return_an_older_value() {
         let write = call(Write(1), 10, 90);
         let reads = [write, call(Read(1), 20, 30), call(Read(0), 40, 50)];
         assert_eq!(judge(&reads), Err(2));
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_answered_happens_late_or_never_but_once() {
+    fn incomplete_write_takes_effect_at_most_once() {
         let write = unanswered(Write(1), 10);
         let other = call(Write(2), 20, 30);
         for seen in [1, 2] {
@@ -159,7 +160,8 @@ mod tests {
         assert_eq!(judge(&[unanswered(Write(1), 10), call(Read(1), 5, 9)]), Err(1));
     }
 
-    /// Calls as they come of a register: each happens at its number, and begins and ends around it.
+    /// Linearizable register calls: each takes effect at a fixed time between its invocation and
+    /// its completion.
     fn honest() -> impl Strategy<Value = Vec<Call<Register>>> {
         let one = (prop::option::of(0..3_u8), 0..40_u64, prop::option::weighted(0.9, 0..40_u64));
         prop::collection::vec(one, 1..30).prop_map(|calls| {
@@ -177,12 +179,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_register_is_never_accused(calls in honest()) {
+        fn linearizable_history_is_accepted(calls in honest()) {
             prop_assert_eq!(judge(&calls), Ok(()));
         }
 
         #[test]
-        fn what_nobody_wrote_is_never_read(
+        fn read_of_an_unwritten_value_is_rejected(
             mut calls in honest(),
             at in any::<prop::sample::Index>(),
         ) {

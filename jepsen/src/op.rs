@@ -1,4 +1,4 @@
-//! One line of a history: what a client or the nemesis began, or how it ended.
+//! One entry of a history: an invocation or completion by a client or the nemesis.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -8,11 +8,11 @@ use crate::edn::{Edn, Name};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key(pub i64);
 
-/// What a record says: a number that is sent only once to its key.
+/// A record's payload: a number that is sent to its key only once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Value(pub i64);
 
-/// Where a record stands in its partition.
+/// A record's offset in its partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Offset(pub i64);
 
@@ -41,27 +41,27 @@ pub struct Record {
     pub value: Value,
 }
 
-/// What one call of a consumer's poll returned.
+/// The records returned by one consumer poll, by key.
 pub type Polled = BTreeMap<Key, Vec<Record>>;
 
-/// Which end of an operation a line tells of, and how it ended.
+/// Jepsen's `:type`: an invocation, or the outcome of a completion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Invoke,
-    /// It happened.
+    /// The operation took effect.
     Ok,
-    /// It certainly did not happen.
+    /// The operation definitely did not take effect.
     Fail,
-    /// Nobody knows. The process is never heard of again. Also both ends of the nemesis' work.
+    /// The outcome is indeterminate, and the process ends. Also used for all nemesis operations.
     Info,
 }
 
-/// Who acts.
+/// Jepsen's `:process`: the actor of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Process {
-    /// One producer and one consumer. Another producer or consumer is another process.
+    /// One producer and one consumer. Replacing either starts a new process.
     Client(u64),
-    /// Who breaks things.
+    /// The fault injector.
     Nemesis,
 }
 
@@ -74,30 +74,30 @@ impl fmt::Display for Process {
     }
 }
 
-/// A micro-operation: one step of a transaction, or all of an operation without one.
+/// A micro-operation: one send or poll within an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mop {
-    /// The offset is known when a broker has told it.
+    /// A send. The offset is set once a broker has reported it.
     Send { key: Key, value: Value, offset: Option<Offset> },
-    /// `None` until answered.
+    /// A poll; `None` until it returns.
     Poll(Option<Polled>),
 }
 
 impl Mop {
-    /// A send as it is invoked.
+    /// A send at invocation, without an offset.
     #[must_use]
     pub fn send(key: Key, value: Value) -> Self {
         Self::Send { key, value, offset: None }
     }
 }
 
-/// What is done: Jepsen's `:f` and `:value`.
+/// The function and arguments of an operation: Jepsen's `:f` and `:value`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
-    /// Asks for some partitions of the topics of these keys. Replaces what was subscribed.
+    /// Subscribes to the topics of these keys, replacing the previous subscription.
     Subscribe(Vec<Key>),
-    /// Takes exactly these keys. Replaces what was assigned; positions of keys that stay are kept,
-    /// unless it seeks to the beginning.
+    /// Assigns exactly these keys, replacing the previous assignment. Retained keys keep their
+    /// positions, unless `seek_to_beginning` is set.
     Assign { keys: Vec<Key>, seek_to_beginning: bool },
     /// Sends only.
     Send(Vec<Mop>),
@@ -105,14 +105,14 @@ pub enum Action {
     Poll(Vec<Mop>),
     /// Sends and polls.
     Txn(Vec<Mop>),
-    /// Tears the client down. Ends as [`Kind::Info`], always.
+    /// Tears the client down. Always completes as [`Kind::Info`].
     Crash,
-    /// For people; no checker looks at it.
+    /// Debugging output that no checker reads.
     DebugTopicPartitions(Edn),
-    /// Asks where partitions end: the offset after the last record that consumers may see. Ours;
-    /// Jepsen's checker passes over it.
+    /// Requests each partition's latest offset: the one after the last record visible to consumers.
+    /// An extension that Jepsen's checker ignores.
     LatestOffsets(BTreeMap<Key, Option<Offset>>),
-    /// What the nemesis does, and what no checker knows.
+    /// A nemesis operation, or any other that the checkers ignore.
     Other { f: Name, value: Edn },
 }
 
@@ -133,7 +133,7 @@ impl Action {
         }
     }
 
-    /// The sends and polls, if this is about them.
+    /// The micro-operations; empty for actions other than send, poll and txn.
     #[must_use]
     pub fn mops(&self) -> &[Mop] {
         match self {
@@ -149,40 +149,40 @@ impl Action {
         }
     }
 
-    /// Whether it sends or polls.
+    /// Whether this is a send, poll or txn.
     #[must_use]
     pub fn is_transactional(&self) -> bool {
         matches!(self, Self::Send(_) | Self::Poll(_) | Self::Txn(_))
     }
 }
 
-/// One line of a history.
+/// One entry of a history.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Op {
-    /// Its place in the history, from 0.
+    /// The position in the history, from 0.
     pub index: usize,
-    /// Nanoseconds since the test began.
+    /// Nanoseconds since the start of the test.
     pub time: i64,
     pub kind: Kind,
     pub process: Process,
     pub action: Action,
-    /// How long a poll may wait, in milliseconds.
+    /// The poll timeout, in milliseconds.
     pub poll_ms: Option<i64>,
-    /// The keys whose assignment changed while the operation ran, once for every rebalance.
+    /// For each rebalance during the operation, the keys whose assignment changed.
     pub rebalance_log: Vec<Vec<Key>>,
-    /// Why it failed or may have failed.
+    /// The error of a failed or indeterminate operation.
     pub error: Option<Edn>,
 }
 
 impl Op {
-    /// An operation of which only the necessary is known.
+    /// Creates an operation without the optional fields.
     #[must_use]
     pub fn new(index: usize, time: i64, kind: Kind, process: Process, action: Action) -> Self {
         let rebalance_log = Vec::new();
         Self { index, time, kind, process, action, poll_ms: None, rebalance_log, error: None }
     }
 
-    /// Every send with the offset that is known of it, in order.
+    /// Every send with its offset, if known, in order.
     pub fn sends(&self) -> impl Iterator<Item = (Key, Value, Option<Offset>)> {
         self.action.mops().iter().filter_map(|mop| match mop {
             Mop::Send { key, value, offset } => Some((*key, *value, *offset)),
@@ -190,7 +190,7 @@ impl Op {
         })
     }
 
-    /// What each poll returned, in order.
+    /// The result of each poll, in order.
     pub fn polls(&self) -> impl Iterator<Item = &Polled> {
         self.action.mops().iter().filter_map(|mop| match mop {
             Mop::Poll(polled) => polled.as_ref(),
@@ -198,7 +198,7 @@ impl Op {
         })
     }
 
-    /// Every record polled. In the order in which the process saw them, for each key.
+    /// Every polled record. Within a key, records are in the order in which the process saw them.
     pub fn reads(&self) -> impl Iterator<Item = (Key, Record)> {
         self.polls()
             .flatten()

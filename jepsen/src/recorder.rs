@@ -1,8 +1,8 @@
-//! Records what clients do as a well-formed history.
+//! Records client operations as a well-formed history.
 //!
-//! A recorder knows threads, which live as long as the test. What Jepsen calls a process lives as
-//! long as one producer and one consumer, and the recorder gives a thread another one whenever its
-//! clients were given up. It has no clock: the time is told.
+//! A thread lives for the whole test, while a Jepsen process lives only as long as one producer and
+//! one consumer. The recorder gives a thread a new process after each indeterminate operation. It
+//! has no clock: callers pass the time.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use crate::edn::{Edn, Name};
 use crate::history::{History, HistoryError};
 use crate::op::{Action, Key, Kind, Mop, Offset, Op, Polled, Process};
 
-/// One of the actors of a test, from 0.
+/// A worker of the test, numbered from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Thread(pub u64);
 
-/// An operation that has begun. What is learnt of it is noted here and kept even when the whole
-/// ends badly.
+/// An invoked operation. It collects partial results, which are kept even if the operation fails or
+/// is indeterminate.
 #[derive(Debug)]
-#[must_use = "an operation that isn't ended counts as one of unknown outcome"]
+#[must_use = "an operation that is not completed is recorded as indeterminate"]
 pub struct Pending {
     thread: Thread,
     process: u64,
@@ -25,76 +25,78 @@ pub struct Pending {
 }
 
 impl Pending {
-    /// The offset of what the micro-operation in this place sent.
+    /// Records the offset of the send at `mop_index`.
     ///
     /// # Panics
     ///
-    /// If no send is in this place.
+    /// If that micro-operation is not a send.
     pub fn sent(&mut self, place: usize, told: Offset) {
         let mop = self.op.action.mops_mut().get_mut(place);
-        let Some(Mop::Send { offset, .. }) = mop else { panic!("no send in place {place}") };
+        let Some(Mop::Send { offset, .. }) = mop else {
+            panic!("micro-operation {place} is not a send")
+        };
         *offset = Some(told);
     }
 
-    /// What the poll in this place returned.
+    /// Records the result of the poll at `mop_index`.
     ///
     /// # Panics
     ///
-    /// If no poll is in this place.
+    /// If that micro-operation is not a poll.
     pub fn polled(&mut self, place: usize, records: Polled) {
         let mop = self.op.action.mops_mut().get_mut(place);
-        let Some(Mop::Poll(polled)) = mop else { panic!("no poll in place {place}") };
+        let Some(Mop::Poll(polled)) = mop else { panic!("micro-operation {place} is not a poll") };
         *polled = Some(records);
     }
 
-    /// Where this key ends.
+    /// Records the latest offset of a key.
     ///
     /// # Panics
     ///
-    /// If the operation does not ask for latest offsets.
+    /// If the operation is not [`Action::LatestOffsets`].
     pub fn latest(&mut self, key: Key, latest: Offset) {
         let Action::LatestOffsets(answers) = &mut self.op.action else {
-            panic!("{} asks for no latest offsets", self.op.action.name())
+            panic!("expected a latest-offsets operation, got {}", self.op.action.name())
         };
         answers.insert(key, Some(latest));
     }
 
-    /// The assignment of these keys changed meanwhile.
+    /// Records a rebalance that changed the assignment of these keys.
     pub fn rebalanced(&mut self, keys: Vec<Key>) {
         self.op.rebalance_log.push(keys);
     }
 
-    /// How long the poll may take, in milliseconds.
+    /// Records the poll timeout, in milliseconds.
     pub fn poll_ms(&mut self, poll_ms: i64) {
         self.op.poll_ms = Some(poll_ms);
     }
 
-    /// Why it ends badly.
+    /// Records the error of a failed or indeterminate operation.
     pub fn error(&mut self, error: &str) {
         self.op.error = Some(Edn::String(error.to_owned()));
     }
 }
 
-/// A history in the making.
+/// Builds a history from invocations and completions.
 #[derive(Debug)]
 pub struct Recorder {
     concurrency: u64,
     ops: Vec<Op>,
-    /// The process each thread is now.
+    /// Each thread's current process.
     processes: BTreeMap<Thread, u64>,
-    /// The invocation each thread has not ended.
+    /// The index of each thread's open invocation.
     open: BTreeMap<Thread, usize>,
 }
 
 impl Recorder {
-    /// For the threads below `concurrency`.
+    /// Creates a recorder for threads `0..concurrency`.
     ///
     /// # Panics
     ///
-    /// If there are none.
+    /// If `concurrency` is 0.
     #[must_use]
     pub fn new(concurrency: u64) -> Self {
-        assert!(concurrency > 0, "a test has a thread");
+        assert!(concurrency > 0, "concurrency must be at least 1");
         Self {
             concurrency,
             ops: Vec::new(),
@@ -103,8 +105,8 @@ impl Recorder {
         }
     }
 
-    /// A thread begins something. If it has not ended what it did before, that is of unknown
-    /// outcome, and the thread goes on as another process: so does a client that was killed.
+    /// Records an invocation. If the thread still has an open operation, as after its client was
+    /// killed, that one becomes indeterminate and the thread continues as a new process.
     ///
     /// # Panics
     ///
@@ -119,39 +121,40 @@ impl Recorder {
         Pending { thread, process, op: self.ops[index].clone() }
     }
 
-    /// It happened.
+    /// Completes an operation that took effect.
     pub fn ok(&mut self, pending: Pending, time: i64) {
         self.end(pending, time, Kind::Ok);
     }
 
-    /// It certainly did not happen. Once bytes have left, only a definite answer says so.
+    /// Completes an operation that definitely did not take effect. Once a request was sent, only a
+    /// definite error response proves that.
     pub fn fail(&mut self, pending: Pending, time: i64) {
         self.end(pending, time, Kind::Fail);
     }
 
-    /// It may have happened. Whoever runs the thread must start with new clients, as the recorder
-    /// does with a new process.
+    /// Completes an indeterminate operation. The thread becomes a new process, so the caller must
+    /// replace its clients.
     pub fn info(&mut self, pending: Pending, time: i64) {
         self.end(pending, time, Kind::Info);
     }
 
-    /// The clients of a thread are torn down and will be made anew.
+    /// Records a crash: the thread's clients are torn down and will be replaced.
     pub fn crash(&mut self, thread: Thread, time: i64) {
         let pending = self.invoke(thread, time, Action::Crash);
         self.info(pending, time);
     }
 
-    /// The nemesis begins or ends something.
+    /// Records a nemesis operation.
     ///
     /// # Panics
     ///
-    /// If `f` is no [`Name`].
+    /// If `f` is not a valid [`Name`].
     pub fn nemesis(&mut self, time: i64, f: &str, value: Edn) {
-        let f = Name::new(f).expect("what a nemesis does has the name of a keyword");
+        let f = Name::new(f).expect("a nemesis function name must be a valid keyword");
         self.push(time, Kind::Info, Process::Nemesis, Action::Other { f, value });
     }
 
-    /// The history. What has not ended is of unknown outcome.
+    /// Returns the history. Operations that are still open become indeterminate.
     ///
     /// # Errors
     ///
@@ -169,7 +172,8 @@ impl Recorder {
         index
     }
 
-    /// Ends what is pending, unless its process was given up meanwhile: then it has ended before.
+    /// Completes an operation, unless its process was retired, which has completed it as
+    /// indeterminate.
     fn end(&mut self, pending: Pending, time: i64, kind: Kind) {
         let Pending { thread, process, mut op } = pending;
         if self.processes.get(&thread) != Some(&process) {
@@ -191,9 +195,9 @@ impl Recorder {
         self.retire(thread);
     }
 
-    /// No process is heard of again after an unknown outcome: the thread becomes the next one.
+    /// Gives the thread a new process: a process never continues after an indeterminate operation.
     fn retire(&mut self, thread: Thread) {
-        let process = self.processes.get_mut(&thread).expect("only threads have operations");
+        let process = self.processes.get_mut(&thread).expect("the thread is registered");
         *process += self.concurrency;
     }
 }
@@ -210,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_learnt_comes_with_the_completion() {
+    fn completion_includes_partial_results() {
         let mut recorder = Recorder::new(2);
         let mut send = recorder.invoke(Thread(0), 5, Action::Send(vec![SEND]));
         let mut poll = recorder.invoke(Thread(1), 6, Action::Poll(vec![Mop::Poll(None)]));
@@ -234,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_ends_with_an_unknown_outcome() {
+    fn indeterminate_operation_retires_the_process() {
         let mut recorder = Recorder::new(3);
         let send = recorder.invoke(Thread(1), 0, Action::Send(vec![SEND]));
         recorder.info(send, 1);
@@ -250,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_was_killed_ends_as_unknown_and_its_late_answer_is_not_heard() {
+    fn killed_client_is_indeterminate_and_its_late_completion_is_ignored() {
         let mut recorder = Recorder::new(1);
         let late = recorder.invoke(Thread(0), 0, Action::Send(vec![SEND]));
         let subscribe = recorder.invoke(Thread(0), 1, Action::Subscribe(vec![Key(1)]));
@@ -272,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_sent_twice_is_refused() {
+    fn value_sent_twice_is_rejected() {
         let mut recorder = Recorder::new(2);
         let _ = recorder.invoke(Thread(0), 0, Action::Send(vec![SEND]));
         let _ = recorder.invoke(Thread(1), 0, Action::Send(vec![SEND]));

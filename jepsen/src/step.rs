@@ -1,7 +1,7 @@
-//! Two values of a key that one process saw, or sent, one directly after the other.
+//! Steps: pairs of values of one key that a process polled, or sent, consecutively.
 //!
-//! Seven anomalies are about such steps: within an operation or between two of a process, polled or
-//! sent, too wide or not forward. Here is how steps are found; each anomaly's file picks its own.
+//! Seven anomalies concern steps: within or between operations, of polls or sends, that skip values
+//! or fail to advance. This module finds the steps; each anomaly's file selects its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,7 +10,7 @@ use crate::brief::{Brief, list};
 use crate::facts::Facts;
 use crate::op::{Action, Key, Kind, Offset, Op, Process, Value};
 
-/// How many of the values that were skipped a finding names.
+/// The limit on skipped values listed in a finding.
 const SKIPPED_NAMED_MAX: usize = 32;
 
 /// One step along the log of a key.
@@ -22,34 +22,34 @@ pub(crate) struct Step<'h> {
     ops: [&'h Op; 2],
 }
 
-/// Two values next to each other for whom saw or sent them, but not in the log.
+/// Two values that a process polled or sent consecutively, but that are not adjacent in the log.
 #[derive(Debug, Clone)]
 pub struct Skip<'h> {
     pub key: Key,
     pub values: [Value; 2],
-    /// How many indexes the second is after the first: more than one.
+    /// The second value's index minus the first's: greater than one.
     pub delta: isize,
-    /// What stands between them, or the beginning of it.
+    /// The values in between, truncated to the first few.
     pub skipped: Vec<Value>,
-    /// Who saw or sent them: twice the same, if within one operation.
+    /// The operations of the two values; identical for a step within one operation.
     pub ops: [&'h Op; 2],
 }
 
-/// Two values the second of which is not after the first in the log.
+/// Two consecutive values of which the second does not come after the first in the log.
 #[derive(Debug, Clone)]
 pub struct Setback<'h> {
     pub key: Key,
     pub values: [Value; 2],
-    /// How many indexes the second is after the first: zero or less.
+    /// The second value's index minus the first's: zero or negative.
     pub delta: isize,
-    /// Who saw or sent them: twice the same, if within one operation.
+    /// The operations of the two values; identical for a step within one operation.
     pub ops: [&'h Op; 2],
 }
 
 impl<'h> Step<'h> {
     fn delta(&self) -> isize {
         let [from, to] = self.indexes;
-        to.checked_signed_diff(from).expect("no log is as long as half the memory")
+        to.checked_signed_diff(from).expect("log indexes fit in isize")
     }
 
     /// The step as a skip, if it is one.
@@ -64,7 +64,7 @@ impl<'h> Step<'h> {
         })
     }
 
-    /// The step as a setback, if it is one.
+    /// The step as a nonmonotonic one, if it does not advance.
     pub(crate) fn setback(&self) -> Option<Setback<'h>> {
         let Self { key, values, ops, .. } = *self;
         let delta = self.delta();
@@ -72,7 +72,7 @@ impl<'h> Step<'h> {
     }
 }
 
-/// A value, where it was seen or went, and whose doing that was.
+/// A value that an operation sent or polled, with its offset if known.
 #[derive(Debug, Clone, Copy)]
 struct Place<'h> {
     value: Value,
@@ -80,7 +80,7 @@ struct Place<'h> {
     op: &'h Op,
 }
 
-/// From one place to the next, if the log knows both.
+/// The step between two observations, if both values are in the version order.
 fn step<'h>(facts: &Facts<'_>, key: Key, from: Place<'h>, to: Place<'h>) -> Option<Step<'h>> {
     let order = facts.partition(key)?.order();
     let from_index = order.index_of(from.value, from.offset)?;
@@ -93,7 +93,7 @@ fn step<'h>(facts: &Facts<'_>, key: Key, from: Place<'h>, to: Place<'h>) -> Opti
     })
 }
 
-/// What an operation polled, in order.
+/// The values that an operation polled, in order.
 fn polled(op: &Op) -> impl Iterator<Item = (Key, Place<'_>)> {
     let place = move |(key, record): (Key, crate::op::Record)| {
         (key, Place { value: record.value, offset: Some(record.offset), op })
@@ -101,13 +101,13 @@ fn polled(op: &Op) -> impl Iterator<Item = (Key, Place<'_>)> {
     op.reads().map(place)
 }
 
-/// What an operation sent, in order.
+/// The values that an operation sent, in order.
 fn sent(op: &Op) -> impl Iterator<Item = (Key, Place<'_>)> {
     op.sends().map(move |(key, value, offset)| (key, Place { value, offset, op }))
 }
 
-/// Visits the steps within the polls of each operation, however it ended. Keys that were
-/// rebalanced meanwhile are left out.
+/// Visits the steps within each operation's polls, whatever its outcome. Skips keys that were
+/// rebalanced during the operation.
 pub(crate) fn within_polls<'h>(facts: &Facts<'h>, mut visit: impl FnMut(Step<'h>)) {
     for op in facts.history().outcomes() {
         let rebalanced: BTreeSet<&Key> = op.rebalance_log.iter().flatten().collect();
@@ -116,7 +116,7 @@ pub(crate) fn within_polls<'h>(facts: &Facts<'h>, mut visit: impl FnMut(Step<'h>
     }
 }
 
-/// Visits the steps within the sends of each operation, however it ended.
+/// Visits the steps within each operation's sends, whatever its outcome.
 pub(crate) fn within_sends<'h>(facts: &Facts<'h>, mut visit: impl FnMut(Step<'h>)) {
     for op in facts.history().outcomes() {
         within(facts, sent(op), &mut visit);
@@ -136,21 +136,21 @@ fn within<'h>(
     }
 }
 
-/// Visits the steps from the last value of an ok operation that polled a key to the first of the
-/// next one, however that ended: after a poll that failed, the same records are polled again.
+/// Visits the steps from an ok operation's last polled value of a key to the next operation's
+/// first, whatever that one's outcome. A failed poll doesn't advance the position.
 pub(crate) fn between_polls<'h>(facts: &Facts<'h>, visit: impl FnMut(Step<'h>)) {
     between(facts, polled, |kind| kind == Kind::Ok, |_| true, visit);
 }
 
-/// Visits the steps from the last value of an operation that sent to a key to the first of the
-/// next one, where neither certainly failed.
+/// Visits the steps from an operation's last send to a key to the next operation's first, ignoring
+/// failed operations.
 pub(crate) fn between_sends<'h>(facts: &Facts<'h>, visit: impl FnMut(Step<'h>)) {
     let counts = |kind| kind != Kind::Fail;
     between(facts, sent, counts, counts, visit);
 }
 
-/// The steps of each process from what it last did to what it does next. It is remembered for the
-/// keys of the last assignment or subscription only.
+/// Visits each process's steps between operations. Positions are kept only for the keys of the
+/// latest assignment or subscription.
 fn between<'h, P: Iterator<Item = (Key, Place<'h>)>>(
     facts: &Facts<'h>,
     places: impl Fn(&'h Op) -> P,
@@ -177,7 +177,7 @@ fn between<'h, P: Iterator<Item = (Key, Place<'h>)>>(
     }
 }
 
-/// What a process forgets with a new assignment that may have taken place.
+/// Drops the positions that an assignment or subscription resets, unless it definitely failed.
 fn forget(last: &mut BTreeMap<Key, Place<'_>>, op: &Op) {
     match &op.action {
         _ if op.kind == Kind::Fail => {}
@@ -192,7 +192,7 @@ fn forget(last: &mut BTreeMap<Key, Place<'_>>, op: &Op) {
 impl fmt::Display for Skip<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ([from, to], skipped) = (self.values, self.delta.unsigned_abs() - 1);
-        write!(f, "key {}: from {from} to {to} over {skipped} in the log: ", self.key)?;
+        write!(f, "key {}: went from {from} to {to}, skipping {skipped} in the log: ", self.key)?;
         list(f, &self.skipped, skipped)?;
         write_ops(f, self.ops)
     }
@@ -202,8 +202,12 @@ impl fmt::Display for Setback<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [from, to] = self.values;
         match self.delta.unsigned_abs() {
-            0 => write!(f, "key {}: {from} again, as {to}", self.key)?,
-            back => write!(f, "key {}: from {from} back to {to}, {back} before it", self.key)?,
+            0 => write!(f, "key {}: {to} follows {from} at the same log index", self.key)?,
+            back => write!(
+                f,
+                "key {}: went from {from} to {to}, moving back by {back} in the log",
+                self.key
+            )?,
         }
         write_ops(f, self.ops)
     }

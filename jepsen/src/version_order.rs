@@ -1,38 +1,38 @@
-//! The log of one key, as far as anybody saw it.
+//! The version order of one key: its log as observed by the clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::op::{Offset, Value};
 
-/// Every value seen at every offset of a key, and the order of values that follows.
+/// The values observed at each offset of a key, and the resulting order of values.
 ///
-/// An index is an offset with the gaps removed. Gaps are no error: markers of transactions, aborted
+/// An index is an offset with the gaps removed. Gaps are normal: transaction markers, aborted
 /// records and compaction leave them.
 #[derive(Debug, Default)]
 pub struct VersionOrder {
     log: BTreeMap<Offset, BTreeSet<Value>>,
-    /// The offset of every index.
+    /// The offset of each index.
     offsets: Vec<Offset>,
-    /// A value of every index: the greatest, where there are several.
+    /// One value per index: the greatest, if there are several.
     by_index: Vec<Value>,
     appearances: BTreeMap<Value, Appearance>,
 }
 
-/// Where a value stands in the log.
+/// The indexes at which a value appears in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Appearance {
     pub first_index: usize,
     pub last_index: usize,
-    /// At how many offsets; one, if all is well.
+    /// The number of offsets; 1 unless the value is duplicated.
     pub count: usize,
 }
 
 impl VersionOrder {
-    /// The order of a log.
+    /// Builds the version order of a log.
     pub(crate) fn new(log: BTreeMap<Offset, BTreeSet<Value>>) -> Self {
         let mut order = Self { offsets: log.keys().copied().collect(), ..Self::default() };
         for (index, values) in log.values().enumerate() {
-            order.by_index.push(*values.last().expect("an offset is in the log for its value"));
+            order.by_index.push(*values.last().expect("every offset in the log has a value"));
             for value in values {
                 let new = Appearance { first_index: index, last_index: index, count: 0 };
                 let appearance = order.appearances.entry(*value).or_insert(new);
@@ -50,7 +50,7 @@ impl VersionOrder {
         &self.log
     }
 
-    /// One value of every index.
+    /// One value per index.
     #[must_use]
     pub fn by_index(&self) -> &[Value] {
         &self.by_index
@@ -62,15 +62,15 @@ impl VersionOrder {
         self.offsets.get(index).copied()
     }
 
-    /// Every value with its place.
+    /// The appearances of every value.
     #[must_use]
     pub fn appearances(&self) -> &BTreeMap<Value, Appearance> {
         &self.appearances
     }
 
-    /// The index of a value: the one of the offset at which an operation saw it, and otherwise of
-    /// its last appearance. Jepsen takes the last appearance always; only for a value at several
-    /// offsets, which is an anomaly of its own, this is not the same.
+    /// The index of a value: that of `seen_at` if the value is there, or else of its last
+    /// appearance. Jepsen always uses the last appearance. The two differ only for duplicates,
+    /// which are a separate anomaly.
     #[must_use]
     pub fn index_of(&self, value: Value, seen_at: Option<Offset>) -> Option<usize> {
         let seen_at = seen_at
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_where_it_was_seen_and_otherwise_where_it_was_last() {
+    fn index_of_prefers_the_observed_offset_to_the_last_appearance() {
         let order = example();
         assert_eq!(order.index_of(Value(3), Some(Offset(2))), Some(1));
         assert_eq!(order.index_of(Value(3), Some(Offset(1))), Some(3));

@@ -1,4 +1,4 @@
-//! Aborted read, G1a: an ok poll returned a value whose send certainly failed.
+//! Aborted read (G1a): an ok poll returned a value whose send definitely failed.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use crate::brief::Brief;
 use crate::facts::Facts;
 use crate::op::{Key, Kind, Offset, Op, Value};
 
-/// A value that should not be, who sent it and who saw it.
+/// A value from a failed send, with its writer and its reader.
 #[derive(Debug, Clone)]
 pub struct AbortedRead<'h> {
     pub key: Key,

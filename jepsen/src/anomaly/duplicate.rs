@@ -1,6 +1,6 @@
-//! Duplicate: a value is at two or more offsets of its key.
+//! Duplicate: a value appears at two or more offsets of its key.
 //!
-//! A producer that retries and is not idempotent may do this; then the test tolerates it.
+//! Retries by a non-idempotent producer can cause this, so such tests tolerate it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,12 +9,12 @@ use crate::brief::{Brief, list};
 use crate::facts::Facts;
 use crate::op::{Key, Offset, Op, Value};
 
-/// A value and its places.
+/// A duplicated value and its offsets.
 #[derive(Debug, Clone)]
 pub struct Duplicate<'h> {
     pub key: Key,
     pub value: Value,
-    /// Two or more, in order.
+    /// Two or more offsets, in ascending order.
     pub offsets: Vec<Offset>,
     pub writer: Option<&'h Op>,
 }

@@ -1,6 +1,6 @@
-//! Empty history: no operation that sends or polls has ended.
+//! Empty history: no send or poll operation completed.
 //!
-//! A test that did nothing proves nothing, and is not to pass. Jepsen reports it as
+//! A test that did nothing proves nothing and must not pass. Jepsen reports this as
 //! `empty-transaction-graph`.
 
 use std::fmt;
@@ -8,10 +8,10 @@ use std::fmt;
 use crate::facts::Facts;
 use crate::op::Kind;
 
-/// How little there was.
+/// A history without a completed send or poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EmptyHistory {
-    /// Lines of the history, the nemesis' included.
+    /// The number of operations, including the nemesis's.
     pub ops: usize,
 }
 
@@ -24,6 +24,6 @@ pub(super) fn find(facts: &Facts<'_>) -> Option<EmptyHistory> {
 
 impl fmt::Display for EmptyHistory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "none of {} lines is about a send or a poll that ended", self.ops)
+        write!(f, "no completed send or poll among {} operations", self.ops)
     }
 }

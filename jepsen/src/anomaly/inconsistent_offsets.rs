@@ -6,18 +6,18 @@ use crate::brief::Brief;
 use crate::facts::{Facts, Partition};
 use crate::op::{Key, Offset, Op, Value};
 
-/// An offset, and who says what of it.
+/// An offset with conflicting values.
 #[derive(Debug, Clone)]
 pub struct InconsistentOffset<'h> {
     pub key: Key,
     pub offset: Offset,
-    /// The offset without the gaps before it.
+    /// The dense index: the offset with gaps removed.
     pub index: usize,
-    /// In the order of the values: two or more.
+    /// Two or more values, in ascending order.
     pub values: Vec<Witness<'h>>,
 }
 
-/// A value and an operation that sent it there or saw it there.
+/// A value, and an operation that sent or polled it at the offset.
 #[derive(Debug, Clone, Copy)]
 pub struct Witness<'h> {
     pub value: Value,
@@ -45,7 +45,7 @@ fn witness<'h>(partition: &Partition<'h>, key: Key, value: Value, offset: Offset
     };
     let reader = || partition.readers_of(value).iter().find(saw_it).copied();
     let op = partition.writer_of(value).filter(sent_it).or_else(reader);
-    Witness { value, op: op.expect("what is in the log was sent or polled") }
+    Witness { value, op: op.expect("every value in the log was sent or polled") }
 }
 
 impl fmt::Display for InconsistentOffset<'_> {

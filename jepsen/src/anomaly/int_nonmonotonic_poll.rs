@@ -1,5 +1,5 @@
-//! Internal nonmonotonic poll: within one operation, a record of a key is polled that is not after
-//! the one polled before it in the log.
+//! Internal nonmonotonic poll: within one operation, a polled record does not come after the
+//! previously polled record of its key.
 //!
 //! Keys whose assignment changed during the operation are exempt.
 

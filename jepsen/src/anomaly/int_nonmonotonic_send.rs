@@ -1,5 +1,5 @@
-//! Internal nonmonotonic send: of two values that one operation sent to a key, one directly after
-//! the other, the second is not after the first in the log.
+//! Internal nonmonotonic send: of two consecutive sends to a key within one operation, the second
+//! does not come after the first in the log.
 
 use crate::facts::Facts;
 use crate::step::{Setback, within_sends};

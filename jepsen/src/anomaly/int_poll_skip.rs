@@ -1,5 +1,5 @@
-//! Internal poll skip: within one operation, two records of a key polled one directly after the
-//! other have a third between them in the log.
+//! Internal poll skip: within one operation, two consecutively polled records of a key have another
+//! record between them in the log.
 //!
 //! Keys whose assignment changed during the operation are exempt.
 

@@ -1,5 +1,5 @@
-//! Internal send skip: between two values that one operation sent to a key, one directly after the
-//! other, another's is in the log.
+//! Internal send skip: two consecutive sends to a key within one operation have another value
+//! between them in the log.
 //!
 //! Always allowed: Kafka's transactions don't isolate writes.
 

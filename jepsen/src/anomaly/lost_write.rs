@@ -1,9 +1,9 @@
-//! Lost write: a value that was sent was never polled, though somebody polled a later one.
+//! Lost write: a sent value was never polled, though a later one was.
 //!
-//! For each key: the bound is the greatest index at which any value of an ok poll appears first.
-//! All values that appear for the last time up to the bound must have been read. Those that no ok
-//! poll saw are lost, if their send must have committed. First and last appearances differ only
-//! where offsets are inconsistent or values duplicate, and taking them so errs on no side there.
+//! For each key, the bound is the greatest first index of any value that an ok poll returned. Every
+//! value whose last index is within the bound must have been read: it is lost if its send must have
+//! committed and no ok poll returned it. First and last index differ only with inconsistent offsets
+//! or duplicates, where this choice avoids false positives.
 
 use std::fmt;
 
@@ -11,17 +11,17 @@ use crate::brief::Brief;
 use crate::facts::{Facts, Partition};
 use crate::op::{Key, Op, Value};
 
-/// A value that should have been seen.
+/// A value that a poll should have returned.
 #[derive(Debug, Clone)]
 pub struct LostWrite<'h> {
     pub key: Key,
     pub value: Value,
-    /// Where it is first in the log.
+    /// The value's first index in the log.
     pub index: usize,
     pub writer: &'h Op,
     /// The greatest index that was read.
     pub max_read_index: usize,
-    /// Who read it.
+    /// The operation that read that index.
     pub max_read: &'h Op,
 }
 

@@ -1,19 +1,19 @@
-//! Nonlinearizable log: a key did not grow as one log at which everybody looks.
+//! Nonlinearizable log: a key did not behave as a single log in real-time order.
 //!
 //! A log of unique values whose sends return offsets is linearizable if and only if
 //!
-//! 1. no offset holds two values, and no value is at two offsets;
-//! 2. what is sent after something was known gets a later offset: later than every send that had
-//!    returned, every record that had been polled, and the end wherever it had been asked for;
-//! 3. a poll leaves out nothing that is acknowledged between the records it returns, nor before the
-//!    first one if the process reads the log from its beginning;
-//! 4. no poll returns what was sent after it had ended;
-//! 5. the end of the log is never told to be before what was known when it was asked for.
+//! 1. no offset holds two values, and no value appears at two offsets;
+//! 2. a send gets an offset beyond everything observed before its invocation: completed sends,
+//!    polled records and reported latest offsets;
+//! 3. a poll omits no acknowledged record between those that it returns, nor before its first one
+//!    if the process reads from the beginning;
+//! 4. no poll returns a value whose send was invoked after the poll completed;
+//! 5. a reported latest offset is not below anything observed before the request's invocation.
 //!
-//! All of this needs one pass, in the order of the history. The first condition is the business of
-//! inconsistent offsets and duplicates, and not told a second time. That a poll returns less than
-//! there is, or nothing, breaks no condition: consumers may lag. Retention and compaction would:
-//! histories of topics that use them are not to be judged by this.
+//! One pass in history order checks conditions 2 to 5. Condition 1 is reported as inconsistent
+//! offsets and duplicates instead. A poll may return fewer records than exist, or none, since
+//! consumers may lag. Retention and compaction violate the conditions, so this checker doesn't
+//! apply to topics that use them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -24,25 +24,25 @@ use crate::facts::Facts;
 use crate::history::History;
 use crate::op::{Action, Key, Kind, Offset, Op, Process, Record, Value};
 
-/// How far a log was known to reach, and from whom.
+/// A lower bound on a log's end offset, and the operation that established it.
 #[derive(Debug, Clone, Copy)]
 pub struct Known<'h> {
-    /// The offset after the last.
+    /// The offset after the last known record.
     pub end: Offset,
-    /// What had returned by then.
+    /// The completed operation that observed this bound.
     pub from: &'h Op,
 }
 
-/// Which of the conditions does not hold, and why.
+/// A violated linearizability condition, with its evidence.
 #[derive(Debug, Clone)]
 pub enum NonlinearizableLog<'h> {
-    /// The second: the invocation came when the end was known, the value is before it.
+    /// Condition 2: a value got an offset below the end known at its invocation.
     SentBefore { key: Key, value: Value, offset: Offset, writer: &'h Op, known: Known<'h> },
-    /// The third: a poll returned the records around the value, or the first behind it.
+    /// Condition 3: a poll omitted an acknowledged value.
     LeftOut { key: Key, value: Value, offset: Offset, writer: &'h Op, reader: &'h Op },
-    /// The fourth: the invocation of the writer is after the end of the poll.
+    /// Condition 4: the send was invoked after the poll completed.
     NotYetSent { key: Key, value: Value, offset: Offset, writer: &'h Op, reader: &'h Op },
-    /// The fifth: the question came when the end was known, the answer is before it.
+    /// Condition 5: a latest offset is below the end known at its invocation.
     EndedBefore { key: Key, latest: Offset, asked: &'h Op, known: Known<'h> },
 }
 
@@ -79,19 +79,19 @@ fn acknowledged(history: &History) -> Acknowledged<'_> {
     acknowledged
 }
 
-/// The history up to some line.
+/// The checker's state during its pass over the history.
 struct Pass<'f, 'h> {
     facts: &'f Facts<'h>,
-    /// All that is ever acknowledged.
+    /// All acknowledged sends of the whole history.
     acknowledged: Acknowledged<'h>,
     known: BTreeMap<Key, Known<'h>>,
-    /// What each process reads from the beginning on, and hasn't read anything of.
+    /// The keys that each process has rewound to the beginning and not yet read.
     at_beginning: BTreeMap<Process, BTreeSet<Key>>,
     found: Vec<NonlinearizableLog<'h>>,
 }
 
 impl<'h> Pass<'_, 'h> {
-    /// What was known when an operation began binds its outcome.
+    /// Checks an operation's outcome against the bounds known at its invocation.
     fn begins(&mut self, invocation: &'h Op) {
         let writer = self.facts.history().completion_of(invocation).unwrap_or(invocation);
         for (key, value, _) in writer.sends() {
@@ -118,7 +118,7 @@ impl<'h> Pass<'_, 'h> {
         }
     }
 
-    /// What an operation returned is known from now on.
+    /// Checks a completed operation's polls, and raises the known bounds by its results.
     fn ends(&mut self, op: &'h Op) {
         self.assigned(op);
         for (key, _, offset) in op.sends().filter(|_| op.is_ok()) {
@@ -179,7 +179,7 @@ impl<'h> Pass<'_, 'h> {
         }
     }
 
-    /// Where a value is first, as far as anybody knows.
+    /// The first offset at which a value was observed.
     fn first_offset(&self, key: Key, value: Value) -> Option<Offset> {
         let order = self.facts.partition(key)?.order();
         order.offset_at(order.appearances().get(&value)?.first_index)
@@ -199,7 +199,7 @@ fn latest_offsets(op: &Op) -> impl Iterator<Item = (Key, Offset)> {
 }
 
 impl NonlinearizableLog<'_> {
-    /// The key whose log it is.
+    /// The key of the affected log.
     #[must_use]
     pub fn key(&self) -> Key {
         match self {
@@ -216,11 +216,15 @@ impl fmt::Display for NonlinearizableLog<'_> {
         let (first, second) = match self {
             Self::SentBefore { key, value, offset, writer, known } => {
                 write!(f, "key {key}: value {value} got offset {offset}, ")?;
-                write!(f, "though the log was known to reach {} when it was sent", known.end)?;
+                write!(
+                    f,
+                    "but the end offset was already at least {} when it was sent",
+                    known.end
+                )?;
                 (known.from, writer)
             }
             Self::LeftOut { key, value, offset, writer, reader } => {
-                write!(f, "key {key}: a poll left out value {value} at offset {offset}")?;
+                write!(f, "key {key}: a poll omitted value {value} at offset {offset}")?;
                 (*writer, reader)
             }
             Self::NotYetSent { key, value, offset, writer, reader } => {
@@ -231,8 +235,8 @@ impl fmt::Display for NonlinearizableLog<'_> {
                 (*reader, writer)
             }
             Self::EndedBefore { key, latest, asked, known } => {
-                write!(f, "key {key}: the log was told to end at {latest}, ")?;
-                write!(f, "though it was known to reach {} when that was asked", known.end)?;
+                write!(f, "key {key}: the latest offset was reported as {latest}, ")?;
+                write!(f, "but was already at least {} when it was requested", known.end)?;
                 (known.from, asked)
             }
         };

@@ -1,8 +1,8 @@
-//! Nonmonotonic poll: a process goes on in a key at or before the last value of its previous ok
-//! operation.
+//! Nonmonotonic poll: a process resumes a key at or before the last value that its previous ok
+//! operation polled.
 //!
-//! A new assignment or subscription keeps the position of the keys it lists. Consumers that
-//! subscribe may be rebalanced between operations, and then this is allowed.
+//! A new assignment or subscription keeps the position of the keys it lists. The anomaly is allowed
+//! for subscribing consumers, which may be rebalanced between operations.
 
 use crate::facts::Facts;
 use crate::step::{Setback, between_polls};

@@ -1,7 +1,7 @@
-//! Nonmonotonic send: the first value that an operation sent to a key is not after the last one
-//! that the process' previous operation sent to it, where neither failed.
+//! Nonmonotonic send: an operation's first send to a key does not come after the last send to it by
+//! the process's previous operation. Failed operations are ignored.
 //!
-//! A new assignment or subscription that doesn't list the key ends this, as with polls.
+//! As with polls, an assignment or subscription that omits the key resets its position.
 
 use crate::facts::Facts;
 use crate::step::{Setback, between_sends};

@@ -1,7 +1,6 @@
-//! Phantom read: a value was polled that nobody ever tried to send to that key.
+//! Phantom read: a poll returned a value that no operation tried to send to that key.
 //!
-//! Jepsen's checker stops at such a value. Here it is a finding, reported where it was polled
-//! first.
+//! Jepsen's checker aborts on such a value. Here it is a finding, reported at its first poll.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,7 +9,7 @@ use crate::brief::Brief;
 use crate::facts::Facts;
 use crate::op::{Key, Offset, Op, Value};
 
-/// A value without an origin.
+/// A polled value without a writer.
 #[derive(Debug, Clone)]
 pub struct PhantomRead<'h> {
     pub key: Key,
@@ -38,10 +37,6 @@ pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<PhantomRead<'h>> {
 impl fmt::Display for PhantomRead<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { key, value, offset, reader } = self;
-        write!(
-            f,
-            "key {key}: value {value} at offset {offset}, which nobody sent\n  {}",
-            Brief(reader)
-        )
+        write!(f, "key {key}: value {value} at offset {offset} was never sent\n  {}", Brief(reader))
     }
 }

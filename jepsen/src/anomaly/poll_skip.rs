@@ -1,8 +1,8 @@
-//! Poll skip: a process goes on in a key later than directly after the last value of its previous
-//! ok operation.
+//! Poll skip: a process resumes a key beyond the value that follows the last one polled by its
+//! previous ok operation.
 //!
-//! A new assignment or subscription keeps the position of the keys it lists. Consumers that
-//! subscribe may be rebalanced between operations, and then this is allowed.
+//! A new assignment or subscription keeps the position of the keys it lists. The anomaly is allowed
+//! for subscribing consumers, which may be rebalanced between operations.
 
 use crate::facts::Facts;
 use crate::step::{Skip, between_polls};

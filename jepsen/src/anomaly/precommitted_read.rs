@@ -1,7 +1,7 @@
 //! Precommitted read: an operation polled a value that it sent itself.
 //!
-//! In most databases that is as it should be. In Kafka nobody is to see what has not committed,
-//! and the sender is no exception. Needs an operation that does both, so a transaction.
+//! Most databases allow this, but Kafka must hide uncommitted records even from their sender. It
+//! takes an operation that both sends and polls: a transaction.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,7 +10,7 @@ use crate::brief::Brief;
 use crate::facts::Facts;
 use crate::op::{Key, Op, Value};
 
-/// A value, sent and seen by one operation.
+/// A value that one operation both sent and polled.
 #[derive(Debug, Clone)]
 pub struct PrecommittedRead<'h> {
     pub key: Key,

@@ -1,6 +1,6 @@
 //! Unseen: an ok send whose value no ok poll ever returned.
 //!
-//! It may be lost or only late. Tests end with polls of everything, which leaves the first.
+//! The value may be lost or merely delayed. Tests end by polling everything, which rules out delay.
 
 use std::fmt;
 
@@ -8,13 +8,13 @@ use crate::brief::{Brief, list};
 use crate::facts::Facts;
 use crate::op::{Key, Op, Value};
 
-/// The values of a key that nobody saw.
+/// A key's acknowledged values that were never polled.
 #[derive(Debug, Clone)]
 pub struct Unseen<'h> {
     pub key: Key,
-    /// One or more, in order.
+    /// One or more values, in ascending order.
     pub values: Vec<Value>,
-    /// Who sent the first of them.
+    /// The operation that sent the first value.
     pub writer: &'h Op,
 }
 

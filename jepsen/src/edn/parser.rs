@@ -1,11 +1,11 @@
-//! From text to EDN. Bounded in depth, and total: whatever the text, it answers.
+//! The EDN parser. It bounds the nesting depth and never panics.
 
 use super::{Edn, NAMED_CHARS, Name, ends_a_token, is_space};
 
-/// How deep values may nest. An operation needs seven.
+/// The nesting limit. An operation needs seven levels.
 const DEPTH_MAX: usize = 64;
 
-/// What is wrong with a text, and where.
+/// An EDN syntax error and its position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{what} at byte {at}")]
 pub struct EdnError {
@@ -74,11 +74,11 @@ impl<'a> Parser<'a> {
 
     fn value(&mut self, depth: usize) -> Result<Edn, EdnError> {
         if depth > DEPTH_MAX {
-            return Err(self.wrong("nested too deep"));
+            return Err(self.wrong("nesting too deep"));
         }
         self.skip_space(depth)?;
         match self.peek() {
-            None => Err(self.wrong("a value is missing")),
+            None => Err(self.wrong("expected a value")),
             Some('(') => Ok(Edn::List(self.elements(depth, ')')?)),
             Some('[') => Ok(Edn::Vector(self.elements(depth, ']')?)),
             Some('{') => self.map(depth),
@@ -90,14 +90,14 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// What stands between brackets; the opening one is next.
+    /// Parses a bracketed sequence, starting at its opening bracket.
     fn elements(&mut self, depth: usize, close: char) -> Result<Vec<Edn>, EdnError> {
         self.next();
         let mut elements = Vec::new();
         loop {
             self.skip_space(depth)?;
             match self.peek() {
-                None => return Err(self.wrong("a bracket is not closed")),
+                None => return Err(self.wrong("unclosed bracket")),
                 Some(char) if char == close => {
                     self.next();
                     return Ok(elements);
@@ -111,7 +111,7 @@ impl<'a> Parser<'a> {
         let mut elements = self.elements(depth, '}')?.into_iter();
         let mut entries = Vec::with_capacity(elements.len() / 2);
         while let Some(key) = elements.next() {
-            let value = elements.next().ok_or_else(|| self.wrong("a key without a value"))?;
+            let value = elements.next().ok_or_else(|| self.wrong("map key without a value"))?;
             entries.push((key, value));
         }
         Ok(Edn::Map(entries))
@@ -127,25 +127,25 @@ impl<'a> Parser<'a> {
                 "Inf" => Ok(Edn::Float(f64::INFINITY)),
                 "-Inf" => Ok(Edn::Float(f64::NEG_INFINITY)),
                 "NaN" => Ok(Edn::Float(f64::NAN)),
-                _ => Err(self.wrong("an unknown symbolic value")),
+                _ => Err(self.wrong("unknown symbolic value")),
             };
         }
-        let tag = Name::new(self.token()).ok_or_else(|| self.wrong("not a tag"))?;
+        let tag = Name::new(self.token()).ok_or_else(|| self.wrong("invalid tag"))?;
         Ok(Edn::Tagged(tag, Box::new(self.value(depth + 1)?)))
     }
 
     fn keyword(&mut self) -> Result<Edn, EdnError> {
         self.next();
-        let name = Name::new(self.token()).ok_or_else(|| self.wrong("not a keyword"))?;
+        let name = Name::new(self.token()).ok_or_else(|| self.wrong("invalid keyword"))?;
         Ok(Edn::Keyword(name))
     }
 
-    /// A character: one that ends tokens stands for itself, others may be names.
+    /// Parses a character literal: a single character, a name, or a `\u` escape.
     fn char(&mut self) -> Result<Edn, EdnError> {
         self.next();
-        let first = self.next().ok_or_else(|| self.wrong("a character is missing"))?;
+        let first = self.next().ok_or_else(|| self.wrong("expected a character"))?;
         if first.is_whitespace() || first.is_control() {
-            return Err(self.wrong("a character that must be written by name"));
+            return Err(self.wrong("whitespace or control character must be written by name"));
         }
         let begin = self.at - first.len_utf8();
         self.token();
@@ -155,7 +155,7 @@ impl<'a> Parser<'a> {
         }
         let named = NAMED_CHARS.iter().find(|(known, _)| *known == name).map(|(_, char)| *char);
         let hex = || name.strip_prefix('u').filter(|hex| hex.len() == 4).and_then(scalar);
-        named.or_else(hex).map(Edn::Char).ok_or_else(|| self.wrong("an unknown character"))
+        named.or_else(hex).map(Edn::Char).ok_or_else(|| self.wrong("unknown character name"))
     }
 
     fn string(&mut self) -> Result<Edn, EdnError> {
@@ -163,7 +163,7 @@ impl<'a> Parser<'a> {
         let mut text = String::new();
         loop {
             match self.next() {
-                None => return Err(self.wrong("a string is not closed")),
+                None => return Err(self.wrong("unclosed string")),
                 Some('"') => return Ok(Edn::String(text)),
                 Some('\\') => text.push(self.escaped()?),
                 Some(char) => text.push(char),
@@ -182,13 +182,13 @@ impl<'a> Parser<'a> {
             Some('u') => {
                 let hex = self.rest().get(..4).and_then(scalar);
                 self.at += if hex.is_some() { 4 } else { 0 };
-                hex.ok_or_else(|| self.wrong("not four hexadecimal digits of a character"))
+                hex.ok_or_else(|| self.wrong("invalid unicode escape"))
             }
-            _ => Err(self.wrong("an unknown escape")),
+            _ => Err(self.wrong("unknown escape sequence")),
         }
     }
 
-    /// A number, a symbol, or one of the three symbols with a meaning.
+    /// Parses a number, a symbol, `nil`, `true` or `false`.
     fn atom(&mut self) -> Result<Edn, EdnError> {
         let begin = self.at;
         let token = self.token();
@@ -201,12 +201,12 @@ impl<'a> Parser<'a> {
         }
         let unsigned = token.strip_prefix(['+', '-']).unwrap_or(token);
         if unsigned.starts_with(|c: char| c.is_ascii_digit()) {
-            return number(token).map_or_else(|| refuse("not a number that fits"), Ok);
+            return number(token).map_or_else(|| refuse("invalid or out-of-range number"), Ok);
         }
-        Name::new(token).map_or_else(|| refuse("not a value"), |name| Ok(Edn::Symbol(name)))
+        Name::new(token).map_or_else(|| refuse("invalid symbol"), |name| Ok(Edn::Symbol(name)))
     }
 
-    /// The characters up to the next one that ends a token; may be none.
+    /// Consumes the characters up to the next delimiter; the result may be empty.
     fn token(&mut self) -> &'a str {
         let rest = self.rest();
         let token = &rest[..rest.find(ends_a_token).unwrap_or(rest.len())];
@@ -223,7 +223,7 @@ fn number(token: &str) -> Option<Edn> {
     token.strip_suffix('N').unwrap_or(token).parse().ok().map(Edn::Int)
 }
 
-/// The character of a hexadecimal number. `from_str_radix` alone would take a sign.
+/// Converts hexadecimal digits to a character. `from_str_radix` alone would accept a sign.
 fn scalar(hex: &str) -> Option<char> {
     let digits = hex.bytes().all(|byte| byte.is_ascii_hexdigit());
     digits.then(|| u32::from_str_radix(hex, 16).ok()).flatten().and_then(char::from_u32)

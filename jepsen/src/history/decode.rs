@@ -1,14 +1,14 @@
-//! An operation as Jepsen, or JSON in its place, tells it.
+//! Decodes an operation from its EDN or JSON map.
 //!
-//! What no checker needs (`:end-process?`, `:unseen`, the whole of a rebalance but its keys) is
-//! passed over.
+//! Fields that no checker needs are ignored: `:end-process?`, `:unseen`, and everything in a
+//! rebalance event but its keys.
 
 use std::collections::BTreeMap;
 
 use crate::edn::{Edn, Name};
 use crate::op::{Action, Key, Kind, Mop, Offset, Op, Polled, Process, Record, Value};
 
-/// What of a map is not an operation's: the field, and what it should have been.
+/// An invalid field of an operation, and what was expected there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{field} is not {expected}")]
 pub struct DecodeError {
@@ -21,12 +21,12 @@ fn not(field: &'static str, expected: &'static str) -> DecodeError {
 }
 
 impl Op {
-    /// Reads the map that stands for an operation. One without an index or a time gets the index
-    /// given, and the time -1.
+    /// Decodes an operation from its map. A missing index defaults to `index`, and a missing time
+    /// to -1.
     ///
     /// # Errors
     ///
-    /// When it is no operation.
+    /// If the map is not a valid operation.
     pub fn from_edn(edn: &Edn, index: usize) -> Result<Self, DecodeError> {
         let edn = if let Edn::Tagged(_, inner) = edn { inner } else { edn };
         let known = |name| edn.get(name).filter(|value| **value != Edn::Nil);
@@ -34,7 +34,7 @@ impl Op {
             Some(index) => index
                 .as_int()
                 .and_then(|index| usize::try_from(index).ok())
-                .ok_or_else(|| not(":index", "a place in a history"))?,
+                .ok_or_else(|| not(":index", "a non-negative integer"))?,
             None => index,
         };
         let int = |name, field| match known(name) {
@@ -52,7 +52,7 @@ impl Op {
             time: int("time", ":time")?.unwrap_or(-1),
             kind: known("type")
                 .and_then(kind)
-                .ok_or_else(|| not(":type", "a type of operation"))?,
+                .ok_or_else(|| not(":type", "one of :invoke, :ok, :fail or :info"))?,
             process,
             action,
             poll_ms: int("poll-ms", ":poll-ms")?,
@@ -106,7 +106,7 @@ fn keys(edn: &Edn, field: &'static str) -> Result<Vec<Key>, DecodeError> {
 fn mops(edn: &Edn, fits: impl Fn(&Mop) -> bool) -> Result<Vec<Mop>, DecodeError> {
     let one = |edn: &Edn| mop(edn).filter(&fits);
     let mops = edn.as_elements().and_then(|mops| mops.iter().map(one).collect());
-    mops.ok_or_else(|| not(":value", "a vector of what this operation does"))
+    mops.ok_or_else(|| not(":value", "a vector of valid micro-operations for this :f"))
 }
 
 fn mop(edn: &Edn) -> Option<Mop> {
@@ -146,7 +146,7 @@ fn latest_offsets(edn: &Edn) -> Result<BTreeMap<Key, Option<Offset>>, DecodeErro
     by_key(edn, offset).ok_or_else(|| not(":value", "a map of keys to offsets"))
 }
 
-/// A map from keys, in which no key comes twice.
+/// Decodes a map indexed by key. `None` if a key is repeated.
 fn by_key<T>(edn: &Edn, value: impl Fn(&Edn) -> Option<T>) -> Option<BTreeMap<Key, T>> {
     let Edn::Map(entries) = edn else { return None };
     let mut map = BTreeMap::new();

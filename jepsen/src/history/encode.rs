@@ -1,4 +1,4 @@
-//! An operation as Jepsen writes it.
+//! Encodes an operation in Jepsen's format.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,7 +7,7 @@ use crate::edn::{Edn, Name};
 use crate::op::{Action, Key, Kind, Mop, Offset, Op, Polled, Process, Record, Value};
 
 impl Op {
-    /// The map that stands for it on a line of a history.
+    /// The operation as an EDN map: one line of a history.
     #[must_use]
     pub fn to_edn(&self) -> Edn {
         let mut entries = vec![
@@ -36,7 +36,7 @@ impl Op {
     }
 }
 
-/// Its line of EDN.
+/// Writes the operation as one line of EDN.
 impl fmt::Display for Op {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.to_edn().fmt(f)
@@ -121,6 +121,6 @@ fn keys(keys: &[Key]) -> Edn {
 }
 
 fn int(number: impl TryInto<i64>) -> Edn {
-    let Ok(int) = number.try_into() else { panic!("more operations or processes than can be") };
+    let Ok(int) = number.try_into() else { panic!("operation index or process id exceeds i64") };
     Edn::Int(int)
 }

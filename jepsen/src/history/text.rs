@@ -1,7 +1,7 @@
-//! A history as text, one operation a line: EDN, which Jepsen reads, or JSON for everybody else.
+//! History files, with one operation per line: EDN for Jepsen, or JSON for other tools.
 //!
-//! JSON has no keywords and no integers as keys: strings stand for both. What Jepsen leaves free
-//! (errors, what the nemesis did) comes back from JSON as far as JSON can tell it.
+//! JSON has neither keywords nor integer keys, so strings stand in for both. Free-form values
+//! (errors, nemesis operations) lose those types in a JSON round trip.
 
 use std::fmt::Write as _;
 
@@ -12,18 +12,18 @@ use crate::edn::Edn;
 use crate::op::Op;
 
 impl History {
-    /// Reads lines of EDN; empty ones are passed over.
+    /// Parses one EDN operation per line, skipping blank lines.
     ///
     /// # Errors
     ///
-    /// With the first line that is no operation, or when the operations are no history.
+    /// For the first invalid line, or if the history is not well-formed.
     pub fn from_edn(text: &str) -> Result<Self, HistoryError> {
         Self::from_lines(text, |line, text| {
             Edn::parse(text).map_err(|error| HistoryError::Edn { line, error })
         })
     }
 
-    /// Reads lines of JSON; empty ones are passed over.
+    /// Parses one JSON operation per line, skipping blank lines.
     ///
     /// # Errors
     ///
@@ -55,7 +55,7 @@ impl History {
         self.to_lines(|op| op.to_edn().to_string())
     }
 
-    /// The history as lines of JSON.
+    /// The history as JSON lines.
     #[must_use]
     pub fn to_json(&self) -> String {
         self.to_lines(|op| json_of(&op.to_edn()).to_string())
@@ -64,7 +64,7 @@ impl History {
     fn to_lines(&self, line: impl Fn(&Op) -> String) -> String {
         let mut text = String::new();
         for op in self.ops() {
-            writeln!(text, "{}", line(op)).expect("a string takes everything");
+            writeln!(text, "{}", line(op)).expect("writing to a String cannot fail");
         }
         text
     }
@@ -99,7 +99,7 @@ fn edn_of(json: Json) -> Result<Edn, String> {
         Json::Number(number) => match (number.as_i64(), number.as_f64()) {
             (Some(int), _) => Edn::Int(int),
             (None, Some(float)) if !number.is_u64() => Edn::Float(float),
-            _ => return Err(format!("{number} does not fit an integer of 64 bits")),
+            _ => return Err(format!("{number} does not fit a signed 64-bit integer")),
         },
         Json::String(text) => Edn::String(text),
         Json::Array(elements) => {

@@ -1,4 +1,4 @@
-//! The corners of Jepsen's definitions that its published cases leave open.
+//! Edge cases of Jepsen's definitions that its published tests don't cover.
 
 use jepsen::{Anomaly, History};
 
@@ -13,7 +13,7 @@ fn is_lost(lines: &str) -> bool {
 }
 
 #[test]
-fn a_failed_send_is_not_lost_even_if_a_failed_poll_saw_it() {
+fn failed_send_is_never_a_lost_write() {
     let lines = |kind| {
         format!(
             "0 invoke send [[:send 1 11] [:send 1 22]]
@@ -28,7 +28,7 @@ fn a_failed_send_is_not_lost_even_if_a_failed_poll_saw_it() {
 }
 
 #[test]
-fn the_unread_one_of_two_values_at_the_greatest_offset_read_is_lost() {
+fn unread_value_at_the_greatest_read_offset_is_lost() {
     let lines = "0 invoke send [[:send 1 11]]
          0 ok send [[:send 1 [0 11]]]
          1 invoke send [[:send 1 22]]
@@ -39,7 +39,7 @@ fn the_unread_one_of_two_values_at_the_greatest_offset_read_is_lost() {
 }
 
 #[test]
-fn a_duplicate_must_be_read_only_where_it_is_last() {
+fn lost_write_uses_the_last_index_of_an_unread_duplicate() {
     let lines = "0 invoke send [[:send 1 11] [:send 1 22]]
          0 ok send [[:send 1 [0 11]] [:send 1 [1 22]]]
          1 invoke poll [[:poll]]
@@ -50,7 +50,7 @@ fn a_duplicate_must_be_read_only_where_it_is_last() {
 }
 
 #[test]
-fn a_duplicate_shows_a_reader_only_as_far_as_where_it_is_first() {
+fn read_bound_uses_the_first_index_of_a_duplicate() {
     let lines = "0 invoke send [[:send 1 11] [:send 1 22]]
          0 ok send [[:send 1 [0 11]] [:send 1 [1 22]]]
          1 invoke poll [[:poll]]
@@ -61,7 +61,7 @@ fn a_duplicate_shows_a_reader_only_as_far_as_where_it_is_first() {
 }
 
 #[test]
-fn what_only_a_failed_poll_saw_is_neither_seen_nor_an_aborted_read() {
+fn failed_poll_counts_as_neither_seen_nor_aborted_read() {
     let acknowledged = "0 invoke send [[:send 1 11]]
          0 ok send [[:send 1 [0 11]]]
          1 invoke poll [[:poll]]
@@ -75,7 +75,7 @@ fn what_only_a_failed_poll_saw_is_neither_seen_nor_an_aborted_read() {
 }
 
 #[test]
-fn a_failed_send_does_not_count_for_the_order_of_sends() {
+fn failed_send_is_ignored_for_send_order() {
     let lines = "0 invoke send [[:send 1 11]]
          0 fail send [[:send 1 11]]
          0 invoke send [[:send 1 22]]
@@ -86,7 +86,7 @@ fn a_failed_send_does_not_count_for_the_order_of_sends() {
 }
 
 #[test]
-fn an_assignment_that_failed_changes_nothing() {
+fn failed_assign_keeps_poll_positions() {
     let lines = "0 invoke send [[:send 1 11] [:send 1 22]]
          0 ok send [[:send 1 [0 11]] [:send 1 [1 22]]]
          1 invoke poll [[:poll]]
@@ -100,7 +100,7 @@ fn an_assignment_that_failed_changes_nothing() {
 }
 
 #[test]
-fn the_offset_of_a_failed_send_binds_nobody() {
+fn offset_of_a_failed_send_is_ignored() {
     let lines = "0 invoke send [[:send 1 11]]
          0 fail send [[:send 1 [1 11]]]
          0 invoke send [[:send 1 22] [:send 1 33]]
@@ -113,6 +113,6 @@ fn the_offset_of_a_failed_send_binds_nobody() {
 }
 
 #[test]
-fn a_history_whose_only_poll_never_ended_is_empty() {
+fn history_with_only_an_incomplete_poll_is_empty() {
     assert!(found(&history("0 invoke poll [[:poll]]"), Anomaly::EmptyHistory));
 }

@@ -1,4 +1,4 @@
-//! Histories as text: what is written is read back, and what isn't a history is refused.
+//! Round trips of the EDN and JSON formats, and rejection of malformed histories.
 
 use jepsen::edn::Edn;
 use jepsen::{
@@ -23,7 +23,7 @@ const JEPSENS: &str = "\
 ";
 
 #[test]
-fn a_history_as_jepsen_writes_it_is_read_and_written_alike() {
+fn jepsen_edn_history_round_trips() {
     let history = History::from_edn(JEPSENS).unwrap();
     assert_eq!(history.to_edn(), JEPSENS);
     let ops = history.ops();
@@ -36,7 +36,7 @@ fn a_history_as_jepsen_writes_it_is_read_and_written_alike() {
 }
 
 #[test]
-fn json_is_the_same_with_strings_for_keywords() {
+fn json_uses_strings_for_keywords() {
     let history = History::from_edn(JEPSENS).unwrap();
     let json = history.to_json();
     let third = json.lines().nth(3).unwrap();
@@ -47,7 +47,7 @@ fn json_is_the_same_with_strings_for_keywords() {
 }
 
 #[test]
-fn what_jepsen_leaves_out_and_adds_is_no_hindrance() {
+fn missing_and_unknown_fields_are_tolerated() {
     let history = History::from_edn(
         "#jepsen.history.Op{:type :invoke, :process 0, :f :send, :value [[:send 1 2]], :unseen {}}\n
          {:type :ok, :process 0, :f :send, :value ([:send 1 [nil 2]]), :end-process? true}",
@@ -58,15 +58,18 @@ fn what_jepsen_leaves_out_and_adds_is_no_hindrance() {
 }
 
 #[test]
-fn what_is_no_history_is_refused_with_its_line() {
+fn parse_errors_report_the_line() {
     let refused = |text| History::from_edn(text).unwrap_err().to_string();
-    assert_eq!(refused("\n[1"), "line 2: a bracket is not closed at byte 2");
+    assert_eq!(refused("\n[1"), "line 2: unclosed bracket at byte 2");
     assert_eq!(
         refused("{:process 0 :f :poll :value []}"),
-        "line 1: :type is not a type of operation"
+        "line 1: :type is not one of :invoke, :ok, :fail or :info"
     );
     let poll = "{:process 0 :type :ok :f :poll :value [[:poll {1 [] 1 []}]]}";
-    assert_eq!(refused(poll), "line 1: :value is not a vector of what this operation does");
+    assert_eq!(
+        refused(poll),
+        "line 1: :value is not a vector of valid micro-operations for this :f"
+    );
     let error = DecodeError { field: ":process", expected: "a process" };
     let no_process = History::from_json("{\"type\":\"ok\",\"process\":-1}");
     assert_eq!(no_process, Err(HistoryError::Op { line: 1, error }));
@@ -75,7 +78,7 @@ fn what_is_no_history_is_refused_with_its_line() {
 }
 
 #[test]
-fn what_is_ill_formed_is_refused() {
+fn ill_formed_histories_are_rejected() {
     let send = |index, kind, process, value| {
         let mop = Mop::send(Key(1), Value(value));
         Op::new(index, 0, kind, Process::Client(process), Action::Send(vec![mop]))
@@ -143,10 +146,10 @@ prop_compose! {
 
 proptest! {
     #[test]
-    fn any_operation_is_read_back(op in op()) {
+    fn any_operation_round_trips(op in op()) {
         let line = op.to_string();
         prop_assert_eq!(Op::from_edn(&Edn::parse(&line).unwrap(), 7), Ok(op.clone()));
-        // A value that comes twice would make it no history, but nothing else would.
+        // A single operation is ill-formed only if it sends a value twice.
         if let Ok(history) = History::new(vec![op]) {
             prop_assert_eq!(History::from_edn(&history.to_edn()), Ok(history.clone()));
             prop_assert_eq!(History::from_json(&history.to_json()), Ok(history));
@@ -154,12 +157,12 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_answered(text in any::<String>()) {
+    fn arbitrary_text_does_not_panic(text in any::<String>()) {
         let _ = (History::from_edn(&text), History::from_json(&text));
     }
 
     #[test]
-    fn any_damage_to_a_history_is_answered(at in 0..JEPSENS.len(), with in any::<char>()) {
+    fn corrupted_history_does_not_panic(at in 0..JEPSENS.len(), with in any::<char>()) {
         prop_assume!(JEPSENS.is_char_boundary(at));
         let damaged: String =
             JEPSENS[..at].chars().chain([with]).chain(JEPSENS[at..].chars().skip(1)).collect();

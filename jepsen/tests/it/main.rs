@@ -1,6 +1,6 @@
-//! The judge from outside: Jepsen's own cases, ours, and random histories that are good until
-//! something is planted in them.
-#![allow(clippy::unwrap_used)] // A test ends where something is missing.
+//! Integration tests of the checkers: Jepsen's published cases, our extensions, and random valid
+//! histories with planted anomalies.
+#![allow(clippy::unwrap_used)] // Tests may panic on a missing value.
 
 mod definitions;
 mod formats;

@@ -1,10 +1,10 @@
-//! What we judge and Jepsen doesn't, or not so; and what a verdict allows.
+//! Tests of the checks that extend or differ from Jepsen's, and of the options.
 
 use jepsen::{Anomaly, Finding, Options, SubVia, analysis};
 
 use crate::short::{history, judge, setbacks, skips};
 
-/// Which condition failed, with its value or offset and its operations.
+/// Each violated condition, with its value or offset and the indexes of its two operations.
 fn nonlinearizable(lines: &str) -> Vec<(&'static str, i64, usize, usize)> {
     use jepsen::anomaly::NonlinearizableLog::{EndedBefore, LeftOut, NotYetSent, SentBefore};
     let history = history(lines);
@@ -12,7 +12,9 @@ fn nonlinearizable(lines: &str) -> Vec<(&'static str, i64, usize, usize)> {
     let found = verdict.found(Anomaly::NonlinearizableLog);
     assert_eq!(verdict.linearizable(), found.is_empty());
     let told = |finding: &Finding<'_>| {
-        let Finding::NonlinearizableLog(it) = finding else { panic!("another: {finding}") };
+        let Finding::NonlinearizableLog(it) = finding else {
+            panic!("unexpected finding: {finding}")
+        };
         match it {
             SentBefore { value, writer, known, .. } => {
                 ("sent before", value.0, known.from.index, writer.index)
@@ -32,7 +34,7 @@ fn nonlinearizable(lines: &str) -> Vec<(&'static str, i64, usize, usize)> {
 }
 
 #[test]
-fn a_later_send_gets_a_later_offset_but_concurrent_ones_need_not() {
+fn only_sequential_sends_must_get_increasing_offsets() {
     let concurrent = "0 invoke send [[:send 1 11]]
          1 invoke send [[:send 1 22]]
          0 ok send [[:send 1 [5 11]]]
@@ -46,7 +48,7 @@ fn a_later_send_gets_a_later_offset_but_concurrent_ones_need_not() {
 }
 
 #[test]
-fn an_offset_is_not_given_out_again_after_it_was_polled_or_the_end_was_told() {
+fn send_below_a_polled_or_reported_offset_is_nonlinearizable() {
     let polled = "0 invoke send [[:send 1 11]]
          1 invoke poll [[:poll]]
          1 fail poll [[:poll {1 [[5 11]]}]]
@@ -63,7 +65,7 @@ fn an_offset_is_not_given_out_again_after_it_was_polled_or_the_end_was_told() {
 }
 
 #[test]
-fn a_poll_leaves_out_nothing_acknowledged_even_while_rebalanced() {
+fn poll_must_not_omit_acknowledged_records_even_during_a_rebalance() {
     let lines = "0 invoke send [[:send 1 11] [:send 1 22] [:send 1 33]]
          0 ok send [[:send 1 [0 11]] [:send 1 [1 22]] [:send 1 [4 33]]]
          1 invoke poll [[:poll]]
@@ -72,7 +74,7 @@ fn a_poll_leaves_out_nothing_acknowledged_even_while_rebalanced() {
 }
 
 #[test]
-fn whoever_reads_from_the_beginning_finds_it() {
+fn poll_after_seek_to_beginning_must_start_at_the_first_record() {
     let from = |first: &str| {
         format!(
             "0 invoke send [[:send 1 11] [:send 1 22]]
@@ -88,7 +90,7 @@ fn whoever_reads_from_the_beginning_finds_it() {
 }
 
 #[test]
-fn a_poll_that_lags_is_no_anomaly() {
+fn lagging_poll_is_valid() {
     let lines = "0 invoke send [[:send 1 11]]
          0 ok send [[:send 1 [0 11]]]
          1 invoke poll [[:poll]]
@@ -101,7 +103,7 @@ fn a_poll_that_lags_is_no_anomaly() {
 }
 
 #[test]
-fn a_poll_knows_nothing_that_is_sent_after_it() {
+fn poll_must_not_return_a_later_send() {
     let lines = "1 invoke poll [[:poll]]
          1 ok poll [[:poll {1 [[0 11]]}]]
          0 invoke send [[:send 1 11]]
@@ -111,7 +113,7 @@ fn a_poll_knows_nothing_that_is_sent_after_it() {
 }
 
 #[test]
-fn the_end_of_a_log_goes_back_neither_by_itself_nor_before_what_was_sent() {
+fn latest_offset_must_not_go_backwards() {
     let by_itself = "0 invoke latest-offsets {1 nil, 2 nil}
          0 ok latest-offsets {1 5, 2 7}
          0 invoke latest-offsets {1 nil, 2 nil}
@@ -127,7 +129,7 @@ fn the_end_of_a_log_goes_back_neither_by_itself_nor_before_what_was_sent() {
 }
 
 #[test]
-fn a_value_without_a_writer_is_told_once_where_it_was_seen_first() {
+fn phantom_read_is_reported_once_at_its_first_poll() {
     let lines = "1 invoke poll [[:poll]]
          1 info poll [[:poll {1 [[4 11]]}]]
          2 invoke poll [[:poll]]
@@ -141,7 +143,7 @@ fn a_value_without_a_writer_is_told_once_where_it_was_seen_first() {
 }
 
 #[test]
-fn a_send_that_never_ended_may_have_been_written() {
+fn incomplete_send_may_take_effect() {
     let lines = "0 invoke send [[:send 1 11]]
          1 invoke poll [[:poll]]
          1 ok poll [[:poll {1 [[0 11]]}]]";
@@ -150,7 +152,7 @@ fn a_send_that_never_ended_may_have_been_written() {
 }
 
 #[test]
-fn a_key_that_was_rebalanced_is_exempt_within_the_operation() {
+fn rebalanced_key_is_exempt_within_the_operation() {
     let log = ":rebalance-log";
     let lines = |rebalanced| {
         format!(
@@ -166,7 +168,7 @@ fn a_key_that_was_rebalanced_is_exempt_within_the_operation() {
 }
 
 #[test]
-fn a_poll_of_nothing_does_not_make_a_process_forget_its_place() {
+fn empty_poll_keeps_the_position() {
     let lines = "0 invoke send [[:send 1 11] [:send 1 22] [:send 1 33]]
          0 ok send [[:send 1 [0 11]] [:send 1 [1 22]] [:send 1 [2 33]]]
          1 invoke poll [[:poll]]
@@ -180,7 +182,7 @@ fn a_poll_of_nothing_does_not_make_a_process_forget_its_place() {
 }
 
 #[test]
-fn a_process_that_seeks_to_the_beginning_may_poll_everything_again() {
+fn seek_to_beginning_resets_the_position() {
     let lines = |seek| {
         format!(
             "0 invoke send [[:send 1 11] [:send 1 22]]
@@ -198,7 +200,7 @@ fn a_process_that_seeks_to_the_beginning_may_poll_everything_again() {
 }
 
 #[test]
-fn subscribers_may_skip_and_go_back_between_operations() {
+fn subscribers_may_skip_and_rewind_between_operations() {
     let history = history(
         "0 invoke send [[:send 1 11] [:send 1 22] [:send 1 33]]
          0 ok send [[:send 1 [0 11]] [:send 1 [1 22]] [:send 1 [2 33]]]
@@ -218,7 +220,7 @@ fn subscribers_may_skip_and_go_back_between_operations() {
     assert_eq!(subscribed.allowed.keys().copied().collect::<Vec<_>>(), found);
 }
 
-/// An idle retry: 11 is at offsets 0 and 2.
+/// A non-idempotent retry: 11 appears at offsets 0 and 2.
 const RETRIED: &str = "0 invoke send [[:send 1 11]]
      1 invoke send [[:send 1 22]]
      1 ok send [[:send 1 [1 22]]]
@@ -229,7 +231,7 @@ const RETRIED: &str = "0 invoke send [[:send 1 11]]
      2 ok poll [[:poll {1 [[2 11]]}]]";
 
 #[test]
-fn a_tolerated_duplicate_brings_no_other_finding_with_it() {
+fn tolerated_duplicate_causes_no_other_finding() {
     let history = history(RETRIED);
     let verdict = judge(&history);
     assert_eq!(verdict.errors.keys().copied().collect::<Vec<_>>(), [Anomaly::Duplicate]);
@@ -240,7 +242,7 @@ fn a_tolerated_duplicate_brings_no_other_finding_with_it() {
 }
 
 #[test]
-fn a_verdict_can_be_read() {
+fn verdict_displays_its_evidence() {
     let history = history(RETRIED);
     let expected = "\
 invalid

@@ -1,4 +1,4 @@
-//! Good histories are valid, and an anomaly planted in one is found as that anomaly.
+//! Generated histories are valid, and each anomaly planted in one is detected.
 
 use jepsen::{Action, Anomaly, Finding, History, Key, Mop, Offset, Op, Options, Polled, analysis};
 use proptest::collection::vec;
@@ -10,18 +10,18 @@ fn good() -> impl Strategy<Value = Good> {
     vec(any::<usize>(), 0..300).prop_map(|numbers| run(&numbers))
 }
 
-/// What is done to a good history.
+/// A mutation that plants an anomaly in a valid history.
 enum Plant {
-    /// These lines come last, by processes of their own. `E` stands for the end of key 1, `F` for
-    /// the offset after that, and `G` for the one after.
+    /// Appends these operations, on new processes. `E` is the end offset of key 1, `F` is `E + 1`,
+    /// and `G` is `E + 2`.
     Lines(&'static str),
-    /// This value of key 1 is in no poll.
+    /// Removes this value of key 1 from every poll.
     Vanish(i64),
-    /// Nothing is left.
+    /// Removes all operations.
     Nothing,
 }
 
-/// Key 1 begins with the values 0 to 4, at these offsets, acknowledged and read.
+/// Key 1 starts with the values 0 to 4 at offsets 0 to 4, all acknowledged and read.
 const PLANTS: [(Anomaly, Plant); 20] = [
     (Anomaly::EmptyHistory, Plant::Nothing),
     (Anomaly::InconsistentOffsets, Plant::Lines("900 poll {1 [[0 1]]}")),
@@ -59,7 +59,7 @@ fn planted(good: &Good, plant: &Plant) -> History {
     History::new(ops).unwrap()
 }
 
-/// The two lines of a history for one of a plant.
+/// Expands one line of a plant into an invocation and a completion.
 fn written_out(line: &str, end: Offset) -> String {
     let mut line = line.to_owned();
     for (letter, after) in [('E', 0), ('F', 1), ('G', 2)] {
@@ -81,7 +81,7 @@ fn written_out(line: &str, end: Offset) -> String {
             let completed = format!("[{} [:poll {polled}]]", told(pair));
             ("ok", "txn", format!("[{} [:poll]]", asked(pair)), completed)
         }
-        other => panic!("nothing is planted by {other}"),
+        other => panic!("unknown planted operation {other}"),
     };
     format!(
         "{{:process {process} :type :invoke :f :{f} :value {invoked}}}\n\
@@ -100,7 +100,7 @@ fn remove(op: &mut Op, value: i64) {
         .for_each(|records| records.retain(|record| record.value.0 != value));
 }
 
-/// What Jepsen allows in good histories, too.
+/// The anomaly that Jepsen allows even in valid histories.
 const EVERYDAY: Anomaly = Anomaly::IntSendSkip;
 
 #[test]
@@ -112,14 +112,14 @@ fn every_anomaly_is_planted() {
 
 proptest! {
     #[test]
-    fn a_good_history_is_valid(good in good()) {
+    fn generated_history_is_valid(good in good()) {
         let verdict = analysis(&good.history, &Options::default());
         prop_assert!(verdict.valid() && verdict.linearizable(), "{verdict}");
         prop_assert!(verdict.allowed.keys().all(|anomaly| *anomaly == EVERYDAY));
     }
 
     #[test]
-    fn a_good_history_is_read_back(good in good()) {
+    fn generated_history_round_trips(good in good()) {
         let (edn, json) = (good.history.to_edn(), good.history.to_json());
         prop_assert_eq!(History::from_edn(&edn), Ok(good.history.clone()));
         prop_assert_eq!(History::from_json(&json), Ok(good.history));
@@ -130,7 +130,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn a_planted_anomaly_is_found_as_what_it_is(good in good()) {
+    fn planted_anomalies_are_detected(good in good()) {
         for (anomaly, plant) in &PLANTS {
             let history = planted(&good, plant);
             let verdict = analysis(&history, &Options::default());

@@ -8,30 +8,30 @@ use jepsen::{Anomaly, Facts, Finding, History, Key, Offset, Value, Verdict};
 
 use crate::short::{history, judge, setbacks, skips};
 
-/// Key, offset, index and values.
+/// The key, offset, index and values of each inconsistent offset.
 fn inconsistent(verdict: &Verdict<'_>) -> Vec<(i64, i64, usize, Vec<i64>)> {
     let told = |finding: &Finding<'_>| match finding {
         Finding::InconsistentOffsets(it) => {
             let values = it.values.iter().map(|witness| witness.value.0).collect();
             (it.key.0, it.offset.0, it.index, values)
         }
-        other => panic!("another finding: {other}"),
+        other => panic!("unexpected finding: {other}"),
     };
     verdict.found(Anomaly::InconsistentOffsets).iter().map(told).collect()
 }
 
-/// Key, value and offsets.
+/// The key, value and offsets of each duplicate.
 fn duplicates(verdict: &Verdict<'_>) -> Vec<(i64, i64, Vec<i64>)> {
     let told = |finding: &Finding<'_>| match finding {
         Finding::Duplicate(it) => {
             (it.key.0, it.value.0, it.offsets.iter().map(|offset| offset.0).collect())
         }
-        other => panic!("another finding: {other}"),
+        other => panic!("unexpected finding: {other}"),
     };
     verdict.found(Anomaly::Duplicate).iter().map(told).collect()
 }
 
-/// Key, value, index, writer, greatest index read, and its reader.
+/// The key, value, index, writer, greatest read index and its reader, for each lost write.
 fn lost(history: &History) -> Vec<(i64, i64, usize, usize, usize, usize)> {
     let verdict = judge(history);
     let told = |finding: &Finding<'_>| match finding {
@@ -39,7 +39,7 @@ fn lost(history: &History) -> Vec<(i64, i64, usize, usize, usize, usize)> {
             let (writer, reader) = (it.writer.index, it.max_read.index);
             (it.key.0, it.value.0, it.index, writer, it.max_read_index, reader)
         }
-        other => panic!("another finding: {other}"),
+        other => panic!("unexpected finding: {other}"),
     };
     verdict.found(Anomaly::LostWrite).iter().map(told).collect()
 }
@@ -48,7 +48,7 @@ fn unseen(history: &History) -> Vec<(i64, Vec<i64>)> {
     let verdict = judge(history);
     let told = |finding: &Finding<'_>| match finding {
         Finding::Unseen(it) => (it.key.0, it.values.iter().map(|value| value.0).collect()),
-        other => panic!("another finding: {other}"),
+        other => panic!("unexpected finding: {other}"),
     };
     verdict.found(Anomaly::Unseen).iter().map(told).collect()
 }
@@ -89,7 +89,7 @@ fn two_acknowledged_values_at_one_offset_are_inconsistent() {
 }
 
 #[test] // inconsistent-offsets-test
-fn offsets_of_an_unknown_outcome_count_once_one_of_its_values_is_seen() {
+fn info_send_offsets_count_once_one_value_is_polled() {
     let sends = "0 invoke send [[:send 1 1] [:send 2 1]]
          0 info send [[:send 1 [0 1]] [:send 2 1]]
          1 invoke send [[:send 1 2]]
@@ -101,7 +101,7 @@ fn offsets_of_an_unknown_outcome_count_once_one_of_its_values_is_seen() {
 }
 
 #[test] // g1a-test
-fn a_failed_send_that_is_read_is_an_aborted_read() {
+fn polling_a_failed_send_is_an_aborted_read() {
     let history = history(
         "0 invoke send [[:send 1 2] [:send 2 3]]
          0 fail send [[:send 1 2] [:send 2 3]]
@@ -117,7 +117,7 @@ fn a_failed_send_that_is_read_is_an_aborted_read() {
 }
 
 #[test] // lost-write-test, consistent
-fn what_is_before_a_value_that_was_read_must_have_been_read() {
+fn unread_values_before_a_read_value_are_lost() {
     let history = history(
         "0 invoke send [[:send 1 11]]
          0 ok send [[:send 1 [0 11]]]
@@ -145,7 +145,7 @@ fn a_value_overwritten_at_its_offset_is_lost() {
 }
 
 #[test] // lost-write-test, atomic
-fn a_read_of_one_value_makes_all_of_its_operation_liable_to_loss() {
+fn reading_one_value_commits_its_whole_operation() {
     let sends = "0 invoke send [[:send 1 11] [:send 2 22]]
          0 info send [[:send 1 11] [:send 2 [0 22]]]
          1 invoke send [[:send 2 33]]
@@ -159,7 +159,8 @@ fn a_read_of_one_value_makes_all_of_its_operation_liable_to_loss() {
     assert_eq!(lost(&all), [(2, 22, 0, 1, 1, 7)]);
 }
 
-/// Process 0 polls offsets 1, 2, then 4, then 7. Others show that 3 and 6 exist; 5 may be a gap.
+/// Process 0 polls offsets 1, 2, then 4, then 7. Other processes show that 3 and 6 exist; 5 may be
+/// a gap.
 fn skipping(second: &str, third: &str) -> History {
     let lines = [
         "0 invoke poll [[:poll]]
@@ -181,14 +182,14 @@ fn skipping(second: &str, third: &str) -> History {
 }
 
 #[test] // poll-skip-test
-fn a_process_that_passes_over_what_others_saw_skips() {
+fn skipping_values_that_other_processes_saw_is_a_poll_skip() {
     let told = skips(&judge(&skipping("", "")), Anomaly::PollSkip);
     let expected = [(1, [22, 44], 2, vec![33], [1, 5]), (1, [44, 77], 2, vec![66], [5, 9])];
     assert_eq!(told, expected);
 }
 
 #[test] // poll-skip-test, with intermediate subscribe
-fn a_process_may_skip_in_keys_that_it_gave_up_between() {
+fn unassigning_a_key_resets_its_poll_position() {
     let without = skipping(
         "0 invoke subscribe [2]\n 0 ok subscribe [2]\n",
         "0 invoke assign [2]\n 0 info assign [2]\n",
@@ -203,7 +204,7 @@ fn a_process_may_skip_in_keys_that_it_gave_up_between() {
 }
 
 #[test] // poll-skip-test, txn abort, good
-fn after_an_aborted_poll_the_same_records_are_polled_again() {
+fn records_of_an_aborted_poll_may_be_polled_again() {
     let history = history(
         "0 invoke send [[:send 1 0] [:send 1 1] [:send 1 2]]
          0 ok send [[:send 1 [0 0]] [:send 1 [1 1]] [:send 1 [2 2]]]
@@ -230,7 +231,7 @@ const SIX_SENT_ONE_POLLED_TWO_ABORTED: &str =
      1 fail txn [[:poll {1 [[1 1] [2 2]]}]]\n";
 
 #[test] // poll-skip-test, abort doesn't roll back
-fn going_on_after_an_aborted_poll_is_a_skip_even_when_it_aborts_again() {
+fn not_rewinding_after_an_abort_is_a_skip_even_in_a_failed_txn() {
     let rest = "1 invoke txn [[:poll]]
          1 fail txn [[:poll {1 [[3 3] [4 4]]}]]
          1 invoke txn [[:poll]]
@@ -241,7 +242,7 @@ fn going_on_after_an_aborted_poll_is_a_skip_even_when_it_aborts_again() {
 }
 
 #[test] // poll-skip-test, info can be a poll-skip
-fn going_on_after_an_aborted_poll_is_a_skip_even_when_the_outcome_is_unknown() {
+fn not_rewinding_after_an_abort_is_a_skip_even_in_an_info_txn() {
     let rest = "1 invoke txn [[:poll]]
          1 info txn [[:poll {1 [[3 3] [4 4]]}]]";
     let history = history(&[SIX_SENT_ONE_POLLED_TWO_ABORTED, rest].concat());
@@ -264,7 +265,7 @@ fn going_back(between: &str) -> History {
 }
 
 #[test] // nonmonotonic-poll-test
-fn a_process_that_polls_again_what_it_polled_goes_back() {
+fn polling_earlier_records_again_is_nonmonotonic() {
     let told = |between| setbacks(&judge(&going_back(between)), Anomaly::NonmonotonicPoll);
     assert_eq!(told(""), [(1, [33, 22], -1, [3, 5])]);
     assert_eq!(told("0 invoke subscribe [2]\n 0 ok subscribe [2]\n"), []);
@@ -287,7 +288,7 @@ fn sending_back(between: &str) -> History {
 }
 
 #[test] // nonmonotonic-send-test
-fn a_process_whose_later_send_comes_earlier_goes_back() {
+fn later_send_at_an_earlier_offset_is_nonmonotonic() {
     let told = |between| setbacks(&judge(&sending_back(between)), Anomaly::NonmonotonicSend);
     assert_eq!(told(""), [(1, [44, 11], -3, [1, 3])]);
     assert_eq!(told("0 invoke subscribe [2]\n 0 ok subscribe [2]\n"), []);
@@ -298,7 +299,7 @@ fn a_process_whose_later_send_comes_earlier_goes_back() {
 }
 
 #[test] // int-poll-skip-test
-fn one_operation_skips_within_a_poll_and_between_polls() {
+fn internal_poll_skip_is_found_within_and_between_polls() {
     let history = history(
         "1 invoke send [[:send 1 11] [:send 1 22] [:send 1 44]]
          1 info send [[:send 1 11] [:send 1 22] [:send 1 44]]
@@ -314,7 +315,7 @@ fn one_operation_skips_within_a_poll_and_between_polls() {
 }
 
 #[test] // int-send-skip-test
-fn a_foreign_value_between_two_sends_of_an_operation_is_a_send_skip() {
+fn value_between_two_sends_is_an_internal_send_skip() {
     let history = history(
         "0 invoke send [[:send 1 11] [:send 1 33]]
          0 ok send [[:send 1 [1 11]] [:send 1 33]]
@@ -329,7 +330,7 @@ fn a_foreign_value_between_two_sends_of_an_operation_is_a_send_skip() {
 }
 
 #[test] // int-nonmonotonic-poll-test
-fn one_operation_that_polls_back_or_twice_is_nonmonotonic() {
+fn backward_or_repeated_poll_in_one_operation_is_nonmonotonic() {
     let history = history(
         "0 invoke send [[:send 1 11] [:send 1 22] [:send 1 33]]
          0 info send [[:send 1 11] [:send 1 22] [:send 1 33]]
@@ -343,7 +344,7 @@ fn one_operation_that_polls_back_or_twice_is_nonmonotonic() {
 }
 
 #[test] // int-nonmonotonic-send-test
-fn sends_out_of_order_are_told_by_their_offsets_or_by_polls() {
+fn reordered_sends_are_found_from_offsets_or_polls() {
     let history = history(
         "0 invoke send [[:send 1 33] [:send 1 11]]
          0 ok send [[:send 1 [3 33]] [:send 1 [1 11]]]

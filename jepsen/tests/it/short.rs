@@ -1,24 +1,25 @@
-//! Histories in a short notation: a line has process, type, `:f` and value.
+//! A short notation for test histories: each line has a process, a type, `:f` and a value.
 
 use jepsen::{Anomaly, Finding, History, Op, Options, Setback, Skip, Verdict, analysis};
 
-/// Reads `0 ok send [[:send 1 [0 11]]]` and the like. What follows the value stands in the map too.
+/// Parses lines such as `0 ok send [[:send 1 [0 11]]]`. Text after the value becomes further map
+/// entries.
 pub(crate) fn history(lines: &str) -> History {
     let edn = lines.lines().map(str::trim).filter(|line| !line.is_empty()).map(|line| {
         let mut words = line.splitn(4, ' ');
-        let mut word = || words.next().expect("a line has four words");
+        let mut word = || words.next().expect("a line has four fields");
         let (process, kind, f, value) = (word(), word(), word(), word());
         format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n")
     });
-    History::from_edn(&edn.collect::<String>()).expect("a history")
+    History::from_edn(&edn.collect::<String>()).expect("the test history is well-formed")
 }
 
-/// The verdict on a test that assigns and tolerates nothing.
+/// Checks a history with the default options: manual assignment, nothing tolerated.
 pub(crate) fn judge(history: &History) -> Verdict<'_> {
     analysis(history, &Options::default())
 }
 
-/// Key, values, delta, what was skipped, and the two operations.
+/// Key, values, delta, skipped values, and the indexes of the two operations.
 pub(crate) type SkipTold = (i64, [i64; 2], isize, Vec<i64>, [usize; 2]);
 
 pub(crate) fn skips(verdict: &Verdict<'_>, anomaly: Anomaly) -> Vec<SkipTold> {
@@ -28,12 +29,12 @@ pub(crate) fn skips(verdict: &Verdict<'_>, anomaly: Anomaly) -> Vec<SkipTold> {
             let skipped = skipped.iter().map(|value| value.0).collect();
             (key.0, values.map(|value| value.0), *delta, skipped, ops.map(index))
         }
-        other => panic!("no skip: {other}"),
+        other => panic!("expected a skip, got {other}"),
     };
     verdict.found(anomaly).iter().map(told).collect()
 }
 
-/// Key, values, delta, and the two operations.
+/// Key, values, delta, and the indexes of the two operations.
 pub(crate) type SetbackTold = (i64, [i64; 2], isize, [usize; 2]);
 
 pub(crate) fn setbacks(verdict: &Verdict<'_>, anomaly: Anomaly) -> Vec<SetbackTold> {
@@ -45,7 +46,7 @@ pub(crate) fn setbacks(verdict: &Verdict<'_>, anomaly: Anomaly) -> Vec<SetbackTo
             let Setback { key, values, delta, ops } = setback;
             (key.0, values.map(|value| value.0), *delta, ops.map(index))
         }
-        other => panic!("no setback: {other}"),
+        other => panic!("expected a nonmonotonic step, got {other}"),
     };
     verdict.found(anomaly).iter().map(told).collect()
 }

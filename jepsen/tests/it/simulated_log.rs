@@ -1,4 +1,4 @@
-//! Clients of logs that do nothing wrong, driven by a list of numbers, and what they record.
+//! Generates valid histories by simulating clients of correct logs, driven by a list of numbers.
 
 use std::collections::BTreeMap;
 
@@ -8,19 +8,19 @@ use jepsen::{Action, History, Key, Mop, Offset, Pending, Polled, Record, Recorde
 const THREADS: [Thread; 4] = [Thread(0), Thread(1), Thread(2), Thread(3)];
 const KEYS: [Key; 3] = [Key(1), Key(2), Key(3)];
 
-/// Values acknowledged in key 1 before anything else happens, at offsets from 0.
+/// The number of values acknowledged in key 1, from offset 0, before the random steps.
 pub(crate) const FIRST: i64 = 5;
 
-/// A good history, and where key 1 ends in it.
+/// A valid history, and the end offset of key 1.
 #[derive(Debug, Clone)]
 pub(crate) struct Good {
     pub(crate) history: History,
     pub(crate) end: Offset,
 }
 
-/// What a thread is about.
+/// A thread's operation in progress.
 enum Doing {
-    /// The sends from this place on are not in the log yet.
+    /// The sends from index `next` on are not appended yet.
     Sending {
         pending: Pending,
         mops: Vec<(Key, Value)>,
@@ -44,7 +44,7 @@ struct Client {
 struct World {
     recorder: Recorder,
     clients: BTreeMap<Thread, Client>,
-    /// A gap is `None`.
+    /// `None` is an offset gap.
     logs: BTreeMap<Key, Vec<Option<Value>>>,
     values: i64,
     time: i64,
@@ -74,16 +74,16 @@ pub(crate) fn run(numbers: &[usize]) -> Good {
     THREADS.into_iter().for_each(|thread| world.finish_doing(thread));
     THREADS.into_iter().for_each(|thread| world.poll_everything(thread));
     let end = offset(world.logs[&KEYS[0]].len());
-    let history = world.recorder.finish(world.time).expect("values are counted up");
+    let history = world.recorder.finish(world.time).expect("generated values are unique");
     Good { history, end }
 }
 
 fn offset(place: usize) -> Offset {
-    Offset(i64::try_from(place).expect("a log of a test is short"))
+    Offset(i64::try_from(place).expect("test logs are short"))
 }
 
 impl World {
-    /// The next choice below a bound.
+    /// The next choice in `0..bound`.
     fn choose(&mut self, bound: usize) -> usize {
         let choice = self.choices % bound;
         self.choices /= bound;
@@ -136,7 +136,7 @@ impl World {
         self.client(thread).doing = Some(Doing::Sending { pending, mops, next: 0 });
     }
 
-    /// Appends one value, or ends: failing only before anything was appended.
+    /// Appends the next value or completes the send. A send can fail only before its first append.
     fn go_on(
         &mut self,
         thread: Thread,
@@ -159,7 +159,7 @@ impl World {
                 let log = self.logs.get_mut(&key).unwrap();
                 let offset = offset(log.len());
                 log.push(Some(value));
-                // Nobody may have been told the offset.
+                // The client may never learn the offset.
                 if self.choose(6) < 5 {
                     pending.sent(next, offset);
                 }
@@ -177,7 +177,7 @@ impl World {
         self.client(thread).doing = Some(Doing::Polling { pending, polls });
     }
 
-    /// Ends a poll. One that is not ok gives the same records, and they are polled again.
+    /// Completes a poll. A poll that is not ok still returns records, which are polled again later.
     fn end_poll(&mut self, thread: Thread, mut pending: Pending, polls: usize) {
         let before = self.clients[&thread].positions.clone();
         for place in 0..polls {
@@ -199,7 +199,7 @@ impl World {
         }
     }
 
-    /// Some records of each key of a thread, from where it is.
+    /// Reads up to `records_max` records of each assigned key, from the thread's positions.
     fn take(&mut self, thread: Thread, records_max: usize) -> Polled {
         let Self { clients, logs, .. } = self;
         let mut polled = Polled::new();
@@ -245,10 +245,10 @@ impl World {
         self.recorder.ok(pending, now);
     }
 
-    /// Ends what a thread is about, well.
+    /// Completes the thread's operation in progress successfully.
     fn finish_doing(&mut self, thread: Thread) {
         while self.clients[&thread].doing.is_some() {
-            // Choices that are neither a failure, nor an unknown outcome, nor a gap.
+            // This value selects no failure, no indeterminate outcome and no gap.
             self.choices = 2;
             self.step(thread);
         }
