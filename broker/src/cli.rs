@@ -1,36 +1,18 @@
-//! The command line: `ottla start`, `ottla format` and the rest.
+//! The `ottla` command line.
 //!
-//! Each command has a file of its own. None of them knows a rule of the cluster: they read the
-//! configuration, open the doors, call the library, and say in one line what went wrong. What only
-//! a process has (its signals, runtimes and exit codes) is `main.rs`'s and comes in as [`Process`].
+//! The commands that need a node's code (`start`, `format`, `dev`) have a file each here. The client
+//! commands come from the `tools` crate. Signals, runtimes and standard streams belong to `main.rs`,
+//! which passes them in as a [`Process`].
+#![cfg(feature = "cli")]
 
-mod advice;
 mod attached;
-mod cluster;
 mod completions;
-mod config;
 mod configuration;
-mod connect;
-mod consume;
 mod dev;
-mod diagnosis;
 mod error;
-mod escape;
 mod exit;
 mod format;
-mod group;
-mod outcomes;
-mod output;
-mod perf;
-mod places;
-mod produce;
-mod progress;
-mod sending;
-mod setting;
 mod start;
-mod time;
-mod timeout;
-mod topic;
 
 use std::{fmt, future, io};
 
@@ -38,6 +20,8 @@ use clap::{Parser, Subcommand};
 use client::door::{Entropy as _, SystemEntropy};
 use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
+
+use crate::config::broker_keys;
 
 pub use error::Error;
 pub use exit::Exit;
@@ -64,20 +48,8 @@ enum Command {
     Format(format::Format),
     /// Draw an id, as for `ottla format --cluster-id`.
     RandomUuid,
-    /// Create, list, describe, alter and delete topics.
-    Topic(topic::Topic),
-    /// Send records: lines of the input, or whole files.
-    Produce(produce::Produce),
-    /// Print records, as they come or a range of them.
-    Consume(consume::Consume),
-    /// Measure a cluster, or compare codecs on your own data.
-    Perf(perf::Perf),
-    /// List, describe and delete consumer groups, and say where they read on.
-    Group(group::Group),
-    /// Describe, set and unset configurations of topics and brokers.
-    Config(config::Config),
-    /// Show the cluster: its id, its brokers, what it can do.
-    Cluster(cluster::Cluster),
+    #[command(flatten)]
+    Tool(Box<tools::Command>),
     /// Print what makes a shell complete this command's words.
     Completions(completions::Completions),
 }
@@ -106,26 +78,12 @@ pub struct Process {
 }
 
 impl Process {
-    /// Warns of what is going to happen. It happens whether anybody can read it or not.
-    fn warn(&mut self, warning: impl fmt::Display) {
-        let style = anstyle::AnsiColor::Yellow.on_default().bold();
-        let _ = writeln!(self.warnings, "{style}warning:{style:#} {warning}");
-    }
-
-    /// Tells what may be good to know.
-    fn note(&mut self, note: impl fmt::Display) {
-        let style = anstyle::Style::new().bold();
-        let _ = writeln!(self.warnings, "{style}note:{style:#} {note}");
-    }
-
-    /// Ends with the first of some failures. The others are told before.
-    fn conclude(&mut self, failures: Vec<Error>) -> Result<(), Error> {
-        let mut failures = failures.into_iter();
-        let Some(first) = failures.next() else { return Ok(()) };
-        for other in failures {
-            self.warn(other);
-        }
-        Err(first)
+    /// The part of the process that a client command uses.
+    fn into_tool_context(self) -> tools::Context {
+        let mut context = tools::Context::new(self.stop, self.output, self.warnings);
+        context.output_is_terminal = self.output_is_terminal;
+        context.broker_keys = broker_keys().collect();
+        context
     }
 }
 
@@ -161,33 +119,8 @@ impl Cli {
             Command::Format(format) => format.run(process),
             Command::RandomUuid => Ok(writeln!(process.output, "{}", SystemEntropy.uuid())?),
             Command::Completions(completions) => completions.run(process),
-            Command::Topic(topic) => until_stopped(process, |process| topic.run(process)).await,
-            Command::Group(group) => until_stopped(process, |process| group.run(process)).await,
-            Command::Config(config) => until_stopped(process, |process| config.run(process)).await,
-            Command::Cluster(cluster) => {
-                let is_endless = cluster.is_endless();
-                match until_stopped(process, |process| cluster.run(process)).await {
-                    Err(Error::Interrupted) if is_endless => Ok(()),
-                    done => done,
-                }
-            }
-            Command::Produce(produce) => Box::pin(produce.run(process)).await,
-            Command::Consume(consume) => Box::pin(consume.run(process)).await,
-            Command::Perf(perf) => Box::pin(perf.run(process)).await,
+            Command::Tool(tool) => Ok(tool.run(process.into_tool_context()).await?),
         }
-    }
-}
-
-/// Runs a command that knows nothing of signals: it ends where it is when one comes.
-async fn until_stopped<F>(mut process: Process, run: impl FnOnce(Process) -> F) -> Result<(), Error>
-where
-    F: Future<Output = Result<(), Error>>,
-{
-    let mut stop = std::mem::replace(&mut process.stop, Box::pin(future::pending()));
-    tokio::select! {
-        biased;
-        () = &mut stop => Err(Error::Interrupted),
-        done = Box::pin(run(process)) => done,
     }
 }
 

@@ -1,9 +1,11 @@
 //! `ottla completions`: what makes a shell complete this command's words.
 
+use std::io;
+
 use clap::{Args, CommandFactory as _};
 use clap_complete::Shell;
 
-use super::{Cli, Error, Process, output::unless_closed};
+use super::{Cli, Error, Process};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -26,6 +28,10 @@ impl Completions {
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut Cli::command(), "ottla", &mut script);
         let written = process.output.write_all(&script).and_then(|()| process.output.flush());
-        unless_closed(written.map_err(Error::from))
+        match written {
+            // The reader may close the pipe early, as `head` does.
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+            result => Ok(result?),
+        }
     }
 }

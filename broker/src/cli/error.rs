@@ -89,6 +89,21 @@ impl Error {
     }
 }
 
+impl From<tools::Error> for Error {
+    fn from(error: tools::Error) -> Self {
+        match error {
+            tools::Error::Usage(message) => Self::Usage(message),
+            tools::Error::NotFound(message) => Self::NotFound(message),
+            tools::Error::Client(error) => Self::Client(error),
+            tools::Error::Input(error) => Self::Input(error),
+            tools::Error::Output(error) => Self::Output(error),
+            tools::Error::Interrupted => Self::Interrupted,
+            tools::Error::Advised { error, tip } => Self::from(*error).with_tip(tip),
+            fault => Self::Ended(fault.to_string()),
+        }
+    }
+}
+
 /// Whose business a broker's error is.
 fn of_answer(code: ErrorCode) -> Exit {
     match code {

@@ -1,0 +1,165 @@
+//! `ottla cluster quorum`: the leader, the voters and the observers, each with its state and lag.
+
+use clap::Args;
+use protocol::{
+    DirectoryId,
+    api::{describe_cluster::DescribeClusterBroker, describe_quorum::QuorumReplica},
+};
+use serde::Serialize;
+use tokio::time::Instant;
+
+use super::{
+    super::{
+        Context, Error,
+        connect::Connect,
+        output::{Format, Output, Table, unless_closed},
+    },
+    current::{Current, no_active_controller},
+    liveness::{Liveness, State},
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  ottla cluster quorum
+  ottla cluster quorum --bootstrap host:9092 -o json";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct Quorum {
+    #[command(flatten)]
+    pub(super) connect: Connect,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(Serialize)]
+struct Shown {
+    leader: i32,
+    leader_epoch: i32,
+    high_watermark: i64,
+    voters: Vec<ShownReplica>,
+    observers: Vec<ShownReplica>,
+}
+
+#[derive(Serialize)]
+struct ShownReplica {
+    id: i32,
+    /// None: it doesn't vote.
+    directory_id: Option<String>,
+    address: Option<String>,
+    leader: bool,
+    /// The index after the last entry that it has, as far as the leader knows.
+    log_end_offset: Option<i64>,
+    /// How many entries it lacks that the leader has.
+    lag: Option<i64>,
+    state: State,
+    /// How long ago the leader last heard from it. None for the leader itself.
+    last_contact_ms: Option<u128>,
+}
+
+impl Quorum {
+    pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+        let deadline = Instant::now() + self.connect.timeout.limit();
+        let cluster = self.connect.cluster(false).await?;
+        let limit = deadline.saturating_duration_since(Instant::now()) * 3 / 4;
+        let current = Current::find(cluster, limit).await?.ok_or_else(no_active_controller)?;
+        let no_quorum = || Error::Cluster("the brokers do not serve DescribeQuorum".to_owned());
+        let shown = Shown::of(&current.quorum.ok_or_else(no_quorum)?, &current.described.brokers);
+        if self.output.format == Format::Table {
+            unless_closed(shown.print_heading(&mut *context.output))?;
+        }
+        unless_closed(self.output.print(&mut *context.output, &shown, Shown::table))
+    }
+}
+
+impl Shown {
+    fn of(liveness: &Liveness, brokers: &[DescribeClusterBroker]) -> Self {
+        let quorum = &liveness.quorum;
+        let is_member = |id| {
+            quorum.voters.iter().chain(&quorum.observers).any(|member| member.replica_id == id)
+        };
+        // The leader lists no broker that has been down since before its election.
+        let unlisted = brokers.iter().filter(|broker| !is_member(broker.broker_id)).map(|broker| {
+            QuorumReplica {
+                replica_id: broker.broker_id,
+                log_end_offset: protocol::Offset(-1),
+                ..QuorumReplica::default()
+            }
+        });
+        let voter = |voter| ShownReplica::of(liveness, voter, liveness.voter_state(voter));
+        let observer = |observer: QuorumReplica| {
+            let is_fenced = brokers
+                .iter()
+                .any(|broker| broker.broker_id == observer.replica_id && broker.is_fenced);
+            let state = if is_fenced { State::Fenced } else { liveness.observer_state(&observer) };
+            ShownReplica::of(liveness, &observer, state)
+        };
+        Self {
+            leader: quorum.leader.0,
+            leader_epoch: quorum.leader_epoch.0,
+            high_watermark: quorum.high_watermark.0,
+            voters: quorum.voters.iter().map(voter).collect(),
+            observers: quorum.observers.iter().cloned().chain(unlisted).map(observer).collect(),
+        }
+    }
+
+    fn print_heading(&self, out: &mut dyn std::io::Write) -> Result<(), Error> {
+        let Self { leader, leader_epoch, high_watermark, .. } = self;
+        writeln!(out, "controller {leader} leads in epoch {leader_epoch}")?;
+        Ok(writeln!(out, "high watermark {high_watermark}\n")?)
+    }
+
+    fn table(&self) -> Table {
+        let mut table = Table::new([
+            "NODE",
+            "ADDRESS",
+            "ROLE",
+            "LOG END",
+            "LAG",
+            "DIRECTORY",
+            "STATE",
+            "LAST CONTACT",
+        ]);
+        let voters = self.voters.iter().map(|voter| (voter, "voter"));
+        let observers = self.observers.iter().map(|observer| (observer, "observer"));
+        let or_unknown =
+            |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |it| it.to_string());
+        for (replica, role) in voters.chain(observers) {
+            table.row([
+                replica.id.to_string(),
+                replica.address.clone().unwrap_or_else(|| "-".to_owned()),
+                if replica.leader { "leader" } else { role }.to_owned(),
+                or_unknown(replica.log_end_offset),
+                or_unknown(replica.lag),
+                replica.directory_id.clone().unwrap_or_else(|| "-".to_owned()),
+                replica.state.to_string(),
+                replica.last_contact_ms.map_or_else(
+                    || "-".to_owned(),
+                    |ms| format!("{}.{} s", ms / 1000, ms % 1000 / 100),
+                ),
+            ]);
+        }
+        table
+    }
+}
+
+impl ShownReplica {
+    fn of(liveness: &Liveness, replica: &QuorumReplica, state: State) -> Self {
+        let quorum = &liveness.quorum;
+        let is_known = state != State::NeverSeen;
+        let listener = quorum.nodes.get(&replica.replica_id).and_then(|all| all.first());
+        Self {
+            id: replica.replica_id.0,
+            directory_id: Some(replica.replica_directory_id)
+                .filter(|id| *id != DirectoryId::default())
+                .map(|id| id.to_string()),
+            address: listener.map(|at| format!("{}:{}", at.host, at.port)),
+            leader: replica.replica_id == quorum.leader,
+            log_end_offset: Some(replica.log_end_offset.0)
+                .filter(|offset| is_known && *offset >= 0),
+            lag: quorum.lag(replica).filter(|_| is_known),
+            state,
+            last_contact_ms: liveness.last_contact(replica).map(|silence| silence.as_millis()),
+        }
+    }
+}

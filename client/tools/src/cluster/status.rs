@@ -1,0 +1,347 @@
+//! `ottla cluster status`: how the cluster is, on one screen.
+//!
+//! Kafka's own requests tell all of it, so it works with Apache Kafka too.
+
+mod health;
+mod probe;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use clap::Args;
+use client::{Admin, Cluster};
+use futures_util::future::{join, join_all};
+use protocol::{BrokerId, api::describe_cluster::DescribeClusterBroker};
+use serde::Serialize;
+use tokio::time::{Instant, timeout};
+
+use self::{
+    health::{Health, Sick},
+    probe::{LogDir, Probe},
+};
+use super::{
+    super::{
+        Context, Error,
+        connect::Connect,
+        output::{Output, Table, unless_closed},
+    },
+    ShownFeature,
+    current::{Current, describe_cluster, no_active_controller},
+    features,
+    liveness::{Liveness, State},
+    versions,
+};
+
+/// How long the active controller may take to respond. An election takes less.
+const QUORUM_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// How long a broker may take to respond before it counts as unreachable.
+const PROBE_TIME_MAX: Duration = Duration::from_secs(3);
+
+const EXAMPLES: &str = "\
+Examples:
+  ottla cluster status
+  ottla cluster status --check        exit code 1 if anything is degraded
+  ottla cluster status --limit 1000 -o json";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct Status {
+    /// How many of the partitions that something is wrong with are listed, the worst first.
+    #[arg(long, value_name = "COUNT", default_value_t = 10)]
+    limit: usize,
+    /// Exit with code 1 if anything is degraded: a node, a log directory or a partition.
+    ///
+    /// Without an active controller, the exit code is 1 in any case.
+    #[arg(long)]
+    check: bool,
+    #[command(flatten)]
+    pub(super) connect: Connect,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(Serialize)]
+struct Shown {
+    cluster_id: String,
+    features: Vec<ShownFeature>,
+    /// None from a cluster that has no quorum, or none that is active.
+    controller: Option<ShownController>,
+    topics: usize,
+    partitions: usize,
+    under_replicated_partitions: usize,
+    under_min_isr_partitions: usize,
+    offline_partitions: usize,
+    brokers: Vec<ShownBroker>,
+    /// The first of the partitions that something is wrong with.
+    worst: Vec<Sick>,
+    /// No broker reaches an active controller, so brokers and partitions are as last known.
+    stale: bool,
+    /// Every degradation, in words. Empty for a healthy cluster.
+    problems: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct ShownController {
+    id: i32,
+    epoch: i32,
+    voters: Vec<ShownVoter>,
+}
+
+#[derive(Serialize)]
+struct ShownVoter {
+    id: i32,
+    /// How many entries of the metadata log it lacks; none = not known.
+    lag: Option<i64>,
+    state: State,
+}
+
+#[derive(Serialize)]
+struct ShownBroker {
+    id: i32,
+    state: &'static str,
+    host: Option<String>,
+    port: Option<i32>,
+    rack: Option<String>,
+    /// How many partitions it leads.
+    leaders: usize,
+    replicas: usize,
+    /// How many of its replicas aren't in sync.
+    out_of_sync: usize,
+    /// None if the broker did not describe them.
+    log_dirs: Option<Vec<LogDir>>,
+}
+
+impl Status {
+    pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+        let (shown, sick) = self.collect().await?;
+        let text = |shown: &Shown| shown.text(sick);
+        unless_closed(self.output.print_text(&mut *context.output, &shown, text))?;
+        if shown.stale {
+            return Err(no_active_controller());
+        }
+        if self.check && !shown.problems.is_empty() {
+            let problems = counted(shown.problems.len(), "problem");
+            return Err(Error::Cluster(format!("the cluster is degraded: {problems}")));
+        }
+        Ok(())
+    }
+
+    /// The status, and the number of degraded partitions. Each wait for a node that may be down gets only a part of
+    /// the time that is left, so that a degraded cluster is still shown within `--timeout`.
+    async fn collect(&self) -> Result<(Shown, usize), Error> {
+        let deadline = Instant::now() + self.connect.timeout.limit();
+        let left = || deadline.saturating_duration_since(Instant::now());
+        let bootstrap = self.connect.cluster(false).await?;
+        let current = Current::find(bootstrap, QUORUM_WAIT_MAX.min(left() / 2)).await?;
+        let stale = current.is_none();
+        let (cluster, described, quorum) = if let Some(current) = current {
+            (current.cluster, current.described, current.quorum)
+        } else {
+            // Brokers keep serving without a controller, and their last metadata is better than none.
+            let cluster = self.connect.cluster(false).await?;
+            let described = describe_cluster(&cluster, false).await?;
+            (cluster, described, None)
+        };
+        let features = features(versions(&cluster).await?);
+        let topics = Admin::new(cluster.clone()).list_topics().await?;
+
+        let limit = PROBE_TIME_MAX.min(left() * 2 / 3);
+        let probes = described
+            .brokers
+            .iter()
+            .map(async |broker| (broker.broker_id, Probe::of(broker, limit).await));
+        let minimums = async {
+            let minimums = minimums(&cluster, &topics);
+            match stale {
+                // DescribeConfigs waits for the controller first.
+                true => timeout(limit, minimums).await.unwrap_or_else(|_| Ok(BTreeMap::new())),
+                false => minimums.await,
+            }
+        };
+        let (probes, minimums) = join(join_all(probes), minimums).await;
+        let probes = BTreeMap::from_iter(probes);
+        let health = Health::of(&topics, &minimums?);
+        let mut shown = Shown {
+            cluster_id: described.cluster_id,
+            features,
+            controller: quorum.as_ref().map(ShownController::of),
+            topics: topics.len(),
+            partitions: health.partitions,
+            under_replicated_partitions: health.under_replicated,
+            under_min_isr_partitions: health.under_min_isr,
+            offline_partitions: health.offline,
+            brokers: brokers(&described.brokers, &probes, &health),
+            worst: health.worst(self.limit),
+            stale,
+            problems: Vec::new(),
+        };
+        shown.problems = shown.find_problems(&probes);
+        Ok((shown, health.sick.len()))
+    }
+}
+
+/// `min.insync.replicas` of each topic.
+async fn minimums(
+    cluster: &Cluster,
+    topics: &[std::sync::Arc<client::metadata_cache::Topic>],
+) -> Result<health::Minimums, Error> {
+    let mut minimums = health::Minimums::new();
+    for some in topics.chunks(health::TOPICS_PER_REQUEST) {
+        let request = health::request(some);
+        let response = cluster.any().await?.call(&request).await?;
+        minimums.extend(health::minimums(response));
+    }
+    Ok(minimums)
+}
+
+fn counted(count: usize, what: &str) -> String {
+    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Those that are registered, and those that hold replicas and are not.
+fn brokers(
+    described: &[DescribeClusterBroker],
+    probes: &BTreeMap<BrokerId, Probe>,
+    health: &Health,
+) -> Vec<ShownBroker> {
+    let mut ids: Vec<BrokerId> = described.iter().map(|broker| broker.broker_id).collect();
+    ids.extend(health.by_broker.keys());
+    ids.sort();
+    ids.dedup();
+    let shown = ids.into_iter().map(|id| {
+        let known = described.iter().find(|broker| broker.broker_id == id);
+        let load = health.by_broker.get(&id).copied().unwrap_or_default();
+        let probe = probes.get(&id);
+        ShownBroker {
+            id: id.0,
+            state: match known {
+                Some(broker) if broker.is_fenced => "fenced",
+                Some(_) if matches!(probe, Some(Probe::Unreachable(_))) => "unreachable",
+                Some(_) => "up",
+                None => "away",
+            },
+            host: known.map(|broker| broker.host.clone()),
+            port: known.map(|broker| broker.port),
+            rack: known.and_then(|broker| broker.rack.clone()),
+            leaders: load.leaders,
+            replicas: load.replicas,
+            out_of_sync: load.out_of_sync,
+            log_dirs: match probe {
+                Some(Probe::LogDirs(dirs)) => Some(dirs.clone()),
+                _ => None,
+            },
+        }
+    });
+    shown.collect()
+}
+
+impl ShownController {
+    fn of(liveness: &Liveness) -> Self {
+        let quorum = &liveness.quorum;
+        let voters = quorum.voters.iter().map(|voter| {
+            let state = liveness.voter_state(voter);
+            let lag = quorum.lag(voter).filter(|_| state != State::NeverSeen);
+            ShownVoter { id: voter.replica_id.0, lag, state }
+        });
+        Self { id: quorum.leader.0, epoch: quorum.leader_epoch.0, voters: voters.collect() }
+    }
+
+    fn line(&self) -> String {
+        let lag = |voter: &ShownVoter| match (voter.state, voter.lag) {
+            (State::Up, _) => voter.id.to_string(),
+            (State::Lagging, Some(lag)) => format!("{} (lags by {lag})", voter.id),
+            (state, _) => format!("{} ({state})", voter.id),
+        };
+        let voters: Vec<_> = self.voters.iter().map(lag).collect();
+        let Self { id, epoch, .. } = self;
+        format!("controller {id} is active in epoch {epoch}, voters are {}", voters.join(", "))
+    }
+}
+
+impl Shown {
+    fn find_problems(&self, probes: &BTreeMap<BrokerId, Probe>) -> Vec<String> {
+        let mut problems = Vec::from_iter(self.stale.then(|| "no active controller".to_owned()));
+        for ShownVoter { id, state, .. } in self.controller.iter().flat_map(|it| &it.voters) {
+            match state {
+                State::Up => {}
+                State::NeverSeen => problems.push(format!(
+                    "controller {id} has not responded to the active controller since the election"
+                )),
+                state => problems.push(format!("controller {id} is {state}")),
+            }
+        }
+        for ShownBroker { id, state, .. } in &self.brokers {
+            if !matches!(*state, "up" | "unreachable") {
+                problems.push(format!("broker {id} is {state}"));
+            }
+            let found = probes.get(&BrokerId(*id)).map(Probe::problems).unwrap_or_default();
+            problems.extend(found.iter().map(|problem| format!("broker {id} {problem}")));
+        }
+        for (count, state) in [
+            (self.offline_partitions, "offline"),
+            (self.under_min_isr_partitions, "under min.insync.replicas"),
+            (self.under_replicated_partitions, "under-replicated"),
+        ] {
+            if count > 0 {
+                problems.push(format!("{} {state}", counted(count, "partition")));
+            }
+        }
+        problems
+    }
+
+    fn text(&self, sick: usize) -> String {
+        let features = self.features.iter().map(|own| format!(", {} {}", own.name, own.level));
+        let mut text = format!("cluster {}{}\n", self.cluster_id, features.collect::<String>());
+        if let Some(controller) = &self.controller {
+            text.push_str(&format!("{}\n", controller.line()));
+        }
+        if self.stale {
+            text.push_str(
+                "no controller is active: nothing can change, and dead leaders aren't replaced\n\
+                 STALE: the partitions below are as one broker last knew them\n",
+            );
+        }
+        text.push_str(&format!(
+            "{}, {}: {} under-replicated, {} under min.insync.replicas, {} offline\n\n",
+            counted(self.topics, "topic"),
+            counted(self.partitions, "partition"),
+            self.under_replicated_partitions,
+            self.under_min_isr_partitions,
+            self.offline_partitions
+        ));
+        text.push_str(&self.brokers_table().to_string());
+        if !self.worst.is_empty() {
+            text.push_str(&format!("\n{}", health::table(&self.worst)));
+        }
+        let more = sick - self.worst.len();
+        if more > 0 {
+            text.push_str(&format!("and {more} more: --limit shows them\n"));
+        }
+        if !self.problems.is_empty() {
+            text.push('\n');
+        }
+        for problem in &self.problems {
+            text.push_str(&format!("problem: {problem}\n"));
+        }
+        text
+    }
+
+    fn brokers_table(&self) -> Table {
+        let headings = ["BROKER", "STATE", "ADDRESS", "RACK", "LEADS", "REPLICAS", "OUT OF SYNC"];
+        let mut table = Table::new(headings);
+        let or_none = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+        for broker in &self.brokers {
+            let address = broker.host.as_ref().zip(broker.port);
+            table.row([
+                broker.id.to_string(),
+                broker.state.to_owned(),
+                or_none(address.map(|(host, port)| format!("{host}:{port}"))),
+                or_none(broker.rack.clone()),
+                broker.leaders.to_string(),
+                broker.replicas.to_string(),
+                broker.out_of_sync.to_string(),
+            ]);
+        }
+        table
+    }
+}

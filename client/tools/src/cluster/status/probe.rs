@@ -1,0 +1,135 @@
+//! Checks each broker directly: whether it responds, and the state of its log directories.
+
+use std::time::Duration;
+
+use client::{Cluster, Endpoint};
+use protocol::{
+    ErrorCode,
+    api::{
+        describe_cluster::DescribeClusterBroker,
+        describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult},
+    },
+};
+use serde::Serialize;
+use tokio::time::{Instant, timeout};
+
+use crate::diagnosis::connect_to;
+
+/// The result of checking one broker.
+pub(super) enum Probe {
+    /// With the cause.
+    Unreachable(String),
+    /// It responds, but did not describe its log directories, for this cause.
+    LogDirsUnknown(String),
+    LogDirs(Vec<LogDir>),
+}
+
+#[derive(Clone, Serialize)]
+pub(super) struct LogDir {
+    path: String,
+    state: LogDirState,
+    #[serde(skip)]
+    free_bytes: i64,
+}
+
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum LogDirState {
+    Online,
+    /// Produce requests are refused.
+    Full,
+    Failed,
+}
+
+impl Probe {
+    pub(super) async fn of(broker: &DescribeClusterBroker, limit: Duration) -> Self {
+        let deadline = Instant::now() + limit;
+        let Ok(port) = u16::try_from(broker.port) else {
+            return Self::Unreachable(format!("it advertises the invalid port {}", broker.port));
+        };
+        let cluster = match connect_to(&Endpoint { host: broker.host.clone(), port }, limit).await {
+            Ok(cluster) => cluster,
+            Err(cause) => return Self::Unreachable(cause),
+        };
+        match timeout(deadline.saturating_duration_since(Instant::now()), log_dirs(&cluster)).await
+        {
+            Ok(Ok(dirs)) => Self::LogDirs(dirs),
+            Ok(Err(error)) => Self::LogDirsUnknown(error.to_string()),
+            Err(_) => Self::LogDirsUnknown("no response to DescribeLogDirs".to_owned()),
+        }
+    }
+
+    /// Each problem that was found, to follow the broker's name.
+    pub(super) fn problems(&self) -> Vec<String> {
+        match self {
+            Self::Unreachable(cause) => vec![format!("is unreachable: {cause}")],
+            Self::LogDirsUnknown(cause) => {
+                vec![format!("did not describe its log directories: {cause}")]
+            }
+            Self::LogDirs(dirs) => dirs.iter().filter_map(LogDir::problem).collect(),
+        }
+    }
+}
+
+async fn log_dirs(cluster: &Cluster) -> Result<Vec<LogDir>, client::Error> {
+    // No topics: only the directories themselves.
+    let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
+    let response = cluster.any().await?.call(&request).await?;
+    match response.error_code {
+        ErrorCode::None => Ok(response.results.into_iter().map(LogDir::of).collect()),
+        code => {
+            Err(client::Error::Answer { subject: "DescribeLogDirs".into(), code, message: None })
+        }
+    }
+}
+
+impl LogDir {
+    fn of(result: DescribeLogDirsResult) -> Self {
+        let state = if !result.error_code.is_none() {
+            LogDirState::Failed
+        } else if result.is_full || result.usable_bytes == 0 {
+            LogDirState::Full
+        } else {
+            LogDirState::Online
+        };
+        Self { path: result.log_dir, state, free_bytes: result.usable_bytes }
+    }
+
+    fn problem(&self) -> Option<String> {
+        let Self { path, state, free_bytes } = self;
+        match state {
+            LogDirState::Online => None,
+            LogDirState::Full => {
+                Some(format!("has a full log directory: {path} ({free_bytes} bytes free)"))
+            }
+            LogDirState::Failed => Some(format!("has a failed log directory: {path}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_and_full_log_directories_are_problems() {
+        let dir = |log_dir: &str, error_code, usable_bytes| {
+            let log_dir = log_dir.to_owned();
+            LogDir::of(DescribeLogDirsResult {
+                log_dir,
+                error_code,
+                usable_bytes,
+                ..Default::default()
+            })
+        };
+        let probe = Probe::LogDirs(vec![
+            dir("/a", ErrorCode::None, 1),
+            dir("/b", ErrorCode::None, -1),
+            dir("/c", ErrorCode::None, 0),
+            dir("/d", ErrorCode::KafkaStorageError, -1),
+        ]);
+        let expected =
+            ["has a full log directory: /c (0 bytes free)", "has a failed log directory: /d"];
+        assert_eq!(probe.problems(), expected);
+    }
+}

@@ -1,0 +1,37 @@
+//! `ottla cluster unregister`: forgets brokers that won't come back.
+
+use clap::Args;
+use client::Admin;
+use protocol::BrokerId;
+
+use crate::{Context, Error, connect::Connect, outcomes::Outcomes, output::Output};
+
+const EXAMPLES: &str = "\
+Examples:
+  ottla cluster unregister 4";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct Unregister {
+    /// The brokers' numbers: their `node.id`. One that still runs would register again.
+    #[arg(value_name = "ID", required = true)]
+    ids: Vec<i32>,
+    #[command(flatten)]
+    pub(super) connect: Connect,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Unregister {
+    pub(super) async fn run(self, context: Context) -> Result<(), Error> {
+        let admin = Admin::new(self.connect.cluster(false).await?);
+        let mut outcomes = Outcomes::of("broker");
+        for id in self.ids {
+            match admin.unregister_broker(BrokerId(id)).await {
+                Ok(()) => outcomes.good(&id, format!("broker {id} forgotten"), "forgotten"),
+                Err(error) => outcomes.bad(&id, error.into()),
+            }
+        }
+        outcomes.conclude(context, &self.output)
+    }
+}

@@ -1,0 +1,67 @@
+//! The list of client commands, and how each one reacts to a stop signal.
+
+use std::{future, mem};
+
+use clap::Subcommand;
+
+use crate::{Context, Error, cluster, config, consume, group, perf, produce, topic};
+
+/// A parsed client command.
+#[derive(Debug, Subcommand)]
+#[non_exhaustive]
+pub enum Command {
+    /// Create, list, describe, alter and delete topics.
+    Topic(topic::Topic),
+    /// Send lines of input, or whole files, as records.
+    Produce(produce::Produce),
+    /// Print new records, or a range of records.
+    Consume(consume::Consume),
+    /// Benchmark a cluster, or compare codecs on your own data.
+    Perf(perf::Perf),
+    /// List, describe and delete consumer groups, and reset their offsets.
+    Group(group::Group),
+    /// Describe, set and unset configurations of topics and brokers.
+    Config(config::Config),
+    /// Show the cluster's id, brokers, features, health and quorum.
+    Cluster(cluster::Cluster),
+}
+
+impl Command {
+    /// Runs the command to completion.
+    ///
+    /// # Errors
+    /// The reason why the command failed.
+    pub async fn run(self, context: Context) -> Result<(), Error> {
+        match self {
+            Self::Topic(topic) => cancel_on_stop(context, |context| topic.run(context)).await,
+            Self::Group(group) => cancel_on_stop(context, |context| group.run(context)).await,
+            Self::Config(config) => cancel_on_stop(context, |context| config.run(context)).await,
+            Self::Cluster(cluster) => {
+                let is_endless = cluster.is_endless();
+                match cancel_on_stop(context, |context| cluster.run(context)).await {
+                    Err(Error::Interrupted) if is_endless => Ok(()),
+                    result => result,
+                }
+            }
+            Self::Produce(produce) => Box::pin(produce.run(context)).await,
+            Self::Consume(consume) => Box::pin(consume.run(context)).await,
+            Self::Perf(perf) => Box::pin(perf.run(context)).await,
+        }
+    }
+}
+
+/// Runs a command that does not handle the stop signal itself, and cancels it on that signal.
+async fn cancel_on_stop<F>(
+    mut context: Context,
+    run: impl FnOnce(Context) -> F,
+) -> Result<(), Error>
+where
+    F: Future<Output = Result<(), Error>>,
+{
+    let mut stop = mem::replace(&mut context.stop, Box::pin(future::pending()));
+    tokio::select! {
+        biased;
+        () = &mut stop => Err(Error::Interrupted),
+        result = Box::pin(run(context)) => result,
+    }
+}

@@ -1,0 +1,45 @@
+//! `ottla config`: what topics and brokers are configured with, and where each value comes from.
+
+pub(crate) mod change;
+mod describe;
+mod resource;
+mod set;
+
+use clap::{Args, Subcommand};
+
+use crate::{Context, Error, output::unless_closed};
+
+#[derive(Debug, Args)]
+pub struct Config {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Show a configuration.
+    Describe(describe::Describe),
+    /// Set keys of a topic, of a broker, or of all brokers.
+    #[command(alias = "alter")]
+    Set(set::Set),
+    /// Leave keys to their defaults again.
+    Unset(set::Unset),
+}
+
+impl Config {
+    pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
+        let connect = match &self.action {
+            Action::Describe(describe) => describe.connect.clone(),
+            Action::Set(set) => set.how.connect.clone(),
+            Action::Unset(unset) => unset.how.connect.clone(),
+        };
+        let command = async {
+            match self.action {
+                Action::Describe(describe) => describe.run(context).await,
+                Action::Set(set) => set.run(context).await,
+                Action::Unset(unset) => unset.run(context).await,
+            }
+        };
+        unless_closed(connect.within(command).await)
+    }
+}

@@ -1,0 +1,147 @@
+//! The options that name a cluster and a topic in it.
+
+use std::time::Duration;
+
+use clap::Args;
+use client::{Cluster, ClusterOptions, Doors, Endpoint};
+use protocol::TopicName;
+use tokio::time::sleep;
+
+use crate::{Error, diagnosis::is_dns_failure, progress::Progress, timeout::Timeout};
+
+/// Who waits longer than that wants to know what for.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
+
+/// The least time that each of several bootstrap addresses gets.
+const CONNECT_TIMEOUT_MIN: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Connect {
+    /// Brokers to find the cluster through, separated by commas.
+    #[arg(
+        long,
+        short = 'b',
+        visible_alias = "bootstrap-server",
+        alias = "brokers",
+        value_name = "HOST:PORT",
+        env = "OTTLA_BOOTSTRAP",
+        hide_env_values = true,
+        default_value = "127.0.0.1:9092"
+    )]
+    bootstrap: String,
+    #[command(flatten)]
+    pub(crate) timeout: Timeout,
+}
+
+impl Connect {
+    /// Finds the cluster.
+    pub(crate) async fn cluster(&self, allow_auto_topic_creation: bool) -> Result<Cluster, Error> {
+        let bootstrap = self.endpoints()?;
+        let mut options = ClusterOptions {
+            retry_for: self.timeout.retry_for(),
+            allow_auto_topic_creation,
+            ..Default::default()
+        };
+        // Addresses are tried in turn, and a silent one must leave time for the others.
+        if let Ok(count @ 2..) = u32::try_from(bootstrap.len()) {
+            let share = (self.timeout.limit() / count).max(CONNECT_TIMEOUT_MIN);
+            options.connection.connect_timeout = options.connection.connect_timeout.min(share);
+        }
+        let connecting = Cluster::connect(Doors::system(), bootstrap, options);
+        let waiting = async {
+            sleep(SILENCE_MAX).await;
+            let _shown = Progress::spinner(format!("waiting for a broker at {}", self.bootstrap));
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            connected = connecting => connected.map_err(|error| self.explain(error)),
+            never = waiting => never,
+        }
+    }
+
+    /// Runs a command, or the start of one that streams records, within `--timeout`.
+    pub(crate) async fn within<T>(
+        &self,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        self.timeout.bound(&self.endpoints()?, work).await
+    }
+
+    /// Runs the endless part of a consumer: see [`Timeout::while_reachable`].
+    pub(crate) async fn while_reachable<T>(
+        &self,
+        cluster: &Cluster,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        self.timeout.while_reachable(&self.endpoints()?, cluster, work).await
+    }
+
+    fn endpoints(&self) -> Result<Vec<Endpoint>, Error> {
+        Endpoint::parse_list(&self.bootstrap)
+            .map_err(|error| Error::Usage(format!("--bootstrap: {error}")))
+    }
+
+    /// Says what may help where no broker is reached.
+    fn explain(&self, error: client::Error) -> Error {
+        let address = &self.bootstrap;
+        let tip = match &error {
+            error if is_dns_failure(error) => {
+                "the DNS lookup failed: check the host name in --bootstrap".to_owned()
+            }
+            client::Error::Connect { .. } => {
+                "is a node running there? `ottla start` starts one on \
+                 127.0.0.1:9092, --bootstrap HOST:PORT looks elsewhere"
+                    .to_owned()
+            }
+            client::Error::Disconnected { .. } | client::Error::Malformed { .. } => format!(
+                "something listens at {address}, but doesn't speak Kafka's protocol in plain text: \
+                 is it a listener for clients, without TLS?"
+            ),
+            _ => return error.into(),
+        };
+        Error::from(error).with_tip(tip)
+    }
+}
+
+/// One topic, as an argument or, in the habit of Kafka's tools, as an option.
+#[derive(Debug, Args)]
+pub(crate) struct TopicArgument {
+    /// The topic.
+    #[arg(value_name = "TOPIC", required_unless_present = "named")]
+    topic: Option<String>,
+    /// The topic as an option.
+    #[arg(short = 't', long = "topic", value_name = "TOPIC", conflicts_with = "topic")]
+    named: Option<String>,
+}
+
+impl TopicArgument {
+    pub(crate) fn name(&self) -> TopicName {
+        let name = self.topic.as_ref().or(self.named.as_ref());
+        name.expect("the command line requires one of them").as_str().into()
+    }
+}
+
+/// Several topics, likewise.
+#[derive(Debug, Args)]
+pub(crate) struct TopicArguments {
+    /// The topics.
+    #[arg(value_name = "TOPIC", required_unless_present = "named")]
+    topics: Vec<String>,
+    /// The topics as an option, with commas between them.
+    #[arg(
+        short = 't',
+        long = "topic",
+        value_name = "TOPIC",
+        value_delimiter = ',',
+        conflicts_with = "topics"
+    )]
+    named: Vec<String>,
+}
+
+impl TopicArguments {
+    pub(crate) fn names(&self) -> Vec<TopicName> {
+        let names = if self.topics.is_empty() { &self.named } else { &self.topics };
+        names.iter().map(|name| name.as_str().into()).collect()
+    }
+}

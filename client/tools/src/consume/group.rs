@@ -1,0 +1,100 @@
+//! Reading as a member of a group.
+
+use std::{io, time::Duration};
+
+use clap::ValueEnum;
+use client::{Admin, ConsumerRecord, GroupConsumer, GroupOptions, GroupProtocol, Place};
+use tokio::{select, time::Instant};
+
+use super::{Consume, POLL, layout::Printer, options};
+use crate::Error;
+
+/// A `group.protocol`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(super) enum Protocol {
+    Classic,
+    Consumer,
+}
+
+impl Consume {
+    /// Prints what falls to this member until it's enough or `stop` ends, and leaves the group.
+    pub(super) async fn print_as_member(
+        &self,
+        group: &str,
+        stop: impl Future<Output = Result<(), Error>>,
+        out: &mut impl io::Write,
+    ) -> Result<(), Error> {
+        let printer = self.layout.printer(&self.output)?;
+        let setup = async {
+            let cluster = self.connect.cluster(false).await?;
+            // A group waits for topics that don't exist yet. Here it's a slip of the pen.
+            self.partitions(&Admin::new(cluster.clone())).await?;
+            Ok(cluster)
+        };
+        let cluster = self.connect.within(setup).await?;
+        let options = GroupOptions {
+            protocol: match self.group_protocol {
+                Protocol::Classic => GroupProtocol::Classic,
+                Protocol::Consumer => GroupProtocol::Consumer { assignor: None },
+            },
+            consumer: options(self.isolation(), self.range.offset_reset()),
+            ..GroupOptions::new(group)
+        };
+        let mut consumer = GroupConsumer::new(cluster.clone(), options);
+        consumer.subscribe(self.topics.names());
+        let print = Box::pin(self.print_from(&mut consumer, &printer, out));
+        let result = select! {
+            biased;
+            stopped = stop => stopped,
+            result = self.connect.while_reachable(&cluster, print) => result,
+        };
+        let left = self.connect.within(async { Ok(consumer.close().await?) }).await;
+        result.and(left)
+    }
+
+    /// Each poll commits what was printed before it, by and by; closing commits the rest.
+    async fn print_from(
+        &self,
+        consumer: &mut GroupConsumer,
+        printer: &Printer,
+        out: &mut impl io::Write,
+    ) -> Result<(), Error> {
+        let idle_max = self.timeout_ms.map(Duration::from_millis);
+        let mut left = self.count.unwrap_or(u64::MAX);
+        let started = Instant::now();
+        let mut last = started;
+        while left > 0 {
+            let records = consumer.poll(idle_max.unwrap_or(POLL).min(POLL)).await?;
+            // Before it has a part, others may keep it waiting for a while.
+            let is_joining = consumer.assignment().next().is_none()
+                && started.elapsed() < self.connect.timeout.retry_for();
+            if !records.is_empty() || is_joining {
+                last = Instant::now();
+            } else if idle_max.is_some_and(|max| last.elapsed() >= max) {
+                break;
+            }
+            let wanted = usize::try_from(left).unwrap_or(usize::MAX).min(records.len());
+            let printed = print_all(&records[..wanted], printer, out);
+            // The group goes on with the first of each partition that isn't printed. What an error has left of the
+            // others isn't known.
+            let surplus = if printed.is_ok() { &records[wanted..] } else { &records[..] };
+            for record in surplus.iter().rev() {
+                consumer.seek(&record.partition, Place::At(record.offset))?;
+            }
+            printed?;
+            left -= u64::try_from(wanted).expect("no more than are left");
+        }
+        Ok(())
+    }
+}
+
+fn print_all(
+    records: &[ConsumerRecord],
+    printer: &Printer,
+    out: &mut impl io::Write,
+) -> Result<(), Error> {
+    for record in records {
+        printer.print(record, out)?;
+    }
+    Ok(out.flush()?)
+}

@@ -1,0 +1,77 @@
+//! `ottla group`: who reads together, how far, and from where on.
+
+mod delete;
+mod describe;
+mod list;
+mod reset_offsets;
+
+use clap::{Args, Subcommand};
+use client::Admin;
+use protocol::{ErrorCode, GroupId};
+
+use crate::{Context, Error, near_miss::nearest, output::unless_closed};
+
+#[derive(Debug, Args)]
+pub struct Group {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the groups.
+    List(list::List),
+    /// Show groups: how far they have read, how far that is behind, and who reads what.
+    Describe(describe::Describe),
+    /// Have a group read on from elsewhere.
+    ResetOffsets(reset_offsets::ResetOffsets),
+    /// Delete groups, and how far they have read.
+    Delete(delete::Delete),
+}
+
+impl Group {
+    pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
+        let connect = match &self.action {
+            Action::List(list) => list.connect.clone(),
+            Action::Describe(describe) => describe.connect.clone(),
+            Action::ResetOffsets(reset) => reset.connect.clone(),
+            Action::Delete(delete) => delete.connect.clone(),
+        };
+        let command = async {
+            match self.action {
+                Action::List(list) => list.run(context).await,
+                Action::Describe(describe) => describe.run(context).await,
+                Action::ResetOffsets(reset) => reset.run(context).await,
+                Action::Delete(delete) => delete.run(context).await,
+            }
+        };
+        unless_closed(connect.within(command).await)
+    }
+}
+
+/// Explains a refusal, where something is known that may help.
+async fn explain(admin: &Admin, group: &GroupId, error: client::Error) -> Error {
+    match error.code() {
+        Some(ErrorCode::GroupIdNotFound) => {
+            let missing = Error::NotFound(format!("there is no group {group}"));
+            // It's a courtesy: where it fails, the answer stands without.
+            let Ok(groups) = admin.list_groups().await else { return missing };
+            let names = groups.iter().map(|group| group.group_id.as_str());
+            missing.with_tip(match nearest(group.as_str(), names) {
+                Some(meant) => format!("did you mean {meant}?"),
+                None => "`ottla group list` shows the groups there are".to_owned(),
+            })
+        }
+        // The first is what a group with members says to a commit in nobody's name.
+        Some(ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup) => {
+            let tip = format!("stop its members first: `ottla group describe {group}` shows them");
+            let refusal = client::Error::Answer {
+                subject: format!("group {group}").into(),
+                code: ErrorCode::NonEmptyGroup,
+                message: None,
+            };
+            Error::from(refusal).with_tip(tip)
+        }
+        _ => error.into(),
+    }
+}

@@ -1,0 +1,53 @@
+//! `ottla topic`: what topics there are, and how they are cut.
+
+mod alter;
+mod create;
+mod delete;
+mod describe;
+mod list;
+
+use clap::{Args, Subcommand};
+
+use crate::{Context, Error, output::unless_closed};
+
+#[derive(Debug, Args)]
+pub struct Topic {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Create topics.
+    Create(create::Create),
+    /// List the topics.
+    List(list::List),
+    /// Show topics: partitions, leaders, replicas, configuration.
+    Describe(describe::Describe),
+    /// Give a topic more partitions, or another configuration.
+    Alter(alter::Alter),
+    /// Delete topics and everything in them.
+    Delete(delete::Delete),
+}
+
+impl Topic {
+    pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
+        let connect = match &self.action {
+            Action::Create(create) => create.connect.clone(),
+            Action::List(list) => list.connect.clone(),
+            Action::Describe(describe) => describe.connect.clone(),
+            Action::Alter(alter) => alter.connect.clone(),
+            Action::Delete(delete) => delete.connect.clone(),
+        };
+        let command = async {
+            match self.action {
+                Action::Create(create) => create.run(context).await,
+                Action::List(list) => list.run(context).await,
+                Action::Describe(describe) => describe.run(context).await,
+                Action::Alter(alter) => alter.run(context).await,
+                Action::Delete(delete) => delete.run(context).await,
+            }
+        };
+        unless_closed(connect.within(command).await)
+    }
+}
