@@ -1,7 +1,7 @@
-//! What may help where a name or a value is refused: did you mean this one?
+//! Tips for a rejected topic name, configuration key or value, such as "did you mean".
 //!
-//! The broker decides what is right. Advice comes after its refusal, from the tables of this build,
-//! so that a newer cluster's keys can be used with an older command.
+//! Only the broker validates. A tip is added after its rejection, from this build's key tables, so
+//! an older binary can still set the keys of a newer cluster.
 
 use client::Admin;
 use metadata::config::{ConfigDef, ConfigType, Effect, TOPIC_KEYS, Update, Valid, topic_key};
@@ -9,7 +9,7 @@ use protocol::{ErrorCode, TopicName};
 
 use crate::{Error, near_miss::nearest};
 
-/// Explains that a topic doesn't exist; every other error passes.
+/// Turns `UNKNOWN_TOPIC_OR_PARTITION` into a not-found error with a tip. Other errors pass through.
 pub(crate) async fn on_unknown_topic(
     admin: &Admin,
     name: &TopicName,
@@ -18,19 +18,19 @@ pub(crate) async fn on_unknown_topic(
     if error.code() != Some(ErrorCode::UnknownTopicOrPartition) {
         return error.into();
     }
-    let missing = Error::NotFound(format!("there is no topic {name}"));
-    // It's a courtesy: where it fails, the answer stands without.
+    let missing = Error::NotFound(format!("topic {name} does not exist"));
+    // The tip is best effort: if listing the topics fails, the error goes without it.
     let Ok(topics) = admin.list_topics().await else { return missing };
     missing.with_tip(match nearest(name.as_str(), topics.iter().map(|topic| topic.name.as_str())) {
         Some(meant) => format!("did you mean {meant}?"),
         None if topics.is_empty() => {
             format!("there are no topics yet: `ottla topic create {name}` creates this one")
         }
-        None => "`ottla topic list` shows the topics there are".to_owned(),
+        None => "`ottla topic list` lists the topics".to_owned(),
     })
 }
 
-/// Whose keys are meant.
+/// The table of configuration keys to look a name up in.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Keys<'k> {
     OfTopics,
@@ -45,7 +45,7 @@ impl<'k> Keys<'k> {
         }
     }
 
-    /// A warning of each setting that may be made, and does nothing.
+    /// A warning for each setting that the broker accepts but ignores.
     pub(crate) fn without_effect<'a>(
         self,
         settings: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
@@ -64,24 +64,24 @@ impl<'k> Keys<'k> {
         settings.into_iter().filter_map(warning).collect()
     }
 
-    /// What to write in place of a key that isn't one; none where it is one.
+    /// A tip for an unknown key. `None` if the key is known.
     pub(crate) fn instead_of(self, name: &str) -> Option<String> {
         if self.find(name).is_some() {
             return None;
         }
         Some(match self {
             Self::OfTopics => match topic_key_of(name) {
-                Some(meant) => format!("{name} is a broker's key; a topic's is {meant}"),
+                Some(meant) => format!("{name} is a broker key; the topic key is {meant}"),
                 None => meant(nearest(name, TOPIC_KEYS.iter().map(|def| def.name))),
             },
             Self::OfBrokers(keys) => match topic_key(name).and_then(|def| def.synonyms.first()) {
-                Some(meant) => format!("{name} is a topic's key; a broker's is {}", meant.0),
+                Some(meant) => format!("{name} is a topic key; the broker key is {}", meant.0),
                 None => meant(nearest(name, keys.iter().map(|def| def.name))),
             },
         })
     }
 
-    /// What may help where one of these settings is refused.
+    /// A tip for a rejected request, about the first setting that explains the rejection.
     pub(crate) fn on_refusal<'a>(
         self,
         settings: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
@@ -94,18 +94,18 @@ impl<'k> Keys<'k> {
             match (self, def.update) {
                 (Self::OfTopics, _) | (Self::OfBrokers(_), Update::ClusterWide) => None,
                 (Self::OfBrokers(_), Update::ReadOnly) => Some(format!(
-                    "{name} needs a restart: write it into the node's file, or start it with \
-                     --set {name}=.."
+                    "{name} requires a restart: set it in the node's configuration file, or \
+                     start the node with --set {name}=.."
                 )),
                 (Self::OfBrokers(_), Update::PerBroker) => Some(format!(
-                    "{name} is set for one broker at a time: `ottla config set broker ID {name}=..`"
+                    "{name} is a per-broker key: `ottla config set broker ID {name}=..`"
                 )),
             }
         })
     }
 }
 
-/// Adds to a refusal what may help.
+/// Adds a tip to an `INVALID_CONFIG` or `INVALID_REQUEST` error.
 pub(crate) fn on_refused_configs<'a>(
     keys: Keys<'_>,
     settings: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
@@ -121,7 +121,7 @@ pub(crate) fn on_refused_configs<'a>(
     }
 }
 
-/// The topic's key whose default a broker's key is.
+/// The topic key that takes its default from this broker key.
 fn topic_key_of(broker_key: &str) -> Option<&'static str> {
     let gives_default = |def: &&ConfigDef| def.synonyms.iter().any(|own| own.0 == broker_key);
     TOPIC_KEYS.iter().find(gives_default).map(|def| def.name)
@@ -130,16 +130,16 @@ fn topic_key_of(broker_key: &str) -> Option<&'static str> {
 fn meant(nearest: Option<&str>) -> String {
     match nearest {
         Some(name) => format!("did you mean {name}?"),
-        None => "`ottla config describe .. --all` shows the keys there are".to_owned(),
+        None => "`ottla config describe .. --all` lists the keys".to_owned(),
     }
 }
 
-/// The values that a key takes, in a sentence.
+/// Describes a key's valid values in one sentence.
 fn takes(def: &ConfigDef) -> String {
     let kind = match (def.kind, def.valid) {
         (_, Valid::AtLeast(min)) => format!("a number of at least {min}"),
         (_, Valid::Between(min, max)) => format!("a number from {min} to {max}"),
-        (_, Valid::TimeOrForever) => "a number of at least 1, or -1 for ever".to_owned(),
+        (_, Valid::TimeOrForever) => "a number of at least 1, or -1 for no limit".to_owned(),
         (_, Valid::OneOf(words) | Valid::OneOfAnyCase(words)) => one_of(words),
         (_, Valid::SubsetOf(words)) => format!("any of {}, separated by commas", words.join(", ")),
         (_, Valid::NonEmpty) => "text".to_owned(),
@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_misspelt_key_is_recognised() {
+    fn unknown_key_gets_a_suggestion() {
         let mut num_partitions = TOPIC_KEYS[0];
         num_partitions.name = "num.partitions";
         let broker_keys = [&num_partitions];
@@ -184,19 +184,15 @@ mod tests {
             (
                 Keys::OfTopics,
                 "log.retention.ms",
-                Some("log.retention.ms is a broker's key; a topic's is retention.ms"),
+                Some("log.retention.ms is a broker key; the topic key is retention.ms"),
             ),
             (
                 Keys::OfBrokers(&broker_keys),
                 "retention.ms",
-                Some("retention.ms is a topic's key; a broker's is log.retention.ms"),
+                Some("retention.ms is a topic key; the broker key is log.retention.ms"),
             ),
             (Keys::OfBrokers(&broker_keys), "num.partition", Some("did you mean num.partitions?")),
-            (
-                Keys::OfTopics,
-                "colour",
-                Some("`ottla config describe .. --all` shows the keys there are"),
-            ),
+            (Keys::OfTopics, "colour", Some("`ottla config describe .. --all` lists the keys")),
         ];
         for (keys, name, advice) in table {
             assert_eq!(keys.instead_of(name).as_deref(), advice, "{name}");
@@ -204,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_value_is_answered_with_what_the_key_takes() {
+    fn invalid_value_tip_lists_valid_values() {
         let advice = |name, value| Keys::OfTopics.on_refusal([(name, Some(value))]);
         assert_eq!(advice("retention.ms", "60000"), None);
         let takes = advice("retention.ms", "1h").unwrap();

@@ -1,4 +1,4 @@
-//! `ottla cluster`: its id, its brokers, and what it can do.
+//! `ottla cluster`: shows the cluster id, the brokers and the finalized features.
 
 mod current;
 mod events;
@@ -43,26 +43,25 @@ pub struct Cluster {
     output: Output,
 }
 
-/// What is shown instead of the whole.
 #[derive(Debug, Subcommand)]
 enum Part {
-    /// Show how the cluster is: its brokers, its quorum, and what is wrong with which partitions.
+    /// Show the cluster's health: brokers, quorum and degraded partitions.
     Status(status::Status),
-    /// Show what happened: who went down, who came back, which leader moved, and why.
+    /// Show recent events: broker fencing and unfencing, and leader changes, with their causes.
     Events(events::Events),
-    /// Show the controllers' quorum: who leads, who votes, who lags.
+    /// Show the controller quorum: leader, voters, observers and their lag.
     Quorum(quorum::Quorum),
-    /// Forget brokers that are gone for good.
+    /// Unregister brokers that were removed permanently.
     Unregister(unregister::Unregister),
 }
 
 #[derive(Serialize)]
 struct Shown {
     cluster_id: String,
-    /// The broker that requests to the controller go to.
+    /// The broker that clients send controller requests to.
     controller: Option<i32>,
     brokers: Vec<ShownBroker>,
-    /// What all nodes have agreed to do.
+    /// The finalized features.
     features: Vec<ShownFeature>,
 }
 
@@ -82,7 +81,7 @@ struct ShownFeature {
 }
 
 impl Cluster {
-    /// Whether it only ends when it's interrupted.
+    /// Whether the command runs until it is interrupted.
     pub(crate) fn is_endless(&self) -> bool {
         matches!(&self.part, Some(Part::Events(events)) if events.is_endless())
     }

@@ -1,4 +1,4 @@
-//! `ottla config`: what topics and brokers are configured with, and where each value comes from.
+//! `ottla config`: describes and changes topic and broker configurations.
 
 pub(crate) mod change;
 mod describe;
@@ -17,12 +17,12 @@ pub struct Config {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show a configuration.
+    /// Show a configuration, with the source of each value.
     Describe(describe::Describe),
     /// Set keys of a topic, of a broker, or of all brokers.
     #[command(alias = "alter")]
     Set(set::Set),
-    /// Leave keys to their defaults again.
+    /// Reset keys to their defaults.
     Unset(set::Unset),
 }
 

@@ -1,4 +1,4 @@
-//! The options that name a cluster and a topic in it.
+//! The flags that name a cluster and its topics, and the connection to that cluster.
 
 use std::time::Duration;
 
@@ -9,15 +9,15 @@ use tokio::time::sleep;
 
 use crate::{Error, diagnosis::is_dns_failure, progress::Progress, timeout::Timeout};
 
-/// Who waits longer than that wants to know what for.
+/// A spinner is shown once connecting has taken this long.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
-/// The least time that each of several bootstrap addresses gets.
+/// The minimum connect timeout for each of several bootstrap addresses.
 const CONNECT_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Connect {
-    /// Brokers to find the cluster through, separated by commas.
+    /// Bootstrap brokers, separated by commas.
     #[arg(
         long,
         short = 'b',
@@ -34,7 +34,7 @@ pub(crate) struct Connect {
 }
 
 impl Connect {
-    /// Finds the cluster.
+    /// Connects to the cluster.
     pub(crate) async fn cluster(&self, allow_auto_topic_creation: bool) -> Result<Cluster, Error> {
         let bootstrap = self.endpoints()?;
         let mut options = ClusterOptions {
@@ -42,7 +42,7 @@ impl Connect {
             allow_auto_topic_creation,
             ..Default::default()
         };
-        // Addresses are tried in turn, and a silent one must leave time for the others.
+        // Addresses are tried in order, and an unresponsive one must leave time for the others.
         if let Ok(count @ 2..) = u32::try_from(bootstrap.len()) {
             let share = (self.timeout.limit() / count).max(CONNECT_TIMEOUT_MIN);
             options.connection.connect_timeout = options.connection.connect_timeout.min(share);
@@ -82,7 +82,7 @@ impl Connect {
             .map_err(|error| Error::Usage(format!("--bootstrap: {error}")))
     }
 
-    /// Says what may help where no broker is reached.
+    /// Adds a tip to a connection error.
     fn explain(&self, error: client::Error) -> Error {
         let address = &self.bootstrap;
         let tip = match &error {
@@ -90,13 +90,13 @@ impl Connect {
                 "the DNS lookup failed: check the host name in --bootstrap".to_owned()
             }
             client::Error::Connect { .. } => {
-                "is a node running there? `ottla start` starts one on \
-                 127.0.0.1:9092, --bootstrap HOST:PORT looks elsewhere"
+                "is a node running there? `ottla start` starts one on 127.0.0.1:9092; \
+                 --bootstrap HOST:PORT selects another address"
                     .to_owned()
             }
             client::Error::Disconnected { .. } | client::Error::Malformed { .. } => format!(
-                "something listens at {address}, but doesn't speak Kafka's protocol in plain text: \
-                 is it a listener for clients, without TLS?"
+                "the server at {address} does not speak the Kafka protocol in plain text: is it \
+                 a client listener without TLS?"
             ),
             _ => return error.into(),
         };
@@ -104,13 +104,13 @@ impl Connect {
     }
 }
 
-/// One topic, as an argument or, in the habit of Kafka's tools, as an option.
+/// One topic, as an argument or, as in Kafka's tools, as a flag.
 #[derive(Debug, Args)]
 pub(crate) struct TopicArgument {
     /// The topic.
     #[arg(value_name = "TOPIC", required_unless_present = "named")]
     topic: Option<String>,
-    /// The topic as an option.
+    /// The topic, as a flag.
     #[arg(short = 't', long = "topic", value_name = "TOPIC", conflicts_with = "topic")]
     named: Option<String>,
 }
@@ -118,17 +118,17 @@ pub(crate) struct TopicArgument {
 impl TopicArgument {
     pub(crate) fn name(&self) -> TopicName {
         let name = self.topic.as_ref().or(self.named.as_ref());
-        name.expect("the command line requires one of them").as_str().into()
+        name.expect("clap requires one of the two").as_str().into()
     }
 }
 
-/// Several topics, likewise.
+/// Several topics, as arguments or as a flag.
 #[derive(Debug, Args)]
 pub(crate) struct TopicArguments {
     /// The topics.
     #[arg(value_name = "TOPIC", required_unless_present = "named")]
     topics: Vec<String>,
-    /// The topics as an option, with commas between them.
+    /// The topics, as a comma-separated flag.
     #[arg(
         short = 't',
         long = "topic",

@@ -28,48 +28,48 @@ use crate::{
     places::Places,
 };
 
-/// How long one poll waits; nothing depends on it.
+/// The timeout of one poll. The value is arbitrary.
 const POLL: Duration = Duration::from_secs(1);
 
-/// How many records one poll brings at most. What it brought is flushed at once.
+/// The maximum number of records per poll. The output is flushed after each poll.
 const POLL_RECORDS_MAX: usize = 2000;
 
-/// How much is printed with one write.
+/// The size of the output buffer.
 const WRITE_BYTES: usize = 64 << 10;
 
-/// Prints the records of topics as they come, until interrupted.
+/// Prints the records of topics as they arrive, until interrupted.
 #[derive(Debug, Args)]
 #[command(override_usage = "ottla consume [OPTIONS] <TOPIC>...", after_help = after_help())]
 #[command(mut_arg("format", |format| {
-    format.help("How to print: text as the options below have it, or a JSON object on each line")
+    format.help("Output format: text as set by the flags below, or one JSON object per line")
 }))]
 pub struct Consume {
     #[command(flatten)]
     topics: TopicArguments,
-    /// Only these partitions; all of them unless given.
+    /// Read only these partitions [default: all].
     #[arg(long, short, value_delimiter = ',')]
     partition: Vec<i32>,
-    /// Read as a member of this group: go on where it left off, and share the partitions with its
-    /// other members. What is printed is committed.
+    /// Consume as a member of this group: resume from its committed offsets, and share the
+    /// partitions with its other members. Printed records are committed.
     #[arg(long, short = 'g', value_name = "GROUP")]
     #[arg(conflicts_with_all = [
         "partition", "offset", "from_time", "to_offset", "to_time", "exit"
     ])]
     group: Option<String>,
-    /// How the group's members come to their partitions: they share them out among themselves, or the
-    /// coordinator assigns them (KIP-848).
+    /// The group protocol: classic (the members assign partitions) or consumer (the coordinator
+    /// assigns them, KIP-848).
     #[arg(long, value_name = "PROTOCOL", requires = "group", default_value = "classic")]
     group_protocol: group::Protocol,
     /// Stop after this many records.
     #[arg(long, short = 'n', visible_alias = "max-messages", short_alias = 'c', value_name = "N")]
     count: Option<u64>,
-    /// Stop when no record came for this long, in milliseconds.
+    /// Stop when no record has arrived for this many milliseconds.
     #[arg(long, value_name = "MS")]
     timeout_ms: Option<u64>,
-    /// See only records of committed transactions, and of none.
+    /// Read only non-transactional records and records of committed transactions.
     #[arg(long, conflicts_with = "isolation_level")]
     read_committed: bool,
-    /// The same as Kafka's tools have it.
+    /// The isolation level, as in Kafka's tools.
     #[arg(long, value_name = "LEVEL")]
     isolation_level: Option<IsolationLevel>,
     #[command(flatten)]
@@ -91,12 +91,12 @@ enum IsolationLevel {
 
 fn after_help() -> String {
     const EXAMPLES: &str = r"Examples:
-  ottla consume positions --from-beginning           all there is, then what comes
+  ottla consume positions --from-beginning           all records, then new ones
   ottla consume positions --offset -5 --exit         the last five of each partition
-  ottla consume positions --from-time 10m -K ': '    the last ten minutes on, with keys
+  ottla consume positions --from-time 10m -K ': '    from ten minutes ago, with keys
   ottla consume positions --from-time 2026-01-31 --to-time 2026-02-01 -o json
   ottla consume positions -f '%p/%o %k=%s\n'         partition/offset key=value
-  ottla consume positions --group billing            on from where the group left off";
+  ottla consume positions --group billing            from the committed offsets";
     format!("{}\n\n{EXAMPLES}", format_string::HELP)
 }
 
@@ -104,7 +104,7 @@ impl Consume {
     pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
         let (stop, output) = (&mut context.stop, &mut context.output);
         let mut out = BufWriter::with_capacity(WRITE_BYTES, output);
-        // Who reads without an end interrupts when it's enough.
+        // Without an end condition, a signal is the normal way to stop, and not an error.
         let is_endless =
             self.count.is_none() && self.timeout_ms.is_none() && self.range.is_endless();
         let interrupted = || if is_endless { Ok(()) } else { Err(Error::Interrupted) };
@@ -122,7 +122,7 @@ impl Consume {
                 result = reading => result,
             }
         };
-        // What came before an error is printed before it.
+        // Flush first, so that the records are printed before any error.
         unless_closed(out.flush().map_err(Error::from).and(result))
     }
 
@@ -197,7 +197,7 @@ impl Consume {
     }
 }
 
-/// Says which partitions there are.
+/// The error for a missing partition, with the topic's partition count as a tip.
 pub(crate) fn no_such_partition(topic: &Topic, partition: PartitionIndex) -> Error {
     let (name, count) = (&topic.name, topic.partitions.len());
     let missing = format!("--partition {partition}: there is no such partition of {name}");
@@ -205,7 +205,7 @@ pub(crate) fn no_such_partition(topic: &Topic, partition: PartitionIndex) -> Err
 }
 
 fn consumer(cluster: Cluster, isolation: Isolation) -> Consumer {
-    // What was retained away while it was read is passed over.
+    // Skips records that retention deletes while the partition is being read.
     Consumer::new(cluster, options(isolation, OffsetReset::Earliest))
 }
 

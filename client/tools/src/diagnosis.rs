@@ -1,7 +1,7 @@
 //! Why a cluster does not respond: the cause that a timeout's error message names.
 //!
-//! A request that hangs says nothing about its cause, so each layer is probed on connections of its own: DNS, the
-//! bootstrap brokers, the other brokers, the active controller.
+//! A hanging request does not reveal its cause, so each layer is probed on separate connections:
+//! DNS, the bootstrap brokers, the other brokers, the active controller.
 
 use std::{net::ToSocketAddrs as _, time::Duration};
 
@@ -64,7 +64,7 @@ async fn lacks_controller(cluster: &Cluster, limit: Duration) -> bool {
 /// # Errors
 /// The cause, for a message.
 pub(crate) async fn connect_to(endpoint: &Endpoint, limit: Duration) -> Result<Cluster, String> {
-    // Only to tell a resolver that hangs from a broker that does.
+    // This separate lookup only distinguishes a hanging resolver from a hanging broker.
     let name = (endpoint.host.clone(), endpoint.port);
     let lookup = blocking::spawn(move || name.to_socket_addrs().is_ok());
     let options = ClusterOptions {

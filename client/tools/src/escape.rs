@@ -1,20 +1,20 @@
-//! Bytes that are hard to type, written as text: `\n`, `\t`, `\x1f`.
+//! Backslash escapes in flag values: `\n`, `\t`, `\x1f`.
 //!
-//! A text that can't be read is refused with the place pointed at, in the manner of a compiler.
+//! A syntax error marks its position in the text, like a compiler's.
 
 use std::{fmt, ops::Range};
 
-/// What is wrong with a text, and where in it.
+/// A syntax error and its position in the text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) struct Mistake {
     text: String,
-    /// In bytes, at the borders of characters.
+    /// A byte range on character boundaries.
     at: Range<usize>,
     message: String,
 }
 
 impl Mistake {
-    /// Points at a part of a text. A place that isn't there is its end.
+    /// Creates an error for a range of `text`. The range is clamped to the text.
     pub(crate) fn new(text: &str, at: Range<usize>, message: impl Into<String>) -> Self {
         let (start, end) = (at.start.min(text.len()), at.end.min(text.len()));
         Self { text: text.to_owned(), at: start..end.max(start), message: message.into() }
@@ -25,7 +25,7 @@ impl fmt::Display for Mistake {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let columns = |range: Range<usize>| self.text.get(range).unwrap_or("").chars().count();
         let (before, under) = (columns(0..self.at.start), columns(self.at.clone()).max(1));
-        // A line break of the text would tear it from the mark below it.
+        // A line break in the text would misalign the marker below it.
         let text = self.text.replace(char::is_control, " ");
         write!(f, "{}", self.message)?;
         if text.is_empty() {
@@ -36,7 +36,7 @@ impl fmt::Display for Mistake {
     }
 }
 
-/// The bytes that a text with escapes stands for.
+/// Replaces the escapes in a text with their bytes.
 pub(crate) fn unescape(text: &str) -> Result<Vec<u8>, Mistake> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut at = 0;
@@ -53,12 +53,12 @@ pub(crate) fn unescape(text: &str) -> Result<Vec<u8>, Mistake> {
     Ok(bytes)
 }
 
-/// The byte of the escape whose backslash is here, and the escape's length.
+/// Parses the escape whose backslash is at `at`. Returns its byte and its length in the text.
 pub(crate) fn escape(text: &str, at: usize) -> Result<(u8, usize), Mistake> {
     let rest = &text[at..];
     let mistake = |length: usize, message: String| Mistake::new(text, at..at + length, message);
     let Some(letter) = rest.chars().nth(1) else {
-        return Err(mistake(1, r"nothing follows the backslash; write \\ for one".to_owned()));
+        return Err(mistake(1, r"incomplete escape; use \\ for a backslash".to_owned()));
     };
     let byte = match letter {
         'n' => b'\n',
@@ -74,7 +74,7 @@ pub(crate) fn escape(text: &str, at: usize) -> Result<(u8, usize), Mistake> {
             return Ok((byte.ok_or_else(none)?, 4));
         }
         other => {
-            let message = format!(r"\{other} is no escape: there are \n \r \t \0 \xNN and \\");
+            let message = format!(r"unknown escape \{other}; supported: \n \r \t \0 \xNN \\");
             return Err(mistake(1 + other.len_utf8(), message));
         }
     };
@@ -88,14 +88,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn escapes_are_the_bytes_they_name() {
+    fn escapes_decode_to_bytes() {
         assert_eq!(unescape(r"a\tb\n\r\0\\").unwrap(), b"a\tb\n\r\0\\");
         assert_eq!(unescape(r"\x1f\xFFü").unwrap(), [b"\x1f\xff", "ü".as_bytes()].concat());
         assert_eq!(unescape("").unwrap(), b"");
     }
 
     #[test]
-    fn a_mistake_is_pointed_at() {
+    fn syntax_error_marks_its_position() {
         let line = |text| unescape(text).unwrap_err().to_string();
         assert!(line(r"ab\q").ends_with("\n  ab\\q\n    ^^"), "{}", line(r"ab\q"));
         assert!(line(r"ü\").ends_with("\n  ü\\\n   ^"), "{}", line(r"ü\"));
@@ -106,14 +106,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_read_or_refused(text in r"[\\nxtü0-9]*|.*") {
+        fn unescape_never_panics(text in r"[\\nxtü0-9]*|.*") {
             if let Err(mistake) = unescape(&text) {
                 prop_assert!(mistake.to_string().ends_with('^'));
             }
         }
 
         #[test]
-        fn text_without_backslash_is_itself(text in r"[^\\]*") {
+        fn text_without_escapes_is_unchanged(text in r"[^\\]*") {
             prop_assert_eq!(unescape(&text).unwrap(), text.into_bytes());
         }
     }

@@ -1,4 +1,4 @@
-//! `ottla group`: who reads together, how far, and from where on.
+//! `ottla group`: lists, describes and deletes consumer groups, and resets their offsets.
 
 mod delete;
 mod describe;
@@ -19,13 +19,13 @@ pub struct Group {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// List the groups.
+    /// List the consumer groups.
     List(list::List),
-    /// Show groups: how far they have read, how far that is behind, and who reads what.
+    /// Show groups: committed offsets, lag, members and assignments.
     Describe(describe::Describe),
-    /// Have a group read on from elsewhere.
+    /// Reset a group's committed offsets.
     ResetOffsets(reset_offsets::ResetOffsets),
-    /// Delete groups, and how far they have read.
+    /// Delete groups and their committed offsets.
     Delete(delete::Delete),
 }
 
@@ -49,20 +49,21 @@ impl Group {
     }
 }
 
-/// Explains a refusal, where something is known that may help.
+/// Adds a tip to the errors for a missing or non-empty group.
 async fn explain(admin: &Admin, group: &GroupId, error: client::Error) -> Error {
     match error.code() {
         Some(ErrorCode::GroupIdNotFound) => {
-            let missing = Error::NotFound(format!("there is no group {group}"));
-            // It's a courtesy: where it fails, the answer stands without.
+            let missing = Error::NotFound(format!("group {group} does not exist"));
+            // The tip is best effort: if listing the groups fails, the error goes without it.
             let Ok(groups) = admin.list_groups().await else { return missing };
             let names = groups.iter().map(|group| group.group_id.as_str());
             missing.with_tip(match nearest(group.as_str(), names) {
                 Some(meant) => format!("did you mean {meant}?"),
-                None => "`ottla group list` shows the groups there are".to_owned(),
+                None => "`ottla group list` lists the groups".to_owned(),
             })
         }
-        // The first is what a group with members says to a commit in nobody's name.
+        // A group with members rejects an OffsetCommit without a member id with
+        // `UNKNOWN_MEMBER_ID`.
         Some(ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup) => {
             let tip = format!("stop its members first: `ottla group describe {group}` shows them");
             let refusal = client::Error::Answer {

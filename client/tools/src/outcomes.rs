@@ -1,4 +1,4 @@
-//! What became of each of several topics or groups: a line for each, or JSON.
+//! The result for each of several topics, groups or brokers, printed as lines or as JSON.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -9,10 +9,10 @@ use crate::{
     output::{Output, unless_closed},
 };
 
-/// What became of each of several things of a kind.
+/// The results of one command for several resources of one kind.
 #[derive(Debug)]
 pub(crate) struct Outcomes {
-    /// What they are: `topic` or `group`.
+    /// The JSON key for the name: `topic`, `group` or `broker`.
     kind: &'static str,
     lines: String,
     outcomes: Vec<Outcome>,
@@ -21,10 +21,10 @@ pub(crate) struct Outcomes {
 
 #[derive(Debug, Serialize)]
 struct Outcome {
-    /// Its name, by its kind.
+    /// One entry, from the kind to the resource's name.
     #[serde(flatten)]
     name: BTreeMap<&'static str, String>,
-    /// One word.
+    /// A stable identifier, such as `created` or `failed`.
     outcome: &'static str,
     error: Option<String>,
 }
@@ -34,14 +34,14 @@ impl Outcomes {
         Self { kind, lines: String::new(), outcomes: Vec::new(), failures: Vec::new() }
     }
 
-    /// It went well: a line for people, a word for programs.
+    /// Records a success: `line` for text output, and `outcome` for JSON.
     pub(crate) fn good(&mut self, name: &impl fmt::Display, line: String, outcome: &'static str) {
         self.lines.push_str(&line);
         self.lines.push('\n');
         self.push(name, outcome, None);
     }
 
-    /// It did not.
+    /// Records a failure.
     pub(crate) fn bad(&mut self, name: &impl fmt::Display, error: Error) {
         self.push(name, "failed", Some(error.to_string()));
         self.failures.push(error);
@@ -52,7 +52,7 @@ impl Outcomes {
         self.outcomes.push(Outcome { name, outcome, error });
     }
 
-    /// Tells all of it, and ends with the first failure.
+    /// Prints all results, and returns the first failure.
     pub(crate) fn conclude(self, mut context: Context, output: &Output) -> Result<(), Error> {
         let printed = output.print_text(&mut *context.output, &self.outcomes, |_| self.lines);
         unless_closed(printed)?;

@@ -1,4 +1,4 @@
-//! What commands print: a table for people, JSON for programs.
+//! Command output: aligned tables or JSON.
 
 use std::{fmt, io};
 
@@ -7,25 +7,25 @@ use serde::Serialize;
 
 use crate::Error;
 
-/// How to print.
+/// The output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Table,
-    /// For programs.
+    /// JSON, for scripts.
     Json,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Output {
-    /// How to print.
+    /// Output format.
     #[arg(long = "output", short = 'o', value_name = "FORMAT", default_value = "table")]
     pub(crate) format: Format,
 }
 
 impl Output {
-    /// Prints one thing, either way.
+    /// Prints a value as a table or as JSON.
     pub(crate) fn print<T: Serialize>(
         &self,
         out: &mut dyn io::Write,
@@ -35,7 +35,7 @@ impl Output {
         self.print_text(out, value, |value| table(value).to_string())
     }
 
-    /// The same for what is no table: text for people, with its last line's end.
+    /// Prints a value as free text or as JSON. The text must end with a newline.
     pub(crate) fn print_text<T: Serialize + ?Sized>(
         &self,
         out: &mut dyn io::Write,
@@ -53,7 +53,7 @@ impl Output {
     }
 }
 
-/// Columns under headings, each as wide as it must be.
+/// A table whose columns are as wide as their widest cell.
 #[derive(Debug)]
 pub(crate) struct Table {
     rows: Vec<Vec<String>>,
@@ -64,9 +64,8 @@ impl Table {
         Self { rows: vec![headings.map(str::to_owned).into()] }
     }
 
-    /// Adds a row.
     pub(crate) fn row<const N: usize>(&mut self, cells: [String; N]) {
-        debug_assert_eq!(N, self.rows[0].len(), "a row has a cell for every heading");
+        debug_assert_eq!(N, self.rows[0].len(), "a row must have one cell per heading");
         self.rows.push(cells.into());
     }
 }
@@ -89,7 +88,7 @@ impl fmt::Display for Table {
     }
 }
 
-/// Whoever reads the output may stop reading, as `head` does: then the work is done, not failed.
+/// Treats a closed output pipe as success, because a reader such as `head` may stop early.
 pub(crate) fn unless_closed(result: Result<(), Error>) -> Result<(), Error> {
     match result {
         Err(Error::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
@@ -102,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_as_wide_as_they_must_be() {
+    fn columns_fit_their_widest_cell() {
         let mut table = Table::new(["TOPIC", "N"]);
         table.row(["orders-of-the-day".to_owned(), "1".to_owned()]);
         table.row(["ü".to_owned(), "20".to_owned()]);
@@ -111,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_went_away_is_no_failure() {
+    fn broken_pipe_is_not_a_failure() {
         let closed = io::Error::from(io::ErrorKind::BrokenPipe);
         assert!(unless_closed(Err(Error::Output(closed))).is_ok());
         let full = io::Error::from(io::ErrorKind::StorageFull);

@@ -1,8 +1,8 @@
-//! `ottla perf`: loads that measure a cluster, and the codecs on the user's own data.
+//! `ottla perf`: benchmarks of a cluster, and of the compression codecs on the user's own data.
 //!
-//! Every load ends by itself, and tells what it has when it's interrupted. When records are due, how
-//! payloads are laid out, what is counted and how it's printed are rules, each in a file of its own;
-//! `produce`, `consume` and `e2e` only bring them together with the client.
+//! Every benchmark ends by itself, and prints partial results if it is interrupted. Scheduling,
+//! payloads, counting and reports each have their own file; `produce`, `consume` and `e2e` connect
+//! them to the client.
 
 mod codecs;
 mod consume;
@@ -33,13 +33,13 @@ pub struct Perf {
 
 #[derive(Debug, Subcommand)]
 enum Load {
-    /// How fast records are taken, or how soon at a given rate.
+    /// Measure produce throughput, or latency at a given rate.
     Produce(produce::Produce),
-    /// How fast records are read.
+    /// Measure consume throughput.
     Consume(consume::Consume),
-    /// How long a record takes from a producer to a consumer.
+    /// Measure end-to-end latency from a producer to a consumer.
     E2e(e2e::E2e),
-    /// What each codec makes of your own data.
+    /// Compare the compression codecs on your own data.
     Codecs(codecs::Codecs),
 }
 

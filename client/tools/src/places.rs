@@ -1,4 +1,5 @@
-//! Where the beginning, the end or a time is in each of several partitions.
+//! Looks up the start offset, the end offset, or the offset of a time in several partitions, with
+//! ListOffsets.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -9,10 +10,10 @@ use tokio::time::timeout;
 
 use crate::Error;
 
-/// How long a leader may take, where it's possible to do without its answer.
+/// The timeout for lookups whose result is optional.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// Asks where places are.
+/// Resolves positions to offsets.
 #[derive(Debug)]
 pub(crate) struct Places {
     pub(crate) admin: Admin,
@@ -23,7 +24,7 @@ pub(crate) struct Places {
 pub(crate) type Offsets = BTreeMap<TopicPartition, Offset>;
 
 impl Places {
-    /// Where a place is in each partition. What is nowhere is left out.
+    /// The offset of a position in each partition. Partitions without such an offset are omitted.
     pub(crate) async fn offsets<'a>(
         &self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
@@ -34,8 +35,8 @@ impl Places {
         Ok(found.filter_map(|(partition, found)| Some((partition, found.offset?))).collect())
     }
 
-    /// The ends of the partitions whose leaders answer soon: one without a leader keeps nobody from
-    /// reading the others.
+    /// The end offsets of the partitions whose leaders respond quickly, so that an offline
+    /// partition does not block reading the others.
     pub(crate) async fn ends_in_reach(
         &self,
         partitions: &[TopicPartition],
@@ -55,7 +56,7 @@ impl Places {
         Ok(in_reach.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
     }
 
-    /// So many offsets before the end of each partition, or its beginning.
+    /// The offset `count` before each partition's end, but not before its start.
     pub(crate) async fn before_end(
         &self,
         partitions: &[TopicPartition],
@@ -70,13 +71,15 @@ impl Places {
         Ok(offsets)
     }
 
-    /// The first record of this time or later in each partition, or the end.
+    /// The offset of the first record at or after `time` in each partition, or the end offset if
+    /// there is none.
     pub(crate) async fn time(
         &self,
         partitions: &[TopicPartition],
         time: Timestamp,
     ) -> Result<Offsets, Error> {
-        // The ends first: what is appended meanwhile must not be taken for older than it is.
+        // Look up the end offsets first. In the other order, a record appended between the two
+        // lookups would be treated as older than `time`.
         let mut offsets = self.offsets(partitions, Place::End).await?;
         offsets.extend(self.offsets(partitions, Place::Time(time)).await?);
         Ok(offsets)

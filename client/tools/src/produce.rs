@@ -28,39 +28,39 @@ use crate::{
     output::Output, progress::Progress, sending::Sending,
 };
 
-/// How many records may wait for their acknowledgement before no more are sent.
+/// Sending pauses while this many records await their acknowledgement.
 const UNACKNOWLEDGED_MAX: usize = 10_000;
 
-/// Sends a record for each line of the standard input, or of files.
+/// Sends one record for each line of standard input or of files.
 #[derive(Debug, Args)]
 #[command(override_usage = "ottla produce [OPTIONS] <TOPIC> [FILE]...", after_help = EXAMPLES)]
 #[command(mut_arg("format", |format| {
-    format.help("What to print: nothing unless something fails, or JSON with each record's place")
+    format.help("Output format: only errors, or JSON with each record's partition and offset")
 }))]
 pub struct Produce {
     /// The topic.
     #[arg(value_name = "TOPIC", required_unless_present = "named")]
     topic: Option<String>,
-    /// What to send, a record for each line; the standard input unless given.
+    /// Files to send, one record per line [default: standard input].
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// The topic as an option: all arguments are files then.
+    /// The topic, as a flag. All arguments are then files.
     #[arg(short = 't', long = "topic", value_name = "TOPIC")]
     named: Option<String>,
     /// Send each file as one record.
     #[arg(long, conflicts_with = "delimiter")]
     whole_file: bool,
-    /// What ends a record, in place of a line's end: text, \t, \0, \xNN.
+    /// Record delimiter, instead of a newline: text, \t, \0, \xNN.
     #[arg(long, short = 'D', value_parser = some_bytes)]
     delimiter: Option<bytes::Bytes>,
-    /// How many records to send, at most, in a second (500 or 500/s), a minute (30/m) or an hour.
+    /// Maximum records per second (500 or 500/s), minute (30/m) or hour (6/h).
     #[arg(long, value_name = "N/s")]
     rate: Option<Rate>,
     #[command(flatten)]
     connect: Connect,
     #[command(flatten)]
     output: Output,
-    /// Print at the end how many records went to each partition.
+    /// At the end, print the number of records sent to each partition.
     #[arg(long, short)]
     verbose: bool,
     #[command(flatten)]
@@ -71,7 +71,7 @@ pub struct Produce {
 
 const EXAMPLES: &str = r"Examples:
   echo hello | ottla produce greetings
-  ottla produce positions trucks.csv -K ,            the key is what stands before the comma
+  ottla produce positions trucks.csv -K ,            the key is the text before the comma
   ottla produce positions trucks.csv -z lz4 --rate 100/s
   ottla produce photos --whole-file -H type=jpeg a.jpg b.jpg
   echo truck-7: | ottla produce positions -K : -Z    delete a key of a compacted topic";
@@ -85,7 +85,7 @@ impl Produce {
         let recipe = self.recipe.recipe(topic.clone());
         let stop = mem::replace(&mut context.stop, Box::pin(future::pending()));
         let mut report = Report::new(&mut context, &self.output, self.verbose);
-        // Where the input has no size, somebody may be typing it.
+        // No progress bar for input of unknown size, which may be typed at the terminal.
         let progress = size.filter(|_| report.leaves_terminal_alone());
         let progress = progress.map(|size| Progress::of_bytes(Some(size), "sending"));
 
@@ -102,7 +102,7 @@ impl Produce {
             let pace = Pace::new(self.rate, Instant::now());
             send_all(producer, input.read(), &recipe, pace, sent, progress).await
         };
-        // What was read before an error is sent all the same, and waited for.
+        // Records that were read before an error are still sent and awaited.
         let sending = async { Ok(unless_stopped(stop, sending).await) };
         let settling = settle(unacknowledged, &mut report);
         let (is_whole, ()) = Box::pin(try_join(sending, settling)).await?;
@@ -119,7 +119,7 @@ impl Produce {
                 files.splice(0..0, first.iter().map(PathBuf::from));
                 named
             }
-            (None, topic) => topic.as_ref().expect("the command line requires one of them"),
+            (None, topic) => topic.as_ref().expect("clap requires one of the two"),
         };
         (topic.as_str().into(), files)
     }
@@ -132,7 +132,8 @@ impl Produce {
         }
     }
 
-    /// The producer would wait for what may be about to come. Who waits here wants to know.
+    /// Reports a missing topic or partition up front. The producer would keep waiting for it to
+    /// appear.
     async fn check_topic(&self, cluster: &Cluster, name: &TopicName) -> Result<(), Error> {
         let topic = match cluster.wait_for_topic(name).await {
             Ok(topic) => topic,
@@ -149,7 +150,7 @@ impl Produce {
     }
 }
 
-/// Does something, and says whether it was done before it was to stop.
+/// Runs a future until the stop signal. Returns whether it completed.
 async fn unless_stopped(
     mut stop: BoxFuture<'static, ()>,
     doing: impl Future<Output = Result<(), Error>>,
@@ -176,8 +177,8 @@ async fn send_all(
         let Block { records, bytes } = block?;
         for record in records {
             pace.next().await;
-            // Room first: a record that is queued is always waited for. There is none where
-            // waiting for earlier ones failed, and then that is what the caller hears of.
+            // Reserve the slot first, so that every queued record is awaited. The channel is closed
+            // only if an earlier delivery failed, and the caller reports that error.
             let Ok(room) = sent.reserve().await else { return Ok(()) };
             room.send(producer.queue(recipe.record(record)).await?);
         }
@@ -187,7 +188,7 @@ async fn send_all(
     }
 }
 
-/// Waits for acknowledgements, in the order of the records.
+/// Waits for the acknowledgements in record order.
 async fn settle(mut unacknowledged: Receiver<Sent>, report: &mut Report<'_>) -> Result<(), Error> {
     while let Some(sent) = report.wait(unacknowledged.recv()).await? {
         let delivery = report.wait(sent.delivery()).await??;

@@ -1,4 +1,4 @@
-//! The options that say how records are sent, of every command that sends any.
+//! The producer flags, shared by all commands that send records.
 
 use std::{str::FromStr, time::Duration};
 
@@ -12,26 +12,26 @@ use protocol::records::Compression;
 use crate::Error;
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "How records are sent")]
+#[command(next_help_heading = "Producer")]
 pub(crate) struct Sending {
-    /// Who must have a record: 0 = nobody, 1 = the leader, all = every in-sync replica.
+    /// Acknowledgements to wait for: 0 = none, 1 = the leader, all = every in-sync replica.
     #[arg(long, visible_alias = "request-required-acks", value_parser = acks_values())]
     #[arg(default_value = "all", allow_negative_numbers = true)]
     acks: Acks,
-    /// How to compress.
+    /// Compression codec.
     #[arg(long, short = 'z', visible_alias = "compression-codec", value_name = "CODEC")]
     #[arg(value_parser = codecs(), default_value = "none")]
     compression: Compression,
-    /// How hard to compress: 1 to 9 with gzip, 1 to 22 with zstd.
+    /// Compression level: 1 to 9 for gzip, 1 to 22 for zstd.
     #[arg(long, value_name = "LEVEL", allow_negative_numbers = true)]
     compression_level: Option<i32>,
     /// How long a batch waits to fill, in milliseconds.
     #[arg(long, visible_alias = "linger-ms", value_name = "MS", default_value = "5")]
     linger: u64,
-    /// A batch of this many bytes waits no longer.
+    /// A batch of this size is sent without further waiting.
     #[arg(long, value_name = "BYTES", default_value_t = ProducerOptions::default().batch_bytes)]
     batch_size: usize,
-    /// A producer's setting in Kafka's notation, such as acks=1 or max.request.size=10000000.
+    /// A Kafka producer property, such as acks=1 or max.request.size=10000000.
     #[arg(
         long = "producer-property",
         short = 'X',
@@ -46,7 +46,7 @@ impl Sending {
     /// The producer's options. `timeout` limits each record's wait, unless a property sets that.
     ///
     /// # Errors
-    /// A level that the codec doesn't have.
+    /// The codec does not support the compression level.
     pub(crate) fn options(&self, timeout: Option<Duration>) -> Result<ProducerOptions, Error> {
         let defaults = ProducerOptions::default();
         let mut options = ProducerOptions {
@@ -55,14 +55,14 @@ impl Sending {
             compression_level: self.compression_level,
             linger: Duration::from_millis(self.linger),
             batch_bytes: self.batch_size,
-            // A request holds a batch at least.
+            // A request must fit at least one batch.
             request_bytes_max: defaults.request_bytes_max.max(self.batch_size),
             delivery_timeout: timeout.unwrap_or(defaults.delivery_timeout),
             block_max: timeout.unwrap_or(defaults.block_max),
             ..defaults
         };
         for property in &self.producer_properties {
-            set(&mut options, property).expect("the command line was checked");
+            set(&mut options, property).expect("clap has validated the property");
         }
         check_level(options.compression, options.compression_level)?;
         Ok(options)
@@ -78,7 +78,9 @@ fn check_level(codec: Compression, level: Option<i32>) -> Result<(), Error> {
     match (level, levels) {
         (Some(level), Some(levels)) if !levels.contains(&level) => {
             let (min, max) = levels.into_inner();
-            Err(Error::Usage(format!("--compression-level {level}: {codec} has {min} to {max}")))
+            Err(Error::Usage(format!(
+                "--compression-level {level}: {codec} supports {min} to {max}"
+            )))
         }
         (Some(level), None) => {
             let error = format!("--compression-level {level}: only gzip and zstd have levels");
@@ -88,9 +90,9 @@ fn check_level(codec: Compression, level: Option<i32>) -> Result<(), Error> {
     }
 }
 
-/// Sets what Kafka or librdkafka has under a name.
+/// Applies a property, by its name in the Java client or in librdkafka.
 fn set(options: &mut ProducerOptions, property: &str) -> Result<(), String> {
-    let (name, value) = property.split_once('=').ok_or("write NAME=VALUE")?;
+    let (name, value) = property.split_once('=').ok_or("expected NAME=VALUE")?;
     match name {
         "acks" | "request.required.acks" => options.acks = acks(value)?,
         "enable.idempotence" => options.idempotence = read(name, value)?,
@@ -107,7 +109,7 @@ fn set(options: &mut ProducerOptions, property: &str) -> Result<(), String> {
             options.delivery_timeout = millis(name, value)?;
         }
         "request.timeout.ms" => options.ack_timeout = millis(name, value)?,
-        _ => return Err(format!("there is no {name}, but {NAMES}")),
+        _ => return Err(format!("unknown property {name}; supported: {NAMES}")),
     }
     Ok(())
 }
@@ -136,15 +138,17 @@ fn acks(text: &str) -> Result<Acks, String> {
         "0" | "none" => Ok(Acks::None),
         "1" | "leader" => Ok(Acks::Leader),
         "all" | "-1" => Ok(Acks::All),
-        _ => Err("write 0, 1 or all".to_owned()),
+        _ => Err("expected 0, 1 or all".to_owned()),
     }
 }
 
 fn compression(text: &str) -> Result<Compression, String> {
-    Compression::from_name(text).ok_or_else(|| "write none, gzip, snappy, lz4 or zstd".to_owned())
+    Compression::from_name(text)
+        .ok_or_else(|| "expected none, gzip, snappy, lz4 or zstd".to_owned())
 }
 
-/// The same, where the help lists them and knows what is meant by a misspelt one.
+/// The parser of `--acks`. With possible values, clap lists them in the help and suggests
+/// corrections.
 fn acks_values() -> impl TypedValueParser<Value = Acks> {
     let value = |name, alias| PossibleValue::new(name).alias(alias);
     PossibleValuesParser::new([value("0", "none"), value("1", "leader"), value("all", "-1")])
@@ -175,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_understood_in_every_spelling() {
+    fn flags_and_properties_are_equivalent() {
         let own = ["--acks", "leader", "-z", "zstd", "--compression-level", "3", "--linger", "50"];
         let kafkas =
             ["acks=1", "compression.type=zstd", "compression.zstd.level=3", "linger.ms=50"];
@@ -191,13 +195,13 @@ mod tests {
     }
 
     #[test]
-    fn without_options_it_is_as_the_library_has_it() {
+    fn defaults_match_the_client_library() {
         let (options, defaults) = (options(&[]).unwrap(), ProducerOptions::default());
         assert_eq!(format!("{options:?}"), format!("{defaults:?}"));
     }
 
     #[test]
-    fn a_command_may_linger_otherwise_unless_told() {
+    fn command_can_override_the_linger_default() {
         #[derive(Parser)]
         #[command(mut_arg("linger", |linger| linger.default_value("0")))]
         struct Impatient {
@@ -214,20 +218,22 @@ mod tests {
     }
 
     #[test]
-    fn a_request_has_room_for_a_batch() {
+    fn request_limit_grows_to_the_batch_size() {
         let options = options(&["--batch-size", "4000000"]).unwrap();
         assert_eq!((options.batch_bytes, options.request_bytes_max), (4_000_000, 4_000_000));
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_values_are_rejected() {
         let refusal = |arguments: &[&str]| options(arguments).unwrap_err();
-        assert!(refusal(&["-X", "ack=1"]).contains("there is no ack, but acks"));
+        assert!(refusal(&["-X", "ack=1"]).contains("unknown property ack; supported: acks"));
         assert!(refusal(&["-X", "linger.ms=soon"]).contains("linger.ms: invalid digit"));
         assert!(refusal(&["-z", "brotli"]).contains("none, gzip, snappy, lz4, zstd"));
         assert!(refusal(&["-X", "compression.type=brotli"]).contains("snappy, lz4 or zstd"));
         assert!(refusal(&["--acks", "2"]).contains("0, 1, all"));
-        assert!(refusal(&["-z", "gzip", "--compression-level", "10"]).contains("gzip has 1 to 9"));
+        assert!(
+            refusal(&["-z", "gzip", "--compression-level", "10"]).contains("gzip supports 1 to 9")
+        );
         assert!(
             refusal(&["-z", "lz4", "--compression-level", "1"])
                 .contains("only gzip and zstd have levels")

@@ -1,4 +1,4 @@
-//! `key=value` on the command line.
+//! Parses `key=value` arguments.
 
 /// A key and its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,18 +17,18 @@ impl Setting {
     }
 }
 
-/// Reads one.
+/// Parses one setting.
 pub(crate) fn setting(text: &str) -> Result<Setting, String> {
-    let (key, value) = text.split_once('=').ok_or("write key=value")?;
+    let (key, value) = text.split_once('=').ok_or("expected key=value")?;
     let key = key.trim();
     if key.is_empty() {
-        return Err("write a key before the equals sign".to_owned());
+        return Err("expected a key before the equals sign".to_owned());
     }
     Ok(Setting { key: key.to_owned(), value: value.to_owned() })
 }
 
-/// Reads what Kafka's tool takes: settings between commas, with brackets around a value that has
-/// commas of its own.
+/// Parses the syntax of `kafka-configs.sh`: comma-separated settings, with brackets around a value
+/// that contains commas.
 pub(crate) fn settings(text: &str) -> Result<Vec<Setting>, String> {
     let mut depth = 0_u32;
     let parts = text.split(|c| {

@@ -1,4 +1,4 @@
-//! Times as people write them: milliseconds since 1970, a date, or how long ago.
+//! Parses and formats times and durations: milliseconds since 1970, RFC 3339 dates, and times ago.
 
 use std::{ops::RangeInclusive, str::FromStr, time::Duration};
 
@@ -8,16 +8,16 @@ use jiff::{
 };
 use protocol::Timestamp;
 
-/// What can be written.
+/// The accepted formats, for error messages.
 pub(crate) const EXAMPLES: &str = "milliseconds since 1970, a date such as 2026-01-31 or 2026-01-31T12:30:00Z, \
      or how long ago, such as 90s, 10m, 2h or 1d";
 
-/// What `date +%s` says from 2001 to 2286. As milliseconds they would all be in early 1970.
+/// The output of `date +%s` from 2001 to 2286. As milliseconds, these would all be in early 1970.
 const SECONDS: RangeInclusive<i64> = 1_000_000_000..=9_999_999_999;
 
 const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 
-/// A time, by the calendar or before now.
+/// An absolute time, or a duration before now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Time {
     At(Timestamp),
@@ -25,7 +25,7 @@ pub(crate) enum Time {
 }
 
 impl Time {
-    /// The time as a record has it.
+    /// Resolves the time to a record timestamp.
     pub(crate) fn at(self, now: Timestamp) -> Timestamp {
         match self {
             Self::At(time) => time,
@@ -43,23 +43,23 @@ impl FromStr for Time {
     fn from_str(text: &str) -> Result<Self, String> {
         let millis = || text.parse().ok().filter(|millis: &i64| *millis >= 0);
         if millis().is_some_and(|millis| SECONDS.contains(&millis)) {
-            return Err(format!("that looks like seconds: {text}000 are its milliseconds"));
+            return Err(format!("this looks like seconds; in milliseconds it is {text}000"));
         }
         let at = || millis().or_else(|| date_and_time(text)).map(|at| Self::At(Timestamp(at)));
         let ago = || number_and_unit(text).map(Self::Ago);
-        at().or_else(ago).ok_or_else(|| format!("write {EXAMPLES}"))
+        at().or_else(ago).ok_or_else(|| format!("expected {EXAMPLES}"))
     }
 }
 
-/// How long: such as 500ms, 30s or 5m.
+/// Parses a duration such as 500ms, 30s or 5m.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let error = "write a number and its unit, such as 500ms, 30s or 5m";
+    let error = "expected a number with a unit, such as 500ms, 30s or 5m";
     number_and_unit(text).ok_or_else(|| error.to_owned())
 }
 
-/// The same, or as ISO 8601 has it: such as P1D, PT30M or P1DT2H30M.
+/// Like [`duration`], but also accepts ISO 8601, such as P1D, PT30M or P1DT2H30M.
 pub(crate) fn span(text: &str) -> Result<Duration, String> {
-    let error = "write a number and its unit, such as 90s, 10m, 2h or 1d, or PT2H30M";
+    let error = "expected a number with a unit, such as 90s, 10m, 2h or 1d, or PT2H30M";
     number_and_unit(text).or_else(|| iso_8601(text)).ok_or_else(|| error.to_owned())
 }
 
@@ -91,7 +91,8 @@ fn number_and_unit(text: &str) -> Option<Duration> {
     Some(Duration::from_millis(number.parse::<u64>().ok()?.checked_mul(millis)?))
 }
 
-/// Milliseconds since 1970 of a date of RFC 3339; what is left out is zero, and the zone UTC.
+/// Parses an RFC 3339 date into milliseconds since 1970. Omitted time fields are zero, and the
+/// default zone is UTC.
 fn date_and_time(text: &str) -> Option<i64> {
     let (date, time) = match text.find(['T', 't', ' ']) {
         Some(at) => (&text[..at], &text[at + 1..]),
@@ -120,7 +121,7 @@ pub(crate) fn rfc3339(millis: i64) -> String {
     }
 }
 
-/// Takes the zone off a time, as minutes east of Greenwich.
+/// Splits off the UTC offset, and returns it in minutes.
 fn without_zone(time: &str) -> Option<(&str, i64)> {
     if let Some(time) = time.strip_suffix(['Z', 'z']) {
         return Some((time, 0));
@@ -145,7 +146,7 @@ fn parse_time(time: &str) -> Option<civil::Time> {
     civil::Time::new(hours, minutes, seconds, nanos).ok()
 }
 
-/// A number of so many digits.
+/// Parses a number of exactly `digits` digits within a range.
 fn number<T: FromStr + PartialOrd>(
     text: &str,
     digits: usize,
@@ -178,7 +179,7 @@ mod tests {
         assert_eq!(at("250ms"), Ok(now.0 - 250));
         assert_eq!(at("2d"), Ok(now.0 - 172_800_000));
         assert_eq!(at("99999999d"), Ok(0));
-        assert!(at("1600000000").unwrap_err().contains("1600000000000 are its milliseconds"));
+        assert!(at("1600000000").unwrap_err().contains("in milliseconds it is 1600000000000"));
         for text in ["", "x", "-5", "-5m", "5w", "ü", "s", "5 m", "99999999999999999999d"] {
             assert!(at(text).is_err(), "{text}");
         }
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn spans_are_also_of_iso_8601() {
+    fn spans_accept_iso_8601() {
         let seconds = |text: &str| span(text).map(|span| span.as_secs());
         assert_eq!(seconds("2h"), Ok(7200));
         assert_eq!(seconds("PT2H30M"), Ok(9000));
@@ -206,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn dates_are_utc_unless_they_say_otherwise() {
+    fn dates_default_to_utc() {
         assert_eq!(millis("1970-01-01"), Some(0));
         assert_eq!(millis("2000-02-29"), Some(951_782_400_000));
         assert_eq!(millis("2000-03-01"), Some(951_868_800_000));
@@ -230,17 +231,17 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_reads_back(millis in 0_i64..253_402_300_800_000) {
+        fn rfc3339_round_trips(millis in 0_i64..253_402_300_800_000) {
             prop_assert_eq!(date_and_time(&rfc3339(millis)), Some(millis));
         }
 
         #[test]
-        fn any_text_is_read_or_refused(text in "[0-9T:.Zz+ smhdü-]*|.*") {
+        fn parsing_never_panics(text in "[0-9T:.Zz+ smhdü-]*|.*") {
             let _ = text.parse::<Time>();
         }
 
         #[test]
-        fn days_follow_each_other(year in 1970..9999, month in 1..=12, day in 1..=28) {
+        fn consecutive_dates_are_one_day_apart(year in 1970..9999, month in 1..=12, day in 1..=28) {
             let days = |date: &str| date_and_time(date).map(|millis| millis / 86_400_000);
             let (date, next) = (format!("{year}-{month:02}-{day:02}"), format!("{year}-{month:02}-{:02}", day + 1));
             if let Some(next) = days(&next) {

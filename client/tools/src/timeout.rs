@@ -12,7 +12,7 @@ use crate::{
     diagnosis::{Diagnosis, connect_to, diagnose},
 };
 
-/// People wait at a terminal, so this is shorter than a client library's default.
+/// Shorter than a client library's default, because a user waits at the terminal.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(10);
 
 /// Without `--timeout`, a cluster that is up gets this long: creating thousands of partitions takes time.

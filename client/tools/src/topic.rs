@@ -1,4 +1,4 @@
-//! `ottla topic`: what topics there are, and how they are cut.
+//! `ottla topic`: creates, lists, describes, alters and deletes topics.
 
 mod alter;
 mod create;
@@ -24,9 +24,9 @@ enum Action {
     List(list::List),
     /// Show topics: partitions, leaders, replicas, configuration.
     Describe(describe::Describe),
-    /// Give a topic more partitions, or another configuration.
+    /// Add partitions to a topic, or change its configuration.
     Alter(alter::Alter),
-    /// Delete topics and everything in them.
+    /// Delete topics and all their records.
     Delete(delete::Delete),
 }
 

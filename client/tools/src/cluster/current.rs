@@ -1,7 +1,8 @@
 //! Finds a broker whose view of the cluster is current.
 //!
-//! A broker that is cut off from the controllers keeps serving its last metadata, and cannot know that it is stale.
-//! So a broker counts only after it has reached the active controller and caught up with it.
+//! A broker that is partitioned from the controllers keeps serving its last metadata, and cannot
+//! detect that it is stale. So a broker is used only after it has reached the active controller and
+//! caught up with it.
 
 use std::{future::pending, time::Duration};
 
@@ -13,10 +14,10 @@ use tokio::time::{sleep, timeout};
 use super::liveness::Liveness;
 use crate::{Error, diagnosis::connect_to};
 
-/// How long the bootstrap broker has before all others are tried too, at most.
+/// The maximum time that the bootstrap broker gets before all other brokers are tried too.
 const HEAD_START_MAX: Duration = Duration::from_millis(500);
 
-/// How long a voter that is behind has to catch up before it counts as lagging, at most.
+/// The maximum time that a voter gets to catch up before it is reported as lagging.
 const CATCH_UP_TIME_MAX: Duration = Duration::from_millis(500);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

@@ -1,4 +1,4 @@
-//! `ottla cluster events`: who went down, who came back, which leader moved, and why.
+//! `ottla cluster events`: recent broker state changes and leader changes, with their causes.
 
 use std::{io, time::Duration};
 
@@ -22,23 +22,23 @@ Examples:
   ottla cluster events --limit 1000 -o json
   ottla cluster events --follow
 
-The cluster remembers the last 10000 events, as far as its controllers' logs reach back. Times are
-those of the controller that decided.";
+The cluster keeps the last 10000 events, as far back as the controllers' logs reach. Times are from
+the clock of the controller that was active.";
 
-/// How often it's asked for what is new.
+/// The poll interval of `--follow`.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(500);
 
-/// After a failure that may pass.
+/// The backoff after a retriable error.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Events {
-    /// How many at most: the latest of them.
+    /// Show at most this many of the latest events.
     #[arg(long, value_name = "COUNT", default_value_t = 100)]
     #[arg(value_parser = clap::value_parser!(i32).range(1..=1000))]
     limit: i32,
-    /// Go on with what happens from now on. As JSON, each event is a line then.
+    /// Keep printing new events. With JSON output, each event is one line.
     #[arg(long, short = 'f')]
     follow: bool,
     #[command(flatten)]
@@ -47,10 +47,10 @@ pub(super) struct Events {
     output: Output,
 }
 
-/// An event. What isn't said of its kind is left out.
+/// An event as printed. Fields that do not apply to its kind are omitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Shown {
-    /// Which entry of the metadata log made it so.
+    /// The index of the metadata log entry that caused the event.
     index: i64,
     /// Milliseconds since 1970.
     timestamp: Option<i64>,
@@ -70,13 +70,13 @@ struct Shown {
     leader_epoch: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
-    /// The event of the same entry that made it necessary.
+    /// The event in the same log entry that caused this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     because: Option<String>,
 }
 
 impl Events {
-    /// Whether it only ends when it's interrupted.
+    /// Whether the command runs until it is interrupted.
     pub(super) fn is_endless(&self) -> bool {
         self.follow
     }
@@ -91,7 +91,7 @@ impl Events {
         let is_for_people = self.output.format == Format::Table;
         if told.left_out > 0 && is_for_people {
             let older = told.left_out;
-            context.note(format!("{older} older events aren't shown: --limit shows more"));
+            context.note(format!("{older} older events are not shown; raise --limit to see more"));
         }
         if !self.follow {
             let shown = shown(&told.events);
@@ -114,13 +114,13 @@ impl Events {
             let request = ClusterEventsRequest::after(told.index);
             told = self.connect.within(ask(&cluster, &request)).await?;
             if told.left_out > 0 && is_for_people {
-                context.note(format!("{} events before these aren't shown", told.left_out));
+                context.note(format!("{} events before these are not shown", told.left_out));
             }
         }
     }
 }
 
-/// Asks, and again while it may pass: controllers take over from one another.
+/// Sends ClusterEvents, and retries retriable errors such as those of a controller failover.
 async fn ask(
     cluster: &Cluster,
     request: &ClusterEventsRequest,
@@ -150,7 +150,10 @@ async fn ask(
 fn explain(error: client::Error) -> Error {
     match error {
         client::Error::UnsupportedVersion { api: ApiKey::ClusterEvents, .. } => Error::from(error)
-            .with_tip("only Ottla's clusters tell of events: is this another one, or an older?"),
+            .with_tip(
+                "only Ottla serves ClusterEvents; this may be another Kafka implementation or \
+                 an older Ottla",
+            ),
         error => error.into(),
     }
 }
@@ -189,7 +192,7 @@ impl Shown {
     }
 
     fn when(&self) -> String {
-        self.time.clone().unwrap_or_else(|| "(time not known)".to_owned())
+        self.time.clone().unwrap_or_else(|| "(unknown time)".to_owned())
     }
 
     fn sentence(&self) -> String {
@@ -197,15 +200,15 @@ impl Shown {
         let reason = self.reason.as_deref().map(|reason| format!(": {reason}"));
         let reason = reason.unwrap_or_default();
         match (self.event.as_str(), &self.topic) {
-            ("broker-registered", _) => format!("broker {broker} has started, and catches up"),
-            ("broker-unfenced", _) => format!("broker {broker} is in service"),
-            ("broker-fenced", _) => format!("broker {broker} is out of service{reason}"),
-            ("broker-leaving", _) => format!("broker {broker} stops, and hands over what it leads"),
+            ("broker-registered", _) => format!("broker {broker} registered and is catching up"),
+            ("broker-unfenced", _) => format!("broker {broker} is unfenced"),
+            ("broker-fenced", _) => format!("broker {broker} is fenced{reason}"),
+            ("broker-leaving", _) => format!("broker {broker} is in controlled shutdown"),
             ("broker-lost-directories", _) => format!("broker {broker} lost replicas{reason}"),
-            ("broker-unregistered", _) => format!("broker {broker} is gone for good"),
+            ("broker-unregistered", _) => format!("broker {broker} is unregistered"),
             ("controller-changed", _) => format!("controller {broker} is active{reason}"),
             (_, Some(topic)) => self.leader_sentence(topic),
-            // A newer cluster knows of more.
+            // A newer cluster may report kinds that this build does not have.
             (other, None) => match self.broker {
                 Some(broker) => format!("broker {broker}: {other}{reason}"),
                 None => format!("{other}{reason}"),
@@ -217,12 +220,12 @@ impl Shown {
         let partition = format!("{topic}-{}", self.partition.unwrap_or_default());
         let right = self.reason.as_deref().unwrap_or("no reason given");
         let change = match (self.previous_leader, self.leader) {
-            (Some(before), Some(now)) => format!("is led by {now} ({right}) instead of {before}"),
-            (None, Some(now)) => format!("is led by {now} ({right}) again, after nobody"),
-            (Some(before), None) => format!("is offline: nobody may lead it after {before}"),
-            (None, None) => "is offline: nobody may lead it".to_owned(),
+            (Some(before), Some(now)) => format!("leader changed from {before} to {now} ({right})"),
+            (None, Some(now)) => format!("is back online with leader {now} ({right})"),
+            (Some(before), None) => format!("is offline: no eligible leader to replace {before}"),
+            (None, None) => "is offline: no eligible leader".to_owned(),
         };
-        let because = self.because.as_deref().map(|cause| format!(", since {cause}"));
+        let because = self.because.as_deref().map(|cause| format!(", because {cause}"));
         format!("{partition} {change}{}", because.unwrap_or_default())
     }
 }
@@ -261,46 +264,47 @@ mod tests {
     }
 
     #[test]
-    fn each_leader_that_moves_is_told_with_its_cause() {
+    fn leader_changes_show_their_cause() {
         let gone = Some("its listener refuses connections");
         assert_eq!(
             sentences(&[
                 of_broker(7, "broker-fenced", 1, gone),
-                of_leader(1, 2, Some("in sync"), "broker 1 stops"),
-                of_leader(1, -1, None, "broker 1 stops"),
+                of_leader(1, 2, Some("in sync"), "broker 1 is shutting down"),
+                of_leader(1, -1, None, "broker 1 is shutting down"),
                 of_leader(2, 3, Some("in sync"), ""),
                 of_broker(9, "broker-unfenced", 1, None),
-                of_leader(-1, 1, Some("eligible"), "broker 1 is in service"),
+                of_leader(-1, 1, Some("eligible"), "broker 1 is unfenced"),
             ]),
             [
-                "broker 1 is out of service: its listener refuses connections",
-                "orders-3 is led by 2 (in sync) instead of 1, since broker 1 stops",
-                "orders-3 is offline: nobody may lead it after 1, since broker 1 stops",
-                "orders-3 is led by 3 (in sync) instead of 2",
-                "broker 1 is in service",
-                "orders-3 is led by 1 (eligible) again, after nobody, since broker 1 is in service",
+                "broker 1 is fenced: its listener refuses connections",
+                "orders-3 leader changed from 1 to 2 (in sync), because broker 1 is shutting down",
+                "orders-3 is offline: no eligible leader to replace 1, because broker 1 is \
+                 shutting down",
+                "orders-3 leader changed from 2 to 3 (in sync)",
+                "broker 1 is unfenced",
+                "orders-3 is back online with leader 1 (eligible), because broker 1 is unfenced",
             ]
         );
     }
 
     #[test]
-    fn an_event_of_a_newer_cluster_is_still_told() {
+    fn unknown_event_kind_is_printed() {
         let news = [of_broker(1, "broker-sneezed", 4, Some("dust"))];
         assert_eq!(sentences(&news), ["broker 4: broker-sneezed: dust"]);
     }
 
     #[test]
-    fn a_cluster_that_tells_of_no_events_is_explained() {
+    fn unsupported_api_error_has_a_tip() {
         let error = explain(client::Error::UnsupportedVersion {
             address: "kafka:9092".into(),
             api: ApiKey::ClusterEvents,
             ours: 0..=0,
         });
-        assert!(error.tip().is_some_and(|tip| tip.contains("only Ottla's clusters")));
+        assert!(error.tip().is_some_and(|tip| tip.contains("only Ottla serves")));
     }
 
     #[test]
-    fn json_leaves_out_what_an_event_does_not_say() {
+    fn json_omits_inapplicable_fields() {
         let shown = shown(&[of_broker(7, "broker-unfenced", 1, None)]);
         assert_eq!(
             serde_json::to_string(&shown).unwrap(),

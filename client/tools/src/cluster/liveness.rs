@@ -1,4 +1,4 @@
-//! Which members of the quorum are alive, judged from DescribeQuorum.
+//! The liveness of quorum members, derived from DescribeQuorum.
 //!
 //! All times are by the leader's clock, so this machine's clock does not matter.
 
@@ -20,9 +20,9 @@ pub(super) enum State {
     Up,
     /// A voter that responds, but lacks entries that the leader had a moment ago.
     Lagging,
-    /// The leader has not heard from it recently.
+    /// No recent contact with the leader.
     Unreachable,
-    /// The leader has not heard from it since its election.
+    /// No contact with the leader since its election.
     NeverSeen,
     /// A broker that the controller has fenced.
     Fenced,
@@ -61,12 +61,12 @@ impl Liveness {
         Self { quorum, expected_end }
     }
 
-    /// Takes a later description.
+    /// Replaces the description with a later one.
     pub(super) fn update(&mut self, later: Quorum) {
         self.quorum = later;
     }
 
-    /// Whether a later description may clear a voter.
+    /// Whether a voter is behind, which a later description may show to be temporary.
     pub(super) fn has_voter_behind(&self) -> bool {
         let mut states = self.quorum.voters.iter().map(|voter| self.voter_state(voter));
         states.any(|state| matches!(state, State::Lagging | State::NeverSeen))
@@ -79,12 +79,13 @@ impl Liveness {
         state(voter, self.now(), VOTER_SILENCE_MAX, self.expected_end)
     }
 
-    /// An observer's offset is as old as its last heartbeat, so it is not judged.
+    /// An observer's offset is as old as its last heartbeat, so an observer never counts as
+    /// lagging.
     pub(super) fn observer_state(&self, observer: &QuorumReplica) -> State {
         state(observer, self.now(), OBSERVER_SILENCE_MAX, -1)
     }
 
-    /// How long ago the leader last heard from another member.
+    /// The time since the leader's last contact with another member.
     pub(super) fn last_contact(&self, replica: &QuorumReplica) -> Option<Duration> {
         silence(replica, self.now()?).filter(|_| replica.replica_id != self.quorum.leader)
     }
@@ -125,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_outranks_lag_and_an_idle_log_does_not_hide_it() {
+    fn unreachable_takes_precedence_over_lagging() {
         for (end, fetched_at, now, expected) in [
             (7, 9_900, Some(10_000), State::Up),
             (7, 10_001, Some(10_000), State::Up),

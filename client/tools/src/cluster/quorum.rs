@@ -44,16 +44,16 @@ struct Shown {
 #[derive(Serialize)]
 struct ShownReplica {
     id: i32,
-    /// None: it doesn't vote.
+    /// `None` for a node that is not a voter.
     directory_id: Option<String>,
     address: Option<String>,
     leader: bool,
-    /// The index after the last entry that it has, as far as the leader knows.
+    /// The replica's log end offset, as last reported to the leader.
     log_end_offset: Option<i64>,
-    /// How many entries it lacks that the leader has.
+    /// The number of entries by which the replica trails the leader.
     lag: Option<i64>,
     state: State,
-    /// How long ago the leader last heard from it. None for the leader itself.
+    /// The time since the leader's last contact with the replica. `None` for the leader itself.
     last_contact_ms: Option<u128>,
 }
 
@@ -105,7 +105,7 @@ impl Shown {
 
     fn print_heading(&self, out: &mut dyn std::io::Write) -> Result<(), Error> {
         let Self { leader, leader_epoch, high_watermark, .. } = self;
-        writeln!(out, "controller {leader} leads in epoch {leader_epoch}")?;
+        writeln!(out, "controller {leader} is the leader in epoch {leader_epoch}")?;
         Ok(writeln!(out, "high watermark {high_watermark}\n")?)
     }
 

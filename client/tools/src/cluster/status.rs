@@ -1,6 +1,6 @@
-//! `ottla cluster status`: how the cluster is, on one screen.
+//! `ottla cluster status`: the cluster's health on one screen.
 //!
-//! Kafka's own requests tell all of it, so it works with Apache Kafka too.
+//! It uses only standard Kafka APIs, so it also works against Apache Kafka.
 
 mod health;
 mod probe;
@@ -46,7 +46,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Status {
-    /// How many of the partitions that something is wrong with are listed, the worst first.
+    /// List at most this many degraded partitions, the worst first.
     #[arg(long, value_name = "COUNT", default_value_t = 10)]
     limit: usize,
     /// Exit with code 1 if anything is degraded: a node, a log directory or a partition.
@@ -64,7 +64,7 @@ pub(super) struct Status {
 struct Shown {
     cluster_id: String,
     features: Vec<ShownFeature>,
-    /// None from a cluster that has no quorum, or none that is active.
+    /// `None` if the cluster has no quorum or no active controller.
     controller: Option<ShownController>,
     topics: usize,
     partitions: usize,
@@ -72,11 +72,11 @@ struct Shown {
     under_min_isr_partitions: usize,
     offline_partitions: usize,
     brokers: Vec<ShownBroker>,
-    /// The first of the partitions that something is wrong with.
+    /// The most degraded partitions, up to `--limit`.
     worst: Vec<Sick>,
     /// No broker reaches an active controller, so brokers and partitions are as last known.
     stale: bool,
-    /// Every degradation, in words. Empty for a healthy cluster.
+    /// A description of each problem. Empty for a healthy cluster.
     problems: Vec<String>,
 }
 
@@ -90,7 +90,7 @@ struct ShownController {
 #[derive(Serialize)]
 struct ShownVoter {
     id: i32,
-    /// How many entries of the metadata log it lacks; none = not known.
+    /// The number of metadata log entries by which the voter trails the leader, if known.
     lag: Option<i64>,
     state: State,
 }
@@ -102,10 +102,10 @@ struct ShownBroker {
     host: Option<String>,
     port: Option<i32>,
     rack: Option<String>,
-    /// How many partitions it leads.
+    /// The number of partitions that the broker leads.
     leaders: usize,
     replicas: usize,
-    /// How many of its replicas aren't in sync.
+    /// The number of its replicas that are not in the ISR.
     out_of_sync: usize,
     /// None if the broker did not describe them.
     log_dirs: Option<Vec<LogDir>>,
@@ -198,7 +198,7 @@ fn counted(count: usize, what: &str) -> String {
     format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
 
-/// Those that are registered, and those that hold replicas and are not.
+/// The registered brokers, and the unregistered ones that still have replicas assigned.
 fn brokers(
     described: &[DescribeClusterBroker],
     probes: &BTreeMap<BrokerId, Probe>,
@@ -297,8 +297,9 @@ impl Shown {
         }
         if self.stale {
             text.push_str(
-                "no controller is active: nothing can change, and dead leaders aren't replaced\n\
-                 STALE: the partitions below are as one broker last knew them\n",
+                "no active controller: metadata cannot change, and failed leaders are not \
+                 replaced\nSTALE: the partitions below are from one broker's last known \
+                 metadata\n",
             );
         }
         text.push_str(&format!(
@@ -315,7 +316,7 @@ impl Shown {
         }
         let more = sick - self.worst.len();
         if more > 0 {
-            text.push_str(&format!("and {more} more: --limit shows them\n"));
+            text.push_str(&format!("and {more} more: raise --limit to see them\n"));
         }
         if !self.problems.is_empty() {
             text.push('\n');

@@ -1,4 +1,4 @@
-//! `ottla cluster unregister`: forgets brokers that won't come back.
+//! `ottla cluster unregister`: removes the registrations of brokers that are permanently gone.
 
 use clap::Args;
 use client::Admin;
@@ -13,7 +13,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Unregister {
-    /// The brokers' numbers: their `node.id`. One that still runs would register again.
+    /// The `node.id` of each broker. A broker that is still running registers again.
     #[arg(value_name = "ID", required = true)]
     ids: Vec<i32>,
     #[command(flatten)]
@@ -28,7 +28,7 @@ impl Unregister {
         let mut outcomes = Outcomes::of("broker");
         for id in self.ids {
             match admin.unregister_broker(BrokerId(id)).await {
-                Ok(()) => outcomes.good(&id, format!("broker {id} forgotten"), "forgotten"),
+                Ok(()) => outcomes.good(&id, format!("broker {id} unregistered"), "forgotten"),
                 Err(error) => outcomes.bad(&id, error.into()),
             }
         }

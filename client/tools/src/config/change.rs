@@ -1,4 +1,4 @@
-//! Changes of a configuration, and what may help where they're refused.
+//! Applies configuration changes with IncrementalAlterConfigs, and adds tips to rejections.
 
 use std::collections::BTreeMap;
 
@@ -14,22 +14,22 @@ use crate::{
     advice::{Keys, on_refused_configs},
 };
 
-/// What a change does, in a few words.
+/// A short description of a change.
 pub(crate) fn in_words(ConfigChange { key, operation }: &ConfigChange) -> String {
     match operation {
         Operation::Set(value) => format!("{key} set to {value}"),
         Operation::Delete => format!("{key} unset"),
         Operation::Append(elements) => format!("{elements} added to {key}"),
-        Operation::Subtract(elements) => format!("{elements} taken from {key}"),
+        Operation::Subtract(elements) => format!("{elements} removed from {key}"),
     }
 }
 
-/// A change that was made, for programs.
+/// An applied change, for JSON output.
 #[derive(Debug, Serialize)]
 pub(crate) struct Changed<'a> {
     key: &'a str,
     value: Option<&'a str>,
-    /// One word.
+    /// `set`, `unset` or `valid`.
     outcome: &'static str,
 }
 
@@ -45,7 +45,7 @@ impl<'a> Changed<'a> {
     }
 }
 
-/// Makes all of some changes, or none.
+/// Applies the changes atomically.
 pub(crate) async fn alter(
     admin: &Admin,
     resource: &ConfigResource,
@@ -60,7 +60,7 @@ pub(crate) async fn alter(
     result.map_err(|error| explain(resource, keys, changes, error))
 }
 
-/// Brokers let keys be unset that don't exist. Who does it has misspelt one.
+/// Rejects the deletion of an unknown key. Brokers accept it, but it is most likely a typo.
 async fn refuse_unknown(
     admin: &Admin,
     resource: &ConfigResource,
@@ -68,7 +68,7 @@ async fn refuse_unknown(
     changes: &[ConfigChange],
 ) -> Result<(), Error> {
     for ConfigChange { key, .. } in changes.iter().filter(|c| c.operation == Operation::Delete) {
-        // What this build doesn't know may be a newer cluster's.
+        // A key that this build lacks may exist in a newer cluster, so check the resource too.
         let Some(tip) = keys.instead_of(key) else { continue };
         let present = describe(admin, resource, keys).await?;
         if !present.iter().any(|config| config.name == *key) {
@@ -78,7 +78,7 @@ async fn refuse_unknown(
     Ok(())
 }
 
-/// All keys of a resource.
+/// Describes all keys of a resource.
 pub(super) async fn describe(
     admin: &Admin,
     resource: &ConfigResource,
@@ -97,7 +97,7 @@ fn explain(
     if let (ConfigResource::Broker(_), Some(ErrorCode::BrokerIdNotRegistered)) =
         (resource, error.code())
     {
-        return Error::from(error).with_tip("`ottla cluster` shows the brokers there are");
+        return Error::from(error).with_tip("`ottla cluster` lists the brokers");
     }
     on_refused_configs(keys, changes.iter().map(as_pair), error)
 }

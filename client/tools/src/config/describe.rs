@@ -37,7 +37,7 @@ Examples:
 pub(super) struct Describe {
     #[command(flatten)]
     target: Target,
-    /// Show the keys that nobody has set, too.
+    /// Also show the keys that have their default value.
     #[arg(long, short)]
     all: bool,
     #[command(flatten)]
@@ -46,16 +46,16 @@ pub(super) struct Describe {
     output: Output,
 }
 
-/// A key, for programs.
+/// One key, as printed.
 #[derive(Serialize)]
 struct Shown {
     key: String,
-    /// Null where there is none, or where it is a secret.
+    /// Null if the key has no value or is sensitive.
     value: Option<String>,
     source: &'static str,
     read_only: bool,
     sensitive: bool,
-    /// Where the value comes from, and what would apply without it: the strongest first.
+    /// The sources of the value, in order of precedence.
     synonyms: Vec<ShownSynonym>,
     documentation: Option<String>,
 }
@@ -76,8 +76,8 @@ impl Describe {
         if let ConfigResource::Broker(id) = resource
             && !cluster.brokers().iter().any(|broker| broker.id == id)
         {
-            return Err(Error::NotFound(format!("there is no broker {id} in service"))
-                .with_tip("`ottla cluster` shows the brokers there are"));
+            return Err(Error::NotFound(format!("broker {id} is not registered, or is fenced"))
+                .with_tip("`ottla cluster` lists the brokers"));
         }
         let known = resource::keys(&resource, &context.broker_keys);
         let described = change::describe(&admin, &resource, known).await?;
@@ -114,12 +114,12 @@ fn missing(resource: &ConfigResource, known: Keys<'_>, key: &str) -> Error {
     let error = Error::NotFound(format!("{resource} has no key {key}"));
     match known.instead_of(key) {
         Some(tip) => error.with_tip(tip),
-        // A key of brokers that isn't set for all of them.
+        // A valid broker key that has no cluster-wide value.
         None => error.with_tip(format!("{key} is not set")),
     }
 }
 
-/// Whether somebody has set it: for a topic, for this very topic.
+/// Whether the key is set explicitly. For a topic, only a topic-level override counts.
 fn is_set(resource: &ConfigResource, config: &DescribeConfigsResourceResult) -> bool {
     match resource {
         ConfigResource::Topic(_) => config.config_source == SOURCE_TOPIC,
@@ -149,7 +149,7 @@ impl From<DescribeConfigsSynonym> for ShownSynonym {
     }
 }
 
-/// Where a value comes from, in a word or two.
+/// The printed name of a config source.
 fn source(source: i8) -> &'static str {
     match source {
         SOURCE_TOPIC => "topic",

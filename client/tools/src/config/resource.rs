@@ -1,7 +1,7 @@
-//! What has a configuration, as the command line names it.
+//! Parses the config resource from the command line.
 //!
-//! Ours: `topic orders`, `broker 1`, `cluster` for all brokers. Kafka's: `--entity-type topics
-//! --entity-name orders`, `--entity-type brokers --entity-default`.
+//! The native syntax is `topic orders`, `broker 1`, or `cluster` for all brokers. Kafka's syntax is
+//! `--entity-type topics --entity-name orders`, or `--entity-type brokers --entity-default`.
 
 use clap::Args;
 use client::ConfigResource;
@@ -10,7 +10,7 @@ use protocol::BrokerId;
 
 use crate::{Error, advice::Keys};
 
-/// Whose keys a resource has.
+/// The key table that applies to a resource.
 pub(super) fn keys<'k>(resource: &ConfigResource, broker_keys: &'k [&'k ConfigDef]) -> Keys<'k> {
     match resource {
         ConfigResource::Topic(_) => Keys::OfTopics,
@@ -18,31 +18,31 @@ pub(super) fn keys<'k>(resource: &ConfigResource, broker_keys: &'k [&'k ConfigDe
     }
 }
 
-/// The resource and what follows it: keys, or settings.
+/// The resource, followed by keys or settings.
 #[derive(Debug, Args)]
 pub(super) struct Target {
-    /// `topic NAME`, `broker ID` or `cluster` (all brokers), and then the keys.
+    /// `topic NAME`, `broker ID` or `cluster` (all brokers), followed by the keys.
     #[arg(value_name = "RESOURCE", required_unless_present = "entity_type", num_args = 1..)]
     words: Vec<String>,
-    /// topics or brokers, as Kafka's tool has it.
+    /// topics or brokers, as in kafka-configs.sh.
     #[arg(long, value_name = "TYPE", hide_short_help = true)]
     entity_type: Option<String>,
-    /// The topic's name or the broker's id.
+    /// The topic name or the broker id.
     #[arg(long, value_name = "NAME", requires = "entity_type", hide_short_help = true)]
     entity_name: Option<String>,
-    /// All brokers.
+    /// The default for all brokers.
     #[arg(long, requires = "entity_type", conflicts_with = "entity_name", hide_short_help = true)]
     entity_default: bool,
 }
 
 impl Target {
-    /// The resource, and the words that follow it.
+    /// Returns the resource and the remaining arguments.
     pub(super) fn read(&self) -> Result<(ConfigResource, &[String]), Error> {
         if let Some(kind) = &self.entity_type {
             let name = self.entity_name.as_deref();
             return Ok((resource(kind, name, self.entity_default)?, &self.words));
         }
-        let (kind, rest) = self.words.split_first().expect("the command line requires one");
+        let (kind, rest) = self.words.split_first().expect("clap requires at least one argument");
         match kind.as_str() {
             "cluster" => Ok((ConfigResource::EveryBroker, rest)),
             _ => match rest.split_first() {
@@ -57,20 +57,20 @@ fn resource(kind: &str, name: Option<&str>, is_default: bool) -> Result<ConfigRe
     match (kind, name) {
         ("topic" | "topics", Some(name)) => Ok(ConfigResource::Topic(name.into())),
         ("topic" | "topics", None) => {
-            Err(Error::Usage("which topic?".to_owned()).with_tip("write `topic NAME`"))
+            Err(Error::Usage("the topic name is missing".to_owned()).with_tip("use `topic NAME`"))
         }
         ("broker" | "brokers", Some(name)) => {
             let id = name.parse().map_err(|_| {
-                Error::Usage(format!("{name} is no broker's id: ids are whole numbers"))
-                    .with_tip("`ottla cluster` shows the brokers there are")
+                Error::Usage(format!("invalid broker id {name}: expected an integer"))
+                    .with_tip("`ottla cluster` lists the brokers")
             })?;
             Ok(ConfigResource::Broker(BrokerId(id)))
         }
         ("broker" | "brokers", None) if is_default => Ok(ConfigResource::EveryBroker),
-        ("broker" | "brokers", None) => Err(Error::Usage("which broker?".to_owned())
-            .with_tip("write `broker ID` for one of them, `cluster` for all")),
-        _ => Err(Error::Usage(format!("{kind} has no configuration here"))
-            .with_tip("write `topic NAME`, `broker ID`, or `cluster` for all brokers")),
+        ("broker" | "brokers", None) => Err(Error::Usage("the broker id is missing".to_owned())
+            .with_tip("use `broker ID` for one broker, or `cluster` for all")),
+        _ => Err(Error::Usage(format!("unsupported resource type {kind}"))
+            .with_tip("use `topic NAME`, `broker ID`, or `cluster` for all brokers")),
     }
 }
 
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resource_is_named_in_words() {
+    fn parses_positional_resource() {
         let read = |words: &[&str]| {
             let target = target(words);
             let (resource, rest) = target.read().map_err(|error| error.to_string())?;
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn kafkas_spelling_is_understood() {
+    fn parses_kafka_entity_flags() {
         let mut target = target(&["a=1"]);
         target.entity_type = Some("brokers".to_owned());
         target.entity_default = true;

@@ -36,7 +36,7 @@ Examples:
 pub(super) struct Set {
     #[command(flatten)]
     target: Target,
-    /// Settings between commas, as Kafka's tool has it; brackets around a value with commas.
+    /// Comma-separated settings, as in kafka-configs.sh. Put brackets around a value with commas.
     #[arg(long, value_name = "KEY=VALUE", hide_short_help = true)]
     add_config: Vec<String>,
     /// Keys to unset in the same request.
@@ -54,7 +54,7 @@ pub(super) struct Set {
 pub(super) struct Unset {
     #[command(flatten)]
     target: Target,
-    /// Keys, as Kafka's tool has it.
+    /// Keys to unset, as in kafka-configs.sh.
     #[arg(long, value_name = "KEY", value_delimiter = ',', hide_short_help = true)]
     delete_config: Vec<String>,
     #[command(flatten)]
@@ -63,7 +63,7 @@ pub(super) struct Unset {
 
 #[derive(Debug, Args)]
 pub(super) struct How {
-    /// Only check whether it could be done.
+    /// Only validate the change, without applying it.
     #[arg(long)]
     validate_only: bool,
     #[command(flatten)]
@@ -108,7 +108,7 @@ impl How {
         missing: &str,
     ) -> Result<(), Error> {
         if changes.is_empty() {
-            let tip = format!("write {missing} behind the resource");
+            let tip = format!("add {missing} after the resource");
             return Err(Error::Usage(format!("nothing to change for {resource}")).with_tip(tip));
         }
         let admin = Admin::new(self.connect.cluster(false).await?);
@@ -118,7 +118,7 @@ impl How {
         for warning in keys.without_effect(changes.iter().map(as_pair)) {
             context.warn(warning);
         }
-        let not_yet = if self.validate_only { " (only checked)" } else { "" };
+        let not_yet = if self.validate_only { " (validated only)" } else { "" };
         let line = |change| format!("{resource}: {}{not_yet}\n", in_words(change));
         let changed = changes.iter().map(|change| Changed::new(change, self.validate_only));
         let changed: Vec<_> = changed.collect();
@@ -127,7 +127,7 @@ impl How {
     }
 }
 
-/// Explains at once that a topic doesn't exist.
+/// Fails early, with a tip, if the resource is a topic that does not exist.
 pub(super) async fn require(admin: &Admin, resource: &ConfigResource) -> Result<(), Error> {
     let ConfigResource::Topic(name) = resource else { return Ok(()) };
     match admin.describe_topic(name).await {

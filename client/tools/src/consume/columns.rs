@@ -1,9 +1,9 @@
-//! Columns as Kafka's console consumer prints them: `print.key=true` and the rest.
+//! The columns of Kafka's console consumer, set by properties such as `print.key=true`.
 
 use super::format_string::{Field, Headers, Piece, Template};
 use crate::escape::unescape;
 
-/// Which columns, and what is between them.
+/// The columns to print, and their separators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Columns {
     pub(super) timestamp: bool,
@@ -34,9 +34,9 @@ impl Default for Columns {
 }
 
 impl Columns {
-    /// Takes a setting such as `print.key=true`.
+    /// Applies a property such as `print.key=true`.
     pub(super) fn set(&mut self, property: &str) -> Result<(), String> {
-        let (name, value) = property.split_once('=').ok_or("write NAME=VALUE")?;
+        let (name, value) = property.split_once('=').ok_or("expected NAME=VALUE")?;
         let flag = match name {
             "print.timestamp" => &mut self.timestamp,
             "print.partition" => &mut self.partition,
@@ -49,17 +49,17 @@ impl Columns {
                     "key.separator" => &mut self.separator,
                     "line.separator" => &mut self.line_end,
                     "null.literal" => &mut self.null,
-                    _ => return Err(format!("there is no {name}, but {NAMES}")),
+                    _ => return Err(format!("unknown property {name}; supported: {NAMES}")),
                 };
                 *text = unescape(value).map_err(|mistake| mistake.to_string())?;
                 return Ok(());
             }
         };
-        *flag = value.parse().map_err(|_| format!("{name} is true or false"))?;
+        *flag = value.parse().map_err(|_| format!("{name} must be true or false"))?;
         Ok(())
     }
 
-    /// The columns in Kafka's order.
+    /// A template with the columns in Kafka's order.
     pub(super) fn template(&self) -> Template {
         let text = |text: &str| Piece::Text(text.into());
         let field = Piece::Field;
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_stand_in_kafkas_order() {
+    fn columns_are_in_kafka_order() {
         let all = ["print.key=true", "print.headers=true", "print.offset=true"];
         let more = ["print.partition=true", "print.timestamp=true"];
         let template = columns(&[&all[..], &more].concat()).template();
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_is_refused() {
+    fn invalid_properties_are_rejected() {
         let refusal = |property| Columns::default().set(property).unwrap_err();
         assert!(refusal("print.keys=true").contains("print.key, "));
         assert!(refusal("print.key=yes").contains("true or false"));

@@ -1,7 +1,7 @@
-//! How a record is printed: text with places for its parts, as `--format` has it.
+//! The `--format` template: literal text with placeholders for a record's fields.
 //!
-//! The notation is kcat's. Every other way of printing records as text, such as `-K` or Kafka's
-//! `print.key=true`, is a template too: there's one way to print.
+//! The syntax is kcat's. The other text layouts, such as `-K` and Kafka's `print.key=true`, are
+//! also converted to a template, so there is one printing path.
 
 use std::{
     io::{self, Write},
@@ -13,9 +13,9 @@ use protocol::records::TimestampType;
 
 use crate::escape::{Mistake, escape};
 
-/// What can be written, for the help.
+/// The syntax reference in `--help`.
 pub(super) const HELP: &str = "\
-Format strings (-f), in kcat's notation:
+Format strings (-f), in kcat's syntax:
   %s, %v  value          %S, %V  its length in bytes, -1 for null
   %k      key            %K      its length in bytes, -1 for null
   %t      topic          %T      timestamp, in milliseconds since 1970
@@ -23,9 +23,9 @@ Format strings (-f), in kcat's notation:
   %o      offset         %e      epoch of the leader that appended the record
   %R      length of the value as four bytes, big-endian, -1 for null
   %%      a percent sign
-  \\n \\r \\t \\0 \\xNN \\\\  bytes; no line ends by itself";
+  \\n \\r \\t \\0 \\xNN \\\\  escapes; no newline is added";
 
-/// Text with places for a record's parts.
+/// Literal text with placeholders for a record's fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Template {
     pieces: Vec<Piece>,
@@ -37,7 +37,7 @@ pub(super) enum Piece {
     Field(Field),
 }
 
-/// A part of a record.
+/// A field of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Field {
     Topic,
@@ -45,7 +45,7 @@ pub(super) enum Field {
     Offset,
     LeaderEpoch,
     Timestamp,
-    /// CreateTime or LogAppendTime; in no format string.
+    /// CreateTime or LogAppendTime. Format strings have no placeholder for it.
     TimestampType,
     Key,
     KeyLength,
@@ -64,12 +64,12 @@ pub(super) enum Headers {
     Colon,
 }
 
-/// What is printed where there is nothing.
+/// The texts that are printed for nulls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Nulls<'a> {
-    /// In place of a key or a value.
+    /// For a null key or value.
     pub(super) text: &'a [u8],
-    /// In place of a header's value.
+    /// For a null header value.
     pub(super) header_text: &'a [u8],
 }
 
@@ -166,7 +166,7 @@ impl Headers {
     }
 }
 
-/// A length as records have it: -1 = null.
+/// The length as the record format stores it: -1 for null.
 fn length(bytes: Option<&[u8]>) -> i32 {
     let length = |bytes: &[u8]| i32::try_from(bytes.len()).expect("a record is below 2 GiB");
     bytes.map_or(-1, length)
@@ -210,17 +210,18 @@ impl FromStr for Template {
     }
 }
 
-/// The field whose percent sign is here; none for `%%`.
+/// Parses the placeholder whose percent sign is at `at`. `None` for `%%`.
 fn field(text: &str, at: usize) -> Result<Option<Field>, Mistake> {
     match text[at..].chars().nth(1) {
         Some('%') => Ok(None),
         Some(name) => Field::named(name).map(Some).ok_or_else(|| {
-            let message =
-                format!("%{name} is no field: --help lists them; write %% for a percent sign");
+            let message = format!(
+                "unknown field %{name}: --help lists the fields; use %% for a percent sign"
+            );
             Mistake::new(text, at..at + 1 + name.len_utf8(), message)
         }),
         None => {
-            let message = "nothing follows the percent sign; write %% for one";
+            let message = "incomplete placeholder; use %% for a percent sign";
             Err(Mistake::new(text, at..at + 1, message))
         }
     }

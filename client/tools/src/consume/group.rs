@@ -1,4 +1,4 @@
-//! Reading as a member of a group.
+//! `ottla consume --group`: consuming as a member of a consumer group.
 
 use std::{io, time::Duration};
 
@@ -17,7 +17,8 @@ pub(super) enum Protocol {
 }
 
 impl Consume {
-    /// Prints what falls to this member until it's enough or `stop` ends, and leaves the group.
+    /// Prints the records of this member's partitions until an end condition or `stop`, then leaves
+    /// the group.
     pub(super) async fn print_as_member(
         &self,
         group: &str,
@@ -27,7 +28,8 @@ impl Consume {
         let printer = self.layout.printer(&self.output)?;
         let setup = async {
             let cluster = self.connect.cluster(false).await?;
-            // A group waits for topics that don't exist yet. Here it's a slip of the pen.
+            // A group consumer would wait for a missing topic. On the command line, that is likely
+            // a typo.
             self.partitions(&Admin::new(cluster.clone())).await?;
             Ok(cluster)
         };
@@ -52,7 +54,8 @@ impl Consume {
         result.and(left)
     }
 
-    /// Each poll commits what was printed before it, by and by; closing commits the rest.
+    /// Polls auto-commit the records printed before them, and closing the consumer commits the
+    /// rest.
     async fn print_from(
         &self,
         consumer: &mut GroupConsumer,
@@ -65,7 +68,8 @@ impl Consume {
         let mut last = started;
         while left > 0 {
             let records = consumer.poll(idle_max.unwrap_or(POLL).min(POLL)).await?;
-            // Before it has a part, others may keep it waiting for a while.
+            // A rebalance may delay the first assignment, and that wait does not count as idle
+            // time.
             let is_joining = consumer.assignment().next().is_none()
                 && started.elapsed() < self.connect.timeout.retry_for();
             if !records.is_empty() || is_joining {
@@ -75,14 +79,14 @@ impl Consume {
             }
             let wanted = usize::try_from(left).unwrap_or(usize::MAX).min(records.len());
             let printed = print_all(&records[..wanted], printer, out);
-            // The group goes on with the first of each partition that isn't printed. What an error has left of the
-            // others isn't known.
+            // Seek back to each partition's first unprinted record, so that it is not committed.
+            // After a write error, no record of this poll is known to be printed.
             let surplus = if printed.is_ok() { &records[wanted..] } else { &records[..] };
             for record in surplus.iter().rev() {
                 consumer.seek(&record.partition, Place::At(record.offset))?;
             }
             printed?;
-            left -= u64::try_from(wanted).expect("no more than are left");
+            left -= u64::try_from(wanted).expect("the count is at most the remaining u64");
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
-//! A record as an object on a line of its own, for programs.
+//! JSON output of `ottla consume`: one object per record and line.
 //!
-//! Bytes that are no UTF-8 are there in base64, in a field of another name: what is printed can
-//! always be told apart, and read back.
+//! Bytes that are not valid UTF-8 are printed in base64, under a key with the suffix `_base64`. The
+//! output is therefore unambiguous, and can be decoded again.
 
 use std::io::{self, Write};
 
@@ -48,7 +48,7 @@ impl Serialize for PrintedHeader<'_> {
     }
 }
 
-/// Text under the first name, other bytes under the second.
+/// Writes UTF-8 as text under the first key, and other bytes as base64 under the second.
 fn bytes<M: SerializeMap>(
     map: &mut M,
     [text_name, base64_name]: [&'static str; 2],
@@ -61,7 +61,7 @@ fn bytes<M: SerializeMap>(
     }
 }
 
-/// Base64 of RFC 4648, with padding.
+/// Base64 as in RFC 4648, with padding.
 fn base64(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_is_an_object_on_a_line() {
+    fn record_is_one_json_line() {
         let record = ConsumerRecord {
             partition: TopicPartition { topic: "orders".into(), partition: PartitionIndex(3) },
             offset: Offset(42),
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn other_bytes_are_in_base64_under_another_name() {
+    fn non_utf8_bytes_use_the_base64_key() {
         let mut text = Vec::new();
         let header = PrintedHeader { key: "trace", value: Some(b"\xff\x00") };
         serde_json::to_writer(&mut text, &header).unwrap();
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn base64_is_that_of_rfc_4648() {
+    fn base64_matches_rfc_4648_vectors() {
         let vectors =
             [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg==")];
         for (bytes, text) in vectors {

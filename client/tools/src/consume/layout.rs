@@ -1,4 +1,4 @@
-//! The options that say how records are printed.
+//! The flags that select how records are printed.
 
 use std::io::{self, Write};
 
@@ -17,9 +17,9 @@ use crate::{
 };
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "How records are printed")]
+#[command(next_help_heading = "Record output")]
 pub(super) struct Layout {
-    /// Print each record in this format. The notation stands below.
+    /// Print each record with this format string. The syntax is described below.
     #[arg(
         id = "format_string",
         long = "format",
@@ -29,16 +29,16 @@ pub(super) struct Layout {
         conflicts_with_all = ["delimiter", "key_separator", "columns", "json"]
     )]
     format: Option<Template>,
-    /// Print keys, with this between key and value.
+    /// Print keys, with this separator between key and value.
     #[arg(long, short = 'K', value_name = "SEPARATOR", value_parser = unescape_text)]
     key_separator: Option<Bytes>,
-    /// Print this behind each record, and not a line's end.
+    /// Print this after each record, instead of a newline.
     #[arg(long, short = 'D', value_name = "DELIMITER", value_parser = unescape_text)]
     delimiter: Option<Bytes>,
-    /// Print NULL where a key or a value is null, and not nothing.
+    /// Print NULL for a null key or value, instead of nothing.
     #[arg(short = 'Z', long)]
     show_nulls: bool,
-    /// Print this where a key or a value is null.
+    /// Print this text for a null key or value.
     #[arg(long, value_name = "TEXT", conflicts_with = "show_nulls", value_parser = unescape_text)]
     null_marker: Option<Bytes>,
     #[command(flatten)]
@@ -67,25 +67,25 @@ struct ColumnOptions {
     /// Print keys.
     #[arg(long)]
     print_key: bool,
-    /// The same in the notation of Kafka's console consumer, such as print.key=true.
+    /// A property of Kafka's console consumer, such as print.key=true.
     #[arg(long, visible_alias = "formatter-property", value_name = "NAME=VALUE")]
     #[arg(value_parser = property)]
     property: Vec<String>,
 }
 
-/// Bytes as an option's value: a `Vec` would be several values.
+/// A byte string as one flag value. Clap would treat a `Vec` as several values.
 type Bytes = Box<[u8]>;
 
-/// What null is printed as, where it's printed.
+/// The text that `-Z` prints for null.
 const NULL: &[u8; 4] = b"NULL";
 
-/// How to print records.
+/// Prints records as JSON or with a template.
 #[derive(Debug)]
 pub(super) enum Printer {
     Json,
     Text {
         template: Template,
-        /// In place of keys and values, and of headers' values.
+        /// The text for null keys and values; `null_header` is the text for null header values.
         null: Bytes,
         null_header: Bytes,
     },
@@ -95,7 +95,7 @@ impl Layout {
     pub(super) fn printer(&self, output: &Output) -> Result<Printer, Error> {
         let is_json = self.json || output.format == Format::Json;
         if is_json && self.format.is_some() {
-            return Err(Error::Usage("--format is for text: leave it or -o json out".to_owned()));
+            return Err(Error::Usage("--format cannot be combined with -o json".to_owned()));
         }
         if is_json {
             return Ok(Printer::Json);
@@ -104,7 +104,7 @@ impl Layout {
         let (null, null_header): (Bytes, Bytes) = match (self.null_text(), &asked) {
             (Some(text), _) => (text.into(), text.into()),
             (None, Some(columns)) => (columns.null.clone().into(), columns.null.clone().into()),
-            // As kcat has them.
+            // The same defaults as kcat.
             (None, None) => (Bytes::default(), (*NULL).into()),
         };
         let mut columns = asked.unwrap_or_default();
@@ -119,15 +119,15 @@ impl Layout {
         Ok(Printer::Text { template, null, null_header })
     }
 
-    /// What was asked for to be printed for null. kcat prints it for what is empty, too; here the
-    /// two are told apart.
+    /// The text for null that the flags select. Unlike kcat, it is not printed for empty keys and
+    /// values.
     fn null_text(&self) -> Option<&[u8]> {
         if self.show_nulls { Some(NULL.as_slice()) } else { self.null_marker.as_deref() }
     }
 }
 
 impl ColumnOptions {
-    /// None unless any was asked for.
+    /// `None` if no column flag or property was given.
     fn columns(&self) -> Option<Columns> {
         let mut columns = Columns {
             timestamp: self.print_timestamp,
@@ -138,7 +138,7 @@ impl ColumnOptions {
             ..Columns::default()
         };
         for property in &self.property {
-            columns.set(property).expect("the command line was checked");
+            columns.set(property).expect("clap has validated the property");
         }
         (!self.property.is_empty() || columns != Columns::default()).then_some(columns)
     }
@@ -202,14 +202,14 @@ mod tests {
     }
 
     #[test]
-    fn without_options_it_is_the_value_on_a_line() {
+    fn default_is_one_value_per_line() {
         assert_eq!(printed(&[]).unwrap(), "value\n");
         assert_eq!(printed(&["-D", r"\0"]).unwrap(), "value\0");
         assert_eq!(printed(&["-D", ""]).unwrap(), "value");
     }
 
     #[test]
-    fn null_is_nothing_unless_it_is_asked_for() {
+    fn null_prints_empty_by_default() {
         assert_eq!(printed(&["-K", r"\t"]).unwrap(), "\tvalue\n");
         assert_eq!(printed(&["-K", ":", "-Z"]).unwrap(), "NULL:value\n");
         assert_eq!(printed(&["-f", "%k %h", "--null-marker", "-"]).unwrap(), "- a=-");
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_are_those_of_kafkas_console_consumer() {
+    fn columns_match_the_console_consumer() {
         let own = ["--print-timestamp", "--print-headers", "--print-key"];
         let kafkas = ["print.timestamp=true", "print.headers=true", "print.key=true"];
         let kafkas = kafkas.map(|property| format!("--property={property}"));
@@ -231,14 +231,14 @@ mod tests {
     }
 
     #[test]
-    fn json_is_asked_for_in_two_ways() {
+    fn both_json_flags_are_equivalent() {
         let json = printed(&["-J"]).unwrap();
         assert!(json.starts_with(r#"{"topic":"orders","partition":3,"#), "{json}");
         assert_eq!(printed(&["-o", "json"]).unwrap(), json);
     }
 
     #[test]
-    fn one_way_of_printing_excludes_the_others() {
+    fn format_conflicts_with_other_layout_flags() {
         let others: [&[&str]; 5] =
             [&["-K", ":"], &["-D", ";"], &["--print-key"], &["-J"], &["-o", "json"]];
         for other in others {

@@ -1,4 +1,4 @@
-//! Which records of each partition are read: where they begin, and where they end.
+//! The range of records to read in each partition: start and end offsets.
 
 use std::{collections::BTreeMap, str::FromStr};
 
@@ -16,36 +16,37 @@ use crate::{
 };
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Which records")]
+#[command(next_help_heading = "Record range")]
 pub(super) struct Range {
-    /// Begin with the first record there is, and not with the next one to come.
+    /// Start at the earliest record, instead of waiting for new ones.
     #[arg(long, conflicts_with_all = ["offset", "from_time"])]
     from_beginning: bool,
-    /// Begin at this offset: a number, beginning, end, or -5 for the last five of each partition.
+    /// Start at this offset: a number, beginning, end, or -5 for the last five of each partition.
     #[arg(long, conflicts_with = "from_time", allow_hyphen_values = true)]
     offset: Option<OffsetOption>,
-    /// Begin with the first record of this time or later: milliseconds since 1970, a date such as
-    /// 2026-01-31 or 2026-01-31T12:30:00Z, or how long ago, such as 90s, 10m, 2h or 1d.
+    /// Start at the first record at or after this time: milliseconds since 1970, a date such as
+    /// 2026-01-31 or 2026-01-31T12:30:00Z, or a time ago such as 90s, 10m, 2h or 1d.
     #[arg(long, value_name = "TIME")]
     from_time: Option<Time>,
-    /// Stop before this offset, noted as for --offset.
+    /// Stop before this offset, in the syntax of --offset.
     #[arg(long, value_name = "OFFSET", conflicts_with = "to_time", allow_hyphen_values = true)]
     to_offset: Option<OffsetOption>,
-    /// Stop before the first record of this time or later.
+    /// Stop before the first record at or after this time.
     #[arg(long, value_name = "TIME")]
     to_time: Option<Time>,
-    /// Stop at the end, as it is at the start, and don't wait for what comes.
+    /// Stop at the end offsets that the partitions had at the start, without waiting for new
+    /// records.
     #[arg(long, short = 'e')]
     exit: bool,
 }
 
-/// An offset, as people write it.
+/// The value of `--offset` or `--to-offset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum OffsetOption {
     Beginning,
     End,
     At(Offset),
-    /// So many before the end.
+    /// This many offsets before the end.
     BeforeEnd(i64),
 }
 
@@ -58,23 +59,25 @@ impl FromStr for OffsetOption {
             ("end" | "latest", _) => Ok(Self::End),
             (_, Ok(offset)) if !text.starts_with('-') => Ok(Self::At(Offset(offset))),
             (_, Ok(offset)) => Ok(Self::BeforeEnd(offset.saturating_neg())),
-            _ => Err("write a number, beginning, end, or -5 for the last five of each partition"),
+            _ => {
+                Err("expected a number, beginning, end, or -5 for the last five of each partition")
+            }
         }
     }
 }
 
 impl Range {
-    /// Where a group begins that has never read a partition.
+    /// The `auto.offset.reset` policy for partitions without a committed offset.
     pub(super) fn offset_reset(&self) -> OffsetReset {
         if self.from_beginning { OffsetReset::Earliest } else { OffsetReset::Latest }
     }
 
-    /// Whether nothing says where to stop.
+    /// Whether the range has no end.
     pub(super) fn is_endless(&self) -> bool {
         !self.exit && self.to_offset.is_none() && self.to_time.is_none()
     }
 
-    /// Where to begin in each partition.
+    /// The start position in each partition.
     pub(super) async fn begins(
         &self,
         places: &Places,
@@ -83,7 +86,7 @@ impl Range {
         let place = match (self.from_time, self.offset) {
             (Some(time), _) => Place::Time(time.at(SystemClock.now())),
             (None, Some(OffsetOption::At(offset))) => {
-                // A partition that doesn't go so far is read on from its end.
+                // An offset beyond a partition's end is clamped to that end.
                 let ends = places.ends_in_reach(partitions).await?;
                 let begin =
                     |at: &TopicPartition| ends.get(at).map_or(offset, |end| offset.min(*end));
@@ -103,7 +106,7 @@ impl Range {
         Ok(partitions.iter().map(|partition| (partition.clone(), place)).collect())
     }
 
-    /// Where to end in each partition.
+    /// The end of the range in each partition.
     pub(super) async fn ends(
         &self,
         places: &Places,
@@ -129,17 +132,18 @@ impl Range {
     }
 }
 
-/// Where reading ends in each partition that is still read.
+/// The end offsets of the partitions that are still being read.
 #[derive(Debug)]
 pub(super) struct Ends {
-    /// None: nowhere, or nowhere yet.
+    /// `None` if a partition has no end offset, or none yet.
     open: BTreeMap<TopicPartition, Option<Offset>>,
-    /// The time whose place isn't looked up yet: it may be still to come.
+    /// The `--to-time` value, until it is resolved to offsets. It may be in the future.
     time: Option<Timestamp>,
 }
 
 impl Ends {
-    /// Whether a record lies before the end of its partition. The first of the end's time is it.
+    /// Whether a record is before its partition's end. The first record at or after the end time
+    /// becomes that end.
     pub(super) fn holds(&mut self, record: &ConsumerRecord) -> bool {
         let Some(end) = self.open.get_mut(&record.partition) else { return false };
         if self.time.is_some_and(|time| record.timestamp >= time) {
@@ -148,7 +152,7 @@ impl Ends {
         end.is_none_or(|end| record.offset < end)
     }
 
-    /// Whether every partition has been read up to its end. Those that have are read no more.
+    /// Whether all partitions have been read to their end. Finished partitions are unassigned.
     pub(super) async fn are_reached(
         &mut self,
         consumer: &mut Consumer,
@@ -187,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offsets_are_numbers_or_ends() {
+    fn parses_absolute_relative_and_named_offsets() {
         let read = |text: &str| text.parse::<OffsetOption>();
         assert_eq!(read("7"), Ok(OffsetOption::At(Offset(7))));
         assert_eq!(read("-7"), Ok(OffsetOption::BeforeEnd(7)));
@@ -218,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn records_from_the_end_on_are_not_held() {
+    fn records_at_or_after_the_end_are_excluded() {
         let mut ends = Ends { open: [(partition(), Some(Offset(5)))].into(), time: None };
         assert!(ends.holds(&record(4, 0)));
         assert!(!ends.holds(&record(5, 0)));
@@ -227,11 +231,14 @@ mod tests {
     }
 
     #[test]
-    fn the_first_record_of_the_time_is_the_end() {
+    fn first_record_at_the_end_time_ends_the_range() {
         let mut ends = Ends { open: [(partition(), None)].into(), time: Some(Timestamp(100)) };
         assert!(ends.holds(&record(0, 99)));
         assert!(!ends.holds(&record(1, 100)));
-        assert!(!ends.holds(&record(2, 50)), "it comes after the end, though it's older");
+        assert!(
+            !ends.holds(&record(2, 50)),
+            "an older record after the end offset must be excluded"
+        );
         assert_eq!(ends.open[&partition()], Some(Offset(1)));
     }
 }

@@ -18,7 +18,7 @@ pub(super) struct Delete {
     /// The groups.
     #[arg(value_name = "GROUP", required_unless_present = "named")]
     groups: Vec<String>,
-    /// A group as an option. May be given several times.
+    /// A group, as a flag. May be repeated.
     #[arg(short = 'g', long = "group", value_name = "GROUP", conflicts_with = "groups")]
     named: Vec<String>,
     #[command(flatten)]

@@ -27,13 +27,13 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Describe {
-    /// The groups; all of them unless given.
+    /// The groups [default: all].
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
-    /// A group as an option. May be given several times.
+    /// A group, as a flag. May be repeated.
     #[arg(short = 'g', long = "group", value_name = "GROUP", conflicts_with = "groups")]
     named: Vec<String>,
-    /// All groups, as without any.
+    /// Describe all groups, which is also the default.
     #[arg(long, conflicts_with_all = ["groups", "named"])]
     all_groups: bool,
     #[command(flatten)]
@@ -42,30 +42,30 @@ pub(super) struct Describe {
     output: Output,
 }
 
-/// A group with all that is known of it.
+/// A group, as printed.
 #[derive(Serialize)]
 struct Shown {
     group: String,
     state: String,
-    /// What its members share out the partitions by.
+    /// The partition assignor.
     assignor: String,
-    /// The records that it hasn't read yet, of all partitions of which that is known.
+    /// The total lag of the partitions whose lag is known.
     lag: i64,
     partitions: Vec<ShownPartition>,
     members: Vec<ShownMember>,
 }
 
-/// A partition that the group has read, or that one of its members reads.
+/// A partition that has a committed offset or is assigned to a member.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct ShownPartition {
     topic: String,
     partition: i32,
-    /// The next record to read, as far as it's committed.
+    /// The committed offset.
     offset: Option<i64>,
-    /// The partition's end.
+    /// The partition's end offset.
     end: Option<i64>,
     lag: Option<i64>,
-    /// Who reads it.
+    /// The member that the partition is assigned to.
     member: Option<String>,
 }
 
@@ -75,7 +75,7 @@ struct ShownMember {
     instance: Option<String>,
     client: String,
     host: String,
-    /// How many partitions it reads.
+    /// The number of assigned partitions.
     partitions: usize,
 }
 
@@ -111,7 +111,8 @@ impl Describe {
     }
 }
 
-/// The partitions' ends, where they have leaders to ask: a topic may be gone that was read once.
+/// The end offsets of the group's partitions that have a leader. A topic with committed offsets may
+/// have been deleted.
 async fn ends(
     admin: &Admin,
     committed: &Offsets,
@@ -157,7 +158,7 @@ impl Shown {
         }
     }
 
-    /// A line about the group, and a table of what it reads.
+    /// A summary line, followed by a table of the group's partitions.
     fn text(&self) -> String {
         let members = match self.members.len() {
             1 => "1 member".to_owned(),
@@ -188,7 +189,8 @@ impl ShownPartition {
         end: Option<Offset>,
         member: Option<&MemberId>,
     ) -> Self {
-        // What was deleted behind the group's back isn't behind: it can't be read any more.
+        // The committed offset can exceed the end offset if records were lost or the topic was
+        // recreated.
         let lag = |(offset, end): (Offset, Offset)| (end.0 - offset.0).max(0);
         Self {
             topic: at.topic.to_string(),
@@ -246,14 +248,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_is_shown_with_who_reads_it_and_how_far_behind() {
+    fn shows_offsets_lag_and_assignments() {
         let described = GroupDescription {
             state: "Stable".to_owned(),
             protocol_type: "consumer".to_owned(),
             assignor: "range".to_owned(),
             members: [("till-1".into(), member([0, 1])), ("till-2".into(), member([]))].into(),
         };
-        // The first is read to offset 7, the second not yet, and the third is gone.
+        // Partition 0 is committed at offset 7, partition 1 has no commit, and partition 2 no
+        // longer exists.
         let committed = Offsets::from([(at(0), Offset(7).into()), (at(2), Offset(9).into())]);
         let ends = [(at(0), Offset(10)), (at(1), Offset(4))].into();
         let text = Shown::of(&"billing".into(), described, &committed, &ends).text();

@@ -29,9 +29,9 @@ pub(super) struct List {
 struct Listed {
     group: String,
     state: String,
-    /// Which protocol its members speak with the coordinator: `classic` or `consumer`.
+    /// The group protocol: `classic` or `consumer`.
     protocol: String,
-    /// What it's for: `consumer`, `connect`, ..
+    /// The protocol type, such as `consumer` or `connect`.
     purpose: String,
 }
 

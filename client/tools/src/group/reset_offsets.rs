@@ -1,4 +1,5 @@
-//! `ottla group reset-offsets`: shows from where on a group would read, and has it do so.
+//! `ottla group reset-offsets`: computes new offsets for a group, and commits them with
+//! `--execute`.
 
 use std::{str::FromStr, time::Duration};
 
@@ -22,13 +23,13 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  ottla group reset-offsets billing --topic orders --to-earliest            shows what would be
-  ottla group reset-offsets billing --topic orders --to-earliest --execute  does it
+  ottla group reset-offsets billing --topic orders --to-earliest            dry run
+  ottla group reset-offsets billing --topic orders --to-earliest --execute  commit
   ottla group reset-offsets billing --topic orders:0,3 --shift-by -100
   ottla group reset-offsets billing --all-topics --to-time 2026-01-31T12:30:00Z
   ottla group reset-offsets billing --all-topics --by-duration 2h
 
-The group must have no members meanwhile: they would take it back.";
+The group must have no active members, whose commits would overwrite the new offsets.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -36,22 +37,22 @@ pub(super) struct ResetOffsets {
     /// The group.
     #[arg(value_name = "GROUP", required_unless_present = "named")]
     group: Option<String>,
-    /// The group as an option.
+    /// The group, as a flag.
     #[arg(short = 'g', long = "group", value_name = "GROUP", conflicts_with = "group")]
     named: Option<String>,
-    /// A topic, or some partitions of it, such as orders:0,3. May be given several times.
+    /// A topic, or some of its partitions, such as orders:0,3. May be repeated.
     #[arg(long = "topic", short = 't', value_name = "TOPIC[:PARTITIONS]")]
     #[arg(required_unless_present = "all_topics")]
     topics: Vec<Scope>,
-    /// All partitions that the group has ever read.
+    /// All partitions for which the group has committed offsets.
     #[arg(long, conflicts_with = "topics")]
     all_topics: bool,
     #[command(flatten)]
     target: Target,
-    /// Do it, and don't only show it.
+    /// Commit the new offsets, instead of only showing them.
     #[arg(long)]
     execute: bool,
-    /// Only show it, as without --execute.
+    /// Only show the new offsets, which is also the default.
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
@@ -60,27 +61,27 @@ pub(super) struct ResetOffsets {
     output: Output,
 }
 
-/// Where to read on. What lies outside of a partition becomes its beginning or its end.
+/// The offset to reset to. It is clamped to the partition's start and end offsets.
 #[derive(Clone, Copy, Debug, Args)]
 #[group(required = true, multiple = false)]
 struct Target {
-    /// From the first record there is.
+    /// Reset to the earliest offset.
     #[arg(long)]
     to_earliest: bool,
-    /// From the end: skip what is there.
+    /// Reset to the end offset, skipping all existing records.
     #[arg(long)]
     to_latest: bool,
-    /// From this offset.
+    /// Reset to this offset.
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     to_offset: Option<i64>,
-    /// So many records later than now, or earlier: -5 reads five again.
+    /// Shift the committed offset by this many records: -5 reads five again.
     #[arg(long, value_name = "COUNT", allow_hyphen_values = true)]
     shift_by: Option<i64>,
-    /// From the first record of this time or later: milliseconds since 1970, a date such as
-    /// 2026-01-31 or 2026-01-31T12:30:00Z, or how long ago, such as 90s, 10m, 2h or 1d.
+    /// Reset to the first record at or after this time: milliseconds since 1970, a date such as
+    /// 2026-01-31 or 2026-01-31T12:30:00Z, or a time ago such as 90s, 10m, 2h or 1d.
     #[arg(long, visible_alias = "to-datetime", value_name = "TIME")]
     to_time: Option<Time>,
-    /// From so long ago: 2h, or PT2H as Kafka's tool has it.
+    /// Reset to this long ago: 2h, or PT2H as in Kafka's tool.
     #[arg(long, value_name = "DURATION", value_parser = span)]
     by_duration: Option<Duration>,
 }
@@ -89,7 +90,7 @@ struct Target {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Scope {
     topic: TopicName,
-    /// None given: all.
+    /// Empty for all partitions.
     partitions: Vec<PartitionIndex>,
 }
 
@@ -97,22 +98,22 @@ impl FromStr for Scope {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, &'static str> {
-        // No topic's name has a colon.
+        // Topic names cannot contain a colon.
         let (topic, listed) = text.split_once(':').map_or((text, None), |(t, l)| (t, Some(l)));
         let partition = |index: &str| index.parse().map(PartitionIndex);
         match listed.into_iter().flat_map(|listed| listed.split(',')).map(partition).collect() {
             Ok(partitions) => Ok(Self { topic: topic.into(), partitions }),
-            Err(_) => Err("write a topic, or orders:0,3 for two of its partitions"),
+            Err(_) => Err("expected a topic, or a topic and partitions such as orders:0,3"),
         }
     }
 }
 
-/// Where a group reads on in one partition.
+/// The old and the new offset of one partition.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct Reset {
     topic: String,
     partition: i32,
-    /// Where it would have.
+    /// The committed offset before the reset.
     offset: Option<i64>,
     new_offset: i64,
 }
@@ -120,7 +121,7 @@ struct Reset {
 impl ResetOffsets {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let group = self.group.as_ref().or(self.named.as_ref());
-        let group = group.expect("the command line requires one of them");
+        let group = group.expect("clap requires one of the two");
         let group = &GroupId::from(group.as_str());
         let admin = Admin::new(self.connect.cluster(false).await?);
         let committed = admin.list_consumer_group_offsets(group).await?;
@@ -128,8 +129,10 @@ impl ResetOffsets {
         let places = Places { admin: admin.clone(), isolation: Isolation::ReadUncommitted };
         let new = self.target.offsets(&places, &partitions, &committed).await?;
         if new.is_empty() {
-            let nothing = format!("group {group} has committed nothing that could be reset");
-            return Err(Error::NotFound(nothing).with_tip("--topic TOPIC says where it begins"));
+            let nothing = format!("group {group} has no committed offsets to reset");
+            return Err(
+                Error::NotFound(nothing).with_tip("use --topic TOPIC to set initial offsets")
+            );
         }
         if self.execute {
             let offsets = new.iter().map(|(at, offset)| (at.clone(), (*offset).into())).collect();
@@ -140,12 +143,12 @@ impl ResetOffsets {
         let resets: Vec<_> = new.iter().map(|(at, to)| Reset::of(at, &committed, *to)).collect();
         self.output.print(&mut *context.output, &resets, |resets| table(resets))?;
         if !self.execute && !self.dry_run {
-            context.note("nothing is changed yet: --execute does it");
+            context.note("no offsets were changed: add --execute to commit them");
         }
         Ok(())
     }
 
-    /// The partitions that are meant. They exist.
+    /// The selected partitions, all of which exist.
     async fn partitions(
         &self,
         admin: &Admin,
@@ -168,7 +171,9 @@ impl ResetOffsets {
             if let Some(none) = wanted.iter().find(|index| !topic.partitions.contains_key(index)) {
                 let missing = Error::NotFound(format!("{name} has no partition {none}"));
                 let count = topic.partitions.len();
-                return Err(missing.with_tip(format!("it has {count}, numbered from 0 on")));
+                return Err(
+                    missing.with_tip(format!("the topic has {count} partitions, numbered from 0"))
+                );
             }
             let all = topic.partitions.keys().copied();
             let indexes = if wanted.is_empty() { all.collect() } else { wanted.clone() };
@@ -180,7 +185,7 @@ impl ResetOffsets {
 }
 
 impl Target {
-    /// The offset in each partition. A shift leaves out where nothing is committed.
+    /// The new offset of each partition. `--shift-by` skips partitions without a committed offset.
     async fn offsets(
         self,
         places: &Places,
@@ -207,7 +212,7 @@ impl Target {
         Ok(wanted.into_iter().filter_map(within).collect())
     }
 
-    /// The offset that is wanted, be it in the partition or not, where it's no matter of time.
+    /// The target offset before clamping, for the targets that are not times.
     fn offset(self, committed: Option<&OffsetAndMetadata>) -> Option<Offset> {
         match (self.shift_by, self.to_offset) {
             (Some(count), _) => Some(Offset(committed?.offset.0.saturating_add(count))),
@@ -245,7 +250,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_may_come_with_its_partitions() {
+    fn parses_topic_with_optional_partitions() {
         let scope =
             |text: &str| text.parse::<Scope>().map(|it| (it.topic.to_string(), it.partitions));
         let some = vec![PartitionIndex(0), PartitionIndex(3)];

@@ -1,4 +1,4 @@
-//! `ottla perf codecs`: what each codec makes of the user's own data. No broker takes part.
+//! `ottla perf codecs`: compares the compression codecs on the user's own data, without a broker.
 
 mod sample;
 mod trial;
@@ -35,13 +35,13 @@ use crate::{
 
 const EXAMPLES: &str = "\
 Examples:
-  The lines of a file as records, in batches as a producer sends them by default:
+  One record per line, with the producer's default batch size:
     ottla perf codecs events.json
-  Records of 1000 bytes in large batches, for a program to read:
+  Records of 1000 bytes in large batches, as JSON:
     ottla perf codecs data.bin --record-size 1000 --batch-size 1000000 -o json";
 
-/// Every codec, at some of its levels. Unless told otherwise, a producer compresses with gzip at 6
-/// and with zstd at 3, as Kafka's does (KIP-390).
+/// The codecs and levels to try. A producer's default level is 6 for gzip and 3 for zstd, as in
+/// Kafka (KIP-390).
 const CODECS: [(Compression, &[Option<i32>]); 5] = [
     (Compression::None, &[None]),
     (Compression::Gzip, &[Some(1), Some(6), Some(9)]),
@@ -50,36 +50,36 @@ const CODECS: [(Compression, &[Option<i32>]); 5] = [
     (Compression::Zstd, &[Some(1), Some(3), Some(9), Some(19)]),
 ];
 
-/// Compares the codecs on a file of yours: size and speed, on one processor.
+/// Compares the codecs' ratio and single-core speed on a file.
 ///
-/// The file is cut into records, the records into batches, and every batch is encoded and decoded
-/// with its checksum, as producers and consumers do. MB are 1,000,000 bytes of batches before
-/// compression. None of it needs a broker.
+/// The file is split into records, and the records into batches. Each batch is encoded and decoded
+/// with its checksum, as in a producer and a consumer. MB are 1,000,000 bytes of uncompressed
+/// batches. No broker is needed.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Codecs {
-    /// The data; a record for each line unless --record-size is given.
+    /// The data file. Each line is a record, unless --record-size is given.
     file: PathBuf,
-    /// Cut the file into records of this size.
+    /// Split the file into records of this size.
     #[arg(long, short = 's', value_name = "BYTES")]
     record_size: Option<NonZeroUsize>,
-    /// A batch has at most this many bytes, before compression.
+    /// Maximum uncompressed size of a batch.
     #[arg(long, value_name = "BYTES", default_value_t = ProducerOptions::default().batch_bytes)]
     batch_size: usize,
-    /// Take so much from the beginning of the file.
+    /// Read at most this many bytes from the start of the file.
     #[arg(long, value_name = "BYTES", default_value_t = 16 << 20)]
     sample: u64,
     #[command(flatten)]
     output: Output,
 }
 
-/// What was found.
+/// The results for all codecs.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 struct Comparison {
     file: String,
     records: u64,
     batches: usize,
-    /// Of the batches, uncompressed.
+    /// The uncompressed size of the batches.
     bytes: u64,
     codecs: Vec<Trial>,
     interrupted: bool,
@@ -92,7 +92,7 @@ impl Codecs {
         let cut = self.record_size.map_or(Cut::Lines, Cut::Every);
         let batches = batches(cut.records(&sample), self.batch_size);
         if batches.is_empty() {
-            return Err(Error::Usage(format!("{file}: it's empty, there is nothing to compare")));
+            return Err(Error::Usage(format!("{file} is empty")));
         }
         let mut comparison = Comparison {
             file,
@@ -114,7 +114,8 @@ impl Codecs {
         });
         let trials = watch(&mut context, &stopping, line, trials).await;
         comparison.interrupted = stopping.is_asked_for();
-        comparison.codecs = trials.map_or_else(Vec::new, |all| all.expect("no trial panics"));
+        comparison.codecs =
+            trials.map_or_else(Vec::new, |all| all.expect("the codec trials panicked"));
         report::print(&comparison, &self.output, &mut *context.output)?;
         stopping.result()
     }

@@ -1,4 +1,4 @@
-//! `ottla perf consume`: how fast records are read.
+//! `ottla perf consume`: measures consume throughput.
 
 use std::{cell::Cell, collections::BTreeMap, time::Duration};
 
@@ -21,41 +21,42 @@ use crate::{
     time::duration,
 };
 
-/// How long one poll waits; it's how soon a stop is noticed.
+/// The timeout of one poll, which bounds the delay until a stop is noticed.
 const POLL: Duration = Duration::from_millis(100);
 
-/// So many records are handed out at once: at full speed, the time goes to records and not to calls.
+/// The maximum number of records per poll. It is large, so that per-call overhead is negligible.
 const POLL_RECORDS_MAX: usize = 10_000;
 
 const EXAMPLES: &str = "\
 Examples:
-  How fast all that is there can be read:
+  Throughput over all existing records:
     ottla perf consume load
-  What arrives within a minute:
+  Only new records, for one minute:
     ottla perf consume load --from-end --duration 1m
-  The first million records, for a program to read:
+  The first million records, as JSON:
     ottla perf consume load -n 1000000 -o json";
 
-/// Reads records and tells how long it took.
+/// Consumes records, and reports the throughput.
 ///
-/// Without limits, it reads what is there at the start, or with --from-end for ten seconds.
+/// Without limits, it reads the records that exist at the start, or reads for ten seconds with
+/// --from-end.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Consume {
     #[command(flatten)]
     topic: TopicArgument,
-    /// Begin with the next record to come, and not with the first there is.
+    /// Start at the end of each partition, instead of at the earliest record.
     #[arg(long)]
     from_end: bool,
     #[command(flatten)]
     amount: Amount,
-    /// Stop when no record has come for so long.
+    /// Stop when no record has arrived for this long.
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "10s")]
     idle_timeout: Duration,
-    /// How many bytes a broker waits for, half a second at most.
+    /// Bytes that the broker waits for before it responds, for at most half a second.
     #[arg(long, value_name = "BYTES", default_value_t = ConsumerOptions::default().min_bytes)]
     fetch_min_bytes: i32,
-    /// How many bytes a broker sends of a partition at once.
+    /// Maximum bytes per partition in one fetch response.
     #[arg(
         long,
         visible_alias = "fetch-size",
@@ -69,18 +70,18 @@ pub(super) struct Consume {
     output: Output,
 }
 
-/// What is read, until when.
+/// A consumer and its stop conditions.
 struct Reading {
     consumer: Consumer,
     count: u64,
     until: Option<Instant>,
-    /// What is left to be read of each partition, where that is a limit.
+    /// The end offsets of the unfinished partitions, if the run stops at the end offsets.
     ends: Option<BTreeMap<TopicPartition, Offset>>,
     idle_timeout: Duration,
     stopping: Stopping,
 }
 
-/// When the first and the last record came.
+/// The arrival times of the first and the last record.
 #[derive(Clone, Copy, Debug, Default)]
 struct Times {
     first: Option<Instant>,
@@ -141,7 +142,7 @@ impl Consume {
         Ok(topic.partitions.keys().map(at).collect())
     }
 
-    /// Where partitions end, if nothing else is a limit.
+    /// The partitions' end offsets, if no other limit is set.
     async fn ends(
         &self,
         cluster: &Cluster,

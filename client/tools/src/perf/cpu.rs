@@ -1,20 +1,20 @@
-//! The processor's time, which says more than the clock's where others use the processor too.
+//! CPU time, which is more meaningful than wall-clock time on a shared machine.
 
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// How long processors have worked for this process.
+/// The CPU time used by this process.
 pub(super) fn process_time() -> Duration {
     time(ClockId::ProcessCPUTime)
 }
 
-/// How long processors have worked for this thread.
+/// The CPU time used by this thread.
 pub(super) fn thread_time() -> Duration {
     time(ClockId::ThreadCPUTime)
 }
 
 fn time(clock: ClockId) -> Duration {
     let time = clock_gettime(clock);
-    Duration::try_from(time).expect("nobody has worked for less than nothing")
+    Duration::try_from(time).expect("CPU time is never negative")
 }

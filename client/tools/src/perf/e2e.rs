@@ -1,4 +1,4 @@
-//! `ottla perf e2e`: how long a record takes from a producer to a consumer.
+//! `ottla perf e2e`: measures end-to-end latency from a producer to a consumer.
 
 use std::{
     num::NonZeroU64,
@@ -36,10 +36,11 @@ use crate::{
     sending::Sending,
 };
 
-/// How long one poll waits; it's how soon the end is noticed.
+/// The timeout of one poll, which bounds the delay until the end of the run is noticed.
 const POLL: Duration = Duration::from_millis(100);
 
-/// An acknowledged record that hasn't come so long after the last acknowledgement is lost.
+/// An acknowledged record counts as lost if it is still missing this long after the last
+/// acknowledgement or receipt.
 const LOST_AFTER: Duration = Duration::from_secs(5);
 
 const EXAMPLES: &str = "\
@@ -49,12 +50,12 @@ Examples:
   Ten thousand a second, for a minute, acknowledged by the leader alone:
     ottla perf e2e load --rate 10000 --duration 1m --acks 1";
 
-/// Sends records at a rate, reads them at the same time, and tells how long they took.
+/// Produces at a fixed rate, consumes concurrently, and reports the latencies.
 ///
-/// A latency counts from the moment when the record was due, whether it could be sent then or not.
-/// Acknowledged records that never come are counted, and so are those that come twice.
+/// Latency is measured from the time at which a record was due, even if it was sent later. Lost and
+/// duplicated records are counted.
 #[derive(Debug, Args)]
-// A latency is to be that of the cluster: a batch doesn't wait unless it's told to.
+// Linger defaults to 0, so that the latency is the cluster's and not the batching delay.
 #[command(after_help = EXAMPLES, mut_arg("linger", |linger| linger.default_value("0")))]
 pub(super) struct E2e {
     #[command(flatten)]
@@ -72,7 +73,7 @@ pub(super) struct E2e {
         default_value = "1000"
     )]
     rate: NonZeroU64,
-    /// The size of a record's value: 24 bytes by which it's known again, and random ones.
+    /// Size of a record's value: a 24-byte identifier, followed by random bytes.
     #[arg(
         long,
         short = 's',
@@ -89,14 +90,14 @@ pub(super) struct E2e {
     sending: Sending,
 }
 
-const _: () = assert!(Stamp::SIZE == 24, "the help says so");
+const _: () = assert!(Stamp::SIZE == 24, "the help text states this size");
 
-/// What both ends of the way find out.
+/// The measurements of the producer and the consumer.
 struct Findings {
     sent: Measured,
     until_received: Latencies,
     tally: Tally,
-    /// When a record was acknowledged or received last.
+    /// The time of the latest acknowledgement or receipt.
     last_at: Instant,
 }
 
@@ -106,7 +107,7 @@ fn lock(findings: &Shared) -> MutexGuard<'_, Findings> {
     findings.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// One run, which its records name.
+/// One run. Its records carry its id.
 #[derive(Clone, Copy, Debug)]
 struct Run {
     id: u64,
@@ -153,7 +154,7 @@ impl E2e {
         let report = report(&findings, &topic.name, run.start, cpu_start, stopping.is_asked_for());
         report::print(&report, &self.output, &mut *context.output)?;
         if let Some(ended) = ended {
-            let (produced, consumed) = ended.expect("neither end panics");
+            let (produced, consumed) = ended.expect("the producer or consumer task panicked");
             produced?;
             consumed?;
         }
@@ -170,7 +171,7 @@ impl E2e {
     }
 }
 
-/// A consumer that reads what is sent from now on.
+/// A consumer positioned at the end of every partition.
 async fn consumer_at_the_end(cluster: &Cluster, topic: &Topic) -> Result<Consumer, Error> {
     let options =
         ConsumerOptions { offset_reset: OffsetReset::Earliest, ..ConsumerOptions::default() };
@@ -210,7 +211,7 @@ async fn produce(
     generate(&producer, turns, record, tell).await
 }
 
-/// Reads until all is sent and has come, or won't.
+/// Consumes until all records are sent, and each has been received or counts as lost.
 async fn consume(
     mut consumer: Consumer,
     run: Run,
@@ -237,7 +238,7 @@ async fn consume(
 
 fn record_size(text: &str) -> Result<usize, String> {
     let size = text.parse().ok().filter(|size| *size >= Stamp::SIZE);
-    size.ok_or_else(|| format!("write a number of bytes, {} at least", Stamp::SIZE))
+    size.ok_or_else(|| format!("expected a number of bytes, at least {}", Stamp::SIZE))
 }
 
 fn report(

@@ -1,5 +1,5 @@
-//! The user's own files, for payloads and samples.
-#![allow(clippy::disallowed_methods)] // They are read for measuring, which nobody simulates.
+//! Reads the user's payload and sample files.
+#![allow(clippy::disallowed_methods)] // Benchmarks are not simulated.
 
 use std::{
     fs::File,
@@ -9,7 +9,7 @@ use std::{
 
 use crate::Error;
 
-/// The first bytes of a file: all, if there aren't as many.
+/// Reads a file, up to `bytes_max` bytes.
 pub(super) fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Error> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(bytes_max).read_to_end(&mut bytes));

@@ -1,4 +1,5 @@
-//! One producer under load: sends each record in its turn, and tells what became of it and when.
+//! The load generator: one producer sends each record when it is due, and reports each result with
+//! its timing.
 
 use client::{Error, Producer, ProducerRecord, producer::Sent};
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
@@ -10,32 +11,31 @@ use tokio::{
 
 use super::turns::Turns;
 
-/// How many records may be sent and not be told of yet.
+/// The maximum number of sent records that are queued for result collection.
 const UNTOLD_MAX: usize = 1 << 16;
 
-/// How many records are waited for as one. Partitions answer in any order, and to wait for each
-/// record by itself would cost more than to send it. Records are taken as they come, so at a rate
-/// that a cluster bears with ease each is waited for alone; and those of a fast load have come in
-/// one batch, or in two.
+/// The maximum number of records that one future awaits. Partitions respond in any order, and a
+/// future per record would cost more than sending it. Records are grouped as they arrive: at a low
+/// rate each is awaited alone, and at a high rate a group spans one or two batches.
 const WAITED_FOR_AS_ONE_MAX: usize = 32;
 
-/// What became of a record.
+/// The result and timing of one record.
 #[derive(Debug)]
 pub(super) struct Settled {
-    /// Its number among the producer's.
+    /// The record's sequence number within its producer.
     pub(super) number: u64,
     /// The size of its value.
     pub(super) value_bytes: usize,
-    /// When it was to be sent, when the producer had taken it, and when it was acknowledged.
-    /// Without a schedule, nobody asks how late it was sent.
+    /// When the record was due, when the producer accepted it, and when it was acknowledged.
+    /// Without a schedule, `sent` equals `due`.
     pub(super) due: Instant,
     pub(super) sent: Instant,
     pub(super) acknowledged: Instant,
-    /// Whether it was.
+    /// Whether the record was acknowledged or failed.
     pub(super) result: Result<(), Error>,
 }
 
-/// A record on its way.
+/// A record that awaits its acknowledgement.
 struct Underway {
     number: u64,
     value_bytes: usize,
@@ -44,10 +44,10 @@ struct Underway {
     answer: Sent,
 }
 
-/// Sends records until there are no more turns, and waits for all of them.
+/// Sends records until the pacer ends, and waits for all their results.
 ///
 /// # Errors
-/// What the producer refuses to send: then no more is sent, but what was is still waited for.
+/// The producer rejected a record. Sending stops, but the records already sent are still awaited.
 pub(super) async fn generate(
     producer: &Producer,
     mut turns: Turns,
@@ -77,7 +77,7 @@ pub(super) async fn generate(
     }
     drop(underway);
     producer.flush().await;
-    telling.await.expect("it neither panics nor is it aborted");
+    telling.await.expect("the result task panicked");
     result
 }
 
@@ -104,8 +104,8 @@ async fn settle(records: Vec<Underway>) -> Vec<Settled> {
     let mut acknowledged = Instant::now();
     for Underway { number, value_bytes, due, sent, answer } in records {
         let mut delivery = std::pin::pin!(answer.delivery());
-        // What needn't be waited for was there when the one before it was: to ask the clock for
-        // each record would cost more than anything else here.
+        // A result that is ready reuses the previous timestamp. Reading the clock for every record
+        // would be the largest cost here.
         let result = match delivery.as_mut().now_or_never() {
             Some(result) => result,
             None => {

@@ -5,17 +5,17 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-/// Longer ones count as this: no run waits that long for a record.
+/// Longer latencies are recorded as this value. No run waits that long for a record.
 const LATENCY_MAX: Duration = Duration::from_secs(60 * 60);
 
-/// A latency is off by a thousandth of itself at most.
+/// Three digits bound the relative error at 0.1 %.
 const SIGNIFICANT_DIGITS: u8 = 3;
 
-/// How often each latency occurred, in microseconds.
+/// A histogram of latencies, in microseconds.
 #[derive(Clone, Debug)]
 pub(super) struct Latencies(Histogram<u64>);
 
-/// What latencies come down to, in microseconds.
+/// Latency percentiles, in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Percentiles {
     pub(super) p50_us: u64,
@@ -28,19 +28,19 @@ pub(super) struct Percentiles {
 impl Latencies {
     pub(super) fn new() -> Self {
         let histogram = Histogram::new_with_bounds(1, micros(LATENCY_MAX), SIGNIFICANT_DIGITS);
-        Self(histogram.expect("the bounds are in order, and the digits at most five"))
+        Self(histogram.expect("the histogram's bounds and precision are valid"))
     }
 
     pub(super) fn record(&mut self, latency: Duration) {
         self.0.saturating_record(micros(latency));
     }
 
-    /// None where there is no latency.
+    /// `None` if nothing was recorded.
     pub(super) fn percentiles(&self) -> Option<Percentiles> {
         if self.0.is_empty() {
             return None;
         }
-        // The histogram answers with the end of a step, which may lie beyond all that it was told.
+        // The histogram returns a bucket's upper bound, which may exceed every recorded value.
         let max_us = self.0.max();
         let at = |percentile| self.0.value_at_percentile(percentile).min(max_us);
         Some(Percentiles {
@@ -54,7 +54,7 @@ impl Latencies {
 }
 
 impl Percentiles {
-    /// For a table, in milliseconds.
+    /// The table cells, in milliseconds.
     pub(super) fn cells(&self) -> [String; 5] {
         [self.p50_us, self.p90_us, self.p99_us, self.p999_us, self.max_us]
             .map(|micros| format!("{}.{:03}", micros / 1000, micros % 1000))
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_percentiles_of_an_even_distribution_are_its_parts() {
+    fn percentiles_of_uniform_distribution() {
         let mut latencies = Latencies::new();
         for micros in 1..=100_000 {
             latencies.record(Duration::from_micros(micros));
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn one_slow_record_shows_in_the_tail_alone() {
+    fn one_outlier_affects_only_the_maximum() {
         let mut latencies = Latencies::new();
         for _ in 0..1999 {
             latencies.record(Duration::from_micros(100));
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_has_no_percentiles_and_no_limit_is_exceeded() {
+    fn handles_empty_zero_and_huge_latencies() {
         let mut latencies = Latencies::new();
         assert_eq!(latencies.percentiles(), None);
         latencies.record(Duration::ZERO);

@@ -1,4 +1,4 @@
-//! What a load has measured so far.
+//! The produce measurements of a running benchmark.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::{generator::Settled, latencies::Latencies, watch::Volume};
 
-/// The acknowledged records of all producers.
+/// The counts and latencies of all producers.
 #[derive(Debug)]
 pub(super) struct Measured {
     pub(super) acknowledged: Volume,
@@ -50,7 +50,7 @@ impl Measured {
         }
     }
 
-    /// From a load's start until the last record was acknowledged or had failed.
+    /// The time from the start until the last record was acknowledged or failed.
     pub(super) fn took(&self, start: Instant) -> Duration {
         self.last_at.map_or(Duration::ZERO, |last| last.saturating_duration_since(start))
     }

@@ -1,4 +1,4 @@
-//! The options that loads share.
+//! The flags that the benchmarks share.
 
 use std::{num::NonZeroU64, sync::Arc, time::Duration};
 
@@ -8,10 +8,10 @@ use protocol::{ErrorCode, TopicName};
 
 use crate::{Error, advice::on_unknown_topic, time::duration};
 
-/// How long a load goes on that nobody limits.
+/// The duration of a benchmark that has neither `--count` nor `--duration`.
 pub(super) const DURATION_DEFAULT: Duration = Duration::from_secs(10);
 
-/// How much: until one of the limits is reached.
+/// The limits of a benchmark. It stops at the first one reached.
 #[derive(Debug, Args)]
 pub(super) struct Amount {
     /// Stop after this many records.
@@ -30,7 +30,7 @@ pub(super) struct Amount {
 }
 
 impl Amount {
-    /// How long at most: a load without any limit ends all the same.
+    /// The maximum duration. A benchmark without any limit gets the default, so that it still ends.
     pub(super) fn duration_or_default(&self) -> Option<Duration> {
         match self.count {
             Some(_) => self.duration,
@@ -42,19 +42,19 @@ impl Amount {
 /// Whether to create the topic.
 #[derive(Debug, Args)]
 pub(super) struct Creation {
-    /// Create the topic, unless it exists.
+    /// Create the topic if it does not exist.
     #[arg(long)]
     create: bool,
-    /// With --create: how many partitions; the cluster's num.partitions unless given.
+    /// With --create: number of partitions [default: the cluster's num.partitions].
     #[arg(long, value_name = "N", requires = "create")]
     partitions: Option<i32>,
-    /// With --create: how many copies; the cluster's default.replication.factor unless given.
+    /// With --create: replication factor [default: the cluster's default.replication.factor].
     #[arg(long, value_name = "N", requires = "create")]
     replication_factor: Option<i16>,
 }
 
 impl Creation {
-    /// The topic, as it is or is made.
+    /// Describes the topic, after creating it if `--create` is given.
     pub(super) async fn topic(&self, cluster: &Cluster, name: TopicName) -> Result<Topic, Error> {
         let admin = Admin::new(cluster.clone());
         if self.create {
@@ -73,7 +73,8 @@ impl Creation {
         let count = topic.partitions.len();
         match self.partitions {
             Some(wanted) if usize::try_from(wanted) != Ok(count) => Err(Error::Usage(format!(
-                "--partitions {wanted}: topic {name} exists and has {count}; write {count}, or name another topic"
+                "--partitions {wanted}: topic {name} already exists with {count} partitions; \
+                 use {count}, or another topic"
             ))),
             _ => Ok(Topic::clone(&topic)),
         }
@@ -88,7 +89,7 @@ pub(super) async fn described(admin: &Admin, name: &TopicName) -> Result<Arc<Top
     }
 }
 
-/// Records per second. Kafka's tools have -1 for no limit.
+/// Parses records per second, or `max`. As in Kafka's tools, -1 also means no limit.
 pub(super) fn rate(text: &str) -> Result<Rate, String> {
     if ["-1", "max"].contains(&text) {
         return Ok(Rate(None));
@@ -97,13 +98,13 @@ pub(super) fn rate(text: &str) -> Result<Rate, String> {
     Ok(Rate(Some(steady)))
 }
 
-/// Records per second.
+/// Parses a positive number of records per second.
 pub(super) fn steady_rate(text: &str) -> Result<NonZeroU64, String> {
     let number = text.strip_suffix("/s").unwrap_or(text);
-    number.parse().map_err(|_| "write records per second, such as 500 or 500/s".to_owned())
+    number.parse().map_err(|_| "expected records per second, such as 500 or 500/s".to_owned())
 }
 
-/// How many records per second, or as many as can be.
+/// Records per second, or `None` for no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Rate(pub(super) Option<NonZeroU64>);
 
@@ -112,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_is_positive_or_as_fast_as_can_be() {
+    fn rate_is_positive_or_unlimited() {
         assert_eq!(rate("1000"), Ok(Rate(NonZeroU64::new(1000))));
         assert_eq!(rate("500/s"), Ok(Rate(NonZeroU64::new(500))));
         assert_eq!(rate("-1"), Ok(Rate(None)));
@@ -123,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_load_without_limits_ends() {
+    fn duration_defaults_only_without_count() {
         let amount = |count, duration| Amount { count, duration }.duration_or_default();
         assert_eq!(amount(None, None), Some(DURATION_DEFAULT));
         assert_eq!(amount(Some(5), None), None);

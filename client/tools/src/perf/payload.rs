@@ -1,43 +1,45 @@
-//! What the records of a load hold.
+//! The record values of a benchmark.
 
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use client::door::Entropy;
 
-/// After this many random bytes they begin anew: so far apart that no codec of a batch sees it.
+/// The random data repeats after this many bytes, which is too far apart for a codec to find within
+/// a batch.
 const RANDOM_BYTES: usize = 8 << 20;
 
-/// The values of a load's records.
+/// The source of record values.
 #[derive(Clone, Debug)]
 pub(super) enum Payload {
-    /// Consecutive pieces of one block, which is a piece longer than what they begin in.
+    /// Consecutive slices of one block. The block is one record longer than `RANDOM_BYTES`, so that
+    /// no slice wraps around.
     Random { block: Bytes, size: usize },
-    /// These, in turn.
+    /// These values, round robin.
     Given(Vec<Bytes>),
 }
 
 impl Payload {
-    /// Random bytes, which no codec makes smaller.
+    /// Random, incompressible values.
     pub(super) fn random(size: usize, entropy: &dyn Entropy) -> Self {
         let mut block = vec![0; RANDOM_BYTES];
         entropy.fill(&mut block);
         block.extend_from_within(..size.min(RANDOM_BYTES));
-        // A record beyond the block repeats it.
+        // A record larger than the random data repeats that data.
         while block.len() < RANDOM_BYTES + size {
             block.extend_from_within(..RANDOM_BYTES.min(RANDOM_BYTES + size - block.len()));
         }
         Self::Random { block: Bytes::from(block), size }
     }
 
-    /// The lines of a file; none if there are none.
+    /// The lines of a file. `None` if it has no lines.
     pub(super) fn lines(file: Vec<u8>) -> Option<Self> {
         let file = Bytes::from(file);
         let lines: Vec<_> = lines(&file).map(|line| file.slice_ref(line)).collect();
         (!lines.is_empty()).then_some(Self::Given(lines))
     }
 
-    /// The n-th record's value. It shares the memory of all.
+    /// The n-th record's value. It is a slice of shared memory, not a copy.
     pub(super) fn value(&self, n: u64) -> Bytes {
         match self {
             Self::Random { block, size } => {
@@ -49,30 +51,30 @@ impl Payload {
     }
 }
 
-/// The lines of a text, without what ends them.
+/// The lines of a text, without their line endings.
 pub(super) fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     let text = text.strip_suffix(b"\n").unwrap_or(text);
-    // Nothing is no line; an empty one is.
+    // An empty text has no lines, but empty lines within a text count.
     let lines = (!text.is_empty()).then(|| text.split(|byte| *byte == b'\n'));
     lines.into_iter().flatten().map(|line| line.strip_suffix(b"\r").unwrap_or(line))
 }
 
 fn index(number: u128, count: usize) -> usize {
-    usize::try_from(number % to_u128(count)).expect("below a usize")
+    usize::try_from(number % to_u128(count)).expect("the remainder is less than a usize")
 }
 
 fn to_u128(size: usize) -> u128 {
     u128::try_from(size).expect("a size has at most 128 bits")
 }
 
-/// What stands first in a record that is to be known again.
+/// The prefix by which the consumer identifies a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stamp {
-    /// Which run it's of: others may have left records in the topic.
+    /// The run's id. Other runs may have left records in the topic.
     pub(super) run: u64,
-    /// The record's number in it.
+    /// The record's sequence number within the run.
     pub(super) sequence: u64,
-    /// When it was due, from the start of the run on.
+    /// When the record was due, relative to the start of the run.
     pub(super) due: Duration,
 }
 
@@ -80,8 +82,8 @@ impl Stamp {
     /// In bytes.
     pub(super) const SIZE: usize = 24;
 
-    /// A value that begins with the stamp and goes on like the given one, which is at least as
-    /// long.
+    /// Copies `value` with its first bytes replaced by the stamp. `value` must be at least as long
+    /// as the stamp.
     pub(super) fn put_over(&self, value: &Bytes) -> Bytes {
         let mut stamped = BytesMut::with_capacity(value.len());
         stamped.put_u64(self.run);
@@ -91,11 +93,11 @@ impl Stamp {
         stamped.freeze()
     }
 
-    /// A record's stamp, if it has one of this run.
+    /// Parses a record's stamp. `None` if it has none, or belongs to another run.
     pub(super) fn of(run: u64, value: &[u8]) -> Option<Self> {
         let (stamp, _) = value.split_first_chunk::<{ Self::SIZE }>()?;
         let number = |at: usize| {
-            u64::from_be_bytes(stamp[at..at + 8].try_into().expect("eight bytes are eight bytes"))
+            u64::from_be_bytes(stamp[at..at + 8].try_into().expect("the slice has eight bytes"))
         };
         (number(0) == run).then(|| Self {
             run,
@@ -112,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn random_values_have_their_size_and_follow_each_other() {
+    fn random_values_have_the_requested_size() {
         let payload = Payload::random(1000, &SystemEntropy);
         let (first, second) = (payload.value(0), payload.value(1));
         assert_eq!((first.len(), second.len()), (1000, 1000));
@@ -126,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_come_in_turn() {
+    fn lines_repeat_round_robin() {
         let payload = Payload::lines(b"a\r\n\nbc".to_vec()).unwrap();
         let values: Vec<_> = (0..4).map(|n| payload.value(n)).collect();
         assert_eq!(values, ["a", "", "bc", "a"]);
@@ -134,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stamp_is_found_again_by_its_own_run_only() {
+    fn stamp_is_parsed_only_by_its_own_run() {
         let stamp = Stamp { run: 7, sequence: 1 << 40, due: Duration::from_nanos(123_456_789) };
         let stamped = stamp.put_over(&Bytes::from(vec![b'x'; 30]));
         assert_eq!(stamped.len(), 30);

@@ -1,4 +1,4 @@
-//! `ottla perf produce`: how fast records are taken, or how soon at a given rate.
+//! `ottla perf produce`: measures produce throughput, or latency at a given rate.
 
 use std::{
     num::NonZeroU64,
@@ -31,22 +31,22 @@ use crate::{
     sending::Sending,
 };
 
-/// A file of payloads is held in memory.
+/// The payload file is held in memory, so at most this much of it is read.
 const PAYLOAD_FILE_BYTES_MAX: u64 = 1 << 30;
 
 const EXAMPLES: &str = "\
 Examples:
-  How much goes in within 10 s, records of 1000 bytes:
+  Maximum throughput over 10 s, with records of 1000 bytes:
     ottla perf produce load --create --partitions 6
-  How soon 5000 records a second are acknowledged, for a minute:
+  Acknowledgement latency at 5000 records a second, for a minute:
     ottla perf produce load --rate 5000 --duration 1m --linger 0
-  The lines of a file, compressed, by four producers, for a program to read:
+  The lines of a file, compressed, by four producers, as JSON:
     ottla perf produce load -n 1000000 --payload-file events.json -z zstd --producers 4 -o json";
 
-/// Sends records as fast as the cluster takes them, or at a rate, and tells how long it took.
+/// Produces at full speed or at a fixed rate, and reports throughput and latency.
 ///
-/// With --rate, a record's latency counts from the moment when it was due, whether the load could
-/// send it then or not: what the cluster delays is not left out because the load was delayed too.
+/// With --rate, latency is measured from the time at which a record was due, even if it was sent
+/// later. This avoids coordinated omission when the cluster slows the producer down.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Produce {
@@ -56,7 +56,7 @@ pub(super) struct Produce {
     creation: Creation,
     #[command(flatten)]
     amount: Amount,
-    /// Records per second, of all producers together; max = as fast as can be.
+    /// Records per second, across all producers; max = no limit.
     #[arg(
         long,
         visible_alias = "throughput",
@@ -66,13 +66,13 @@ pub(super) struct Produce {
         allow_negative_numbers = true
     )]
     rate: Rate,
-    /// The size of a record's value, which is random bytes.
+    /// Size of a record's value, which is random bytes.
     #[arg(long, short = 's', value_name = "BYTES", default_value_t = 1000)]
     record_size: usize,
-    /// Send the lines of this file, again and again, in place of random bytes.
+    /// Send the lines of this file, round robin, instead of random bytes.
     #[arg(long, value_name = "FILE", conflicts_with = "record_size")]
     payload_file: Option<PathBuf>,
-    /// How many producers, each with connections of its own.
+    /// Number of producers, each with its own connections.
     #[arg(long, value_name = "N", default_value = "1")]
     producers: NonZeroU64,
     #[command(flatten)]
@@ -111,7 +111,7 @@ impl Produce {
         let measured = measured();
         let report = self.report(&measured, &topic, start, cpu_start, stopping.is_asked_for());
         report::print(&report, &self.output, &mut *context.output)?;
-        let results = ended.into_iter().flat_map(|ended| ended.expect("no producer panics"));
+        let results = ended.into_iter().flat_map(|ended| ended.expect("a producer task panicked"));
         results.collect::<Result<(), _>>()?;
         measured.first_error.clone().map_or(Ok(()), Err)?;
         stopping.result()
@@ -122,7 +122,7 @@ impl Produce {
             return Ok(Payload::random(self.record_size, &SystemEntropy));
         };
         let file = files::read(path, PAYLOAD_FILE_BYTES_MAX)?;
-        let empty = || Error::Usage(format!("--payload-file {}: it's empty", path.display()));
+        let empty = || Error::Usage(format!("--payload-file {} is empty", path.display()));
         Payload::lines(file).ok_or_else(empty)
     }
 
@@ -162,7 +162,7 @@ impl Produce {
     }
 }
 
-/// One producer's part of the load.
+/// Runs one producer's share of the load.
 async fn load(
     producer: Producer,
     turns: Turns,

@@ -1,6 +1,6 @@
-//! What a load found: tables for people, and JSON whose names programs can rely on. Pure.
+//! Benchmark reports: tables, and JSON with stable keys.
 //!
-//! MB and GB are 1,000,000 and 1,000,000,000 bytes, of keys and values alone.
+//! MB and GB are 1,000,000 and 1,000,000,000 bytes, counting only keys and values.
 
 use std::{io, time::Duration};
 
@@ -12,12 +12,11 @@ use crate::{
     output::{Output, Table},
 };
 
-/// What can be printed either way.
+/// A report that can be printed as tables or as JSON.
 pub(super) trait Report: Serialize {
     fn tables(&self) -> Vec<Table>;
 }
 
-/// Prints a report.
 pub(super) fn print<R: Report>(
     report: &R,
     output: &Output,
@@ -29,7 +28,7 @@ pub(super) fn print<R: Report>(
     })
 }
 
-/// How much in which time, and what it cost.
+/// The volume, rate and client CPU cost of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(super) struct Throughput {
     pub(super) records: u64,
@@ -37,7 +36,7 @@ pub(super) struct Throughput {
     pub(super) seconds: f64,
     pub(super) records_per_second: f64,
     pub(super) mb_per_second: f64,
-    /// What this process took; the brokers' share is theirs to tell.
+    /// The CPU time of this process only, without the brokers'.
     pub(super) client_cpu_seconds: f64,
     pub(super) client_cpu_us_per_record: Option<f64>,
     pub(super) client_cpu_seconds_per_gb: Option<f64>,
@@ -61,8 +60,8 @@ impl Throughput {
         }
     }
 
-    /// Records, seconds, records a second, megabytes a second, and the processor's microseconds for
-    /// a record: that is what a load costs, whether its records are small or come rarely.
+    /// The table cells: records, seconds, records per second, MB per second, and CPU microseconds
+    /// per record. The cost per record stays meaningful for small records and low rates.
     fn cells(&self) -> [String; 5] {
         let cpu = self.client_cpu_us_per_record;
         [
@@ -75,17 +74,17 @@ impl Throughput {
     }
 }
 
-/// What `perf produce` found.
+/// The report of `perf produce`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(super) struct Produced {
     pub(super) topic: String,
     #[serde(flatten)]
     pub(super) throughput: Throughput,
     pub(super) failed: u64,
-    /// From the moment when a record was due until the producer had taken it: how late the load
-    /// itself was. Without a rate, nothing is due before its turn.
+    /// The latency from a record's due time until the producer accepted it, which shows how far the
+    /// generator lagged. `None` without `--rate`.
     pub(super) sent: Option<Percentiles>,
-    /// From the same moment until it was acknowledged.
+    /// The latency from the due time until the acknowledgement.
     pub(super) acknowledged: Option<Percentiles>,
     pub(super) interrupted: bool,
 }
@@ -107,14 +106,14 @@ impl Report for Produced {
     }
 }
 
-/// What `perf consume` found.
+/// The report of `perf consume`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(super) struct Consumed {
     pub(super) topic: String,
     pub(super) partitions: usize,
     #[serde(flatten)]
     pub(super) throughput: Throughput,
-    /// Until the first record was there: finding the leaders and the place to begin is in it.
+    /// The time until the first record, including the lookup of leaders and start offsets.
     pub(super) first_record_us: Option<u64>,
     pub(super) interrupted: bool,
 }
@@ -139,17 +138,17 @@ impl Report for Consumed {
     }
 }
 
-/// What `perf e2e` found.
+/// The report of `perf e2e`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(super) struct EndToEnd {
     pub(super) topic: String,
-    /// Records that were acknowledged.
+    /// Counts only acknowledged records.
     #[serde(flatten)]
     pub(super) throughput: Throughput,
     pub(super) failed: u64,
-    /// Acknowledged, and never received.
+    /// Records that were acknowledged but never received.
     pub(super) lost: u64,
-    /// Received once more.
+    /// Receipts of records that had been received before.
     pub(super) duplicated: u64,
     pub(super) sent: Option<Percentiles>,
     pub(super) acknowledged: Option<Percentiles>,
@@ -181,7 +180,7 @@ impl Report for EndToEnd {
     }
 }
 
-/// A line for each stage that a record passes.
+/// A table with a row of percentiles for each stage.
 fn latencies<const N: usize>(stages: [(&str, Option<Percentiles>); N]) -> Table {
     let mut table = Table::new(["MS UNTIL", "P50", "P90", "P99", "P99.9", "MAX"]);
     for (stage, percentiles) in stages {
@@ -193,12 +192,12 @@ fn latencies<const N: usize>(stages: [(&str, Option<Percentiles>); N]) -> Table 
     table
 }
 
-/// A count of microseconds as milliseconds.
+/// Formats microseconds as milliseconds.
 fn millis(micros: u64) -> String {
     format!("{}.{:03}", micros / 1000, micros % 1000)
 }
 
-/// For rates: a count beyond 2^53 is off by a few.
+/// Converts a count for computing rates. Counts above 2^53 lose precision.
 #[allow(clippy::cast_precision_loss)]
 pub(super) fn float(count: u64) -> f64 {
     count as f64

@@ -1,32 +1,32 @@
-//! When each record of a load is due. Pure.
+//! The due time of each record at a fixed rate.
 //!
-//! A record is due at its number's place from the start on, whatever became of those before it. A
-//! load that has fallen behind catches up, and its latencies say that it was late: whoever counts
-//! from the moment of sending leaves out just the records that had to wait (coordinated omission).
+//! A record's due time depends only on its sequence number, not on earlier records. A generator
+//! that falls behind catches up, and its latencies include the delay. Measuring from the send time
+//! instead would hide exactly the records that had to wait (coordinated omission).
 
 use std::{num::NonZeroU64, time::Duration};
 
 const NANOS_PER_SECOND: u128 = 1_000_000_000;
 
-/// The due times of a load that goes on at a steady rate, or of one producer's share of it.
+/// The due times of one producer's share of a fixed-rate load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Schedule {
-    /// Records per second, of all producers.
+    /// Records per second, across all producers.
     rate: NonZeroU64,
-    /// This producer, of so many.
+    /// This producer's index.
     producer: u64,
     producer_count: NonZeroU64,
 }
 
 impl Schedule {
-    /// Every so-many-th record is this producer's, beginning with its own number.
+    /// Records are dealt to the producers round robin, starting with producer 0.
     pub(super) fn new(rate: NonZeroU64, producer: u64, producer_count: NonZeroU64) -> Self {
-        assert!(producer < producer_count.get(), "producers are counted from 0 on");
+        assert!(producer < producer_count.get(), "producer index out of range");
         Self { rate, producer, producer_count }
     }
 
-    /// When this producer's n-th record is due, from the start of the load on. Rounded down to
-    /// nanoseconds each time anew, so that errors don't add up.
+    /// The due time of this producer's n-th record, relative to the start. It is computed from `n`
+    /// each time, so that rounding errors do not accumulate.
     pub(super) fn due(&self, n: u64) -> Duration {
         let number =
             u128::from(n) * u128::from(self.producer_count.get()) + u128::from(self.producer);
@@ -34,9 +34,9 @@ impl Schedule {
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
-    /// How many of this producer's records are due before a moment.
+    /// The number of this producer's records that are due strictly before `moment`.
     pub(super) fn due_before(&self, moment: Duration) -> u64 {
-        // Those whose number, times a second, is below the moment times the rate.
+        // Record i is due before the moment if i * 1 s < moment * rate.
         let whole = (moment.as_nanos() * u128::from(self.rate.get())).div_ceil(NANOS_PER_SECOND);
         let mine = whole.saturating_sub(self.producer.into());
         let count = mine.div_ceil(self.producer_count.get().into());
@@ -44,7 +44,7 @@ impl Schedule {
     }
 }
 
-/// How many of the first so many records are a producer's.
+/// How many of the first `count` records belong to a producer.
 pub(super) fn share(count: u64, producer: u64, producer_count: NonZeroU64) -> u64 {
     count.saturating_sub(producer).div_ceil(producer_count.get())
 }
@@ -69,14 +69,14 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_that_divides_nothing_does_not_drift() {
+    fn rounding_does_not_drift() {
         let schedule = schedule(7, 0, 1);
         assert_eq!(schedule.due(1), Duration::from_nanos(142_857_142));
         assert_eq!(schedule.due(7 * 86_400 * 365), Duration::from_secs(86_400 * 365));
     }
 
     #[test]
-    fn producers_take_turns() {
+    fn producers_alternate() {
         let shares = [schedule(100, 0, 2), schedule(100, 1, 2)];
         let millis = |share: &Schedule| [0, 1, 2].map(|n| share.due(n).as_millis());
         assert_eq!(millis(&shares[0]), [0, 20, 40]);
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_itself_is_not_before_it() {
+    fn due_before_is_exclusive() {
         let schedule = schedule(1000, 0, 1);
         assert_eq!(schedule.due_before(Duration::ZERO), 0);
         assert_eq!(schedule.due_before(Duration::from_nanos(1)), 1);
@@ -98,7 +98,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_due_before_a_moment_is_due_by_then(
+        fn due_before_agrees_with_due(
             rate in 1_u64..=10_000_000, count in 1_u64..=9, producer in 0_u64..=8, nanos in 0_u64..=1 << 50,
         ) {
             let schedule = schedule(rate, producer % count, count);
@@ -109,7 +109,7 @@ mod tests {
         }
 
         #[test]
-        fn all_shares_together_are_the_load(rate in 1_u64..=1_000_000, count in 1_u64..=9, millis in 0_u64..=100_000) {
+        fn producer_shares_sum_to_the_total(rate in 1_u64..=1_000_000, count in 1_u64..=9, millis in 0_u64..=100_000) {
             let moment = Duration::from_millis(millis);
             let shares = (0..count).map(|producer| schedule(rate, producer, count).due_before(moment));
             prop_assert_eq!(shares.sum::<u64>(), schedule(rate, 0, 1).due_before(moment));

@@ -1,6 +1,6 @@
-//! Which records were acknowledged, and which came back. Pure.
+//! Matches acknowledged records with received ones.
 
-/// Counts what is lost and what comes twice, by the records' sequence numbers.
+/// Counts lost and duplicated records by sequence number.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     acknowledged: Bits,
@@ -11,14 +11,14 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    /// The cluster has a record, it says.
+    /// Records an acknowledgement.
     pub(super) fn acknowledged(&mut self, sequence: u64) {
         if self.acknowledged.insert(sequence) && !self.received.contains(sequence) {
             self.missing += 1;
         }
     }
 
-    /// A record came back. It may be before its acknowledgement does.
+    /// Records a receipt, which may precede the acknowledgement.
     pub(super) fn received(&mut self, sequence: u64) {
         if !self.received.insert(sequence) {
             self.duplicated += 1;
@@ -27,23 +27,24 @@ impl Tally {
         }
     }
 
-    /// How many records were acknowledged and did not come back: lost, once nothing more comes.
+    /// The number of records that were acknowledged but not received. At the end of a run, they are
+    /// lost.
     pub(super) fn missing(&self) -> u64 {
         self.missing
     }
 
-    /// How often a record came back that had come before.
+    /// The number of receipts of records that had been received before.
     pub(super) fn duplicated(&self) -> u64 {
         self.duplicated
     }
 }
 
-/// A set of numbers that are mostly there, from 0 on.
+/// A bit set, for numbers that are dense from 0.
 #[derive(Debug, Default)]
 struct Bits(Vec<u64>);
 
 impl Bits {
-    /// Whether it's new.
+    /// Returns whether the number is new.
     fn insert(&mut self, number: u64) -> bool {
         let (word, bit) = Self::place(number);
         if word >= self.0.len() {
@@ -60,7 +61,7 @@ impl Bits {
     }
 
     fn place(number: u64) -> (usize, u64) {
-        let word = usize::try_from(number / 64).expect("as many records as fit in memory");
+        let word = usize::try_from(number / 64).expect("the bit set fits in memory");
         (word, 1 << (number % 64))
     }
 }
@@ -74,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_acknowledged_and_never_comes_is_missing() {
+    fn acknowledged_but_not_received_is_missing() {
         let mut tally = Tally::default();
         for sequence in 0..130 {
             tally.acknowledged(sequence);
@@ -86,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_is_not_missing_and_may_come_all_the_same() {
+    fn unacknowledged_record_may_be_received() {
         let mut tally = Tally::default();
         tally.acknowledged(0);
         tally.received(0);
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_may_come_before_its_acknowledgement() {
+    fn receipt_may_precede_acknowledgement() {
         let mut tally = Tally::default();
         tally.received(5);
         tally.acknowledged(5);
@@ -107,7 +108,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_counts_are_those_of_sets(events in prop::collection::vec((any::<bool>(), 0_u64..200), 0..500)) {
+        fn counts_match_a_set_model(events in prop::collection::vec((any::<bool>(), 0_u64..200), 0..500)) {
             let (mut tally, mut acknowledged, mut received) = (Tally::default(), BTreeSet::new(), BTreeSet::new());
             let mut duplicated = 0;
             for (is_receipt, sequence) in events {

@@ -1,8 +1,8 @@
-//! When a producer sends: a schedule kept on time, or one record after the other.
+//! Paces a producer: on a schedule, or as fast as possible.
 //!
-//! Tokio's timers go by the millisecond, which is longer than many a broker takes. So a thread
-//! keeps the time, by the system's clock, and tells the producer's task which records are due.
-#![allow(clippy::disallowed_methods)] // Its thread sleeps; loads are no part of a simulation.
+//! Tokio's timers have millisecond resolution, which is coarser than a broker's typical latency. So
+//! a thread sleeps on the system clock, and sends the producer's task the records that are due.
+#![allow(clippy::disallowed_methods)] // The pacing thread sleeps; benchmarks are not simulated.
 
 use std::{
     ops::Range,
@@ -23,17 +23,17 @@ use tokio::{
 use super::schedule::Schedule;
 use crate::Error;
 
-/// How long the thread may sleep before it looks whether it is still needed.
+/// The longest sleep before the thread checks the stop flag.
 const SLEEP_MAX: Duration = Duration::from_millis(100);
 
-/// How many times the thread may say that records are due before it waits for the producer. What
-/// it says then counts for all that came due meanwhile.
+/// The maximum number of queued ranges before the thread blocks. Its next range then covers all
+/// records that became due meanwhile.
 const UNHEARD_MAX: usize = 16;
 
-/// Without a schedule, so many records are sent between two looks at the clock.
+/// Without a schedule, the clock is checked once per this many records.
 const RECORDS_AT_ONCE: u64 = 100;
 
-/// Set when a load is to end before its time.
+/// Set to stop a benchmark early.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stopping(Arc<AtomicBool>);
 
@@ -46,23 +46,23 @@ impl Stopping {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// How the command ends, once it has told what there was to tell.
+    /// The command's result after the report is printed: `Interrupted` if the flag is set.
     pub(super) fn result(&self) -> Result<(), Error> {
         if self.is_asked_for() { Err(Error::Interrupted) } else { Ok(()) }
     }
 }
 
-/// One producer's turns.
+/// Decides when one producer sends each record.
 #[derive(Debug)]
 pub(super) enum Turns {
-    /// As a schedule has it.
+    /// At the due times of a schedule.
     Scheduled { start: Instant, schedule: Schedule, due: Receiver<Range<u64>> },
-    /// As fast as can be, until so many records are sent or the time is up.
+    /// As fast as possible, until the count or the deadline is reached.
     AtOnce { next: u64, count: u64, until: Option<Instant>, stopping: Stopping },
 }
 
 impl Turns {
-    /// Turns for the first so many records of a schedule.
+    /// Paces the first `count` records of a schedule.
     pub(super) fn scheduled(
         start: Instant,
         schedule: Schedule,
@@ -74,7 +74,7 @@ impl Turns {
         Self::Scheduled { start, schedule, due }
     }
 
-    /// The numbers of the producer's next records, once the first of them is due; none at the end.
+    /// Waits until records are due, and returns their sequence numbers. `None` at the end.
     pub(super) async fn next(&mut self) -> Option<Range<u64>> {
         match self {
             Self::Scheduled { due, .. } => due.recv().await,
@@ -90,12 +90,12 @@ impl Turns {
         }
     }
 
-    /// Whether records are due at times that nothing but a schedule decides.
+    /// Whether the due times come from a schedule.
     pub(super) fn are_scheduled(&self) -> bool {
         matches!(self, Self::Scheduled { .. })
     }
 
-    /// When the producer's n-th record is due: now, if that is when its turn comes.
+    /// The due time of the producer's n-th record. Without a schedule, that is now.
     pub(super) fn due(&self, n: u64) -> Instant {
         match self {
             Self::Scheduled { start, schedule, .. } => *start + schedule.due(n),
@@ -114,7 +114,7 @@ fn keep_time(
     let mut next = 0;
     while next < count && !stopping.is_asked_for() {
         let elapsed = start.elapsed();
-        // What is due this very nanosecond is due.
+        // `due_before` is exclusive, so add a nanosecond to include a record that is due right now.
         let due = schedule.due_before(elapsed + Duration::from_nanos(1)).min(count);
         if due > next {
             if turns.blocking_send(next..due).is_err() {
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn every_record_of_a_schedule_has_its_turn_and_none_before_it_is_due() {
+    async fn scheduled_records_are_released_in_order_and_never_early() {
         let schedule = Schedule::new(NonZeroU64::new(10_000).unwrap(), 0, NonZeroU64::MIN);
         let start = Instant::now();
         let mut turns = Turns::scheduled(start, schedule, 500, Stopping::default());
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn turns_end_when_they_are_asked_to() {
+    async fn stop_flag_ends_pacing() {
         let stopping = Stopping::default();
         let schedule = Schedule::new(NonZeroU64::MIN, 0, NonZeroU64::MIN);
         let mut scheduled = Turns::scheduled(Instant::now(), schedule, u64::MAX, stopping.clone());
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn turns_without_a_schedule_end_at_the_count_or_when_time_is_up() {
+    async fn unthrottled_pacing_ends_at_count_or_deadline() {
         let stopping = Stopping::default();
         let mut turns =
             Turns::AtOnce { next: 0, count: 150, until: None, stopping: stopping.clone() };

@@ -1,4 +1,4 @@
-//! Waits for a load to end, and says meanwhile how it goes: on terminals, every second.
+//! Waits for a benchmark to end, and shows its progress every second on a terminal.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use tokio::{
 use super::{report::float, turns::Stopping};
 use crate::{Context, progress::Progress};
 
-/// How often it's said how a load goes.
+/// The interval between progress updates.
 const LINE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After this long, what is under way when a load is stopped is waited for no longer.
+/// After a stop signal, in-flight records are awaited for at most this long.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
-/// Drives a load to its end: its own, or the one that the process is asked for. None if it had to
-/// be given up.
+/// Runs a benchmark until it finishes or a signal stops it. `None` if it did not finish within the
+/// grace period after the signal.
 pub(super) async fn watch<T>(
     context: &mut Context,
     stopping: &Stopping,
@@ -45,7 +45,7 @@ pub(super) async fn watch<T>(
     }
 }
 
-/// How far a load has come.
+/// The records and bytes processed so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Volume {
     pub(super) records: u64,
@@ -53,7 +53,7 @@ pub(super) struct Volume {
 }
 
 impl Volume {
-    /// What was done in the second since it was that far, and in all.
+    /// The progress line: the rates since `second_ago`, and the total.
     pub(super) fn line(self, second_ago: Self) -> String {
         let records = self.records.saturating_sub(second_ago.records);
         let megabytes = float(self.bytes.saturating_sub(second_ago.bytes)) / 1e6;
@@ -61,7 +61,7 @@ impl Volume {
     }
 }
 
-/// A line of each second's volume, when it's asked for every second.
+/// Returns a function that formats the progress line. It must be called once per second.
 pub(super) fn each_second(volume: impl Fn() -> Volume) -> impl FnMut() -> String {
     let mut last = Volume::default();
     move || {
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_is_of_the_last_second() {
+    fn progress_line_covers_the_last_second() {
         let mut volumes = [(1000, 1_000_000), (3500, 2_234_567)].into_iter();
         let next = std::cell::RefCell::new(&mut volumes);
         let volume = || {

@@ -1,9 +1,10 @@
-//! The input: standard input or files, cut into records.
+//! Reads standard input or files, and splits them into records.
 //!
-//! Reading blocks, a terminal's for ever, so it has a thread. Records share the memory of the block
-//! that they were read in, and travel in blocks: nothing is copied or woken for each of them.
+//! Reads block, on a terminal indefinitely, so they run on their own thread. Records are slices of
+//! the block that they were read in, and are passed on a block at a time, so there is no copy or
+//! wake-up per record.
 
-#![allow(clippy::disallowed_methods)] // What people send from isn't the broker's disk.
+#![allow(clippy::disallowed_methods)] // The user's input files are not on the simulated disk.
 
 mod text;
 
@@ -20,18 +21,18 @@ use tracing::warn;
 
 use crate::Error;
 
-/// How much is read at once.
+/// The size of one read.
 const BLOCK_BYTES: usize = 64 << 10;
 
 /// How many blocks are read ahead of the producer.
 const BLOCKS_AHEAD: usize = 4;
 
-/// What is sent.
+/// The input of `ottla produce`.
 #[derive(Debug)]
 pub(super) struct Input {
     sources: Vec<Source>,
     framing: Framing,
-    /// No record is larger, in bytes.
+    /// The maximum size of a record, in bytes.
     record_bytes_max: usize,
 }
 
@@ -41,18 +42,18 @@ enum Source {
     File(PathBuf),
 }
 
-/// What a record is.
+/// How the input is split into records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Framing {
-    /// A line, whose end may be `\n` or `\r\n`.
+    /// One record per line, ending in `\n` or `\r\n`.
     Line,
-    /// What stands before this, or the input's end.
+    /// Each record ends at this delimiter, or at the end of the input.
     Delimited(Box<[u8]>),
-    /// A file.
+    /// One record per file.
     Whole,
 }
 
-/// Records, and how many bytes of the input they were.
+/// The records completed by one read, and the number of bytes read.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Block {
     pub(super) records: Vec<Bytes>,
@@ -60,7 +61,7 @@ pub(super) struct Block {
 }
 
 impl Input {
-    /// The standard input, unless there are files. A file `-` is the standard input too.
+    /// Reads `files`, or standard input if there are none. The file `-` also means standard input.
     pub(super) fn new(files: &[PathBuf], framing: Framing, record_bytes_max: usize) -> Self {
         let source = |path: &PathBuf| match path.as_os_str() == "-" {
             true => Source::Standard,
@@ -73,8 +74,8 @@ impl Input {
         Self { sources, framing, record_bytes_max }
     }
 
-    /// How many bytes there are; none where nobody can tell. What isn't there is refused before
-    /// anything is sent.
+    /// The total size, or `None` if it is unknown. A missing file fails here, before anything is
+    /// sent.
     pub(super) fn size_in_bytes(&self) -> Result<Option<u64>, Error> {
         let mut size = Some(0);
         for source in &self.sources {
@@ -84,9 +85,9 @@ impl Input {
             };
             let metadata = fs::metadata(path).map_err(|error| at(path, &error))?;
             if metadata.is_dir() {
-                return Err(Error::Usage(format!("{}: a directory, not a file", path.display())));
+                return Err(Error::Usage(format!("{} is a directory, not a file", path.display())));
             }
-            // A pipe has no size, and some of the system's files claim to have none.
+            // A pipe has no size, and files such as those in /proc report zero.
             let length = Some(metadata.len()).filter(|length| metadata.is_file() && *length > 0);
             size = size.zip(length).map(|(size, length)| size + length);
         }
@@ -114,7 +115,8 @@ impl Input {
                     Ok(Wanted::More) => {}
                     Ok(Wanted::Nothing) => return,
                     Err(error) => {
-                        // Nobody is left to tell where the receiver is gone.
+                        // The send fails only if the receiver is gone, and then no caller needs the
+                        // error.
                         let _ = blocks.blocking_send(Err(error));
                         return;
                     }
@@ -144,26 +146,26 @@ impl Input {
     }
 }
 
-/// Whether anybody still takes what is read.
+/// Whether the receiver still accepts blocks.
 enum Wanted {
     More,
     Nothing,
 }
 
-/// Names the file.
+/// Adds the file's path to an I/O error.
 fn at(path: &Path, error: &io::Error) -> Error {
     Error::Input(io::Error::new(error.kind(), format!("{}: {error}", path.display())))
 }
 
-/// Cuts one source into records.
+/// Splits one source into records.
 struct Cutter<'a> {
     /// The source's name in errors.
     name: &'a str,
     framing: &'a Framing,
     record_bytes_max: usize,
-    /// What was read of records that aren't complete.
+    /// The bytes of the incomplete last record.
     rest: BytesMut,
-    /// How much of that is known to hold no delimiter's beginning.
+    /// The length of the prefix of `rest` in which no delimiter can start.
     searched: usize,
     /// Whether a first line is still to be checked.
     is_at_first_line: bool,
@@ -185,7 +187,7 @@ impl<'a> Cutter<'a> {
         }
     }
 
-    /// Reads once. Returns the records that are complete, and whether it was the end.
+    /// Reads once. Returns the completed records, and whether the source has ended.
     fn read(&mut self, source: &mut impl Read) -> Result<(Block, bool), Error> {
         let before = self.rest.len();
         self.rest.resize(before + BLOCK_BYTES, 0);
@@ -205,7 +207,7 @@ impl<'a> Cutter<'a> {
         if self.is_at_first_line {
             self.check_first_line(records.first_mut(), is_end)?;
         }
-        // A whole file is a record even where it's empty.
+        // With `--whole-file`, an empty file is still a record.
         if is_end && (!self.rest.is_empty() || *self.framing == Framing::Whole) {
             records.push(self.rest.split().freeze());
         }
@@ -222,9 +224,9 @@ impl<'a> Cutter<'a> {
         }
         if self.rest.len() > self.record_bytes_max {
             let max = self.record_bytes_max;
-            let tip = "-X max.request.size=.. allows more, as far as the topic's max.message.bytes \
-                       does; --delimiter says what ends a record";
-            return Err(Error::Usage(format!("a record of more than {max} bytes")).with_tip(tip));
+            let tip = "raise the limit with -X max.request.size=.., up to the topic's \
+                 max.message.bytes, or split the input with --delimiter";
+            return Err(Error::Usage(format!("a record has more than {max} bytes")).with_tip(tip));
         }
         let bytes = u64::try_from(read).unwrap_or(u64::MAX);
         Ok((Block { records, bytes }, is_end))
@@ -248,7 +250,7 @@ impl<'a> Cutter<'a> {
         Ok(())
     }
 
-    /// Takes what stands before delimiters.
+    /// Removes and returns the records that end in a delimiter.
     fn cut(&mut self, delimiter: &[u8]) -> Vec<Bytes> {
         let mut ends = Vec::new();
         let mut from = self.searched;
@@ -258,7 +260,7 @@ impl<'a> Cutter<'a> {
         }
         let behind_last = ends.last().map_or(0, |end| end + delimiter.len());
         let whole = self.rest.split_to(behind_last).freeze();
-        // Its beginning may have been read, but not its end.
+        // The buffer may end with the first bytes of a delimiter, so search those again.
         self.searched = (self.rest.len() + 1).saturating_sub(delimiter.len());
         let mut start = 0;
         let mut record = |end: usize| {

@@ -1,13 +1,13 @@
-//! At which rate records are sent.
+//! The rate limit of `ottla produce --rate`.
 //!
-//! The schedule doesn't wait for the broker: what was late because of it is caught up with. But
-//! while there was nothing to send, nothing was due.
+//! After a delay caused by the broker, sending catches up with the schedule. Time spent waiting for
+//! input is not caught up.
 
 use std::{str::FromStr, time::Duration};
 
 use tokio::time::{Instant, sleep_until};
 
-/// Records in some time, as `--rate` has it.
+/// The value of `--rate`, as the interval between records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Rate {
     interval: Duration,
@@ -17,7 +17,7 @@ impl FromStr for Rate {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, &'static str> {
-        const ERROR: &str = "write records per second, such as 500 or 500/s, or 30/m or 6/h";
+        const ERROR: &str = "expected a rate, such as 500 or 500/s, 30/m or 6/h";
         let (number, unit) = text.split_once('/').unwrap_or((text, "s"));
         let seconds = match unit {
             "s" => 1,
@@ -31,7 +31,7 @@ impl FromStr for Rate {
     }
 }
 
-/// When records are due.
+/// Tracks when the next record is due.
 #[derive(Debug)]
 pub(super) struct Pace {
     interval: Duration,
@@ -39,12 +39,12 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Without a rate, all are due at once.
+    /// Without a rate, every record is due immediately.
     pub(super) fn new(rate: Option<Rate>, now: Instant) -> Self {
         Self { interval: rate.map_or(Duration::ZERO, |rate| rate.interval), due: now }
     }
 
-    /// Until now, there was nothing to send for a while.
+    /// Shifts the schedule by the time spent waiting for input.
     pub(super) fn was_idle(&mut self, since: Instant, now: Instant) {
         let late = now.saturating_duration_since(self.due);
         self.due += late.min(now.saturating_duration_since(since));
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_late_is_caught_up_with_but_idleness_is_not() {
+    async fn catches_up_after_delay_but_not_after_idle_input() {
         let start = Instant::now();
         let mut pace = Pace::new(Some("10/s".parse().unwrap()), start);
         pace.next().await;
@@ -101,7 +101,7 @@ mod tests {
         for _ in 0..10 {
             pace.next().await;
         }
-        assert_eq!(start.elapsed(), millis(1000), "the broker was slow: ten were due");
+        assert_eq!(start.elapsed(), millis(1000), "ten records were due after the delay");
 
         let idle_since = Instant::now();
         tokio::time::advance(millis(5000)).await;

@@ -1,4 +1,4 @@
-//! How a piece of the input becomes a record.
+//! Builds a record from a line of input: key, value, headers, partition and timestamp.
 
 use bytes::Bytes;
 use clap::Args;
@@ -15,38 +15,38 @@ use crate::{
 };
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "What a record is made of")]
+#[command(next_help_heading = "Record fields")]
 pub(super) struct RecipeOptions {
-    /// Send to this partition, whatever the key.
+    /// Send to this partition, regardless of the key.
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(0..))]
     pub(super) partition: Option<i32>,
-    /// Split each line here into key and value. Lines without it have no key of their own.
+    /// Split each line into key and value at this separator. A line without it is only a value.
     #[arg(long, short = 'K', value_name = "SEPARATOR", value_parser = some_bytes)]
     key_separator: Option<Bytes>,
-    /// The key of records that have none of their own.
+    /// The key for records whose line has none.
     #[arg(long, short = 'k')]
     key: Option<String>,
     /// A header for every record. NAME alone has a null value.
     #[arg(long = "header", short = 'H', value_name = "NAME=VALUE", value_parser = header)]
     headers: Vec<RecordHeader>,
-    /// An empty key or value is null.
+    /// Send an empty key or value as null.
     #[arg(short = 'Z', long)]
     empty_is_null: bool,
-    /// A key or value that is this is null: in a compacted topic, such a value deletes its key.
+    /// Send a key or value equal to this text as null. In a compacted topic, a null value deletes
+    /// its key.
     #[arg(long, value_name = "TEXT", conflicts_with = "empty_is_null")]
     null_marker: Option<String>,
-    /// When the records were made: milliseconds since 1970, a date such as 2026-01-31 or
-    /// 2026-01-31T12:30:00Z, or how long ago, such as 90s, 10m, 2h or 1d. Now unless given.
+    /// The records' timestamp: milliseconds since 1970, a date such as 2026-01-31 or
+    /// 2026-01-31T12:30:00Z, or a time ago such as 90s, 10m, 2h or 1d [default: now].
     #[arg(long, value_name = "TIME")]
     timestamp: Option<Time>,
-    /// In the notation of Kafka's console producer: parse.key=true, key.separator=: or
-    /// null.marker=NULL.
+    /// A property of Kafka's console producer: parse.key=true, key.separator=: or null.marker=NULL.
     #[arg(long = "property", visible_alias = "reader-property", value_name = "NAME=VALUE")]
     #[arg(value_parser = property)]
     reader_properties: Vec<Property>,
 }
 
-/// What Kafka's console producer is told about lines.
+/// A line reader property of Kafka's console producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Property {
     ParseKey(bool),
@@ -54,10 +54,10 @@ enum Property {
     NullMarker(Bytes),
 }
 
-/// What every record of a run has in common.
+/// Builds records from lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Recipe {
-    /// Without value, and with the key of those that have none.
+    /// The fields that all records share, with the default key and no value.
     common: ProducerRecord,
     key_separator: Option<Bytes>,
     null_marker: Option<Bytes>,
@@ -96,7 +96,7 @@ impl RecipeOptions {
 }
 
 impl Recipe {
-    /// The record that a line stands for.
+    /// Builds the record for a line.
     pub(super) fn record(&self, line: Bytes) -> ProducerRecord {
         let split =
             self.key_separator.as_deref().and_then(|separator| split_once(&line, separator));
@@ -116,16 +116,16 @@ impl Recipe {
     }
 }
 
-/// What stands before and after the first occurrence.
+/// Splits a line at the first occurrence of the separator.
 fn split_once(line: &Bytes, separator: &[u8]) -> Option<(Bytes, Bytes)> {
     let at = line.windows(separator.len()).position(|window| window == separator)?;
     Some((line.slice(..at), line.slice(at + separator.len()..)))
 }
 
-/// Text with escapes that is some bytes at least: there's no splitting at nothing.
+/// Parses a separator with escapes. It must not be empty.
 pub(super) fn some_bytes(text: &str) -> Result<Bytes, Mistake> {
     if text.is_empty() {
-        return Err(Mistake::new(text, 0..0, "it can't be empty"));
+        return Err(Mistake::new(text, 0..0, "must not be empty"));
     }
     unescape(text).map(Bytes::from)
 }
@@ -135,20 +135,22 @@ fn header(text: &str) -> Result<RecordHeader, &'static str> {
         Some((name, value)) => (name, Some(value.to_owned().into())),
         None => (text, None),
     };
-    if name.is_empty() { Err("write NAME=VALUE") } else { Ok((name.to_owned(), value)) }
+    if name.is_empty() { Err("expected NAME=VALUE") } else { Ok((name.to_owned(), value)) }
 }
 
 fn property(text: &str) -> Result<Property, String> {
-    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     let bytes = || some_bytes(value).map_err(|mistake| mistake.to_string());
     match name {
         "parse.key" => match value.parse() {
             Ok(is_parsed) => Ok(Property::ParseKey(is_parsed)),
-            Err(_) => Err("parse.key is true or false".to_owned()),
+            Err(_) => Err("parse.key must be true or false".to_owned()),
         },
         "key.separator" => Ok(Property::KeySeparator(bytes()?)),
         "null.marker" => Ok(Property::NullMarker(value.to_owned().into())),
-        _ => Err(format!("there is no {name}, but parse.key, key.separator and null.marker")),
+        _ => Err(format!(
+            "unknown property {name}; supported: parse.key, key.separator, null.marker"
+        )),
     }
 }
 
@@ -172,7 +174,7 @@ mod tests {
 
     fn refusal(arguments: &[&str]) -> String {
         let line = Line::try_parse_from([&["produce"], arguments].concat());
-        line.err().expect("it should be refused").to_string()
+        line.err().expect("the arguments should be rejected").to_string()
     }
 
     fn key_and_value(arguments: &[&str], line: &'static str) -> (Option<String>, Option<String>) {
@@ -197,13 +199,13 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_ones_own_goes_before_the_common_one() {
+    fn key_from_the_line_overrides_the_default_key() {
         assert_eq!(key_and_value(&["-K", ":", "-k", "x"], "a:b"), pair("a", "b"));
         assert_eq!(key_and_value(&["-K", ":", "-k", "x"], "b"), pair("x", "b"));
     }
 
     #[test]
-    fn what_is_marked_is_null() {
+    fn null_marker_yields_null() {
         let z = ["-K", ":", "-Z"];
         assert_eq!(key_and_value(&z, "a:"), (Some("a".to_owned()), None));
         assert_eq!(key_and_value(&z, ":b"), (None, Some("b".to_owned())));
@@ -213,14 +215,16 @@ mod tests {
     }
 
     #[test]
-    fn the_console_producers_properties_are_understood() {
+    fn console_producer_properties_are_accepted() {
         let parse = ["--property", "parse.key=true"];
         assert_eq!(key_and_value(&parse, "a\tb"), pair("a", "b"));
         let all = ["--property", "key.separator=:", "--property", "null.marker=-"];
         let all = [&parse[..], &all].concat();
         assert_eq!(key_and_value(&all, "a:-"), (Some("a".to_owned()), None));
         assert_eq!(key_and_value(&["--property", "key.separator=:"], "a:b").0, None);
-        assert!(refusal(&["--property", "parse.keys=true"]).contains("there is no parse.keys"));
+        assert!(
+            refusal(&["--property", "parse.keys=true"]).contains("unknown property parse.keys")
+        );
     }
 
     #[test]
@@ -234,8 +238,8 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_told_with_its_option() {
-        assert!(refusal(&["-K", ""]).contains("can't be empty"));
+    fn invalid_value_error_names_its_flag() {
+        assert!(refusal(&["-K", ""]).contains("must not be empty"));
         assert!(refusal(&["-H", "=x"]).contains("--header"));
         assert!(refusal(&["--partition=-1"]).contains("--partition"));
         assert!(refusal(&["--timestamp", "soon"]).contains("milliseconds since 1970"));

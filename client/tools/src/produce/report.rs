@@ -1,4 +1,4 @@
-//! What is said of where records went.
+//! The delivery report of `ottla produce`.
 
 use std::{
     collections::BTreeMap,
@@ -16,7 +16,7 @@ use crate::{
     output::{Format, Output, Table, unless_closed},
 };
 
-/// How much is printed with one write.
+/// The size of the output buffer.
 const WRITE_BYTES: usize = 64 << 10;
 
 /// Prints and counts deliveries.
@@ -27,19 +27,19 @@ pub(super) struct Report<'a> {
     partitions: BTreeMap<PartitionIndex, Tally>,
 }
 
-/// How much is said.
+/// The level of detail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Detail {
     Nothing,
-    /// How many records there were: a line.
+    /// One line with the record count.
     Total,
-    /// How many records went to each partition: a table.
+    /// A table with the record count of each partition.
     Partitions,
-    /// Where each record went: JSON.
+    /// One JSON line for each record.
     Records,
 }
 
-/// What went to a partition.
+/// The record count and offset range of one partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Tally {
     count: u64,
@@ -47,7 +47,7 @@ struct Tally {
     last: Option<Offset>,
 }
 
-/// Where a record went, for programs.
+/// One record's delivery, for JSON output.
 #[derive(Serialize)]
 struct Placed<'a> {
     topic: &'a str,
@@ -57,7 +57,7 @@ struct Placed<'a> {
 }
 
 impl<'a> Report<'a> {
-    /// Quiet by default, as commands in a pipe are; on a terminal a line says that it's done.
+    /// Silent by default, as is usual in a pipeline. On a terminal, a summary line is printed.
     pub(super) fn new(context: &'a mut Context, output: &Output, is_verbose: bool) -> Self {
         let detail = match (output.format, is_verbose, context.output_is_terminal) {
             (Format::Json, ..) => Detail::Records,
@@ -70,12 +70,13 @@ impl<'a> Report<'a> {
         Self { out, detail, is_terminal, partitions: BTreeMap::new() }
     }
 
-    /// Whether nothing is printed to a terminal before the end.
+    /// Whether nothing is printed to a terminal before the end, so that a progress bar can be
+    /// shown.
     pub(super) fn leaves_terminal_alone(&self) -> bool {
         !(self.is_terminal && self.detail == Detail::Records)
     }
 
-    /// A record is where it belongs.
+    /// Counts a delivered record, and prints it in JSON mode.
     pub(super) fn delivered(&mut self, delivery: &Delivery) -> Result<(), Error> {
         let Delivery { topic, partition, offset, timestamp } = delivery;
         let tally = self.partitions.entry(*partition).or_default();
@@ -91,11 +92,11 @@ impl<'a> Report<'a> {
             offset: offset.map(|offset| offset.0),
             timestamp: timestamp.0,
         };
-        // Records are sent whether anyone reads where they went or not.
+        // Sending continues even if the output pipe is closed.
         unless_closed(self.print_line(&placed).map_err(Error::from))
     }
 
-    /// Waits for something. What there is to print is printed before it's waited for.
+    /// Awaits a future. If it is not ready, the buffered output is flushed first.
     pub(super) async fn wait<T>(&mut self, future: impl Future<Output = T>) -> Result<T, Error> {
         let mut future = pin!(future);
         if let Some(done) = future.as_mut().now_or_never() {
@@ -105,12 +106,12 @@ impl<'a> Report<'a> {
         Ok(future.await)
     }
 
-    /// Whether no record has come anywhere.
+    /// Whether no record has been delivered.
     pub(super) fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
 
-    /// Everything is said and done.
+    /// Prints the summary, and flushes the output.
     pub(super) fn finish(mut self, topic: &TopicName) -> Result<(), Error> {
         let total: u64 = self.partitions.values().map(|tally| tally.count).sum();
         let printed = match self.detail {

@@ -1,4 +1,4 @@
-//! `ottla topic alter`: more partitions, another configuration.
+//! `ottla topic alter`: adds partitions and changes the configuration.
 
 use std::collections::BTreeMap;
 
@@ -26,16 +26,16 @@ Examples:
 pub(super) struct Alter {
     #[command(flatten)]
     topic: TopicArgument,
-    /// How many partitions the topic shall have: more than it has. Keys move to other partitions.
+    /// The new, larger number of partitions. This changes which partition a key maps to.
     #[arg(long, short, value_name = "N")]
     partitions: Option<i32>,
-    /// Configure the topic. May be given several times.
+    /// Set a configuration key. May be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<Setting>,
-    /// Leave a key to the cluster's default again. May be given several times.
+    /// Reset a key to the cluster's default. May be repeated.
     #[arg(long, value_name = "KEY", value_delimiter = ',')]
     delete_config: Vec<String>,
-    /// Only check whether it could be altered.
+    /// Only validate the changes, without applying them.
     #[arg(long)]
     validate_only: bool,
     #[command(flatten)]
@@ -44,12 +44,12 @@ pub(super) struct Alter {
     output: Output,
 }
 
-/// What was altered, for programs.
+/// The applied changes, for JSON output.
 #[derive(Serialize)]
 struct Altered<'a> {
     topic: &'a str,
     outcome: &'static str,
-    /// How many there are to be, if that was asked for.
+    /// The new partition count, if `--partitions` was given.
     partitions: Option<i32>,
     configs: Vec<Changed<'a>>,
 }
@@ -59,7 +59,7 @@ impl Alter {
         let changes = self.changes();
         if changes.is_empty() && self.partitions.is_none() {
             return Err(Error::Usage("nothing to alter".to_owned())
-                .with_tip("write --partitions, --config or --delete-config"));
+                .with_tip("use --partitions, --config or --delete-config"));
         }
         let admin = Admin::new(self.connect.cluster(false).await?);
         let name = self.topic.name();
@@ -67,13 +67,14 @@ impl Alter {
             Ok(topic) => topic,
             Err(error) => return Err(on_unknown_topic(&admin, &name, error).await),
         };
-        // All is checked before anything is done: half of it would be neither the old nor the new.
+        // Validate both changes before applying either, so that an invalid one does not leave the
+        // topic half altered.
         self.alter_configs(&admin, &name, &changes, true).await?;
         if let Some(count) = self.partitions {
             self.create_partitions(&admin, &name, count, true).await?;
             context.warn(format_args!(
                 "records with the same key may go to another partition than before: a key's \
-                 partition depends on how many there are ({} so far, {count} then)",
+                 partition depends on the partition count (from {} to {count})",
                 topic.partitions.len()
             ));
         }
@@ -95,7 +96,7 @@ impl Alter {
         self.output.print_text(&mut *context.output, &altered, |_| self.in_words(&name, &changes))
     }
 
-    /// What was done: a line for each.
+    /// One line of text for each change.
     fn in_words(&self, name: &TopicName, changes: &[ConfigChange]) -> String {
         if self.validate_only {
             return format!("topic {name} could be altered\n");
@@ -137,7 +138,7 @@ impl Alter {
         let results = admin.create_partitions(&counts, validate_only).await?;
         match results.into_values().collect::<Result<(), _>>() {
             Err(error) if error.code() == Some(ErrorCode::InvalidPartitions) => {
-                let tip = "partitions are only ever added: fewer of them need another topic";
+                let tip = "the partition count can only grow; create a new topic to have fewer";
                 Err(Error::from(error).with_tip(tip))
             }
             other => Ok(other?),

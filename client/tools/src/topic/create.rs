@@ -27,13 +27,13 @@ Examples:
 pub(super) struct Create {
     #[command(flatten)]
     topics: TopicArguments,
-    /// How many partitions; the cluster's num.partitions unless given.
+    /// Number of partitions [default: the cluster's num.partitions].
     #[arg(long, short, value_name = "N")]
     partitions: Option<i32>,
-    /// How many copies of each; the cluster's default.replication.factor unless given.
+    /// Replicas per partition [default: the cluster's default.replication.factor].
     #[arg(long, short, value_name = "N")]
     replication_factor: Option<i16>,
-    /// The brokers of each partition's replicas, the preferred leader first: 1:2,2:3 has two
+    /// The broker ids of each partition's replicas, preferred leader first: 1:2,2:3 is two
     /// partitions.
     #[arg(
         long,
@@ -42,13 +42,13 @@ pub(super) struct Create {
         conflicts_with_all = ["partitions", "replication_factor"]
     )]
     replica_assignment: Vec<Replicas>,
-    /// Configure the topics. May be given several times.
+    /// Set a configuration key. May be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<Setting>,
-    /// Leave topics as they are that exist already.
+    /// Skip topics that already exist.
     #[arg(long)]
     if_not_exists: bool,
-    /// Only check whether they could be created.
+    /// Only validate the request, without creating the topics.
     #[arg(long)]
     validate_only: bool,
     #[command(flatten)]
@@ -72,7 +72,7 @@ impl Create {
                 }
                 Ok(()) => outcomes.good(&name, format!("topic {name} created"), "created"),
                 Err(error) if self.may_exist(&error) => {
-                    outcomes.good(&name, format!("topic {name} exists already"), "exists");
+                    outcomes.good(&name, format!("topic {name} already exists"), "exists");
                 }
                 Err(error) => outcomes.bad(&name, self.explain(error)),
             }
@@ -100,7 +100,7 @@ impl Create {
 
     fn explain(&self, error: client::Error) -> Error {
         if error.code() == Some(ErrorCode::TopicAlreadyExists) {
-            return Error::from(error).with_tip("--if-not-exists leaves it as it is");
+            return Error::from(error).with_tip("--if-not-exists skips existing topics");
         }
         let settings = self.config.iter().map(Setting::as_pair);
         on_refused_configs(Keys::OfTopics, settings, error)
@@ -117,7 +117,7 @@ impl FromStr for Replicas {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let ids = text.split(':').map(|id| id.trim().parse().map(BrokerId));
         let ids = ids.collect::<Result<_, _>>();
-        ids.map(Self).map_err(|_| "write brokers' ids with colons between them, such as 1:2:3")
+        ids.map(Self).map_err(|_| "expected broker ids separated by colons, such as 1:2:3")
     }
 }
 

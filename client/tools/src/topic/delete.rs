@@ -22,7 +22,7 @@ Examples:
 pub(super) struct Delete {
     #[command(flatten)]
     topics: TopicArguments,
-    /// Pass over topics that don't exist.
+    /// Skip topics that do not exist.
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
@@ -39,7 +39,7 @@ impl Delete {
             match result {
                 Ok(()) => outcomes.good(&name, format!("topic {name} deleted"), "deleted"),
                 Err(error) if self.may_be_missing(&error) => {
-                    outcomes.good(&name, format!("there is no topic {name}"), "missing");
+                    outcomes.good(&name, format!("topic {name} does not exist"), "missing");
                 }
                 Err(error) => outcomes.bad(&name, on_unknown_topic(&admin, &name, error).await),
             }

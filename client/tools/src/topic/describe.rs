@@ -18,7 +18,8 @@ use crate::{
     output::{Output, Table},
 };
 
-/// Of how many topics one request asks for the configuration. Without a controller each request takes seconds.
+/// The maximum number of topics in one DescribeConfigs request. Topics are batched because each
+/// request takes seconds while no controller is active.
 const TOPICS_AT_ONCE: usize = 500;
 
 const EXAMPLES: &str = "\
@@ -29,10 +30,10 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Describe {
-    /// The topics; all of them unless given.
+    /// The topics [default: all].
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
-    /// The topics as an option, with commas between them.
+    /// The topics, as a comma-separated flag.
     #[arg(
         short = 't',
         long = "topic",
@@ -47,13 +48,13 @@ pub(super) struct Describe {
     output: Output,
 }
 
-/// A topic with all that is known of it.
+/// A topic, as printed.
 #[derive(Serialize)]
 struct Shown {
     topic: String,
     id: Option<String>,
     partitions: Vec<ShownPartition>,
-    /// What is configured for this topic; the rest is the cluster's.
+    /// The topic-level overrides. All other keys have the cluster's defaults.
     configs: BTreeMap<String, Option<String>>,
 }
 

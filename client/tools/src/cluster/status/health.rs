@@ -1,4 +1,5 @@
-//! What is wrong with which partitions, from what Metadata and DescribeConfigs tell.
+//! Finds offline, under-min-ISR and under-replicated partitions from Metadata and DescribeConfigs
+//! responses.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -14,18 +15,18 @@ use serde::Serialize;
 
 use crate::output::Table;
 
-/// How many topics' configurations are asked for at once.
+/// The maximum number of topics in one DescribeConfigs request.
 pub(super) const TOPICS_PER_REQUEST: usize = 500;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
-/// Kafka's number for a topic's configuration.
+/// The `resource_type` of a topic.
 const TOPIC: i8 = 2;
 
 /// `min.insync.replicas` by topic.
 pub(super) type Minimums = BTreeMap<TopicName, usize>;
 
-/// How the partitions are.
+/// Partition counts by state, and by broker.
 #[derive(Debug, Default)]
 pub(super) struct Health {
     pub(super) partitions: usize,
@@ -33,11 +34,11 @@ pub(super) struct Health {
     pub(super) under_min_isr: usize,
     pub(super) offline: usize,
     pub(super) by_broker: BTreeMap<BrokerId, Load>,
-    /// The worst first.
+    /// The degraded partitions, the worst first.
     pub(super) sick: Vec<Sick>,
 }
 
-/// What a broker holds.
+/// A broker's leader and replica counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Load {
     pub(super) leaders: usize,
@@ -45,19 +46,19 @@ pub(super) struct Load {
     pub(super) out_of_sync: usize,
 }
 
-/// What may be wrong with a partition, the worst first.
+/// The kinds of degradation, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum State {
-    /// Nobody leads it.
+    /// The partition has no leader.
     Offline,
-    /// Nothing is acknowledged to acks=all.
+    /// The ISR is below `min.insync.replicas`, so writes with acks=all are rejected.
     UnderMinIsr,
-    /// Not all of its replicas are in sync.
+    /// At least one replica is not in the ISR.
     UnderReplicated,
 }
 
-/// A partition that something is wrong with.
+/// A degraded partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Sick {
     topic: String,
@@ -77,7 +78,8 @@ impl Health {
             for (index, partition) in &topic.partitions {
                 health.count(partition);
                 let Some(state) = State::of(partition, minimum) else { continue };
-                // As Kafka's brokers count them: who leads a partition counts it.
+                // As in Kafka's metrics, which the leader reports: an offline partition counts only
+                // as offline.
                 match state {
                     State::Offline => health.offline += 1,
                     State::UnderMinIsr => {
@@ -114,7 +116,7 @@ impl Health {
         }
     }
 
-    /// The first few that something is wrong with.
+    /// The most degraded partitions.
     pub(super) fn worst(&self, limit: usize) -> Vec<Sick> {
         self.sick.iter().take(limit).cloned().collect()
     }
@@ -141,7 +143,7 @@ impl State {
     }
 }
 
-/// Asks for the minimums of some topics.
+/// A request for `min.insync.replicas` of these topics.
 pub(super) fn request(topics: &[Arc<Topic>]) -> DescribeConfigsRequest {
     let resource = |topic: &Arc<Topic>| DescribeConfigsResource {
         resource_type: TOPIC,
@@ -154,7 +156,7 @@ pub(super) fn request(topics: &[Arc<Topic>]) -> DescribeConfigsRequest {
     }
 }
 
-/// What was answered. A topic that is gone by now has no minimum.
+/// Reads `min.insync.replicas` from the response. A topic that was deleted meanwhile is omitted.
 pub(super) fn minimums(response: DescribeConfigsResponse) -> Minimums {
     let minimum = |result: &protocol::api::describe_configs::DescribeConfigsResult| {
         let mut configs = result.configs.iter();
@@ -210,13 +212,13 @@ mod tests {
     }
 
     #[test]
-    fn the_worst_comes_first_and_each_is_counted_as_kafka_does() {
+    fn degraded_partitions_are_ordered_and_counted_as_in_kafka() {
         let partitions = [
             partition(Some(1), &[1, 2, 3], &[1, 2, 3]),
             partition(Some(1), &[1, 2, 3], &[1, 2]),
             partition(Some(2), &[2, 1, 3], &[2]),
             partition(None, &[3, 1, 2], &[]),
-            // A minimum above the number of replicas is the number of replicas.
+            // The effective minimum ISR is capped at the replication factor.
             partition(Some(1), &[1], &[1]),
         ];
         let topic = Arc::new(Topic {

@@ -17,9 +17,9 @@ use crate::diagnosis::connect_to;
 
 /// The result of checking one broker.
 pub(super) enum Probe {
-    /// With the cause.
+    /// The broker is unreachable, with the cause.
     Unreachable(String),
-    /// It responds, but did not describe its log directories, for this cause.
+    /// The broker responds, but DescribeLogDirs failed, with the cause.
     LogDirsUnknown(String),
     LogDirs(Vec<LogDir>),
 }
@@ -59,7 +59,7 @@ impl Probe {
         }
     }
 
-    /// Each problem that was found, to follow the broker's name.
+    /// The problems found, each worded to follow "broker N".
     pub(super) fn problems(&self) -> Vec<String> {
         match self {
             Self::Unreachable(cause) => vec![format!("is unreachable: {cause}")],

@@ -1,3 +1,4 @@
+//! Tests of parsing and printing format strings.
 use bytes::Bytes;
 use proptest::prelude::*;
 use protocol::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicPartition};
@@ -35,14 +36,14 @@ fn every_field_is_printed() {
 }
 
 #[test]
-fn null_has_no_text_and_the_length_minus_one() {
+fn null_prints_empty_with_length_minus_one() {
     let record = record(None, None);
     assert_eq!(printed("[%k %K %s %S]", &record), b"[ -1  -1]");
     assert_eq!(printed("%R", &record), [0xff; 4]);
 }
 
 #[test]
-fn null_is_printed_as_asked() {
+fn null_markers_are_printed() {
     let template: Template = "%k=%s %h".parse().unwrap();
     let (mut out, nulls) = (Vec::new(), Nulls { text: b"-", header_text: b"?" });
     template.print(&record(None, None), nulls, &mut out).unwrap();
@@ -50,7 +51,7 @@ fn null_is_printed_as_asked() {
 }
 
 #[test]
-fn headers_are_printed_as_the_console_consumer_does() {
+fn headers_match_the_console_consumer() {
     let template = Template::new([Piece::Field(Field::Headers(Headers::Colon))]);
     let print = |record: &ConsumerRecord| {
         let mut out = Vec::new();
@@ -65,17 +66,17 @@ fn headers_are_printed_as_the_console_consumer_does() {
 }
 
 #[test]
-fn a_mistake_is_pointed_at() {
+fn syntax_error_marks_its_position() {
     let refusal = |text: &str| text.parse::<Template>().unwrap_err().to_string();
     assert!(refusal("%t %q\\n").ends_with("\n  %t %q\\n\n     ^^"), "{}", refusal("%t %q\\n"));
     assert!(refusal("ü %").ends_with("\n  ü %\n    ^"), "{}", refusal("ü %"));
-    assert!(refusal("%ü").contains("%ü is no field"));
-    assert!(refusal(r"%s\z").contains(r"\z is no escape"));
+    assert!(refusal("%ü").contains("unknown field %ü"));
+    assert!(refusal(r"%s\z").contains(r"unknown escape \z"));
 }
 
 proptest! {
     #[test]
-    fn any_text_is_read_or_refused(text in r"[%\\tpokKsSRThnx01ü]*|.*") {
+    fn parsing_never_panics(text in r"[%\\tpokKsSRThnx01ü]*|.*") {
         match text.parse::<Template>() {
             Ok(template) => {
                 let record = record(Some(b"key"), None);
@@ -86,12 +87,12 @@ proptest! {
     }
 
     #[test]
-    fn text_without_fields_is_itself(text in r"[^%\\]*") {
+    fn literal_text_prints_unchanged(text in r"[^%\\]*") {
         prop_assert_eq!(printed(&text, &record(None, None)), text.into_bytes());
     }
 
     #[test]
-    fn what_a_format_prints_is_the_sum_of_its_parts(parts in prop::collection::vec(
+    fn concatenated_formats_print_concatenated_output(parts in prop::collection::vec(
         prop::sample::select(vec!["%t", "%p", "%k", "%s", "%K", "%h", "%%", r"\n", r"\x41", "ü", " "]),
         0..8,
     )) {

@@ -1,4 +1,4 @@
-//! Cuts a sample into records, and records into batches. Pure.
+//! Splits a sample into records, and groups the records into batches.
 
 use std::num::NonZeroUsize;
 
@@ -6,12 +6,12 @@ use protocol::{Timestamp, records::BatchBuilder};
 
 use crate::perf::payload::lines;
 
-/// What a record is.
+/// How the sample is split into records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cut {
-    /// A line, without its end.
+    /// One record per line, without the line ending.
     Lines,
-    /// So many bytes; the last one has what is left.
+    /// Records of this many bytes. The last one may be shorter.
     Every(NonZeroUsize),
 }
 
@@ -24,8 +24,8 @@ impl Cut {
     }
 }
 
-/// Fills batches with values as a producer does: a record that would make a batch too large begins
-/// the next one, and one that is too large by itself is alone in its own.
+/// Fills batches as a producer does: a record that does not fit starts the next batch, and an
+/// oversized record gets a batch of its own.
 pub(super) fn batches<'a>(
     values: impl Iterator<Item = &'a [u8]>,
     batch_bytes_max: usize,
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_a_line_or_so_many_bytes() {
+    fn splits_by_line_or_by_size() {
         assert_eq!(records(Cut::Lines, "a\n\nbc\n"), ["a", "", "bc"]);
         let three = Cut::Every(NonZeroUsize::new(3).unwrap());
         assert_eq!(records(three, "abcdefg"), ["abc", "def", "g"]);

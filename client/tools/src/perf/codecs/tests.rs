@@ -1,3 +1,4 @@
+//! Tests of the codec comparison and its report.
 use std::time::Duration;
 
 use super::*;
@@ -23,7 +24,7 @@ fn comparison() -> Comparison {
 }
 
 #[test]
-fn the_tables_are_as_wide_as_they_must_be() {
+fn report_prints_aligned_tables() {
     let tables: Vec<_> = comparison().tables().iter().map(Table::to_string).collect();
     let expected = "\
 FILE         RECORDS  BATCHES  BYTES
@@ -38,7 +39,7 @@ zstd   19     3000000   5.33   4              800
 }
 
 #[test]
-fn programs_find_the_same_under_names_that_stay() {
+fn json_keys_are_stable() {
     let json = serde_json::to_value(comparison()).unwrap();
     let expected = serde_json::json!({
         "codec": "gzip",
@@ -53,7 +54,7 @@ fn programs_find_the_same_under_names_that_stay() {
 }
 
 #[test]
-fn every_codec_is_tried_and_makes_text_smaller() {
+fn every_codec_compresses_text() {
     let text = "the same words again and again\n".repeat(1000);
     let batches = batches(Cut::Lines.records(text.as_bytes()), 16 << 10);
     for codec in Compression::ALL {
@@ -68,6 +69,6 @@ fn every_codec_is_tried_and_makes_text_smaller() {
 }
 
 #[test]
-fn the_codecs_come_in_their_order() {
+fn codec_list_is_complete_and_ordered() {
     assert_eq!(CODECS.map(|(codec, _)| codec), Compression::ALL);
 }

@@ -1,4 +1,4 @@
-//! One codec at one level, over all batches.
+//! Measures one codec at one level over all batches.
 
 use std::time::Duration;
 
@@ -11,26 +11,26 @@ use crate::perf::{
     turns::Stopping,
 };
 
-/// All batches are gone through again until a trial has taken this long: a small file's would be
-/// over before the processor is warm.
+/// The batches are processed repeatedly for at least this long. One pass over a small file would
+/// finish before the CPU has warmed up.
 const TRIAL_TIME_MIN: Duration = Duration::from_millis(500);
 
-/// What became of the batches.
+/// The compression ratio and speed of one codec and level.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(super) struct Trial {
     codec: &'static str,
-    /// None where the codec has but one.
+    /// `None` for a codec without levels.
     level: Option<i32>,
-    /// Of the compressed batches.
+    /// The compressed size of the batches.
     bytes: u64,
-    /// How many times smaller they are.
+    /// The uncompressed size divided by the compressed size.
     ratio: f64,
     compress_mb_per_second: f64,
     decompress_mb_per_second: f64,
 }
 
 impl Trial {
-    /// From what was measured; the times are those of so many rounds.
+    /// Computes the results. The durations are totals over `rounds` passes.
     pub(super) fn new(
         (codec, level): (Compression, Option<i32>),
         (raw_bytes, bytes): (u64, u64),
@@ -38,7 +38,7 @@ impl Trial {
         (compressing, decompressing): (Duration, Duration),
     ) -> Self {
         let megabytes = float(raw_bytes) * float(rounds) / 1e6;
-        // The clock may be too coarse for a batch of a few bytes.
+        // The CPU clock may be too coarse for a tiny batch, and report zero.
         let per_second = |time: Duration| megabytes / time.as_secs_f64().max(1e-9);
         Self {
             codec: codec.name(),
@@ -50,7 +50,7 @@ impl Trial {
         }
     }
 
-    /// Under CODEC, LEVEL, BYTES, RATIO and the speeds.
+    /// The table row: codec, level, bytes, ratio, and both speeds.
     pub(super) fn cells(&self) -> [String; 6] {
         [
             self.codec.to_owned(),
@@ -63,8 +63,7 @@ impl Trial {
     }
 }
 
-/// Encodes and decodes all batches, several times if need be. None if it was stopped before all of
-/// them had their turn.
+/// Encodes and decodes all batches, in several passes if needed. `None` if it was stopped early.
 pub(super) fn run(
     codec: Compression,
     level: Option<i32>,
@@ -88,11 +87,11 @@ pub(super) fn run(
             let decoded = Batch::decode(&encoded, size);
             decompressing += thread_time() - encoded_at;
             compressing += encoded_at - start;
-            let decoded = decoded.expect("what was encoded can be decoded");
+            let decoded = decoded.expect("an encoded batch must decode");
             assert_eq!(
                 decoded.header().record_count,
                 batch.record_count(),
-                "all records are there"
+                "decoding must return all records"
             );
             raw_bytes += super::size(size);
             bytes += super::size(encoded.len());

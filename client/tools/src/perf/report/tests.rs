@@ -1,3 +1,4 @@
+//! Tests of the reports' tables and JSON.
 use super::*;
 use crate::output::Format;
 
@@ -46,7 +47,7 @@ fn printed<R: Report>(report: &R, format: Format) -> String {
 }
 
 #[test]
-fn what_was_produced_is_two_tables() {
+fn produce_report_has_two_tables() {
     let expected = "\
 TOPIC  RECORDS  FAILED  SECONDS  RECORDS/S  MB/S     CPU US/RECORD
 load   1000000  3       2.500    400000     400.000  0.60
@@ -59,13 +60,13 @@ acknowledged  0.212  0.480  1.900  12.345  70.001
 }
 
 #[test]
-fn without_a_schedule_nothing_is_late() {
+fn sent_row_is_omitted_without_a_rate() {
     let table = printed(&Produced { sent: None, ..produced() }, Format::Table);
     assert!(!table.contains("\nsent"), "{table}");
 }
 
 #[test]
-fn what_was_consumed_is_one_table() {
+fn consume_report_has_one_table() {
     let report = Consumed {
         topic: "load".to_owned(),
         partitions: 6,
@@ -81,7 +82,7 @@ load   6           1000000  2.500    400000     400.000  0.60           3.456
 }
 
 #[test]
-fn from_end_to_end_is_what_was_lost_and_how_long_the_rest_took() {
+fn e2e_report_shows_losses_and_latencies() {
     let expected = "\
 TOPIC  RECORDS  FAILED  LOST  DUPLICATED  SECONDS  RECORDS/S  MB/S     CPU US/RECORD
 load   1000000  3       1     2           2.500    400000     400.000  0.60
@@ -95,7 +96,7 @@ received      0.212  0.480  1.900  12.345  70.001
 }
 
 #[test]
-fn programs_find_the_same_under_names_that_stay() {
+fn json_keys_are_stable() {
     let json: serde_json::Value =
         serde_json::from_str(&printed(&end_to_end(), Format::Json)).unwrap();
     let latencies = serde_json::json!({
@@ -123,7 +124,7 @@ fn programs_find_the_same_under_names_that_stay() {
 }
 
 #[test]
-fn nothing_at_all_is_a_report_too() {
+fn empty_run_has_a_report() {
     let throughput = Throughput::new(0, 0, Duration::ZERO, Duration::ZERO);
     assert_eq!((throughput.records_per_second, throughput.client_cpu_seconds_per_gb), (0.0, None));
     let nothing = Produced { throughput, sent: None, acknowledged: None, ..produced() };

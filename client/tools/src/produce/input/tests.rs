@@ -1,8 +1,9 @@
+//! Tests of splitting the input into records.
 use proptest::prelude::*;
 
 use super::*;
 
-/// Hands out bytes so many at a time.
+/// A reader that returns its bytes in chunks of the given sizes.
 struct Drip<'a> {
     bytes: &'a [u8],
     steps: Vec<usize>,
@@ -38,7 +39,7 @@ fn delimited(delimiter: &str) -> Framing {
 }
 
 #[test]
-fn lines_may_end_either_way_and_the_last_needs_no_end() {
+fn lines_end_in_lf_crlf_or_end_of_input() {
     let lines = |text: &str| cut(&Framing::Line, text.as_bytes(), vec![]).unwrap();
     assert_eq!(lines("one\r\ntwo\nthree"), ["one", "two", "three"]);
     assert_eq!(lines("one\n\n"), ["one", ""]);
@@ -99,7 +100,7 @@ fn a_whole_file_is_one_record() {
 }
 
 #[test]
-fn a_record_without_end_is_refused() {
+fn oversized_record_is_rejected() {
     let bytes = vec![b'x'; (1 << 20) + 1];
     for framing in [Framing::Line, Framing::Whole] {
         let error = cut(&framing, &bytes, vec![]).unwrap_err().to_string();
@@ -108,7 +109,7 @@ fn a_record_without_end_is_refused() {
 }
 
 #[test]
-fn the_size_is_known_where_all_are_files() {
+fn size_is_known_only_for_regular_files() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("lines");
     fs::write(&path, "one\ntwo\n").unwrap();
@@ -122,9 +123,9 @@ fn the_size_is_known_where_all_are_files() {
 }
 
 proptest! {
-    /// However the input comes, it's cut at the same places.
+    /// The records do not depend on how the reads divide the input.
     #[test]
-    fn records_are_what_stands_between_delimiters(
+    fn splitting_is_independent_of_read_sizes(
         text in "[ab-]*",
         delimiter in "a|-|--|ab|aba",
         steps in prop::collection::vec(1..5_usize, 0..20),

@@ -28,7 +28,7 @@ pub(super) fn has_lone_carriage_return(line: &[u8]) -> bool {
     line.split_last().is_some_and(|(_, inner)| inner.contains(&b'\r'))
 }
 
-/// The name that `iconv` has for the encoding, by a byte order mark or by ASCII padded with zeros.
+/// The encoding's `iconv` name, detected by a byte order mark or by ASCII padded with zeros.
 fn wide_encoding(line: &[u8]) -> Option<&'static str> {
     let (units, _) = line[..line.len().min(SAMPLE_BYTES)].as_chunks::<2>();
     let is_text = |decode: fn([u8; 2]) -> u16| {
