@@ -30,7 +30,7 @@ pub use exit::Exit;
 #[derive(Debug, Parser)]
 #[command(name = "ottla", version, propagate_version = true, after_help = exit::HELP)]
 pub struct Cli {
-    /// What to log, as RUST_LOG has it: error, warn, info, debug, or broker=debug,info.
+    /// Log filter, in RUST_LOG syntax: error, warn, info, debug, or broker=debug,info.
     #[arg(long, global = true, value_name = "FILTER", env = "RUST_LOG", hide_env_values = true)]
     #[arg(display_order = 900)]
     log: Option<String>,
@@ -42,38 +42,38 @@ pub struct Cli {
 enum Command {
     /// Start a node.
     Start(start::Start),
-    /// Run a cluster of several nodes on this machine.
+    /// Run a multi-node cluster on this machine.
     Dev(dev::Dev),
-    /// Prepare a node's directories for a cluster.
+    /// Format a node's directories for a cluster.
     Format(format::Format),
-    /// Draw an id, as for `ottla format --cluster-id`.
+    /// Print a random id, for example for `ottla format --cluster-id`.
     RandomUuid,
     #[command(flatten)]
     Tool(Box<tools::Command>),
-    /// Print what makes a shell complete this command's words.
+    /// Print a shell completion script.
     Completions(completions::Completions),
 }
 
-/// What a command is given by the process that it runs in.
+/// The resources that the process passes to a command.
 pub struct Process {
-    /// Where the quorum and the heartbeats run.
+    /// The runtime for the quorum and for broker heartbeats.
     pub quorum_runtime: Handle,
-    /// The process's environment.
+    /// The environment variables.
     pub environment: Vec<(String, String)>,
-    /// The machine's name.
+    /// The machine's host name.
     pub hostname: String,
-    /// How the process was called: what to write to call it again.
+    /// The name under which the binary was invoked, for printed example commands.
     pub program: String,
-    /// Ends when the process is asked to stop.
+    /// Completes at the first SIGINT or SIGTERM.
     pub stop: BoxFuture<'static, ()>,
-    /// Ends when it's asked again: what was begun isn't waited for. A command that isn't interested
-    /// drops it, and the process ends on the spot.
+    /// Completes at the second signal, which skips the graceful shutdown. If the command has
+    /// dropped this future, the second signal exits the process immediately.
     pub stop_at_once: BoxFuture<'static, ()>,
-    /// What people and other programs read.
+    /// Standard output.
     pub output: Box<dyn io::Write + Send>,
-    /// Whether it's people.
+    /// Whether standard output is a terminal.
     pub output_is_terminal: bool,
-    /// What people are told besides.
+    /// Standard error, for warnings and notes.
     pub warnings: Box<dyn io::Write + Send>,
 }
 
@@ -94,21 +94,23 @@ impl fmt::Debug for Process {
 }
 
 impl Cli {
-    /// What to log, in `RUST_LOG`'s notation: a node tells its story, the others only what is wrong.
+    /// The log filter, in `RUST_LOG` syntax. The default is `info` for a node, and `warn` for other
+    /// commands.
     #[must_use]
     pub fn log_filter(&self) -> &str {
         let default = match self.command {
-            // What openraft warns of, several times a second while a voter is away, we tell once.
+            // Openraft warns several times a second while a voter is down. The controller logs that
+            // once.
             Command::Start(_) => "info,openraft=error",
             _ => "warn",
         };
         self.log.as_deref().unwrap_or(default)
     }
 
-    /// Runs the command to its end.
+    /// Runs the command to completion.
     ///
     /// # Errors
-    /// What went wrong, in one line.
+    /// The reason why the command failed.
     pub async fn run(self, mut process: Process) -> Result<(), Error> {
         if !matches!(self.command, Command::Dev(_)) {
             process.stop_at_once = Box::pin(future::pending());
@@ -131,12 +133,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_consistent() {
+    fn command_line_definition_is_valid() {
         Cli::command().debug_assert();
     }
 
     #[test]
-    fn start_takes_settings() {
+    fn start_parses_settings() {
         let cli = Cli::try_parse_from([
             "ottla",
             "start",
@@ -148,13 +150,15 @@ mod tests {
             "b=2",
             "--strict",
         ]);
-        let Command::Start(start) = cli.unwrap().command else { panic!("it was start") };
+        let Command::Start(start) = cli.unwrap().command else {
+            panic!("expected the start command")
+        };
         assert_eq!(start.configuration.sets, ["a=1", "b=2"]);
         assert!(start.configuration.strict && start.configuration.config.is_some());
     }
 
     #[test]
-    fn format_needs_a_cluster() {
+    fn format_requires_cluster_id() {
         assert!(Cli::try_parse_from(["ottla", "format"]).is_err());
         assert!(Cli::try_parse_from(["ottla", "format", "-t", "x", "-c", "f"]).is_ok());
     }

@@ -1,5 +1,5 @@
-//! The `ottla` process: its allocator, runtimes, signals, log and exit code. All else is the
-//! library's.
+//! The `ottla` process: allocator, runtimes, signals, logging and exit code. Everything else is in
+//! the library.
 
 use std::{
     env,
@@ -26,11 +26,11 @@ use tracing_subscriber::{
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// How long a task that blocks its thread may keep the process from ending.
+/// How long a blocking task may delay the process's exit.
 const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The quorum and the heartbeats do little; what matters is that nobody is in their way. The quorum waits for its
-/// disk, so heartbeats have another thread.
+/// The quorum and the broker heartbeats have their own runtime, so that request load cannot delay
+/// them. The quorum blocks on its disk, so the heartbeats need a second thread.
 const QUORUM_THREADS: usize = 2;
 
 fn main() -> ExitCode {
@@ -38,14 +38,14 @@ fn main() -> ExitCode {
     match log_to_stderr(cli.log_filter()).and_then(|bursts| run(cli, &bursts)) {
         Ok(()) => Exit::Done.into(),
         Err(error) => {
-            // Nothing is left to do where standard error is gone too.
+            // If standard error is closed too, the error cannot be reported.
             let _ = print(&error);
             error.exit().into()
         }
     }
 }
 
-/// Prints an error as clap prints its own, in colours where it would.
+/// Prints an error in clap's format and colours.
 fn print(error: &Error) -> io::Result<()> {
     let styles = Cli::command().get_styles().clone();
     let (failure, advice) = (styles.get_error(), styles.get_valid());
@@ -58,7 +58,7 @@ fn print(error: &Error) -> io::Result<()> {
 }
 
 fn run(cli: Cli, bursts: &LogBursts) -> Result<(), Error> {
-    // Where the system hands out huge pages unasked, a node that holds 20 MB would hold 60.
+    // With transparent huge pages always on, a node that uses 20 MB would occupy 60 MB.
     #[cfg(target_os = "linux")]
     let _best_effort = rustix::thread::disable_transparent_huge_pages(true);
     descriptors::raise_limit();
@@ -95,8 +95,8 @@ fn run(cli: Cli, bursts: &LogBursts) -> Result<(), Error> {
     done
 }
 
-/// The first ends at the first SIGINT or SIGTERM, the second at the second. Where nobody holds that
-/// one, the process ends on the spot.
+/// Returns two futures, which complete at the first and the second SIGINT or SIGTERM. If the second
+/// future has been dropped, the second signal exits the process immediately.
 fn stop_requested(
     runtime: &Runtime,
 ) -> io::Result<(impl Future<Output = ()> + use<>, impl Future<Output = ()> + use<>)> {
@@ -134,15 +134,15 @@ fn log_to_stderr(filter: &str) -> Result<LogBursts, Error> {
     let filter = EnvFilter::try_new(filter)
         .map_err(|error| Error::Usage(format!("--log {filter}: {error}")))?;
     let bursts = LogBursts::default();
-    // At debug level, every partition keeps its own line.
+    // At debug level, bursts are not summarised: each partition logs its own line.
     let summarises = filter.max_level_hint().is_some_and(|level| level < LevelFilter::DEBUG);
-    // Colours on terminals only, and not where NO_COLOR is set.
+    // Colours only on terminals, and not if NO_COLOR is set.
     let choice = anstream::AutoStream::choice(&io::stderr());
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(io::stderr)
         .with_ansi(choice != anstream::ColorChoice::Never)
-        // Nobody may read it any more: telling of that, on the same stream, would panic.
+        // Standard error may be closed. Reporting a failed write on the same stream would panic.
         .log_internal_errors(false)
         .finish()
         .with(summarises.then(|| bursts.clone()))

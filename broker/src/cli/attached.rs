@@ -1,24 +1,24 @@
-//! A node's process that another process of ours started: what the two say to each other.
+//! The protocol between `ottla dev` and the node processes that it starts.
 //!
-//! The parent hears one line when the node serves. The node stops when its standard input ends, so it
-//! never outlives its parent, however that one ends.
-#![allow(clippy::disallowed_methods)] // A thread that waits for a pipe; nothing is simulated here.
+//! The node prints one line once it is serving. It stops when its standard input closes, so it
+//! never outlives its parent, even if the parent is killed.
+#![allow(clippy::disallowed_methods)] // A thread blocks on a pipe; this code is not simulated.
 
 use std::io;
 
 use tokio::sync::oneshot;
 
-/// What the parent reads when the node serves.
+/// The line that the node prints once it is serving.
 pub(super) const SERVING: &str = "serving";
 
-/// Returns when standard input has ended. What is written there is ignored.
+/// Returns when standard input is closed. Any input is discarded.
 pub(super) async fn input_closed() {
     let (closed, is_closed) = oneshot::channel();
-    // A thread of its own: it may wait for ever, and nobody has to wait for it at the end.
+    // A detached thread: the read may block forever, and must not delay the process's exit.
     std::thread::spawn(move || {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
         let _ = closed.send(());
     });
-    // Dropped unsent: the thread has panicked, and the parent can't be heard any more.
+    // An error means that the thread panicked. The parent can no longer be watched, so stop too.
     let _ = is_closed.await;
 }

@@ -1,4 +1,4 @@
-//! `ottla completions`: what makes a shell complete this command's words.
+//! `ottla completions`: prints a shell completion script.
 
 use std::io;
 
@@ -18,13 +18,13 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Completions {
-    /// The shell.
+    /// The shell to generate the script for.
     shell: Shell,
 }
 
 impl Completions {
     pub(super) fn run(self, mut process: Process) -> Result<(), Error> {
-        // Whole before it's written: the generator panics where a write fails.
+        // Generated into a buffer, because the generator panics if a write fails.
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut Cli::command(), "ottla", &mut script);
         let written = process.output.write_all(&script).and_then(|()| process.output.flush());

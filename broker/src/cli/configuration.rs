@@ -1,4 +1,4 @@
-//! The options that name a configuration.
+//! The flags that select a node's configuration: `--config`, `--set` and `--strict`.
 
 use std::path::PathBuf;
 
@@ -8,17 +8,17 @@ use crate::config::{BrokerConfig, ConfigError, Loaded, Sources, read_text};
 
 use super::Process;
 
-/// Where a node's configuration comes from.
+/// The sources of a node's configuration.
 #[derive(Debug, Args)]
 pub(super) struct Configuration {
-    /// A file like Kafka's server.properties. Without one, the node is a cluster of its own on
-    /// 127.0.0.1:9092, with its data in ./data.
+    /// A file in the format of Kafka's server.properties. Without one, the node is a single-node
+    /// cluster on 127.0.0.1:9092, with its data in ./data.
     #[arg(long, short, value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
-    /// Set a key, over the file and the environment. May be given several times.
+    /// Set a key, overriding the file and the environment. May be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub(super) sets: Vec<String>,
-    /// Refuse keys that nobody knows instead of warning of them.
+    /// Fail on unknown keys instead of warning about them.
     #[arg(long)]
     pub(super) strict: bool,
 }

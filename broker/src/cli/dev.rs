@@ -1,6 +1,6 @@
-//! `ottla dev`: a cluster of several processes on this machine, in one terminal.
+//! `ottla dev`: a multi-node cluster on this machine, in one terminal.
 //!
-//! Each node is a process of this binary, as `ottla start` runs it, so each can be killed by itself.
+//! Each node is a separate `ottla start` process, so that it can be killed individually.
 
 mod layout;
 mod node;
@@ -29,35 +29,35 @@ Examples:
   ottla dev -n 5 --dir /tmp/cluster --base-port 19092
   ottla dev --set log.flush.interval.messages=1
 
-The nodes are brokers, and the first three of them controllers too. What is in their directory stays
-there, and the next start goes on with it.";
+Every node is a broker, and the first three are also controllers. The data directory is kept, so the
+next start resumes the same cluster.";
 
-/// How often it's looked whether a node has ended.
+/// How often the node processes are checked for having exited.
 const GLANCE: Duration = Duration::from_millis(50);
 
-/// How long a node that ended stays away before it's started again.
+/// The delay before an exited node is restarted.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
-/// Lines of the nodes' logs that wait to be printed.
+/// The maximum number of node log lines queued for printing.
 const EVENTS_MAX: usize = 1024;
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Dev {
-    /// How many nodes.
+    /// Number of nodes.
     #[arg(long, short, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=99))]
     nodes: u16,
-    /// Where their data is. It's formatted at the first start.
+    /// Data directory of the nodes. It is formatted on the first start.
     #[arg(long, short, value_name = "DIR", default_value = "ottla-dev")]
     dir: PathBuf,
-    /// The first node's port; the others have the next ones. Controllers listen 1000 above,
-    /// and the metrics are 2000 above.
+    /// Port of the first node; the other nodes use the following ports. Controllers listen 1000
+    /// higher, and metrics are served 2000 higher.
     #[arg(long, value_name = "PORT", default_value_t = 9092)]
     base_port: u16,
-    /// Start a node again that ended by itself, or was killed.
+    /// Restart a node that exits or is killed.
     #[arg(long)]
     restart: bool,
-    /// Set a key on all nodes. May be given several times.
+    /// Set a key on all nodes. May be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     sets: Vec<String>,
 }
@@ -89,7 +89,8 @@ impl Dev {
     }
 }
 
-/// Gives all nodes that have none their directories, for one cluster.
+/// Formats the directories that are not formatted yet, with the existing cluster id if there is
+/// one.
 fn format_missing(layout: &Layout, process: &Process) -> Result<(), Error> {
     let doors = Doors::production(process.quorum_runtime.clone());
     let configs: Vec<BrokerConfig> =
@@ -114,15 +115,15 @@ struct Cluster {
     layout: Layout,
     process: Process,
     restart: bool,
-    /// All have served, and people were told.
+    /// All nodes have started serving, and the welcome message has been printed.
     is_welcome: bool,
     is_stopping: bool,
-    /// Why all of it has to stop.
+    /// The error that is stopping the cluster.
     failed: Option<Error>,
 }
 
 impl Cluster {
-    /// Runs until it's stopped, or nothing is left to run.
+    /// Runs until a stop signal, or until all nodes have exited.
     async fn run(mut self) -> Result<(), Error> {
         loop {
             tokio::select! {
@@ -138,7 +139,7 @@ impl Cluster {
             if self.nodes.iter().all(|node| !node.is_running() && node.restarts_at.is_none()) {
                 self.print_the_rest();
                 let nothing_left = !self.is_stopping && self.failed.is_none();
-                let ended = "all nodes have ended: what they said last is above";
+                let ended = "all nodes have exited; see their last log lines above";
                 return match self.failed.take() {
                     Some(error) => Err(error),
                     None if nothing_left => Err(Error::Ended(ended.to_owned())),
@@ -172,7 +173,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Finds the nodes that have ended, and starts those whose time has come.
+    /// Handles nodes that have exited, and starts those whose restart is due.
     fn look_around(&mut self) -> Result<(), Error> {
         for index in 0..self.nodes.len() {
             if let Some(status) = self.nodes[index].ended()? {
@@ -190,22 +191,22 @@ impl Cluster {
         let id = self.nodes[index].id;
         if self.is_stopping {
             if !status.success() {
-                self.print(id, &format!("did not stop in good order: {status}"));
+                self.print(id, &format!("did not shut down cleanly: {status}"));
             }
             return;
         }
         if !self.is_welcome {
             self.print_the_rest();
             self.failed = Some(Error::Ended(format!(
-                "node {id} did not start ({status}): what it said last is above"
+                "node {id} failed to start ({status}); see its last log lines above"
             )));
             return self.stop();
         }
         if self.restart {
             self.nodes[index].restarts_at = Some(Instant::now() + RESTART_PAUSE);
-            self.print(id, &format!("ended: {status}; it's started again"));
+            self.print(id, &format!("exited: {status}; restarting it"));
         } else {
-            self.print(id, &format!("ended: {status}; the others go on"));
+            self.print(id, &format!("exited: {status}; the other nodes keep running"));
         }
     }
 
@@ -217,7 +218,7 @@ impl Cluster {
         }
     }
 
-    /// A line of a node's, in its colour. It's written whether anybody can read it or not.
+    /// Prints a node's log line with its coloured prefix. Write errors are ignored.
     fn print(&mut self, id: u16, text: &str) {
         let _ = writeln!(self.process.warnings, "{} {text}", Prefix(id));
     }
@@ -230,7 +231,7 @@ impl Cluster {
         writeln!(
             output,
             "\nOttla's {} nodes are ready on {bootstrap}, with their data in {}. Ctrl-C stops them.\n\
-             Their processes are {}: kill -9 one, and see.\n\
+             Their process ids are {}: kill -9 one to see a failover.\n\
              Their metrics are on {}.\n{}",
             self.nodes.len(),
             self.layout.dir().display(),
@@ -242,7 +243,7 @@ impl Cluster {
     }
 }
 
-/// What stands before each line of a node.
+/// The prefix of a node's log lines.
 struct Prefix(u16);
 
 impl fmt::Display for Prefix {

@@ -1,4 +1,4 @@
-//! Why a command failed: what it was, how the process ends, and what may help.
+//! The error of a command, its exit code, and an optional tip.
 
 use std::io;
 
@@ -11,54 +11,54 @@ use super::exit::Exit;
 /// Why a command failed, in one line.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The configuration is refused.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] config::ConfigError),
-    /// What was asked for makes no sense.
+    /// The command line or the input is invalid.
     #[error("{0}")]
     Usage(String),
-    /// What was named isn't there.
+    /// The named topic, group, broker or key does not exist.
     #[error("{0}")]
     NotFound(String),
-    /// The node can't start, or had to stop.
+    /// The node failed to start, or failed while running.
     #[error(transparent)]
     Node(#[from] crate::Error),
-    /// The cluster is at fault: it timed out or is degraded, or the nodes of a development cluster have ended.
+    /// The cluster timed out or is degraded, or the nodes of a development cluster have exited.
     #[error("{0}")]
     Ended(String),
-    /// The cluster can't be reached, or refuses.
+    /// The cluster is unreachable, or responded with an error.
     #[error(transparent)]
     Client(#[from] client::Error),
-    /// The process lacks what every command needs.
+    /// A runtime, signal handler or child process could not be set up.
     #[error("can't start the process's threads: {0}")]
     Process(io::Error),
-    /// The input can't be read.
+    /// Reading the input failed.
     #[error("can't read the input: {0}")]
     Input(io::Error),
-    /// The output can't be written.
+    /// Writing the output failed.
     #[error("can't write the output: {0}")]
     Output(#[from] io::Error),
-    /// A signal came before the command was done.
+    /// A signal stopped the command before it finished.
     #[error("interrupted")]
     Interrupted,
-    /// Something of which the command knows what may help.
+    /// An error with a suggested fix.
     #[error("{error}")]
     Advised {
-        /// What failed.
+        /// The failure.
         error: Box<Self>,
-        /// What may help: a line that can be done.
+        /// The suggested fix, in one line.
         tip: String,
     },
 }
 
 impl Error {
-    /// The same, with a line about what may help.
+    /// Attaches a suggested fix.
     #[must_use]
     pub fn with_tip(self, tip: impl Into<String>) -> Self {
         Self::Advised { error: Box::new(self), tip: tip.into() }
     }
 
-    /// What may help, if anything is known to.
+    /// The suggested fix, if there is one.
     #[must_use]
     pub fn tip(&self) -> Option<&str> {
         match self {
@@ -67,7 +67,7 @@ impl Error {
         }
     }
 
-    /// How the process ends.
+    /// The process's exit code for this error.
     #[must_use]
     pub fn exit(&self) -> Exit {
         match self {
@@ -104,7 +104,7 @@ impl From<tools::Error> for Error {
     }
 }
 
-/// Whose business a broker's error is.
+/// Maps a broker's error code to an exit code.
 fn of_answer(code: ErrorCode) -> Exit {
     match code {
         ErrorCode::UnknownTopicOrPartition
@@ -125,16 +125,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn advice_does_not_change_how_the_process_ends() {
-        let error = Error::NotFound("there is no topic ordres".to_owned());
+    fn tip_does_not_change_exit_code() {
+        let error = Error::NotFound("topic ordres does not exist".to_owned());
         let advised = error.with_tip("did you mean orders?");
-        assert_eq!(advised.to_string(), "there is no topic ordres");
+        assert_eq!(advised.to_string(), "topic ordres does not exist");
         assert_eq!(advised.tip(), Some("did you mean orders?"));
         assert_eq!(advised.exit(), Exit::NotFound);
     }
 
     #[test]
-    fn a_brokers_refusal_of_what_was_written_is_a_matter_of_usage() {
+    fn broker_error_codes_map_to_exit_codes() {
         let answer = |code| {
             Error::Client(client::Error::Answer { subject: "topic t".into(), code, message: None })
         };

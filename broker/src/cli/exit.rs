@@ -1,37 +1,37 @@
-//! How a command ends, as scripts see it. These numbers are an interface: they never change.
+//! Exit codes. Scripts depend on these numbers, so they never change.
 
 use std::process::ExitCode;
 
 /// The end of `ottla --help`.
 pub(super) const HELP: &str = "\
 Exit codes:
-  0    done
-  1    the cluster or the machine is at fault, or the cluster refuses
-  2    the command line or a configuration has to be written otherwise
-  3    what the command names does not exist
-  130  interrupted before it was done
+  0    success
+  1    the cluster or the machine failed, or the cluster rejected the request
+  2    the command line or a configuration is invalid
+  3    the named topic, group, broker or key does not exist
+  130  interrupted by a signal
 
 Environment:
-  OTTLA_BOOTSTRAP  brokers to find the cluster through, for want of --bootstrap
-  NO_COLOR         no colours, also on terminals";
+  OTTLA_BOOTSTRAP  bootstrap brokers, unless --bootstrap is given
+  NO_COLOR         disables colours, even on a terminal";
 
 /// An exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// Done.
+    /// The command succeeded.
     Done,
-    /// The cluster or the machine is at fault, or the cluster refuses: the same may succeed later.
+    /// The cluster or the machine failed, or the cluster rejected the request. A retry may succeed.
     Fault,
-    /// The caller has to write something else. As clap exits for a wrong command line.
+    /// The command line or a configuration is invalid. Clap uses the same code for usage errors.
     Usage,
-    /// The topic, broker or key that the command names isn't there.
+    /// The named topic, group, broker or key does not exist.
     NotFound,
-    /// Stopped by a signal before it was done. As a shell has it for SIGINT.
+    /// A signal stopped the command before it finished. Shells use the same code for SIGINT.
     Interrupted,
 }
 
 impl Exit {
-    /// The number.
+    /// The numeric exit code.
     #[must_use]
     pub fn code(self) -> u8 {
         match self {

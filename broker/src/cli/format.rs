@@ -1,4 +1,5 @@
-//! `ottla format`: tells a node's directories whose they are, as Kafka's storage tool does.
+//! `ottla format`: writes the cluster id and node id to a node's directories, like Kafka's storage
+//! tool.
 
 use clap::Args;
 use protocol::Uuid;
@@ -23,26 +24,26 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Format {
-    /// The cluster's id, the same on all of its nodes. Draw one with `ottla random-uuid`.
+    /// The cluster id, the same on all nodes. Generate one with `ottla random-uuid`.
     #[arg(long, short = 't', value_name = "ID")]
     cluster_id: String,
     #[command(flatten)]
     configuration: Configuration,
-    /// Leave directories alone that are formatted already, and format the others.
+    /// Skip directories that are already formatted, and format the others.
     #[arg(long, short = 'g')]
     ignore_formatted: bool,
-    /// Make this controller a quorum of one.
+    /// Make this controller the only voter of the quorum.
     #[arg(long, short, group = "initial")]
     standalone: bool,
-    /// Make this controller one of the quorum's first, the same list on each of them. A directory
-    /// id is drawn with `ottla random-uuid`.
+    /// The quorum's initial voters, this controller among them; pass the same list to each.
+    /// Generate directory ids with `ottla random-uuid`.
     #[arg(long, short = 'I', group = "initial", value_name = "ID@HOST:PORT:DIRECTORY-ID,..")]
     initial_controllers: Option<String>,
-    /// Make this controller none of the quorum's first.
+    /// This controller is not one of the quorum's initial voters.
     #[arg(long, short = 'N', group = "initial")]
     no_initial_controllers: bool,
-    /// The directory that the quorum knows this controller with, as `ottla cluster quorum` shows it: its disk is gone,
-    /// and the others fill the new one.
+    /// After a lost disk: the directory id under which the quorum lists this controller, as shown
+    /// by `ottla cluster quorum`. The other controllers replicate the metadata to the new disk.
     #[arg(long, value_name = "ID", requires = "no_initial_controllers")]
     directory_id: Option<Uuid>,
 }
@@ -67,7 +68,7 @@ impl Format {
                     self.cluster_id
                 )?,
                 DirectoryFormatted::AlreadyFormatted(path) => {
-                    writeln!(process.output, "{} is formatted already.", path.display())?;
+                    writeln!(process.output, "{} is already formatted.", path.display())?;
                 }
             }
         }

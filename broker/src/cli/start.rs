@@ -1,4 +1,4 @@
-//! `ottla start`: one node, from its configuration to its end.
+//! `ottla start`: loads the configuration, and runs one node until it stops.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -27,8 +27,8 @@ With CLUSTER_ID set, empty directories are formatted for that cluster.";
 pub(super) struct Start {
     #[command(flatten)]
     pub(super) configuration: Configuration,
-    /// For a process that starts this one: tells it in one line that the node serves, and stops when
-    /// it closes standard input, or ends.
+    /// For a parent process: print one line once the node is serving, and stop when standard input
+    /// closes.
     #[arg(long, hide = true)]
     attached: bool,
 }
@@ -43,7 +43,7 @@ impl Start {
             let asked = std::mem::replace(&mut process.stop, Box::pin(std::future::pending()));
             process.stop = Box::pin(either(asked, attached::input_closed()));
         }
-        // Who starts a node without a file tries it out; who starts one with a file knows it.
+        // The welcome message is for first-time users: no configuration file, or a terminal.
         let is_trial =
             !self.attached && (self.configuration.config.is_none() || process.output_is_terminal);
 
@@ -65,7 +65,7 @@ impl Start {
             writeln!(process.output, "{}", attached::SERVING)?;
             process.output.flush()?;
         }
-        // Beside everything else: nothing waits for what it finds.
+        // The check of `advertised.listeners` runs in the background, and delays nothing.
         let check = async {
             advertised_check::run(&config, &node, &*net).await;
             std::future::pending().await
@@ -82,9 +82,9 @@ impl Start {
     }
 }
 
-/// Lines to paste for a first produce and consume. None where no client can connect.
+/// The welcome message, with example commands. `None` if no client listener is advertised.
 ///
-/// `bound` has the ports that the system chose.
+/// `bound` holds the actual ports of listeners that were configured with port 0.
 fn welcome(config: &BrokerConfig, bound: &[(String, SocketAddr)], program: &str) -> Option<String> {
     let listener = config.advertised_listeners.first()?;
     let chosen = bound.iter().find(|(name, _)| *name == listener.name);
@@ -101,9 +101,8 @@ fn welcome(config: &BrokerConfig, bound: &[(String, SocketAddr)], program: &str)
     ))
 }
 
-/// Lines to paste.
-pub(super) fn first_lines(bootstrap: &str, program: &str) -> String {
-    let address = bootstrap;
+/// Example commands for a first produce and consume.
+pub(super) fn first_lines(address: &str, program: &str) -> String {
     format!(
         "\n\
          A first record, in another terminal:\n\
@@ -133,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_welcome_can_be_pasted() {
+    fn welcome_has_runnable_commands() {
         let config = BrokerConfig::load(&Sources::default()).unwrap().config;
         let text = welcome(&config, &[], "target/release/ottla").unwrap();
         let lines: Vec<_> = text.lines().filter(|line| line.starts_with("  ")).collect();

@@ -1,4 +1,4 @@
-//! A node that sends its clients where they don't find it says so when it starts.
+//! A node warns at startup if clients cannot reach it at its advertised address.
 
 use std::net::TcpListener;
 
@@ -7,7 +7,7 @@ use crate::{
     session::{Session, assert_golden},
 };
 
-/// What the warning begins with.
+/// The start of the warning.
 const KEY: &str = "advertised.listeners=PLAINTEXT://";
 
 fn advertising(address: &str) -> String {
@@ -15,7 +15,7 @@ fn advertising(address: &str) -> String {
 }
 
 #[test]
-fn a_port_on_which_nobody_listens_is_explained() {
+fn closed_port_is_reported() {
     let free = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = free.local_addr().unwrap().to_string();
     drop(free);
@@ -27,7 +27,7 @@ fn a_port_on_which_nobody_listens_is_explained() {
 }
 
 #[test]
-fn a_name_that_nobody_knows_is_explained() {
+fn unresolvable_host_is_reported() {
     // RFC 2606: a name that never resolves.
     let node = Node::start_with(&[&advertising("kafka.invalid:9092")]);
     let line = node.logs(&["WARN", KEY]);
@@ -36,7 +36,7 @@ fn a_name_that_nobody_knows_is_explained() {
 }
 
 #[test]
-fn another_nodes_address_is_explained() {
+fn address_of_another_node_is_reported() {
     let other = Node::start();
     let node = Node::start_with(&[&advertising(other.address())]);
     let line = node.logs(&["WARN", KEY]);
@@ -44,7 +44,7 @@ fn another_nodes_address_is_explained() {
 }
 
 #[test]
-fn what_is_no_broker_at_the_address_is_explained() {
+fn non_kafka_server_is_reported() {
     let web = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = web.local_addr().unwrap().to_string();
     let server = std::thread::spawn(move || {
@@ -60,11 +60,11 @@ fn what_is_no_broker_at_the_address_is_explained() {
 }
 
 #[test]
-fn a_node_that_clients_find_warns_of_nothing() {
+fn reachable_address_logs_no_warning() {
     let node = Node::start_with(&["advertised.listeners=PLAINTEXT://localhost:0"]);
     let mut session = Session::with(&node);
-    // By now the check has had its time: this is the same way.
+    // These commands connect to the same address, so the check has finished once they succeed.
     session.run("topic create orders").run("topic list");
     assert!(!node.log().contains("WARN"), "{}", node.log());
-    assert_golden!(session, "a_node_that_clients_find_warns_of_nothing");
+    assert_golden!(session, "reachable_address_logs_no_warning");
 }

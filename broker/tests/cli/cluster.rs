@@ -1,4 +1,4 @@
-//! `ottla cluster`, and clusters that aren't there.
+//! `ottla cluster`, and errors for unreachable clusters.
 
 use std::{
     io::{BufRead as _, BufReader},
@@ -12,24 +12,24 @@ use crate::{
 };
 
 #[test]
-fn the_cluster_shows_its_brokers() {
+fn cluster_lists_brokers() {
     let node = Node::start_with(&["broker.rack=north"]);
     let mut session = Session::with(&node);
     session.run("cluster").run("cluster -o json");
-    assert_golden!(session, "the_cluster_shows_its_brokers");
+    assert_golden!(session, "cluster_lists_brokers");
 }
 
 #[test]
-fn the_quorum_shows_its_leader_and_voters() {
+fn quorum_shows_leader_and_voters() {
     let node = Node::start();
     let mut session = Session::with(&node);
     session.replace(&node.controller_address(), "127.0.0.1:19093");
     session.run("cluster quorum").run("cluster quorum -o json");
-    assert_golden!(session, "the_quorum_shows_its_leader_and_voters");
+    assert_golden!(session, "quorum_shows_leader_and_voters");
 }
 
 #[test]
-fn the_status_shows_what_is_wrong_and_the_events_what_happened() {
+fn status_and_events_of_healthy_cluster() {
     let node = Node::start_with(&["broker.rack=north"]);
     let mut session = Session::with(&node);
     session
@@ -42,11 +42,11 @@ fn the_status_shows_what_is_wrong_and_the_events_what_happened() {
         .run("cluster events -o json")
         .run("cluster events --limit 0")
         .run("cluster status --limit many");
-    assert_golden!(session, "the_status_shows_what_is_wrong_and_the_events_what_happened");
+    assert_golden!(session, "status_and_events_of_healthy_cluster");
 }
 
 #[test]
-fn a_cluster_that_is_not_there_is_explained() {
+fn unreachable_cluster_error() {
     let free = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = free.local_addr().unwrap().to_string();
     drop(free);
@@ -55,11 +55,11 @@ fn a_cluster_that_is_not_there_is_explained() {
         .run("cluster --timeout 0")
         .run("topic list --timeout 0 --bootstrap localhost:port")
         .run("topic list --timeout 0 --bootstrap ''");
-    assert_golden!(session, "a_cluster_that_is_not_there_is_explained");
+    assert_golden!(session, "unreachable_cluster_error");
 }
 
 #[test]
-fn what_is_no_broker_is_explained() {
+fn non_kafka_server_error() {
     let web = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = web.local_addr().unwrap().to_string();
     let server = std::thread::spawn(move || {
@@ -71,7 +71,7 @@ fn what_is_no_broker_is_explained() {
     let mut session = Session::at(&address);
     session.run("topic list --timeout 0");
     server.join().unwrap();
-    assert_golden!(session, "what_is_no_broker_is_explained");
+    assert_golden!(session, "non_kafka_server_error");
 }
 
 #[test]

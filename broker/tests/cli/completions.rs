@@ -15,7 +15,7 @@ fn every_shell_gets_a_script() {
 }
 
 #[test]
-fn another_shell_is_refused() {
+fn unsupported_shell_is_rejected() {
     let output = ottla().args(["completions", "tcsh"]).output().unwrap();
     assert_eq!(output.status.code(), Some(2));
     let said = String::from_utf8(output.stderr).unwrap();

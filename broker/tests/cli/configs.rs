@@ -6,7 +6,7 @@ use crate::{
 };
 
 #[test]
-fn a_topics_configuration_is_set_shown_and_unset() {
+fn topic_config_set_describe_unset() {
     let node = Node::start();
     let mut session = Session::with(&node);
     session
@@ -19,11 +19,11 @@ fn a_topics_configuration_is_set_shown_and_unset() {
         .run("config unset topic orders retention.ms")
         .run("config describe topic orders")
         .run("config describe topic orders --all");
-    assert_golden!(session, "a_topics_configuration_is_set_shown_and_unset");
+    assert_golden!(session, "topic_config_set_describe_unset");
 }
 
 #[test]
-fn a_brokers_configuration_is_set_for_one_or_for_all() {
+fn broker_config_per_broker_and_cluster_wide() {
     let node = Node::start();
     let mut session = Session::with(&node);
     session
@@ -36,11 +36,11 @@ fn a_brokers_configuration_is_set_for_one_or_for_all() {
         .run("config describe broker 1 log.retention.ms")
         .run("config unset cluster log.retention.ms")
         .run("config describe cluster");
-    assert_golden!(session, "a_brokers_configuration_is_set_for_one_or_for_all");
+    assert_golden!(session, "broker_config_per_broker_and_cluster_wide");
 }
 
 #[test]
-fn kafkas_spelling_of_configurations_is_understood() {
+fn kafka_configs_flags_are_accepted() {
     let node = Node::start();
     let mut session = Session::with(&node);
     let orders = "--entity-type topics --entity-name orders";
@@ -53,11 +53,11 @@ fn kafkas_spelling_of_configurations_is_understood() {
         .run(&format!("config alter {orders} --delete-config retention.ms,cleanup.policy"))
         .run(&format!("config describe {orders}"))
         .run("config describe --entity-type brokers --entity-default");
-    assert_golden!(session, "kafkas_spelling_of_configurations_is_understood");
+    assert_golden!(session, "kafka_configs_flags_are_accepted");
 }
 
 #[test]
-fn a_refused_configuration_says_what_to_write() {
+fn config_errors_have_tips() {
     let node = Node::start();
     let mut session = Session::with(&node);
     session
@@ -77,5 +77,5 @@ fn a_refused_configuration_says_what_to_write() {
         .run("config describe broker one")
         .run("config describe broker")
         .run("config describe user alice");
-    assert_golden!(session, "a_refused_configuration_says_what_to_write");
+    assert_golden!(session, "config_errors_have_tips");
 }

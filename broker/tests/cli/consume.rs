@@ -34,7 +34,7 @@ fn node_with_orders() -> Node {
 }
 
 #[test]
-fn records_are_printed_as_asked() {
+fn output_format_flags() {
     let node = node_with_orders();
     let mut session = Session::with(&node);
     for options in [
@@ -50,11 +50,11 @@ fn records_are_printed_as_asked() {
     ] {
         session.run(&format!("consume orders --from-beginning --exit {options}"));
     }
-    assert_golden!(session, "records_are_printed_as_asked");
+    assert_golden!(session, "output_format_flags");
 }
 
 #[test]
-fn the_console_consumers_flags_are_understood() {
+fn console_consumer_flags_are_accepted() {
     let node = node_with_orders();
     let mut session = Session::with(&node);
     let own = format!(
@@ -72,11 +72,11 @@ fn the_console_consumers_flags_are_understood() {
         session.run(&format!("{own} {options}"));
     }
     session.run("consume --topic orders --timeout-ms 100 --from-beginning --partition 0");
-    assert_golden!(session, "the_console_consumers_flags_are_understood");
+    assert_golden!(session, "console_consumer_flags_are_accepted");
 }
 
 #[test]
-fn a_range_is_of_offsets_or_of_times() {
+fn offset_and_time_ranges() {
     let node = node_with_orders();
     let mut session = Session::with(&node);
     for range in [
@@ -99,11 +99,11 @@ fn a_range_is_of_offsets_or_of_times() {
     ] {
         session.run(&format!(r"consume orders {range} -f '%o %s\n'"));
     }
-    assert_golden!(session, "a_range_is_of_offsets_or_of_times");
+    assert_golden!(session, "offset_and_time_ranges");
 }
 
 #[test]
-fn what_is_no_text_is_in_base64() {
+fn non_utf8_json_output_is_base64() {
     let node = Node::start();
     let mut session = Session::with(&node);
     session.run("topic create orders --partitions 1 --config retention.ms=-1");
@@ -115,7 +115,7 @@ fn what_is_no_text_is_in_base64() {
             path.display()
         ))
         .run("consume orders --from-beginning --exit -o json");
-    assert_golden!(session, "what_is_no_text_is_in_base64");
+    assert_golden!(session, "non_utf8_json_output_is_base64");
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn several_topics_and_partitions_are_read_together() {
 }
 
 #[test]
-fn a_refused_consume_says_what_to_write() {
+fn consume_errors_have_tips() {
     let node = node_with_orders();
     let mut session = Session::with(&node);
     session
@@ -166,7 +166,7 @@ fn a_refused_consume_says_what_to_write() {
         .run("consume orders --property print.keys=true")
         .run("consume orders --property print.key=yes")
         .run("consume orders --isolation-level serializable");
-    assert_golden!(session, "a_refused_consume_says_what_to_write");
+    assert_golden!(session, "consume_errors_have_tips");
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn consume_shows_examples() {
     assert_golden!(session, "consume_shows_examples");
 }
 
-/// Starts a consume that prints into a pipe.
+/// Starts `ottla consume` with its output piped.
 fn consume(node: &Node, arguments: &[&str]) -> (Child, BufReader<impl std::io::Read + use<>>) {
     let mut command = ottla();
     command.args(["consume", "orders", "--from-beginning", "-b", node.address()]).args(arguments);
@@ -192,7 +192,7 @@ fn interrupt(mut child: Child) -> Option<i32> {
 }
 
 #[test]
-fn what_comes_is_printed_at_once_until_it_is_enough() {
+fn new_records_print_immediately_until_interrupted() {
     let node = node_with_orders();
     let (child, mut lines) = consume(&node, &[]);
     let mut next = || {
@@ -206,12 +206,12 @@ fn what_comes_is_printed_at_once_until_it_is_enough() {
         Session::with(&node).run_with_input("produce orders", &format!("{line}\n"));
         assert_eq!(next(), format!("{line}\n"));
     }
-    // It had no end: to interrupt it is to end it.
+    // Without an end condition, SIGINT is the normal way to stop.
     assert_eq!(interrupt(child), Some(0));
 }
 
 #[test]
-fn what_is_interrupted_before_its_end_says_so() {
+fn interrupt_before_count_exits_130() {
     let node = node_with_orders();
     let (child, mut lines) = consume(&node, &["-n", "100"]);
     let mut line = String::new();
@@ -221,7 +221,7 @@ fn what_is_interrupted_before_its_end_says_so() {
 }
 
 #[test]
-fn nobody_needs_to_read_to_the_end() {
+fn closed_output_pipe_is_success() {
     let node = node_with_orders();
     let lines = "a line of some length, so that many of them fill every buffer\n".repeat(20_000);
     Session::with(&node).run_with_input("produce orders", &lines);

@@ -1,4 +1,4 @@
-//! `ottla dev`: three processes that are one cluster, and what becomes of it when one is killed.
+//! `ottla dev`: a cluster of three processes, and its behaviour when one is killed.
 
 use std::{
     io::{BufRead as _, BufReader, Read as _},
@@ -12,12 +12,12 @@ use std::{
 
 use crate::node::ottla;
 
-/// How long anything may take that is waited for.
+/// The timeout of every wait.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 const STARTS_MAX: usize = 5;
 
-/// A running cluster. It's killed when it's dropped.
+/// A running cluster, killed on drop.
 struct Dev {
     child: Child,
     output: BufReader<ChildStdout>,
@@ -28,7 +28,7 @@ struct Dev {
 
 impl Dev {
     fn start(directory: &Path, options: &[&str]) -> Self {
-        // Ports that were free a moment ago may be somebody else's now.
+        // Another process may take a port between the probe and the start.
         for _ in 0..STARTS_MAX {
             let base = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
             if let Some(dev) = Self::try_start(directory, base / 2, options) {
@@ -64,12 +64,12 @@ impl Dev {
         let mut dev = Self { child, output, log, bootstrap, pids };
         let ready = dev.line("nodes are ready on ")?;
         dev.bootstrap = ready.split(", with their data").next().unwrap().to_owned();
-        let pids = dev.line("Their processes are ")?;
+        let pids = dev.line("Their process ids are ")?;
         dev.pids = pids.split(':').next().unwrap().split(", ").map(str::to_owned).collect();
         Some(dev)
     }
 
-    /// The rest of the next line with these words in it.
+    /// Finds the next output line that contains `words`, and returns the text after them.
     fn line(&mut self, words: &str) -> Option<String> {
         loop {
             let mut line = String::new();
@@ -104,7 +104,7 @@ impl Dev {
         printed
     }
 
-    /// What a command prints.
+    /// The output of a command that must succeed.
     fn run(&self, line: &str) -> String {
         let output = self.output(line);
         let errors = String::from_utf8_lossy(&output.stderr);
@@ -112,7 +112,7 @@ impl Dev {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// Runs a command until it prints these words.
+    /// Repeats a command until its output contains `words`.
     fn until(&self, line: &str, words: &str) {
         let deadline = Instant::now() + WAIT_MAX;
         loop {
@@ -129,7 +129,7 @@ impl Dev {
         assert!(Command::new("kill").args([signal, pid]).status().unwrap().success());
     }
 
-    /// Ctrl-C.
+    /// Sends SIGINT, and expects a clean exit.
     fn stop(mut self) {
         Self::signal("-INT", &self.child.id().to_string());
         let deadline = Instant::now() + WAIT_MAX;
@@ -138,7 +138,11 @@ impl Dev {
                 assert!(status.success(), "{status}\n{}", self.log.lock().unwrap());
                 return;
             }
-            assert!(Instant::now() < deadline, "it doesn't stop\n{}", self.log.lock().unwrap());
+            assert!(
+                Instant::now() < deadline,
+                "the cluster did not stop\n{}",
+                self.log.lock().unwrap()
+            );
             thread::sleep(Duration::from_millis(20));
         }
     }
@@ -146,14 +150,14 @@ impl Dev {
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        // The nodes end when nobody holds their input any more.
+        // The nodes exit when their standard input closes.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
 #[test]
-fn three_processes_are_one_cluster_that_outlives_any_of_them() {
+fn cluster_survives_a_killed_node() {
     let directory = tempfile::tempdir().unwrap();
     let dev = Dev::start(directory.path(), &[]);
     dev.run("topic create orders --partitions 6");
@@ -161,20 +165,20 @@ fn three_processes_are_one_cluster_that_outlives_any_of_them() {
     for replicas in ["1,2,3", "2,3,1", "3,1,2"] {
         assert!(described.contains(replicas), "{described}");
     }
-    assert!(dev.run("cluster quorum").contains("leads in epoch"));
+    assert!(dev.run("cluster quorum").contains("is the leader in epoch"));
     let status = dev.run("cluster status");
     assert!(status.contains("6 partitions: 0 under-replicated"), "{status}");
     Dev::signal("-9", &dev.pids[0]);
-    dev.logs("node 1 | ended: signal: 9");
+    dev.logs("node 1 | exited: signal: 9");
     dev.until("cluster status", "6 partitions: 6 under-replicated");
-    dev.until("cluster events", "broker 1 is out of service");
-    assert!(dev.run("cluster events").contains("orders-0 is led by 2 (in sync) instead of 1"));
+    dev.until("cluster events", "broker 1 is fenced");
+    assert!(dev.run("cluster events").contains("orders-0 leader changed from 1 to 2"));
     assert!(dev.run("cluster status").contains("fenced"));
-    // It's the active controller or not: another one creates topics.
+    // Topic creation works even if node 1 was the active controller.
     dev.run("topic create payments --partitions 1 --replication-factor 2");
     dev.stop();
 
-    // What was there is there, and the one that was killed is back.
+    // After a restart, the topics still exist and the killed node is back.
     let dev = Dev::start(directory.path(), &[]);
     assert_eq!(dev.run("topic list").matches("orders").count(), 1);
     assert_eq!(dev.run("cluster").matches("127.0.0.1:").count(), 3);
@@ -182,13 +186,13 @@ fn three_processes_are_one_cluster_that_outlives_any_of_them() {
 }
 
 #[test]
-fn a_node_that_was_killed_is_started_again_where_that_is_wanted() {
+fn restart_flag_restarts_a_killed_node() {
     let directory = tempfile::tempdir().unwrap();
     let dev = Dev::start(directory.path(), &["--restart"]);
     Dev::signal("-9", &dev.pids[1]);
-    dev.logs("node 2 | ended: signal: 9");
+    dev.logs("node 2 | exited: signal: 9");
     let deadline = Instant::now() + WAIT_MAX;
-    // Each node once, and that one twice.
+    // One line for each node's start, and one for the restart.
     while dev.log.lock().unwrap().matches("in service").count() < 4 {
         assert!(Instant::now() < deadline, "{}", dev.log.lock().unwrap());
         thread::sleep(Duration::from_millis(20));

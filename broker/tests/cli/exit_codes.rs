@@ -1,4 +1,4 @@
-//! Exit codes and colours: what scripts depend on.
+//! Exit codes and colours, which scripts depend on.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -12,31 +12,31 @@ fn code(node: &Node, words: &[&str]) -> Option<i32> {
 }
 
 #[test]
-fn an_exit_code_says_whose_fault_it_was() {
+fn exit_code_identifies_the_kind_of_error() {
     let node = Node::start();
     assert_eq!(code(&node, &["topic", "create", "orders"]), Some(0));
-    // The cluster refuses.
+    // The cluster rejects the request.
     assert_eq!(code(&node, &["topic", "create", "orders"]), Some(1));
-    // Nobody is there.
+    // The cluster is unreachable.
     let nobody = ["cluster", "--bootstrap", "127.0.0.1:1", "--timeout", "0"];
     assert_eq!(code(&node, &nobody), Some(1));
-    // The caller has to write something else.
+    // Usage errors.
     assert_eq!(code(&node, &["topic"]), Some(2));
     assert_eq!(code(&node, &["topic", "create", "t", "--config", "retention.ms=x"]), Some(2));
     assert_eq!(code(&node, &["start", "--set", "num.partitions=x"]), Some(2));
-    // What is named doesn't exist.
+    // The named topic or key does not exist.
     assert_eq!(code(&node, &["topic", "describe", "returns"]), Some(3));
     assert_eq!(code(&node, &["config", "describe", "topic", "orders", "x.y"]), Some(3));
 }
 
 #[test]
-fn a_command_that_waits_is_interrupted() {
-    // It accepts and never answers.
+fn interrupt_while_waiting_exits_130() {
+    // This listener accepts connections and never responds.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = silent.local_addr().unwrap().to_string();
     let mut child =
         ottla().args(["cluster", "--bootstrap", &address]).stderr(Stdio::null()).spawn().unwrap();
-    // Once it's connected, it listens to signals.
+    // The signal handler is installed by the time the command connects.
     let _connection = silent.accept().unwrap();
     std::thread::sleep(Duration::from_millis(50));
     let sent = Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
@@ -45,13 +45,13 @@ fn a_command_that_waits_is_interrupted() {
 }
 
 #[test]
-fn nothing_is_coloured_where_nobody_looks() {
+fn piped_output_has_no_colours() {
     let output = ottla().args(["topic", "creat"]).output().unwrap();
     assert!(!output.stderr.contains(&b'\x1b'));
     let nobody = ["cluster", "--bootstrap", "127.0.0.1:1", "--timeout", "0"];
     let output = ottla().args(nobody).output().unwrap();
     assert!(!output.stderr.contains(&b'\x1b'));
-    // Whoever insists gets colours, unless NO_COLOR says otherwise.
+    // CLICOLOR_FORCE turns colours on, unless NO_COLOR is set.
     let forced = |name: &str| {
         let mut command = ottla();
         command.args(nobody).env("CLICOLOR_FORCE", "1").env(name, "1");

@@ -12,7 +12,7 @@ use crate::{
     session::{Session, assert_golden},
 };
 
-/// How long a group may take to come to rest.
+/// How long a group may take to reach the expected state.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// A node with a topic `orders` of two partitions: four records in the first and two in the second, a
@@ -31,13 +31,13 @@ fn node_with_orders() -> Node {
     node
 }
 
-/// Reads everything there is as a group, so that it's at the end.
+/// Consumes all records as a group, so that its committed offsets are at the log end.
 fn read_all(session: &mut Session, group: &str) {
     session.run(&format!("consume orders --group {group} --from-beginning -n 6 -f ''"));
 }
 
 #[test]
-fn a_group_goes_on_where_it_left_off() {
+fn group_resumes_from_committed_offsets() {
     let node = Node::start_with(&["group.initial.rebalance.delay.ms=0"]);
     let mut session = Session::with(&node);
     session
@@ -52,11 +52,11 @@ fn a_group_goes_on_where_it_left_off() {
         .run("consume orders --group billing -n 1 -f '%o %s\\n'")
         .run("group delete billing")
         .run("group list");
-    assert_golden!(session, "a_group_goes_on_where_it_left_off");
+    assert_golden!(session, "group_resumes_from_committed_offsets");
 }
 
 #[test]
-fn a_group_whose_coordinator_assigns_changes_over_from_one_that_does_it_itself() {
+fn classic_group_switches_to_consumer_protocol() {
     let node = Node::start_with(&["group.initial.rebalance.delay.ms=0"]);
     let mut session = Session::with(&node);
     session
@@ -68,11 +68,11 @@ fn a_group_whose_coordinator_assigns_changes_over_from_one_that_does_it_itself()
         .run("group describe billing")
         .run("group delete billing")
         .run("group list");
-    assert_golden!(session, "a_group_whose_coordinator_assigns");
+    assert_golden!(session, "classic_group_switches_to_consumer_protocol");
 }
 
 #[test]
-fn offsets_are_reset_once_that_is_meant() {
+fn reset_offsets_commits_only_with_execute() {
     let node = node_with_orders();
     let mut session = Session::with(&node);
     read_all(&mut session, "billing");
@@ -89,11 +89,11 @@ fn offsets_are_reset_once_that_is_meant() {
         session.run(&format!("group reset-offsets billing {target}"));
     }
     session.run("group describe billing").run("group reset-offsets new --topic orders --to-latest");
-    assert_golden!(session, "offsets_are_reset_once_that_is_meant");
+    assert_golden!(session, "reset_offsets_commits_only_with_execute");
 }
 
 #[test]
-fn kafkas_spelling_of_groups_is_understood() {
+fn kafka_consumer_groups_flags_are_accepted() {
     let node = node_with_orders();
     let mut session = Session::with(&node);
     read_all(&mut session, "billing");
@@ -106,11 +106,11 @@ fn kafkas_spelling_of_groups_is_understood() {
              --to-datetime 2023-11-14T22:13:25.000 --dry-run"
         ))
         .run(&format!("group delete {bootstrap} --group billing"));
-    assert_golden!(session, "kafkas_spelling_of_groups_is_understood");
+    assert_golden!(session, "kafka_consumer_groups_flags_are_accepted");
 }
 
 #[test]
-fn what_is_refused_of_groups_says_what_to_write() {
+fn group_errors_have_tips() {
     let node = node_with_orders();
     let mut session = Session::with(&node);
     read_all(&mut session, "billing");
@@ -127,11 +127,11 @@ fn what_is_refused_of_groups_says_what_to_write() {
         .run("group reset-offsets returns --all-topics --to-earliest")
         .run("consume ordres --group billing")
         .run("consume orders --group billing --offset 5");
-    assert_golden!(session, "what_is_refused_of_groups_says_what_to_write");
+    assert_golden!(session, "group_errors_have_tips");
 }
 
 #[test]
-fn a_member_is_shown_and_keeps_its_group() {
+fn active_member_is_listed_and_blocks_delete_and_reset() {
     let node = node_with_orders();
     let mut member = ottla()
         .args(["consume", "orders", "--group", "billing", "--from-beginning"])
@@ -146,7 +146,11 @@ fn a_member_is_shown_and_keeps_its_group() {
     }
     let described = run(&node, &["group", "describe", "billing"]).1;
     assert!(described.starts_with("billing: Stable, 1 member, "), "{described}");
-    assert_eq!(described.matches("  ottla  ").count(), 2, "it reads both partitions: {described}");
+    assert_eq!(
+        described.matches("  ottla  ").count(),
+        2,
+        "the member should own both partitions: {described}"
+    );
     for refused in [
         &["group", "delete", "billing"][..],
         &["group", "reset-offsets", "billing", "--all-topics", "--to-earliest", "--execute"],
@@ -155,11 +159,11 @@ fn a_member_is_shown_and_keeps_its_group() {
         assert_ne!(run(&node, refused).0, Some(0), "{refused:?}");
     }
 
-    // Interrupted, it commits what was printed, and leaves.
+    // On SIGINT, the member commits the printed records and leaves the group.
     assert_eq!(interrupt(member), Some(0));
     let deadline = Instant::now() + WAIT_MAX;
     while !run(&node, &["group", "describe", "billing"]).1.starts_with("billing: Empty") {
-        assert!(Instant::now() < deadline, "the member doesn't leave");
+        assert!(Instant::now() < deadline, "the member did not leave the group");
         thread::sleep(Duration::from_millis(50));
     }
     let described = run(&node, &["group", "describe", "billing"]).1;

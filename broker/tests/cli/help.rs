@@ -1,12 +1,12 @@
-//! What `--help` says.
+//! The `--help` texts.
 
 use crate::session::{Session, assert_golden};
 
 #[test]
-fn the_command_introduces_itself() {
+fn top_level_help_and_usage_errors() {
     let mut session = Session::alone();
     session.run("").run("--help").run("--version").run("tpoic list").run("start --sett a=b");
-    assert_golden!(session, "the_command_introduces_itself");
+    assert_golden!(session, "top_level_help_and_usage_errors");
 }
 
 #[test]
@@ -39,6 +39,6 @@ fn every_command_shows_examples() {
     }
     let transcript = session.transcript();
     let shown = transcript.matches("Examples:").count();
-    assert_eq!(shown, transcript.matches("$ ottla ").count(), "each has examples");
+    assert_eq!(shown, transcript.matches("$ ottla ").count(), "every command needs examples");
     assert_golden!(session, "every_command_shows_examples");
 }

@@ -1,12 +1,12 @@
-//! The `ottla` command as people and scripts meet it: the real binary against a real node, and
-//! what it prints as golden files.
+//! End-to-end tests of the `ottla` command: the real binary runs against a real node, and its
+//! output is compared with golden files.
 //!
-//! A test runs a few commands and compares the transcript (command lines, output, exit codes) with
-//! the file of its name in `snapshots`. Where a change is meant, `INSTA_UPDATE=always cargo test
-//! --package broker --test cli` writes the files anew, and the difference is reviewed like any
-//! other. A missing or different file fails.
-#![allow(clippy::unwrap_used)] // A test ends where something is missing.
-#![allow(clippy::disallowed_methods)] // Real processes have real threads and files.
+//! A test runs a few commands, and compares the transcript (command lines, output, exit codes) with
+//! the file of its name in `snapshots`. A missing or different file fails the test. After an
+//! intended change, `INSTA_UPDATE=always cargo test --package broker --test cli` rewrites the
+//! files; review their diff like any other.
+#![allow(clippy::unwrap_used)] // A panic fails the test.
+#![allow(clippy::disallowed_methods)] // These tests use real threads and files.
 
 mod node;
 mod session;

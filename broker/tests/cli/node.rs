@@ -1,4 +1,4 @@
-//! A node as a process of its own, on ports that the system chooses and in a directory of its own.
+//! A node in a child process, with ephemeral ports and a temporary directory.
 
 use std::{
     io::{BufRead as _, BufReader, Read as _},
@@ -12,13 +12,13 @@ use std::{
 
 use tempfile::TempDir;
 
-/// How long the node's log may take to say what a test waits for.
+/// How long a test waits for a log line.
 const WORD_WITHIN: Duration = Duration::from_secs(30);
 
-/// How often a start is tried.
+/// The maximum number of start attempts.
 const STARTS_MAX: usize = 3;
 
-/// The binary under test, without what the caller's environment would tell it.
+/// The binary under test, without the inherited environment variables that would configure it.
 pub(crate) fn ottla() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
     for (name, _) in std::env::vars_os() {
@@ -34,11 +34,11 @@ pub(crate) fn ottla() -> Command {
     command
 }
 
-/// A running node. It's killed when it's dropped.
+/// A running node, killed on drop.
 pub(crate) struct Node {
     directory: TempDir,
     child: Child,
-    /// Held open: the node would end where nobody reads.
+    /// Kept open, because the node would exit on a write to a closed pipe.
     _output: BufReader<ChildStdout>,
     address: String,
     controller_address: String,
@@ -51,10 +51,11 @@ impl Node {
         Self::start_with(&[])
     }
 
-    /// Starts with `key=value` settings over those that every test has. Returns when it serves.
+    /// Starts a node whose `key=value` settings override the test defaults. Returns once it is
+    /// serving.
     pub(crate) fn start_with(settings: &[&str]) -> Self {
         let mut last_words = String::new();
-        // A port that was free a moment ago may be somebody else's now.
+        // Another process may take the controller's port between the probe and the start.
         for _ in 0..STARTS_MAX {
             match Self::try_start(settings) {
                 Ok(node) => return node,
@@ -68,12 +69,12 @@ impl Node {
         let directory = tempfile::tempdir().unwrap();
         let mut command = ottla();
         command.arg("start").current_dir(directory.path());
-        // The quorum is named by its port, so that the system can't choose it later.
+        // The voter list names the controller's port, so that port must be chosen before the start.
         let controller = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller}");
         let own = [
             listeners.as_str(),
-            // Whatever the machine has left is enough for a test.
+            // Tests must pass on an almost full disk.
             "ottla.log.dir.free.bytes.min=0",
         ];
         for setting in own.iter().chain(settings) {
@@ -104,27 +105,27 @@ impl Node {
         Ok(Self { directory, child, _output: output, address, controller_address, log, reader })
     }
 
-    /// Where clients connect to.
+    /// The client listener's address.
     pub(crate) fn address(&self) -> &str {
         &self.address
     }
 
-    /// Where it's found as a controller.
+    /// The controller listener's address.
     pub(crate) fn controller_address(&self) -> String {
         self.controller_address.clone()
     }
 
-    /// The directory in which it was started.
+    /// The node's working directory.
     pub(crate) fn directory(&self) -> &Path {
         self.directory.path()
     }
 
-    /// What it has logged.
+    /// The node's log so far.
     pub(crate) fn log(&self) -> String {
         self.log.lock().unwrap().clone()
     }
 
-    /// The first line of the log that has all of these in it, as soon as it's there.
+    /// Waits for a log line that contains all of `words`, and returns the first one.
     pub(crate) fn logs(&self, words: &[&str]) -> String {
         let deadline = Instant::now() + WORD_WITHIN;
         loop {
@@ -141,7 +142,7 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
         if let Some(reader) = self.reader.take() {
@@ -150,7 +151,7 @@ impl Drop for Node {
     }
 }
 
-/// Reads the welcome up to the address that it names; none where the node ends before.
+/// Reads the address from the welcome message. `None` if the node exits before printing it.
 fn ready(output: &mut BufReader<ChildStdout>) -> Option<String> {
     loop {
         let mut line = String::new();

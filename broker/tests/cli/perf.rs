@@ -1,4 +1,4 @@
-//! `ottla perf`. What it measures differs from run to run; the golden files have the rest.
+//! `ottla perf`. Measurements vary between runs, so the golden files cover only help and errors.
 
 use std::fs;
 
@@ -10,17 +10,17 @@ use crate::{
 };
 
 #[test]
-fn every_load_shows_examples() {
+fn perf_shows_examples() {
     let mut session = Session::alone();
     session.run("perf --help");
     for load in ["produce", "consume", "e2e", "codecs"] {
         session.run(&format!("perf {load} -h"));
     }
-    assert_golden!(session, "every_load_shows_examples");
+    assert_golden!(session, "perf_shows_examples");
 }
 
 #[test]
-fn a_load_that_makes_no_sense_is_refused() {
+fn invalid_perf_flags_are_rejected() {
     let mut session = Session::alone();
     session
         .run("perf produce load --rate fast")
@@ -33,11 +33,11 @@ fn a_load_that_makes_no_sense_is_refused() {
         .run("perf e2e load --record-size 23")
         .run("perf codecs /nowhere/data.json")
         .run("perf codecs /dev/null");
-    assert_golden!(session, "a_load_that_makes_no_sense_is_refused");
+    assert_golden!(session, "invalid_perf_flags_are_rejected");
 }
 
 #[test]
-fn a_load_needs_its_topic() {
+fn perf_requires_a_matching_topic() {
     let node = Node::start();
     let mut session = Session::with(&node);
     session
@@ -46,11 +46,11 @@ fn a_load_needs_its_topic() {
         .run("topic create load --partitions 2")
         .run("perf e2e load --create --partitions 3 -n 1")
         .run("perf consume load");
-    assert_golden!(session, "a_load_needs_its_topic");
+    assert_golden!(session, "perf_requires_a_matching_topic");
 }
 
 #[test]
-fn what_is_produced_is_consumed() {
+fn perf_consume_reads_all_produced_records() {
     let node = Node::start();
     let produced = report(
         &node,
@@ -69,7 +69,7 @@ fn what_is_produced_is_consumed() {
 }
 
 #[test]
-fn a_payload_files_lines_are_sent_in_turn() {
+fn payload_file_lines_are_sent_round_robin() {
     let node = Node::start();
     let file = node.directory().join("payload");
     fs::write(&file, "a\nbb\nccc\n").unwrap();
@@ -79,7 +79,7 @@ fn a_payload_files_lines_are_sent_in_turn() {
 }
 
 #[test]
-fn a_rate_is_kept_and_nothing_is_lost_on_the_way() {
+fn e2e_keeps_the_rate_and_loses_nothing() {
     let node = Node::start();
     let found = report(&node, "perf e2e load --create --partitions 2 --rate 500 --duration 2s");
     assert_eq!(found["records"], 1000);
@@ -114,7 +114,7 @@ fn codecs_are_compared_without_a_broker() {
     }
 }
 
-/// What a load prints for programs.
+/// Runs a benchmark, and returns its JSON report.
 fn report(node: &Node, line: &str) -> Value {
     let output = ottla()
         .args(line.split(' '))

@@ -11,10 +11,10 @@ use crate::{
     session::{Session, assert_golden},
 };
 
-/// A topic from which nothing is retained away, however old its records claim to be.
+/// Creates a topic with unlimited retention, so that records with old timestamps are kept.
 const CREATE: &str = "topic create orders --config retention.ms=-1 --partitions";
 
-/// Prints all there is of a record but its time.
+/// Prints every field of a record except its timestamp.
 const SHOW: &str = r"consume orders --from-beginning --exit -f '%p/%o %k[%K]=%s[%S] %h\n'";
 
 #[test]
@@ -61,7 +61,7 @@ fn records_have_headers_and_a_time() {
 }
 
 #[test]
-fn it_is_told_where_records_went() {
+fn delivery_reports() {
     let node = Node::start();
     let mut session = Session::with(&node);
     let time = "--timestamp 1700000000000";
@@ -71,7 +71,7 @@ fn it_is_told_where_records_went() {
         .run_with_input(&format!("produce orders -K : -o json {time}"), "a:6\nb:7\n")
         .run_with_input(&format!("produce orders -p 2 -o json {time} --acks 0"), "8\n")
         .run_with_input("produce orders -p 2 --acks 0 -v", "9\n");
-    assert_golden!(session, "it_is_told_where_records_went");
+    assert_golden!(session, "delivery_reports");
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn every_codec_carries_the_same_records() {
 }
 
 #[test]
-fn the_console_producers_flags_are_understood() {
+fn console_producer_flags_are_accepted() {
     let node = Node::start();
     let mut session = Session::with(&node);
     let own = format!("--bootstrap-server {} --topic orders", node.address());
@@ -129,11 +129,11 @@ fn the_console_producers_flags_are_understood() {
             "four\nfive\n",
         )
         .run(SHOW);
-    assert_golden!(session, "the_console_producers_flags_are_understood");
+    assert_golden!(session, "console_producer_flags_are_accepted");
 }
 
 #[test]
-fn a_refused_produce_says_what_to_write() {
+fn produce_errors_have_tips() {
     let node = Node::start_with(&["auto.create.topics.enable=false"]);
     let mut session = Session::with(&node);
     session
@@ -155,11 +155,11 @@ fn a_refused_produce_says_what_to_write() {
         .run("produce orders --property parse.keys=true")
         .run("produce orders -X ack=1")
         .run("produce orders --whole-file -D ;");
-    assert_golden!(session, "a_refused_produce_says_what_to_write");
+    assert_golden!(session, "produce_errors_have_tips");
 }
 
 #[test]
-fn a_record_that_is_too_large_is_refused() {
+fn oversized_record_is_rejected() {
     let node = Node::start();
     let mut session = Session::with(&node);
     let large = "x".repeat(2 << 20);
@@ -168,7 +168,7 @@ fn a_record_that_is_too_large_is_refused() {
         .run_with_input("produce orders", &large)
         .run_with_input("produce orders -X max.request.size=4000000", &large)
         .run("consume orders --from-beginning --exit -f %S");
-    assert_golden!(session, "a_record_that_is_too_large_is_refused");
+    assert_golden!(session, "oversized_record_is_rejected");
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn produce_shows_examples() {
 }
 
 #[test]
-fn an_interrupted_produce_has_sent_what_it_read() {
+fn interrupted_produce_delivers_and_reports_queued_records() {
     let node = Node::start();
     Session::with(&node).run(&format!("{CREATE} 1"));
     let mut child = ottla()
@@ -189,10 +189,10 @@ fn an_interrupted_produce_has_sent_what_it_read() {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    // More than it sends in the time of a test. The input has no end either.
+    // More lines than the rate allows during the test. The input also stays open.
     let mut input = child.stdin.take().unwrap();
     input.write_all("line\n".repeat(10_000).as_bytes()).unwrap();
-    // The topic is there: this waits for the first records.
+    // The topic exists, so this waits for the first records.
     let first = ottla()
         .args(["consume", "orders", "--from-beginning", "-n", "3", "-b", node.address()])
         .output()

@@ -1,4 +1,4 @@
-//! Commands one after the other, and the transcript that they leave.
+//! Runs a sequence of commands, and records a transcript for comparison with a golden file.
 
 use std::{
     io::Write as _,
@@ -8,22 +8,22 @@ use std::{
 
 use crate::node::{Node, ottla};
 
-/// What stands for the port that the system chose: as wide, so that tables keep their shape.
+/// The placeholder for an ephemeral port. It has the same width, so that tables stay aligned.
 const PORT: &str = "19092";
 
-/// What stands for an id of 22 characters.
+/// The placeholder for an id of 22 characters.
 const ID: &str = "<--------- id ------->";
 
-/// A transcript in the making.
+/// The transcript of the commands run so far.
 pub(crate) struct Session {
     bootstrap: String,
-    /// What differs from run to run, and what stands for it.
+    /// Texts that vary between runs, each with its placeholder.
     replaced: Vec<(String, String)>,
     transcript: String,
 }
 
 impl Session {
-    /// Commands that find this node without being told where it is.
+    /// A session whose commands reach this node through `OTTLA_BOOTSTRAP`.
     pub(crate) fn with(node: &Node) -> Self {
         let mut session = Self::at(node.address());
         let directory = node.directory().display().to_string();
@@ -31,7 +31,7 @@ impl Session {
         session
     }
 
-    /// Commands that need no cluster.
+    /// A session for commands that need no cluster.
     pub(crate) fn alone() -> Self {
         Self {
             bootstrap: "127.0.0.1:9092".to_owned(),
@@ -40,24 +40,24 @@ impl Session {
         }
     }
 
-    /// Commands that look for a cluster there.
+    /// A session whose commands use this bootstrap address.
     pub(crate) fn at(bootstrap: &str) -> Self {
         let port = bootstrap.rsplit(':').next().unwrap();
         let replaced = vec![(port.to_owned(), PORT.to_owned())];
         Self { bootstrap: bootstrap.to_owned(), replaced, transcript: String::new() }
     }
 
-    /// Something else that differs from run to run, and what stands for it.
+    /// Registers a text that varies between runs, and its placeholder.
     pub(crate) fn replace(&mut self, own: &str, stands: &str) {
         self.replaced.push((own.to_owned(), stands.to_owned()));
     }
 
-    /// Runs `ottla` with these words. Single quotes keep words together.
+    /// Runs `ottla` with these arguments. Single quotes group words into one argument.
     pub(crate) fn run(&mut self, line: &str) -> &mut Self {
         self.run_with_input(line, "")
     }
 
-    /// The same, with something to read.
+    /// Like [`Self::run`], with `input` on standard input.
     pub(crate) fn run_with_input(&mut self, line: &str, input: &str) -> &mut Self {
         let output = self.output(line, input);
         let code = output.status.code().unwrap_or(-1);
@@ -86,14 +86,15 @@ impl Session {
             .unwrap();
         let mut stdin = child.stdin.take().unwrap();
         let input = input.as_bytes().to_vec();
-        // The command may print before it has read all, or end without reading anything.
+        // Written from a thread: the command may print before it has read everything, or exit
+        // without reading.
         let writer = thread::spawn(move || drop(stdin.write_all(&input)));
         let output = child.wait_with_output().unwrap();
         writer.join().unwrap();
         output
     }
 
-    /// The transcript, with what differs from run to run replaced.
+    /// The transcript, with placeholders for the texts that vary between runs.
     pub(crate) fn transcript(&self) -> String {
         let text = self.replaced.iter().fold(self.transcript.clone(), |text, (own, stands)| {
             text.replace(own.as_str(), stands)
@@ -113,7 +114,7 @@ macro_rules! assert_golden {
 }
 pub(crate) use assert_golden;
 
-/// Splits a command line as a shell would that knows single quotes only.
+/// Splits a command line like a shell that supports only single quotes.
 fn words(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
@@ -132,8 +133,7 @@ fn words(line: &str) -> Vec<String> {
     words
 }
 
-/// Replaces what looks like an id: 22 characters of base64url, the last of which carries two bits,
-/// as that of 16 bytes does.
+/// Replaces ids: 22 base64url characters whose last one encodes only two bits, as for 16 bytes.
 fn without_ids(text: &str) -> String {
     let is_of_id = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     let is_id = |word: &str| word.len() == 22 && word.ends_with(['A', 'Q', 'g', 'w']);
@@ -150,11 +150,11 @@ fn without_ids(text: &str) -> String {
     replaced + rest
 }
 
-/// What stands for a moment, and for the same in milliseconds.
+/// The placeholders for a time in RFC 3339 and in milliseconds.
 const TIME: &str = "2026-01-31T12:30:00.123Z";
 const TIMESTAMP: &str = "\"timestamp\": 1769862600123";
 
-/// Replaces what looks like a moment of now.
+/// Replaces RFC 3339 times, and 13-digit `timestamp` fields.
 fn without_times(text: &str) -> String {
     let is_time = |word: &str| {
         let shape = |(own, like): (char, char)| {
@@ -180,7 +180,7 @@ fn without_times(text: &str) -> String {
 }
 
 #[test]
-fn moments_are_replaced() {
+fn times_are_replaced() {
     let text = "at 2031-12-01T01:02:03.456Z \"2031-12-01T01:02:03.456Z\",\n  \"timestamp\": 1234567890123,\n";
     assert_eq!(without_times(text), format!("at {TIME} \"{TIME}\",\n  {TIMESTAMP},\n"));
     assert_eq!(without_times("2031-12-01 12"), "2031-12-01 12");

@@ -6,7 +6,7 @@ use crate::{
 };
 
 #[test]
-fn a_topic_is_created_listed_described_and_deleted() {
+fn topic_create_list_describe_delete() {
     let node = Node::start();
     let mut session = Session::with(&node);
     session
@@ -20,11 +20,11 @@ fn a_topic_is_created_listed_described_and_deleted() {
         .run("topic describe")
         .run("topic delete orders returns")
         .run("topic list");
-    assert_golden!(session, "a_topic_is_created_listed_described_and_deleted");
+    assert_golden!(session, "topic_create_list_describe_delete");
 }
 
 #[test]
-fn kafkas_flags_are_understood() {
+fn kafka_topics_flags_are_accepted() {
     let node = Node::start();
     let mut session = Session::with(&node);
     let bootstrap = format!("--bootstrap-server {}", node.address());
@@ -39,7 +39,7 @@ fn kafkas_flags_are_understood() {
         .run(&format!("topic describe {bootstrap} --topic orders"))
         .run(&format!("topic delete {bootstrap} --topic orders"))
         .run(&format!("topic delete {bootstrap} --topic orders --if-exists"));
-    assert_golden!(session, "kafkas_flags_are_understood");
+    assert_golden!(session, "kafka_topics_flags_are_accepted");
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn more_partitions_come_with_a_warning() {
 }
 
 #[test]
-fn a_refusal_says_what_to_write() {
+fn topic_errors_have_tips() {
     let node = Node::start();
     let mut session = Session::with(&node);
     session
@@ -81,11 +81,11 @@ fn a_refusal_says_what_to_write() {
         .run("topic create returns --partition 3")
         .run("topic creat returns")
         .run("topic create");
-    assert_golden!(session, "a_refusal_says_what_to_write");
+    assert_golden!(session, "topic_errors_have_tips");
 }
 
 #[test]
-fn of_several_topics_each_is_answered_for() {
+fn each_topic_has_its_own_result() {
     let node = Node::start();
     let mut session = Session::with(&node);
     session
@@ -93,11 +93,11 @@ fn of_several_topics_each_is_answered_for() {
         .run("topic create orders returns refunds --partitions 2")
         .run("topic delete orders nowhere returns nothing")
         .run("topic list");
-    assert_golden!(session, "of_several_topics_each_is_answered_for");
+    assert_golden!(session, "each_topic_has_its_own_result");
 }
 
 #[test]
-fn what_was_done_is_told_in_json() {
+fn results_as_json() {
     let node = Node::start();
     let mut session = Session::with(&node);
     session
@@ -109,11 +109,11 @@ fn what_was_done_is_told_in_json() {
         .run("config unset topic orders segment.ms --validate-only -o json")
         .run("topic delete orders nowhere -o json")
         .run("topic delete returns nowhere --if-exists -o json");
-    assert_golden!(session, "what_was_done_is_told_in_json");
+    assert_golden!(session, "results_as_json");
 }
 
 #[test]
-fn replicas_are_placed_where_they_are_told() {
+fn explicit_replica_assignment() {
     let node = Node::start();
     let mut session = Session::with(&node);
     session
@@ -122,5 +122,5 @@ fn replicas_are_placed_where_they_are_told() {
         .run("topic create returns --replica-assignment 1:2")
         .run("topic create returns --replica-assignment 1:a")
         .run("topic create returns --replica-assignment 1 --partitions 1");
-    assert_golden!(session, "replicas_are_placed_where_they_are_told");
+    assert_golden!(session, "explicit_replica_assignment");
 }

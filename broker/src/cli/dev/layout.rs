@@ -1,4 +1,4 @@
-//! How the nodes of a development cluster are configured: their ids, ports, directories and defaults.
+//! The configuration of a development cluster's nodes: ids, ports, directories and defaults.
 
 use std::{
     ops::RangeInclusive,
@@ -8,16 +8,16 @@ use std::{
 use super::super::Error;
 use crate::config::{BrokerConfig, Sources};
 
-/// How far above a broker's port its controller's is.
+/// The offset of a node's controller port from its broker port.
 const CONTROLLER_PORTS: u16 = 1000;
 
-/// How far above it its metrics are.
+/// The offset of a node's admin (metrics) port from its broker port.
 const ADMIN_PORTS: u16 = 2000;
 
-/// A quorum of more survives more, which nobody needs on one machine.
+/// A larger quorum tolerates more failures, which is of no use on one machine.
 const CONTROLLERS_MAX: u16 = 3;
 
-/// How many replicas each record has, at most.
+/// The maximum replication factor.
 const REPLICAS_MAX: u16 = 3;
 
 /// The nodes' configurations.
@@ -26,7 +26,7 @@ pub(super) struct Layout {
     nodes: u16,
     dir: PathBuf,
     base_port: u16,
-    /// Over what every such cluster has.
+    /// The `--set` settings, which override the defaults.
     sets: Vec<String>,
 }
 
@@ -39,23 +39,26 @@ impl Layout {
     ) -> Result<Self, Error> {
         let last = base_port.checked_add(ADMIN_PORTS + nodes - 1);
         if base_port == 0 || last.is_none() || nodes > CONTROLLER_PORTS {
-            let refusal = format!("--base-port {base_port}: the ports above it are too few");
+            let refusal = format!(
+                "--base-port {base_port}: the cluster's ports must lie between 1 and 65535"
+            );
             return Err(Error::Usage(refusal));
         }
         Ok(Self { nodes, dir, base_port, sets })
     }
 
-    /// Whether the directory's nodes, if it has any, have the same controllers: a quorum can't get other voters.
+    /// Checks that an existing cluster in the directory has the same controllers, because the
+    /// quorum's voters cannot change.
     pub(super) fn check_number(&self) -> Result<(), Error> {
         let is_there = |id: &u16| self.dir.join(format!("node-{id}")).exists();
-        // One in between may have lost its disk.
+        // The highest id counts: a node with a lower id may have lost its directory.
         let known = (1..=CONTROLLER_PORTS).rev().find(is_there).unwrap_or(self.nodes);
         if controllers_of(known) == self.controllers() {
             return Ok(());
         }
         let dir = self.dir.display();
-        let refusal = format!("{dir} holds a cluster of {known} nodes, and not of {}", self.nodes);
-        let tip = format!("start it with -n {known}, or another one with --dir");
+        let refusal = format!("{dir} holds a cluster of {known} nodes, not {}", self.nodes);
+        let tip = format!("start it with -n {known}, or start a new cluster with --dir");
         Err(Error::Usage(refusal).with_tip(tip))
     }
 
@@ -67,14 +70,14 @@ impl Layout {
         &self.dir
     }
 
-    /// Where clients find the cluster.
+    /// The bootstrap addresses for clients.
     pub(super) fn bootstrap(&self) -> String {
         let addresses: Vec<_> =
             self.ids().map(|id| format!("127.0.0.1:{}", self.port(id))).collect();
         addresses.join(",")
     }
 
-    /// Where the nodes' metrics are.
+    /// The nodes' metrics URLs.
     pub(super) fn metrics(&self) -> Vec<String> {
         self.ids().map(|id| format!("http://{}/metrics", self.admin_address(id))).collect()
     }
@@ -91,10 +94,10 @@ impl Layout {
         controllers_of(self.nodes)
     }
 
-    /// A node's settings, as `--set` takes them.
+    /// A node's settings, as `--set` arguments.
     pub(super) fn settings(&self, id: u16) -> Vec<String> {
         let replicas = self.nodes.min(REPLICAS_MAX);
-        // One of three may be away, and what is acknowledged is on two disks.
+        // With three replicas, one may be down, and an acknowledged record is still on two disks.
         let in_sync = if replicas < REPLICAS_MAX { 1 } else { replicas - 1 };
         let port = self.port(id);
         let controller_port = |id| self.port(id) + CONTROLLER_PORTS;
@@ -129,14 +132,14 @@ impl Layout {
         settings
     }
 
-    /// A node's configuration, as its process will have it.
+    /// The configuration that a node's process will load.
     pub(super) fn config(&self, id: u16) -> Result<BrokerConfig, Error> {
         let sources = Sources { sets: self.settings(id), ..Sources::default() };
         Ok(BrokerConfig::load(&sources)?.config)
     }
 }
 
-/// The controllers are the first nodes, as many as make an odd number.
+/// The controller ids: the first node, or the first three, so that the quorum's size is odd.
 fn controllers_of(nodes: u16) -> RangeInclusive<u16> {
     if nodes < CONTROLLERS_MAX { 1..=1 } else { 1..=CONTROLLERS_MAX }
 }
@@ -150,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn three_nodes_keep_each_record_thrice() {
+    fn three_nodes_default_to_replication_factor_three() {
         let three = layout(3);
         assert_eq!(three.bootstrap(), "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094");
         for id in three.ids() {
@@ -165,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn any_number_of_nodes_has_an_odd_quorum() {
+    fn quorum_size_is_always_odd() {
         for (nodes, controllers) in [(1, 1), (2, 1), (3, 3), (4, 3), (9, 3)] {
             let layout = layout(nodes);
             let configs: Vec<_> = layout.ids().map(|id| layout.config(id).unwrap()).collect();
@@ -175,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_beyond_the_last_are_refused() {
+    fn out_of_range_ports_are_rejected() {
         let refused = |port| Layout::new(3, PathBuf::from("dir"), port, Vec::new()).is_err();
         assert!(refused(0) && refused(65_000) && refused(63_534));
         assert!(!refused(63_533));

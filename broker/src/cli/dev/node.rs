@@ -1,5 +1,5 @@
-//! One node's process, and what it says.
-#![allow(clippy::disallowed_methods)] // Threads that wait for pipes; nothing is simulated here.
+//! One node's child process and its output.
+#![allow(clippy::disallowed_methods)] // Threads block on pipes; this code is not simulated.
 
 use std::{
     io::{BufRead as _, BufReader, Read},
@@ -11,16 +11,16 @@ use tokio::{sync::mpsc, time::Instant};
 
 use super::super::{Error, attached};
 
-/// What a node's process tells.
+/// Output of a node's process.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// A line of its log.
+    /// A log line.
     Line { id: u16, text: String },
-    /// It serves.
+    /// The node has started serving.
     Serving { id: u16 },
 }
 
-/// A node, whether its process runs or not.
+/// A node, whose process may or may not be running.
 #[derive(Debug)]
 pub(super) struct NodeProcess {
     pub(super) id: u16,
@@ -28,14 +28,14 @@ pub(super) struct NodeProcess {
     log: Option<String>,
     events: mpsc::Sender<Event>,
     child: Option<Child>,
-    /// Whether it has served since it started.
+    /// Whether the node has started serving since its last start.
     pub(super) serves: bool,
-    /// When it's started again.
+    /// The time of a scheduled restart.
     pub(super) restarts_at: Option<Instant>,
 }
 
 impl NodeProcess {
-    /// A node that doesn't run yet.
+    /// Creates a node without starting its process.
     pub(super) fn new(
         id: u16,
         settings: Vec<String>,
@@ -45,7 +45,7 @@ impl NodeProcess {
         Self { id, settings, log, events, child: None, serves: false, restarts_at: None }
     }
 
-    /// Starts its process.
+    /// Spawns the node's process.
     pub(super) fn start(&mut self) -> Result<(), Error> {
         self.restarts_at = None;
         self.serves = false;
@@ -58,7 +58,8 @@ impl NodeProcess {
             command.args(["--set", setting]);
         }
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        // A Ctrl-C is for this process, which tells the nodes by closing their input.
+        // A separate process group, so that Ctrl-C reaches only the parent. The parent stops the
+        // nodes by closing their standard input.
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
         let mut child = command.spawn().map_err(Error::Process)?;
         let (id, events) = (self.id, self.events.clone());
@@ -79,7 +80,7 @@ impl NodeProcess {
         self.child.as_ref().map(Child::id)
     }
 
-    /// How it ended, once.
+    /// Returns the exit status if the process has exited. Each exit is returned once.
     pub(super) fn ended(&mut self) -> Result<Option<ExitStatus>, Error> {
         let Some(child) = &mut self.child else { return Ok(None) };
         let status = child.try_wait().map_err(Error::Process)?;
@@ -89,30 +90,30 @@ impl NodeProcess {
         Ok(status)
     }
 
-    /// Asks it to stop in good order.
+    /// Requests a clean shutdown.
     pub(super) fn stop(&mut self) {
         if let Some(child) = &mut self.child {
             drop(child.stdin.take());
         }
     }
 
-    /// Ends it on the spot.
+    /// Kills the process and waits for it.
     pub(super) fn kill(&mut self) {
         if let Some(child) = &mut self.child {
-            // It may have ended already.
+            // The process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
     }
 }
 
-/// Hands every line on, until the pipe ends.
+/// Forwards each line of a pipe as an event, until the pipe closes.
 fn read(
     pipe: Option<impl Read + Send + 'static>,
     events: mpsc::Sender<Event>,
     event: impl Fn(String) -> Event + Send + 'static,
 ) {
-    let pipe = pipe.expect("the process was started with it");
+    let pipe = pipe.expect("the process was spawned with this pipe");
     thread::spawn(move || {
         for line in BufReader::new(pipe).lines() {
             let Ok(line) = line else { return };
