@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 
 use crate::{
-    node::Node,
+    node::{Node, http_server},
     session::{Session, assert_golden},
 };
 
@@ -45,14 +45,7 @@ fn address_of_another_node_is_reported() {
 
 #[test]
 fn non_kafka_server_is_reported() {
-    let web = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = web.local_addr().unwrap().to_string();
-    let server = std::thread::spawn(move || {
-        use std::io::{Read as _, Write as _};
-        let (mut stream, _) = web.accept().unwrap();
-        let _ = stream.read(&mut [0; 512]);
-        let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
-    });
+    let (address, server) = http_server();
     let node = Node::start_with(&[&advertising(&address)]);
     let line = node.logs(&["WARN", KEY]);
     assert!(line.contains("what answers there is no broker"), "{line}");

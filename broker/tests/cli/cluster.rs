@@ -7,7 +7,7 @@ use std::{
 };
 
 use crate::{
-    node::{Node, ottla},
+    node::{Node, http_server, ottla},
     session::{Session, assert_golden},
 };
 
@@ -60,14 +60,7 @@ fn unreachable_cluster_error() {
 
 #[test]
 fn non_kafka_server_error() {
-    let web = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = web.local_addr().unwrap().to_string();
-    let server = std::thread::spawn(move || {
-        use std::io::{Read as _, Write as _};
-        let (mut stream, _) = web.accept().unwrap();
-        let _ = stream.read(&mut [0; 512]);
-        let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
-    });
+    let (address, server) = http_server();
     let mut session = Session::at(&address);
     session.run("topic list --timeout 0");
     server.join().unwrap();

@@ -2,11 +2,11 @@
 
 use std::{
     io::{BufRead as _, BufReader},
-    process::{Child, Command, Stdio},
+    process::{Child, Stdio},
 };
 
 use crate::{
-    node::{Node, ottla},
+    node::{Node, interrupt, ottla},
     session::{Session, assert_golden},
 };
 
@@ -183,12 +183,6 @@ fn consume(node: &Node, arguments: &[&str]) -> (Child, BufReader<impl std::io::R
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap());
     (child, lines)
-}
-
-fn interrupt(mut child: Child) -> Option<i32> {
-    let sent = Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
-    assert!(sent.success());
-    child.wait().unwrap().code()
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! Exit codes and colours, which scripts depend on.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
-use crate::node::{Node, ottla};
+use crate::node::{Node, interrupt, ottla};
 
 fn code(node: &Node, words: &[&str]) -> Option<i32> {
     let mut command = ottla();
@@ -34,14 +34,12 @@ fn interrupt_while_waiting_exits_130() {
     // This listener accepts connections and never responds.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = silent.local_addr().unwrap().to_string();
-    let mut child =
+    let child =
         ottla().args(["cluster", "--bootstrap", &address]).stderr(Stdio::null()).spawn().unwrap();
     // The signal handler is installed by the time the command connects.
     let _connection = silent.accept().unwrap();
     std::thread::sleep(Duration::from_millis(50));
-    let sent = Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
-    assert!(sent.success());
-    assert_eq!(child.wait().unwrap().code(), Some(130));
+    assert_eq!(interrupt(child), Some(130));
 }
 
 #[test]

@@ -2,13 +2,13 @@
 
 use std::{
     io::{BufRead as _, BufReader},
-    process::{Child, Command, Stdio},
+    process::Stdio,
     thread,
     time::{Duration, Instant},
 };
 
 use crate::{
-    node::{Node, ottla},
+    node::{Node, interrupt, ottla},
     session::{Session, assert_golden},
 };
 
@@ -173,10 +173,4 @@ fn active_member_is_listed_and_blocks_delete_and_reset() {
 fn run(node: &Node, words: &[&str]) -> (Option<i32>, String) {
     let done = ottla().args(words).env("OTTLA_BOOTSTRAP", node.address()).output().unwrap();
     (done.status.code(), String::from_utf8(done.stdout).unwrap())
-}
-
-fn interrupt(mut child: Child) -> Option<i32> {
-    let sent = Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
-    assert!(sent.success());
-    child.wait().unwrap().code()
 }

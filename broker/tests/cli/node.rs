@@ -1,7 +1,7 @@
 //! A node in a child process, with ephemeral ports and a temporary directory.
 
 use std::{
-    io::{BufRead as _, BufReader, Read as _},
+    io::{BufRead as _, BufReader, Read as _, Write as _},
     net::TcpListener,
     path::Path,
     process::{Child, ChildStdout, Command, Stdio},
@@ -32,6 +32,25 @@ pub(crate) fn ottla() -> Command {
         }
     }
     command
+}
+
+/// Sends SIGINT to a command, and returns its exit code.
+pub(crate) fn interrupt(mut child: Child) -> Option<i32> {
+    let sent = Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
+    assert!(sent.success());
+    child.wait().unwrap().code()
+}
+
+/// Starts a server that responds to one connection with an HTTP error. Returns its address.
+pub(crate) fn http_server() -> (String, JoinHandle<()>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let server = thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        let _ = stream.read(&mut [0; 512]);
+        let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
+    });
+    (address, server)
 }
 
 /// A running node, killed on drop.

@@ -3,11 +3,21 @@
 //! Only the broker validates. A tip is added after its rejection, from this build's key tables, so
 //! an older binary can still set the keys of a newer cluster.
 
-use client::Admin;
+use std::sync::Arc;
+
+use client::{Admin, metadata_cache::Topic};
 use metadata::config::{ConfigDef, ConfigType, Effect, TOPIC_KEYS, Update, Valid, topic_key};
 use protocol::{ErrorCode, TopicName};
 
 use crate::{Error, near_miss::nearest};
+
+/// Describes a topic. If it does not exist, the error has a tip.
+pub(crate) async fn describe_topic(admin: &Admin, name: &TopicName) -> Result<Arc<Topic>, Error> {
+    match admin.describe_topic(name).await {
+        Ok(topic) => Ok(topic),
+        Err(error) => Err(on_unknown_topic(admin, name, error).await),
+    }
+}
 
 /// Turns `UNKNOWN_TOPIC_OR_PARTITION` into a not-found error with a tip. Other errors pass through.
 pub(crate) async fn on_unknown_topic(

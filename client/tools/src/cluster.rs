@@ -21,7 +21,7 @@ use serde::Serialize;
 use crate::{
     Context, Error,
     connect::Connect,
-    output::{Format, Output, Table, unless_closed},
+    output::{Format, Output, Table, optional_cell, unless_closed},
 };
 
 const EXAMPLES: &str = "\
@@ -158,7 +158,7 @@ impl Shown {
             table.row([
                 broker.id.to_string(),
                 format!("{}:{}", broker.host, broker.port),
-                broker.rack.clone().unwrap_or_else(|| "-".to_owned()),
+                optional_cell(broker.rack.as_ref()),
                 if broker.controller { "yes" } else { "-" }.to_owned(),
             ]);
         }

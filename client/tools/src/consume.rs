@@ -22,7 +22,7 @@ use tokio::{select, time::Instant};
 use self::{layout::Layout, range::Range};
 use crate::{
     Context, Error,
-    advice::on_unknown_topic,
+    advice::describe_topic,
     connect::{Connect, TopicArguments},
     output::{Output, unless_closed},
     places::Places,
@@ -171,10 +171,7 @@ impl Consume {
     async fn partitions(&self, admin: &Admin) -> Result<Vec<TopicPartition>, Error> {
         let mut partitions = Vec::new();
         for name in self.topics.names() {
-            let topic = match admin.describe_topic(&name).await {
-                Ok(topic) => topic,
-                Err(error) => return Err(on_unknown_topic(admin, &name, error).await),
-            };
+            let topic = describe_topic(admin, &name).await?;
             let wanted = self.partition.iter().copied().map(PartitionIndex);
             for partition in wanted.clone() {
                 if !topic.partitions.contains_key(&partition) {

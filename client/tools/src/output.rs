@@ -88,6 +88,17 @@ impl fmt::Display for Table {
     }
 }
 
+/// A table cell for an optional value: `-` if it is absent.
+pub(crate) fn optional_cell(value: Option<impl fmt::Display>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
+/// A table cell for broker ids: comma-separated, or `-` if there are none.
+pub(crate) fn ids_cell(ids: &[i32]) -> String {
+    let ids: Vec<_> = ids.iter().map(i32::to_string).collect();
+    optional_cell((!ids.is_empty()).then(|| ids.join(",")))
+}
+
 /// Treats a closed output pipe as success, because a reader such as `head` may stop early.
 pub(crate) fn unless_closed(result: Result<(), Error>) -> Result<(), Error> {
     match result {

@@ -12,7 +12,7 @@ use super::{
     super::{
         Context, Error,
         connect::Connect,
-        output::{Format, Output, Table, unless_closed},
+        output::{Format, Output, Table, optional_cell, unless_closed},
     },
     current::{Current, no_active_controller},
     liveness::{Liveness, State},
@@ -122,16 +122,14 @@ impl Shown {
         ]);
         let voters = self.voters.iter().map(|voter| (voter, "voter"));
         let observers = self.observers.iter().map(|observer| (observer, "observer"));
-        let or_unknown =
-            |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |it| it.to_string());
         for (replica, role) in voters.chain(observers) {
             table.row([
                 replica.id.to_string(),
-                replica.address.clone().unwrap_or_else(|| "-".to_owned()),
+                optional_cell(replica.address.as_ref()),
                 if replica.leader { "leader" } else { role }.to_owned(),
-                or_unknown(replica.log_end_offset),
-                or_unknown(replica.lag),
-                replica.directory_id.clone().unwrap_or_else(|| "-".to_owned()),
+                optional_cell(replica.log_end_offset),
+                optional_cell(replica.lag),
+                optional_cell(replica.directory_id.as_ref()),
                 replica.state.to_string(),
                 replica.last_contact_ms.map_or_else(
                     || "-".to_owned(),

@@ -22,7 +22,7 @@ use super::{
     super::{
         Context, Error,
         connect::Connect,
-        output::{Output, Table, unless_closed},
+        output::{Output, Table, optional_cell, unless_closed},
     },
     ShownFeature,
     current::{Current, describe_cluster, no_active_controller},
@@ -330,14 +330,13 @@ impl Shown {
     fn brokers_table(&self) -> Table {
         let headings = ["BROKER", "STATE", "ADDRESS", "RACK", "LEADS", "REPLICAS", "OUT OF SYNC"];
         let mut table = Table::new(headings);
-        let or_none = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
         for broker in &self.brokers {
             let address = broker.host.as_ref().zip(broker.port);
             table.row([
                 broker.id.to_string(),
                 broker.state.to_owned(),
-                or_none(address.map(|(host, port)| format!("{host}:{port}"))),
-                or_none(broker.rack.clone()),
+                optional_cell(address.map(|(host, port)| format!("{host}:{port}"))),
+                optional_cell(broker.rack.as_ref()),
                 broker.leaders.to_string(),
                 broker.replicas.to_string(),
                 broker.out_of_sync.to_string(),

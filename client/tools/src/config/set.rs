@@ -5,7 +5,7 @@ use client::{Admin, ConfigResource, admin::ConfigChange};
 
 use crate::{
     Context, Error,
-    advice::on_unknown_topic,
+    advice::describe_topic,
     connect::Connect,
     output::Output,
     setting::{Setting, setting, settings},
@@ -130,8 +130,5 @@ impl How {
 /// Fails early, with a tip, if the resource is a topic that does not exist.
 pub(super) async fn require(admin: &Admin, resource: &ConfigResource) -> Result<(), Error> {
     let ConfigResource::Topic(name) = resource else { return Ok(()) };
-    match admin.describe_topic(name).await {
-        Ok(_) => Ok(()),
-        Err(error) => Err(on_unknown_topic(admin, name, error).await),
-    }
+    describe_topic(admin, name).await.map(drop)
 }

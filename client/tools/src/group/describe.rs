@@ -14,7 +14,7 @@ use super::explain;
 use crate::{
     Context, Error,
     connect::Connect,
-    output::{Output, Table, unless_closed},
+    output::{Output, Table, optional_cell, unless_closed},
     places::{self, Places},
 };
 
@@ -203,8 +203,7 @@ impl ShownPartition {
     }
 
     fn cells(&self) -> [String; 5] {
-        let known = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |n| n.to_string());
-        let (offset, end, lag) = (known(self.offset), known(self.end), known(self.lag));
+        let [offset, end, lag] = [self.offset, self.end, self.lag].map(optional_cell);
         [self.topic.clone(), self.partition.to_string(), offset, end, lag]
     }
 }

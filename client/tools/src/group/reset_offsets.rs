@@ -14,9 +14,9 @@ use serde::Serialize;
 use super::explain;
 use crate::{
     Context, Error,
-    advice::on_unknown_topic,
+    advice::describe_topic,
     connect::Connect,
-    output::{Output, Table},
+    output::{Output, Table, optional_cell},
     places::{self, Places},
     time::{Time, span},
 };
@@ -164,10 +164,7 @@ impl ResetOffsets {
         }
         let mut partitions = Vec::new();
         for Scope { topic: name, partitions: wanted } in &self.topics {
-            let topic = match admin.describe_topic(name).await {
-                Ok(topic) => topic,
-                Err(error) => return Err(on_unknown_topic(admin, name, error).await),
-            };
+            let topic = describe_topic(admin, name).await?;
             if let Some(none) = wanted.iter().find(|index| !topic.partitions.contains_key(index)) {
                 let missing = Error::NotFound(format!("{name} has no partition {none}"));
                 let count = topic.partitions.len();
@@ -238,7 +235,7 @@ impl Reset {
 fn table(resets: &[Reset]) -> Table {
     let mut table = Table::new(["TOPIC", "PARTITION", "OFFSET", "NEW OFFSET"]);
     for reset in resets {
-        let offset = reset.offset.map_or_else(|| "-".to_owned(), |offset| offset.to_string());
+        let offset = optional_cell(reset.offset);
         let (partition, new) = (reset.partition.to_string(), reset.new_offset.to_string());
         table.row([reset.topic.clone(), partition, offset, new]);
     }

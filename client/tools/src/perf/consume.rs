@@ -9,13 +9,14 @@ use tokio::time::Instant;
 
 use super::{
     cpu,
-    options::{Amount, described},
+    options::Amount,
     report::{self, Consumed, Throughput},
     turns::Stopping,
     watch::{Volume, each_second, watch},
 };
 use crate::{
     Context, Error,
+    advice::describe_topic,
     connect::{Connect, TopicArgument},
     output::Output,
     time::duration,
@@ -136,7 +137,7 @@ impl Consume {
     }
 
     async fn partitions(&self, cluster: &Cluster) -> Result<Vec<TopicPartition>, Error> {
-        let topic = described(&Admin::new(cluster.clone()), &self.topic.name()).await?;
+        let topic = describe_topic(&Admin::new(cluster.clone()), &self.topic.name()).await?;
         let at =
             |partition: &_| TopicPartition { topic: topic.name.clone(), partition: *partition };
         Ok(topic.partitions.keys().map(at).collect())

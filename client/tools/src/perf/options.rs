@@ -1,12 +1,12 @@
 //! The flags that the benchmarks share.
 
-use std::{num::NonZeroU64, sync::Arc, time::Duration};
+use std::{num::NonZeroU64, time::Duration};
 
 use clap::Args;
 use client::{Admin, Cluster, NewTopic, metadata_cache::Topic};
 use protocol::{ErrorCode, TopicName};
 
-use crate::{Error, advice::on_unknown_topic, time::duration};
+use crate::{Error, advice::describe_topic, time::duration};
 
 /// The duration of a benchmark that has neither `--count` nor `--duration`.
 pub(super) const DURATION_DEFAULT: Duration = Duration::from_secs(10);
@@ -69,7 +69,7 @@ impl Creation {
             }
             cluster.wait_for_topic(&name).await?;
         }
-        let topic = described(&admin, &name).await?;
+        let topic = describe_topic(&admin, &name).await?;
         let count = topic.partitions.len();
         match self.partitions {
             Some(wanted) if usize::try_from(wanted) != Ok(count) => Err(Error::Usage(format!(
@@ -78,14 +78,6 @@ impl Creation {
             ))),
             _ => Ok(Topic::clone(&topic)),
         }
-    }
-}
-
-/// A topic that exists.
-pub(super) async fn described(admin: &Admin, name: &TopicName) -> Result<Arc<Topic>, Error> {
-    match admin.describe_topic(name).await {
-        Ok(topic) => Ok(topic),
-        Err(error) => Err(on_unknown_topic(admin, name, error).await),
     }
 }
 

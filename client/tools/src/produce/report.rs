@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use crate::{
     Context, Error,
-    output::{Format, Output, Table, unless_closed},
+    output::{Format, Output, Table, optional_cell, unless_closed},
 };
 
 /// The size of the output buffer.
@@ -135,9 +135,13 @@ impl<'a> Report<'a> {
 
 fn table(partitions: &BTreeMap<PartitionIndex, Tally>) -> Table {
     let mut table = Table::new(["PARTITION", "RECORDS", "FIRST OFFSET", "LAST OFFSET"]);
-    let text = |offset: Option<Offset>| offset.map_or_else(|| "-".to_owned(), |at| at.to_string());
     for (partition, Tally { count, first, last }) in partitions {
-        table.row([partition.to_string(), count.to_string(), text(*first), text(*last)]);
+        table.row([
+            partition.to_string(),
+            count.to_string(),
+            optional_cell(*first),
+            optional_cell(*last),
+        ]);
     }
     table
 }

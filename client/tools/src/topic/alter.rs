@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::{
     Context, Error,
-    advice::{Keys, on_unknown_topic},
+    advice::{Keys, describe_topic},
     config::change::{Changed, alter, as_pair, in_words},
     connect::{Connect, TopicArgument},
     output::Output,
@@ -63,10 +63,7 @@ impl Alter {
         }
         let admin = Admin::new(self.connect.cluster(false).await?);
         let name = self.topic.name();
-        let topic = match admin.describe_topic(&name).await {
-            Ok(topic) => topic,
-            Err(error) => return Err(on_unknown_topic(&admin, &name, error).await),
-        };
+        let topic = describe_topic(&admin, &name).await?;
         // Validate both changes before applying either, so that an invalid one does not leave the
         // topic half altered.
         self.alter_configs(&admin, &name, &changes, true).await?;

@@ -13,9 +13,9 @@ use serde::Serialize;
 
 use crate::{
     Context, Error,
-    advice::on_unknown_topic,
+    advice::describe_topic,
     connect::Connect,
-    output::{Output, Table},
+    output::{Output, Table, ids_cell},
 };
 
 /// The maximum number of topics in one DescribeConfigs request. Topics are batched because each
@@ -98,10 +98,7 @@ impl Describe {
         let mut described = Vec::new();
         for name in names {
             let name = TopicName::from(name.as_str());
-            match admin.describe_topic(&name).await {
-                Ok(topic) => described.push(topic),
-                Err(error) => return Err(on_unknown_topic(admin, &name, error).await),
-            }
+            described.push(describe_topic(admin, &name).await?);
         }
         Ok(described)
     }
@@ -143,20 +140,14 @@ impl ShownPartition {
     }
 
     fn cells(&self, topic: &str, configs: String) -> [String; 8] {
-        let list = |ids: &[i32]| {
-            if ids.is_empty() {
-                return "-".to_owned();
-            }
-            ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
-        };
         [
             topic.to_owned(),
             self.partition.to_string(),
             self.leader.map_or_else(|| "none".to_owned(), |id| id.to_string()),
             self.leader_epoch.to_string(),
-            list(&self.replicas),
-            list(&self.isr),
-            list(&self.offline_replicas),
+            ids_cell(&self.replicas),
+            ids_cell(&self.isr),
+            ids_cell(&self.offline_replicas),
             configs,
         ]
     }

@@ -13,7 +13,7 @@ use protocol::{
 };
 use serde::Serialize;
 
-use crate::output::Table;
+use crate::output::{Table, ids_cell, optional_cell};
 
 /// The maximum number of topics in one DescribeConfigs request.
 pub(super) const TOPICS_PER_REQUEST: usize = 500;
@@ -173,18 +173,14 @@ pub(super) fn minimums(response: DescribeConfigsResponse) -> Minimums {
 
 pub(super) fn table(sick: &[Sick]) -> Table {
     let mut table = Table::new(["PARTITION", "STATE", "LEADER", "REPLICAS", "ISR", "MIN"]);
-    let list = |ids: &[i32]| match ids {
-        [] => "-".to_owned(),
-        ids => ids.iter().map(i32::to_string).collect::<Vec<_>>().join(","),
-    };
     for partition in sick {
         table.row([
             format!("{}-{}", partition.topic, partition.partition),
             partition.state.name().to_owned(),
             partition.leader.map_or_else(|| "none".to_owned(), |id| id.to_string()),
-            list(&partition.replicas),
-            list(&partition.isr),
-            partition.min_insync_replicas.map_or_else(|| "-".to_owned(), |min| min.to_string()),
+            ids_cell(&partition.replicas),
+            ids_cell(&partition.isr),
+            optional_cell(partition.min_insync_replicas),
         ]);
     }
     table
