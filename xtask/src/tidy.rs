@@ -1,5 +1,4 @@
-//! What a reader relies on and no lint checks: every module says what it is, files stay short,
-//! and the simulator's words stay where the simulator is.
+//! The `tidy` step: rules for source files that no lint checks.
 
 use crate::step::{Outcome, Stage};
 use anyhow::{Context, Result, bail};
@@ -8,39 +7,47 @@ use std::process::Command;
 
 const LINES_MAX: usize = 1000;
 
-/// Words that production code does not know, and the only places that may.
-const SIMULATORS_WORDS: [&str; 2] = ["madsim", "museum"];
-const SIMULATORS_PLACES: [&str; 5] =
+/// Words that production code must not contain, and the only paths that may.
+const SIMULATOR_WORDS: [&str; 2] = ["madsim", "museum"];
+const SIMULATOR_PATHS: [&str; 5] =
     ["Cargo.toml", "Cargo.lock", "sim/", "xtask/", "client/protocol/src/bug.rs"];
 
-/// Names that say nothing of what is inside.
-const EMPTY_NAMES: [&str; 5] = ["types", "utils", "util", "helpers", "misc"];
+/// File names that do not describe the contents.
+const VAGUE_NAMES: [&str; 5] = ["types", "utils", "util", "helpers", "misc"];
 
-/// Plans and diaries belong to the issues, not to the tree.
-const DIARIES: [&str; 5] = ["todo", "plan", "notes", "diary", "scratch"];
+/// Names of plans and notes, which belong in the issue tracker.
+const NOTE_NAMES: [&str; 5] = ["todo", "plan", "notes", "diary", "scratch"];
+
+/// Documents outside the repository, which a reader cannot open. Each name is split so that this
+/// file passes the rule.
+const EXTERNAL_DOCUMENTS: [&str; 3] =
+    [concat!("correctness", ".md"), concat!("DESIGN", ".md"), concat!("../", "shared")];
+
+/// Generated code is exempt from the line limit and needs no module comment.
+const GENERATED: &str = "xtask/released-api/src/generated/";
 
 pub(crate) fn check(stage: &mut Stage<'_>) -> Result<Outcome> {
     let files = tracked_files(&stage.project.root)?;
-    let mut complaints = 0_usize;
+    let mut count = 0_usize;
     for file in &files {
         let text = std::fs::read(stage.project.root.join(file))
             .with_context(|| format!("reading {file}"))?;
-        for complaint in complaints_about(file, &String::from_utf8_lossy(&text)) {
-            stage.journal.note(&format!("{file}: {complaint}"))?;
-            complaints += 1;
+        for violation in violations(file, &String::from_utf8_lossy(&text)) {
+            stage.journal.note(&format!("{file}: {violation}"))?;
+            count += 1;
         }
     }
-    if complaints > 0 {
-        bail!("{complaints} complaints");
+    if count > 0 {
+        bail!("{count} violations");
     }
     Ok(Outcome::Passed(format!("{} files", files.len())))
 }
 
-/// What git tracks, or would track if it were added.
-fn tracked_files(root: &Path) -> Result<Vec<String>> {
+/// The files that git tracks, and the new files that it does not ignore.
+pub(crate) fn tracked_files(root: &Path) -> Result<Vec<String>> {
     let listed = Command::new("git")
         .current_dir(root)
-        // Also where another user has checked it out, as in a container: git asks whose it is only if it has to find it.
+        // With an explicit directory git also reads a checkout that another user owns.
         .args(["--git-dir=.git", "--work-tree=."])
         .args(["ls-files", "--cached", "--others", "--exclude-standard"])
         .output()
@@ -48,67 +55,89 @@ fn tracked_files(root: &Path) -> Result<Vec<String>> {
     if !listed.status.success() {
         bail!("git ls-files: {}", String::from_utf8_lossy(&listed.stderr).trim_end());
     }
-    let text = String::from_utf8(listed.stdout).context("file names in UTF-8")?;
+    let text = String::from_utf8(listed.stdout).context("a file name is not UTF-8")?;
     Ok(text.lines().map(str::to_owned).filter(|file| root.join(file).is_file()).collect())
 }
 
-fn complaints_about(file: &str, text: &str) -> Vec<String> {
-    let mut complaints = Vec::new();
+fn violations(file: &str, text: &str) -> Vec<String> {
+    let mut violations = Vec::new();
     let path = Path::new(file);
     let stem = path.file_stem().unwrap_or_default().to_string_lossy().to_lowercase();
     let extension = path.extension().unwrap_or_default().to_string_lossy();
     let is_source = matches!(&*extension, "rs" | "py" | "java" | "sh");
+    let is_generated = file.starts_with(GENERATED);
 
-    // Tests stand beside what they test, and their names are sentences.
-    if extension == "rs" && stem != "tests" && !opens_with_a_description(text) {
-        complaints.push("the module does not open with `//!`".to_owned());
+    // A `tests.rs` is described by its parent module and by its test names.
+    if extension == "rs" && stem != "tests" && !is_generated && !has_module_comment(text) {
+        violations.push("the module does not start with `//!`".to_owned());
     }
-    if is_source && text.lines().count() > LINES_MAX {
-        complaints.push(format!("more than {LINES_MAX} lines"));
+    if is_source && !is_generated && text.lines().count() > LINES_MAX {
+        violations.push(format!("more than {LINES_MAX} lines"));
     }
-    if is_source && EMPTY_NAMES.contains(&&*stem) {
-        complaints.push(format!("`{stem}` is no name for a file"));
+    if is_source && VAGUE_NAMES.contains(&&*stem) {
+        violations.push(format!("`{stem}` is too vague: name the file after its contents"));
     }
-    if DIARIES.contains(&&*stem) && !is_source {
-        complaints.push("plans and diaries belong to the issues".to_owned());
+    if NOTE_NAMES.contains(&&*stem) && !is_source {
+        violations.push("plans and notes belong in the issue tracker".to_owned());
     }
-    let is_the_simulators = SIMULATORS_PLACES.iter().any(|place| file.starts_with(place));
-    if matches!(&*extension, "rs" | "toml") && !is_the_simulators {
-        for word in SIMULATORS_WORDS {
-            for (number, line) in text.lines().enumerate() {
-                if line.to_lowercase().contains(word) {
-                    complaints.push(format!("line {}: `{word}` is the simulator's", number + 1));
-                }
+    let is_production = matches!(&*extension, "rs" | "toml")
+        && !SIMULATOR_PATHS.iter().any(|prefix| file.starts_with(prefix));
+    for (line, number) in text.lines().zip(1..) {
+        for word in SIMULATOR_WORDS {
+            if is_production && line.to_lowercase().contains(word) {
+                violations.push(format!("line {number}: `{word}` is reserved for the simulator"));
             }
         }
+        for document in EXTERNAL_DOCUMENTS.iter().filter(|document| line.contains(**document)) {
+            violations.push(format!(
+                "line {number}: `{document}` is outside the repository: state the fact in place"
+            ));
+        }
     }
-    complaints
+    violations
 }
 
-fn opens_with_a_description(text: &str) -> bool {
+fn has_module_comment(text: &str) -> bool {
     text.starts_with("//!") || text.starts_with("#![doc = include_str!(")
 }
 
 #[cfg(test)]
 mod tests {
-    use super::complaints_about;
+    use super::{EXTERNAL_DOCUMENTS, GENERATED, LINES_MAX, violations};
 
     #[test]
-    fn a_module_says_what_it_is() {
-        assert!(complaints_about("broker/src/node.rs", "//! A node.\n").is_empty());
-        assert_eq!(complaints_about("broker/src/node.rs", "use std::fmt;\n").len(), 1);
+    fn module_needs_a_comment() {
+        assert!(violations("broker/src/node.rs", "//! A node.\n").is_empty());
+        assert_eq!(violations("broker/src/node.rs", "use std::fmt;\n").len(), 1);
     }
 
     #[test]
-    fn the_simulators_words_stay_with_the_simulator() {
+    fn simulator_words_are_refused_in_production_code() {
         let text = "//! Tasks.\nuse madsim::task;\n";
-        assert_eq!(complaints_about("broker/src/node.rs", text).len(), 1);
-        assert!(complaints_about("sim/src/world.rs", text).is_empty());
+        assert_eq!(violations("broker/src/node.rs", text).len(), 1);
+        assert!(violations("sim/src/world.rs", text).is_empty());
     }
 
     #[test]
-    fn a_name_that_says_nothing_is_refused() {
-        assert_eq!(complaints_about("client/src/utils.rs", "//! Things.\n").len(), 1);
-        assert_eq!(complaints_about("TODO.md", "later\n").len(), 1);
+    fn vague_file_names_and_notes_are_refused() {
+        assert_eq!(violations("client/src/utils.rs", "//! Things.\n").len(), 1);
+        assert_eq!(violations("TODO.md", "later\n").len(), 1);
+    }
+
+    #[test]
+    fn references_to_external_documents_are_refused_in_any_file() {
+        for document in EXTERNAL_DOCUMENTS {
+            for file in ["sim/src/world.rs", "docs/tour.md", ".ci/run"] {
+                let found = violations(file, &format!("//! A.\n//! See {document}.\n"));
+                assert!(matches!(&found[..], [only] if only.starts_with("line 2: ")), "{found:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_generated_code_may_exceed_the_line_limit() {
+        let text = "//! A line.\n".repeat(LINES_MAX + 1);
+        assert_eq!(violations("client/src/admin.rs", &text).len(), 1);
+        assert!(violations(&format!("{GENERATED}client.rs"), &text).is_empty());
     }
 }
