@@ -4,6 +4,7 @@
 // A developer's command is not simulated: it starts processes, reads files, and prints.
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::print_stderr)]
 
+mod api_snapshot;
 mod bench;
 mod clients;
 mod cluster;
@@ -15,6 +16,7 @@ mod project;
 mod purity;
 mod python;
 mod released;
+mod released_api;
 mod rocksdb;
 mod run;
 mod sim;
@@ -53,6 +55,7 @@ cargo xtask COMMAND
                            a cluster of three under real clients, its processes killed at random;
                            for ten minutes unless told otherwise, and of a fresh build unless of
                            a binary that is named
+  api-snapshot             regenerate xtask/released-api from the released commit
   fix                      format, and apply what the lints suggest
 ";
 
@@ -78,6 +81,7 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         "bench" => bench::run(rest),
         "sim" => sim::run(rest),
         "soak" => soak::run(rest),
+        "api-snapshot" => api_snapshot::run(rest),
         "fix" => fix::run(rest),
         "help" | "--help" | "-h" => {
             print!("{HELP}");

@@ -1,14 +1,15 @@
-//! The `ottla` binary of the released commit, built once from git's history.
+//! The released commit: its sources and its `ottla` binary, both taken from git's history.
 
+use crate::project::Project;
 use crate::step::Stage;
 use crate::toolchain::World;
-use anyhow::{Context, Result};
-use std::path::PathBuf;
+use anyhow::{Context, Result, ensure};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const COMMIT: &str = "69bfdfb62bbedc429fc5d06f7a1fadc18d6303f0";
+pub(crate) const COMMIT: &str = "69bfdfb62bbedc429fc5d06f7a1fadc18d6303f0";
 
-/// The environment variable that names a ready binary of that commit.
+/// The environment variable that names a prebuilt binary of that commit.
 const BINARY_VARIABLE: &str = "OTTLA_RELEASED";
 
 /// The released binary, or the reason why this checkout cannot build it.
@@ -21,31 +22,45 @@ pub(crate) fn binary(stage: &mut Stage<'_>) -> Result<Result<PathBuf, String>> {
     if binary.is_file() {
         return Ok(Ok(binary));
     }
-    let lookup = git(stage).args(["cat-file", "-e", COMMIT]).output().context("running git")?;
-    if !lookup.status.success() {
+    let lookup = git(stage.project).args(["cat-file", "-e", COMMIT]).output();
+    if !lookup.context("running git")?.status.success() {
         return Ok(Err(format!(
             "this clone lacks commit {COMMIT:.7}: run `git fetch --unshallow`, or set {BINARY_VARIABLE}"
         )));
     }
 
-    // A build that was interrupted continues here: the files keep the commit's time.
     let source = directory.join("source");
-    std::fs::create_dir_all(&source).with_context(|| format!("creating {}", source.display()))?;
-    let archive = source.join("source.tar");
-    stage.build(git(stage).args(["archive", COMMIT, "--output"]).arg(&archive))?;
-    stage.build(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&source))?;
+    extract(stage.project, &source)?;
     // The toolchain's environment links the RocksDB archive of the current build.
     let mut build = stage.cargo(World::Real, "build");
     build.current_dir(&source).env("CARGO_TARGET_DIR", source.join("target"));
     stage.build(build.args(["--quiet", "--locked", "--package", "broker", "--bin", "ottla"]))?;
-    std::fs::rename(source.join("target/debug/ottla"), &binary).context("keeping the binary")?;
+    std::fs::rename(source.join("target/debug/ottla"), &binary).context("moving the binary")?;
     std::fs::remove_dir_all(&source).with_context(|| format!("removing {}", source.display()))?;
     Ok(Ok(binary))
 }
 
-fn git(stage: &Stage<'_>) -> Command {
+/// Writes the released sources to `directory`. The files get the commit's time, so cargo resumes an
+/// interrupted build of them.
+pub(crate) fn extract(project: &Project, directory: &Path) -> Result<()> {
+    std::fs::create_dir_all(directory)
+        .with_context(|| format!("creating {}", directory.display()))?;
+    let archive = directory.join("source.tar");
+    let mut pack = git(project);
+    pack.args(["archive", COMMIT, "--output"]).arg(&archive);
+    let mut unpack = Command::new("tar");
+    unpack.arg("-xf").arg(&archive).arg("-C").arg(directory);
+    for mut command in [pack, unpack] {
+        let output = command.output().with_context(|| format!("running {command:?}"))?;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "{command:?} failed: {}", errors.trim_end());
+    }
+    Ok(())
+}
+
+fn git(project: &Project) -> Command {
     let mut git = Command::new("git");
     // With an explicit directory git also reads a checkout that another user owns.
-    git.current_dir(&stage.project.root).arg("--git-dir=.git");
+    git.current_dir(&project.root).arg("--git-dir=.git");
     git
 }

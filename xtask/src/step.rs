@@ -68,6 +68,23 @@ impl Stage<'_> {
         command
     }
 
+    /// `cargo clippy` with extra cargo `arguments`. All callers share the package selection and the
+    /// lint flags, so a second run checks only what its arguments add.
+    pub(crate) fn clippy(&self, world: World, arguments: &[&str]) -> Command {
+        let mut command = self.cargo(world, "clippy");
+        command.args(["--quiet", "--all-targets"]).args(arguments);
+        match world {
+            World::Real => {
+                command.args(["--workspace", "--exclude", "sim", "--", "-D", "warnings"])
+            }
+            // In the simulator tokio's `Instant` is the standard one, which madsim intercepts.
+            World::Simulation => command
+                .args(["--package", "sim", "--", "-D", "warnings"])
+                .args(["-A", "clippy::disallowed_methods"]),
+        };
+        command
+    }
+
     /// Runs a command that must succeed, for as long as a build may take.
     pub(crate) fn build(&mut self, command: &mut Command) -> Result<()> {
         self.journal.run(command, BUILD)

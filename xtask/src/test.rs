@@ -5,7 +5,7 @@ use crate::project::Project;
 use crate::step::Level::{self, Full, Quick, Standard};
 use crate::step::{Outcome, Stage, Step};
 use crate::toolchain::{Toolchain, World};
-use crate::{clients, purity, sim, soak, tidy};
+use crate::{clients, purity, released_api, sim, soak, tidy};
 use anyhow::{Context, Result, bail};
 use std::io::Write;
 use std::path::PathBuf;
@@ -18,8 +18,10 @@ const STEPS: &[Step] = &[
     Step { name: "tidy", level: Quick, run: tidy::check },
     Step { name: "purity", level: Quick, run: purity::check_crates },
     Step { name: "clippy", level: Quick, run: clippy },
+    Step { name: "released API", level: Quick, run: released_api::check },
     Step { name: "tests", level: Quick, run: tests },
     Step { name: "simulation: clippy", level: Quick, run: simulation_clippy },
+    Step { name: "simulation: released API", level: Quick, run: released_api::check_simulation },
     Step { name: "simulation: tests", level: Quick, run: simulation_tests },
     Step { name: "simulation: seeds", level: Quick, run: sim::check_seeds },
     Step { name: "simulation: our client", level: Quick, run: sim::check_client_library },
@@ -167,9 +169,7 @@ fn format(stage: &mut Stage<'_>) -> Result<Outcome> {
 }
 
 fn clippy(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let mut command = stage.cargo(World::Real, "clippy");
-    command.args(["--quiet", "--workspace", "--exclude", "sim", "--all-targets"]);
-    stage.build(command.args(["--", "-D", "warnings"]))?;
+    stage.build(&mut stage.clippy(World::Real, &[]))?;
     Ok(Outcome::Passed(String::new()))
 }
 
@@ -179,12 +179,7 @@ fn tests(stage: &mut Stage<'_>) -> Result<Outcome> {
 }
 
 fn simulation_clippy(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let mut command = stage.cargo(World::Simulation, "clippy");
-    command.args(["--quiet", "--package", "sim", "--all-targets"]);
-    // There tokio's clock is the standard library's, which the simulator takes over. The other world
-    // is where this says something.
-    command.args(["--", "-D", "warnings", "-A", "clippy::disallowed_methods"]);
-    stage.build(&mut command)?;
+    stage.build(&mut stage.clippy(World::Simulation, &[]))?;
     Ok(Outcome::Passed(String::new()))
 }
 

@@ -25,7 +25,7 @@ pub(crate) enum World {
 }
 
 /// The flags that make a build a simulation. Always both: see DESIGN's section on doors.
-const SIMULATION_FLAGS: &str = "--cfg madsim --cfg museum";
+pub(crate) const SIMULATION_FLAGS: &str = "--cfg madsim --cfg museum";
 
 impl Toolchain {
     /// Quick when everything is there. The first time may take many minutes, and says so.

@@ -1,0 +1,148 @@
+//! Public paths of items. Rustdoc records where an item is defined, often a private module.
+
+use anyhow::{Result, bail};
+use rustdoc_types::{Crate, Id, ItemEnum};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Items of the standard library that need no path.
+const PRELUDE: &[&str] = &[
+    "boxed::Box",
+    "clone::Clone",
+    "cmp::Eq",
+    "cmp::Ord",
+    "cmp::PartialEq",
+    "cmp::PartialOrd",
+    "convert::From",
+    "convert::Into",
+    "default::Default",
+    "future::Future",
+    "iter::IntoIterator",
+    "iter::Iterator",
+    "marker::Copy",
+    "marker::Send",
+    "marker::Sized",
+    "marker::Sync",
+    "ops::Fn",
+    "ops::FnOnce",
+    "option::Option",
+    "result::Result",
+    "string::String",
+    "vec::Vec",
+];
+
+/// For third-party crates: a prefix of the defining path, and the module that exports those items.
+const EXPORTING_MODULES: &[(&str, &str)] = &[
+    ("bytes::", "bytes"),
+    ("clap_builder::", "clap"),
+    ("core::sync::atomic::", "std::sync::atomic"),
+    ("futures_core::future::", "futures_util::future"),
+    ("madsim::sim::runtime::", "madsim::runtime"),
+    ("serde_core::de::", "serde::de"),
+    ("serde_core::ser::", "serde::ser"),
+    ("tokio::sync::mpsc::", "tokio::sync::mpsc"),
+    ("tracing_core::", "tracing"),
+];
+
+/// Maps the defining path of an item to a path that a downstream crate can write.
+pub(super) struct PublicPaths {
+    workspace_crates: BTreeSet<String>,
+    shortest: BTreeMap<Vec<String>, String>,
+}
+
+impl PublicPaths {
+    pub(super) fn new(crates: &[Crate]) -> Self {
+        let mut shortest = BTreeMap::new();
+        for krate in crates {
+            for (path, id) in exports(krate) {
+                if let Some(summary) = krate.paths.get(&id).filter(|item| item.crate_id == 0) {
+                    shortest.entry(summary.path.clone()).or_insert(path);
+                }
+            }
+        }
+        let workspace_crates = crates.iter().map(|krate| crate_name(krate).to_owned()).collect();
+        Self { workspace_crates, shortest }
+    }
+
+    pub(super) fn resolve(&self, definition: &[String]) -> Result<String> {
+        match self.shortest.get(definition) {
+            Some(path) => Ok(path.clone()),
+            None if self.workspace_crates.contains(&definition[0]) => {
+                bail!("{} has no public path", definition.join("::"))
+            }
+            None => Ok(third_party_path(definition)),
+        }
+    }
+}
+
+pub(super) fn crate_name(krate: &Crate) -> &str {
+    krate.index[&krate.root].name.as_deref().unwrap_or_default()
+}
+
+/// Every public path of `krate` with its item, shallow paths first.
+pub(super) fn exports(krate: &Crate) -> Vec<(String, Id)> {
+    let mut exports = Vec::new();
+    collect_exports(krate, krate.root, crate_name(krate), &mut exports);
+    exports.sort_by_key(|(path, _)| (path.matches("::").count(), path.clone()));
+    exports.dedup();
+    exports
+}
+
+fn collect_exports(krate: &Crate, parent: Id, prefix: &str, exports: &mut Vec<(String, Id)>) {
+    let Some(ItemEnum::Module(module)) = krate.index.get(&parent).map(|item| &item.inner) else {
+        return;
+    };
+    for item in module.items.iter().map(|id| &krate.index[id]) {
+        let (name, id) = match (&item.inner, &item.name) {
+            (ItemEnum::Use(import), _) => match import.id {
+                Some(id) if import.is_glob => {
+                    collect_exports(krate, id, prefix, exports);
+                    continue;
+                }
+                Some(id) => (&import.name, id),
+                None => continue,
+            },
+            (_, Some(name)) => (name, item.id),
+            (_, None) => continue,
+        };
+        let path = format!("{prefix}::{name}");
+        collect_exports(krate, id, &path, exports);
+        exports.push((path, id));
+    }
+}
+
+/// Most libraries export an item from the top-level module that contains its definition. A wrong
+/// guess fails to compile, and needs an entry in [`EXPORTING_MODULES`].
+fn third_party_path(definition: &[String]) -> String {
+    let full = definition.join("::");
+    let [krate, module, .., name] = definition else { return full };
+    if let Some((_, module)) = EXPORTING_MODULES.iter().find(|(prefix, _)| full.starts_with(prefix))
+    {
+        return format!("{module}::{name}");
+    }
+    let path = format!("{module}::{name}");
+    match krate.as_str() {
+        "std" | "core" | "alloc" if PRELUDE.contains(&path.as_str()) => name.clone(),
+        "std" | "core" | "alloc" => format!("std::{path}"),
+        _ => format!("{krate}::{path}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::third_party_path;
+
+    #[test]
+    fn third_party_paths_skip_private_modules() {
+        for (definition, public) in [
+            ("alloc::collections::btree::map::BTreeMap", "std::collections::BTreeMap"),
+            ("core::option::Option", "Option"),
+            ("core::fmt::Result", "std::fmt::Result"),
+            ("bytes::bytes_mut::BytesMut", "bytes::BytesMut"),
+            ("tokio::time::instant::Instant", "tokio::time::Instant"),
+            ("anyhow::Error", "anyhow::Error"),
+        ] {
+            let definition: Vec<String> = definition.split("::").map(str::to_owned).collect();
+            assert_eq!(third_party_path(&definition), public);
+        }
+    }
+}
