@@ -10,6 +10,7 @@ mod clients;
 mod cluster;
 mod fix;
 mod journal;
+mod layers;
 mod libclang;
 mod node;
 mod project;

@@ -5,7 +5,7 @@ use crate::project::Project;
 use crate::step::Level::{self, Full, Quick, Standard};
 use crate::step::{Outcome, Stage, Step};
 use crate::toolchain::{Toolchain, World};
-use crate::{clients, purity, released_api, sim, soak, tidy};
+use crate::{clients, layers, purity, released_api, sim, soak, tidy};
 use anyhow::{Context, Result, bail};
 use std::io::Write;
 use std::path::PathBuf;
@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 const STEPS: &[Step] = &[
     Step { name: "format", level: Quick, run: format },
     Step { name: "tidy", level: Quick, run: tidy::check },
+    Step { name: "layers", level: Quick, run: layers::check },
     Step { name: "purity", level: Quick, run: purity::check_crates },
     Step { name: "clippy", level: Quick, run: clippy },
     Step { name: "released API", level: Quick, run: released_api::check },
