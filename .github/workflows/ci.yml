@@ -1,4 +1,4 @@
-# No logic here: `.ci/run` is what CI runs, on any machine.
+# All logic is in `.ci/run`, so that any machine can run the same CI.
 name: CI
 on:
   push:

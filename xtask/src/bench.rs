@@ -1,4 +1,5 @@
-//! `cargo xtask bench`: builds what is measured and what measures it, and lets the latter run.
+//! `cargo xtask bench`: builds `ottla` and the `bench` program in release mode, and runs the
+//! benchmarks.
 
 use crate::clients;
 use crate::project::Project;
@@ -36,22 +37,22 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
         run.arg("--rdkafka").arg(rdkafka);
     }
     let code = pass_on(&mut run)?;
-    eprintln!("all of it: {}", shown(&results));
+    eprintln!("full results: {}", shown(&results));
     Ok(code)
 }
 
-/// Whether the first word asks for the cells of a cluster.
+/// Whether the first positional argument selects the cluster benchmarks.
 fn is_of_a_cluster(arguments: &[String]) -> bool {
     let mut words = arguments.iter().filter(|argument| !argument.starts_with("--"));
     words.next().is_some_and(|word| word == "cluster")
 }
 
-/// The programs over librdkafka, where they can be built.
+/// Builds the librdkafka client program. Returns `None` if a build tool is missing.
 fn rdkafka(project: &Project) -> Result<Option<PathBuf>> {
     let (mut command, program) = match clients::rdkafka_build(project, true) {
         Ok(build) => build,
         Err(missing) => {
-            eprintln!("without librdkafka: {missing}");
+            eprintln!("skipping the librdkafka benchmarks: {missing}");
             return Ok(None);
         }
     };

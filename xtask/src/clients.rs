@@ -1,5 +1,6 @@
-//! Real clients against a real node, and a real cluster of three. Each step starts its own on an
-//! empty directory, and stops it with SIGTERM. What the clients are put through is in `clients/workload.py`.
+//! Tests of real clients against a real node and a real three-node cluster. Each step starts its
+//! own servers on empty directories and stops them with SIGTERM. The checks are in
+//! `clients/workload.py`.
 
 mod at_defaults;
 mod java;
@@ -26,17 +27,17 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-/// One client's checks take a few minutes. One that waits for an answer that never comes ends here.
+/// The timeout for the checks of one client, which normally take a few minutes.
 const CLIENT: Duration = Duration::from_secs(600);
 
-/// The programs that take part for libraries in Rust.
+/// The adapter binaries of the Rust client libraries.
 const OTTLA: &str = "ottla-client-checks";
 const RDKAFKA: &str = "rdkafka-clients";
 
 /// Without `--full` this client runs against a cluster only, and the others against a single node only.
 const CLUSTER_CLIENT: &str = "confluent_kafka";
 
-/// The package of the client for Node, at the version the tests were written against.
+/// The Node.js client, pinned to the version that the tests were written against.
 const KAFKAJS: &str = "kafkajs@2.2.4";
 
 pub(crate) fn confluent_kafka(stage: &mut Stage<'_>) -> Result<Outcome> {
@@ -53,7 +54,7 @@ pub(crate) fn aiokafka(stage: &mut Stage<'_>) -> Result<Outcome> {
 
 pub(crate) fn kcat(stage: &mut Stage<'_>) -> Result<Outcome> {
     if !installed("python3") {
-        return Ok(Outcome::Skipped("there is no python3".into()));
+        return Ok(Outcome::Skipped("python3 is missing".into()));
     }
     if !has_kcat(stage) {
         return Ok(Outcome::Skipped(
@@ -66,7 +67,7 @@ pub(crate) fn kcat(stage: &mut Stage<'_>) -> Result<Outcome> {
     passed(stage)
 }
 
-/// Our own library: a member of this workspace, so it is built with the node.
+/// Tests the `client` crate. Its adapter is a workspace member and shares the node's build.
 pub(crate) fn ottla_library(stage: &mut Stage<'_>) -> Result<Outcome> {
     let adapter = debug_binary(stage, OTTLA)?.display().to_string();
     adapter_client(stage, "ottla-library", &["ottla", &adapter])
@@ -80,16 +81,16 @@ pub(crate) fn rdkafka(stage: &mut Stage<'_>) -> Result<Outcome> {
     adapter_client(stage, "rdkafka", &["rdkafka", &adapter, "adapter"])
 }
 
-/// kafkajs, which is fetched like the clients in Python.
+/// Tests kafkajs, which is installed from npm on first use.
 pub(crate) fn kafkajs(stage: &mut Stage<'_>) -> Result<Outcome> {
     for tool in ["python3", "node", "npm"] {
         if !installed(tool) {
-            return Ok(Outcome::Skipped(format!("there is no {tool}")));
+            return Ok(Outcome::Skipped(format!("{tool} is missing")));
         }
     }
     let folder = stage.project.target.join("kafkajs");
     let modules = folder.join("node_modules");
-    // Written last, so that what it says was installed.
+    // The stamp is written last, so it marks a complete installation.
     let stamp = folder.join("installed");
     if !std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == KAFKAJS) {
         let mut install = Command::new("npm");
@@ -107,7 +108,7 @@ pub(crate) fn kafkajs(stage: &mut Stage<'_>) -> Result<Outcome> {
     client(stage, "kafkajs", program, &["kafkajs", "node", &adapter])
 }
 
-/// A client in Python, under the interpreter that has all of them.
+/// Tests a Python client, in the virtual environment that holds all of them.
 fn python_client(stage: &mut Stage<'_>, file: &str) -> Result<Outcome> {
     let clients = stage.project.clients();
     let requirements = std::fs::read_to_string(clients.join("requirements.txt"))
@@ -120,17 +121,18 @@ fn python_client(stage: &mut Stage<'_>, file: &str) -> Result<Outcome> {
     client(stage, name, || python::program(&python, &clients, file), &[])
 }
 
-/// A client that is a program of its own: Python only puts the questions.
+/// Tests a client that runs as a separate adapter process, driven by the Python checks.
 fn adapter_client(stage: &mut Stage<'_>, name: &str, adapter: &[&str]) -> Result<Outcome> {
     if !installed("python3") {
-        return Ok(Outcome::Skipped("there is no python3".into()));
+        return Ok(Outcome::Skipped("python3 is missing".into()));
     }
     let clients = stage.project.clients();
     let program = || python::program(Path::new("python3"), &clients, "with_process.py");
     client(stage, name, program, adapter)
 }
 
-/// Runs the checks of a client that has groups. `--full` repeats the group checks with default settings.
+/// Runs the checks of a client that supports consumer groups. `--full` repeats the group checks
+/// with default settings.
 fn client(
     stage: &mut Stage<'_>,
     name: &str,
@@ -145,8 +147,8 @@ fn client(
     passed(stage)
 }
 
-/// Runs a client's checks against a node, and against a cluster whose topics have as many replicas
-/// as it has nodes. Without `--full`, against one of the two: see [`CLUSTER_CLIENT`].
+/// Runs a client's checks against a single node, and against a cluster whose topics have a replica
+/// on every node. Without `--full` it uses only one of the two: see [`CLUSTER_CLIENT`].
 fn everywhere(
     stage: &mut Stage<'_>,
     name: &str,
@@ -172,20 +174,20 @@ fn everywhere(
     Ok(())
 }
 
-/// Tells a client's checks of the cluster that they run against.
+/// Passes the cluster's addresses, size and process id to a client's checks.
 fn tell_of(cluster: &Cluster, program: &mut Command) {
     program.env("REPLICATION_FACTOR", cluster::NODES.to_string());
     program.env("CLUSTER_PID", cluster.pid().to_string());
     program.args(["--bootstrap", &cluster.bootstraps()]);
 }
 
-/// Counts the checks that held.
+/// Reports the number of passed checks, counted in the step's log.
 fn passed(stage: &Stage<'_>) -> Result<Outcome> {
     let checks = stage.journal.text()?.lines().filter(|line| line.starts_with("ok ")).count();
     Ok(Outcome::Passed(format!("{checks} checks")))
 }
 
-/// Starts a cluster, works with it, and stops it.
+/// Starts a cluster, runs `work`, and stops the cluster.
 fn with_cluster(
     stage: &mut Stage<'_>,
     name: &str,
@@ -200,7 +202,7 @@ fn with_cluster(
         .with_context(|| format!("the cluster's log is {}", log.display()))
 }
 
-/// Starts a node, works with it, and stops it. Its files stay for those who come after.
+/// Starts a node, runs `work`, and stops the node. Its files remain for the DumpLogSegments step.
 fn with_node(
     stage: &mut Stage<'_>,
     name: &str,
@@ -214,17 +216,17 @@ fn with_node(
         .with_context(|| format!("the node's log is {}", log.display()))
 }
 
-/// The folder of all nodes' data.
+/// The parent of the data directories of single nodes.
 fn nodes(stage: &Stage<'_>) -> PathBuf {
     stage.project.target.join("nodes")
 }
 
-/// The folder of all clusters' data.
+/// The parent of the data directories of clusters.
 fn clusters(stage: &Stage<'_>) -> PathBuf {
     stage.project.target.join("clusters")
 }
 
-/// The development build, with every assertion on.
+/// Builds the debug binary, which has all assertions enabled.
 pub(crate) fn ottla(stage: &mut Stage<'_>) -> Result<PathBuf> {
     debug_binary(stage, "ottla")
 }
@@ -239,7 +241,7 @@ fn debug_binary(stage: &mut Stage<'_>, name: &str) -> Result<PathBuf> {
     Ok(stage.project.target.join("debug").join(name))
 }
 
-/// Builds the programs over the rdkafka crate, or says what they lack.
+/// Builds the rdkafka client program, or returns the reason why it cannot be built.
 fn rdkafka_program(stage: &mut Stage<'_>) -> Result<Result<PathBuf, String>> {
     match rdkafka_build(stage.project, false) {
         Ok((mut build, program)) => {
@@ -250,7 +252,8 @@ fn rdkafka_program(stage: &mut Stage<'_>) -> Result<Result<PathBuf, String>> {
     }
 }
 
-/// How to build the programs over the rdkafka crate and where they then are, or what they lack.
+/// The command that builds the rdkafka client program and the program's path, or the reason why it
+/// cannot be built.
 pub(crate) fn rdkafka_build(
     project: &Project,
     release: bool,
@@ -270,12 +273,12 @@ pub(crate) fn rdkafka_build(
     Ok((build, target.join(profile).join(RDKAFKA)))
 }
 
-/// Whether there is kcat; it's installed where that takes no password.
+/// Whether kcat is available. Except with `--quick`, installs it if that needs no password.
 fn has_kcat(stage: &mut Stage<'_>) -> bool {
     if installed("kcat") || stage.level == Level::Quick || !installed("apt-get") {
         return installed("kcat");
     }
-    // A developer hasn't said that this is what sudo is for.
+    // Only CI may use sudo: a developer has not agreed to that.
     let ways = if std::env::var_os("CI").is_some() { 2 } else { 1 };
     let mut apt = |arguments: &str| {
         ["apt-get", "sudo -n apt-get"].iter().take(ways).any(|apt| {

@@ -1,4 +1,4 @@
-//! A real cluster of three on loopback, as `ottla dev` starts it.
+//! A real three-node cluster on loopback, started with `ottla dev`.
 
 use crate::node::{stop, until_listed};
 use anyhow::{Context, Result};
@@ -8,27 +8,28 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// How many nodes it has, and replicas each topic.
+/// The number of nodes, which is also the replication factor.
 pub(crate) const NODES: u16 = 3;
 
-/// Where to look for free ports in a row, and how far the controllers' ports are from the others.
+/// The range that is searched for consecutive free ports.
 const PORTS: std::ops::Range<u16> = 20_000..30_000;
+/// The distance from a node's client port to its controller port.
 pub(crate) const CONTROLLERS_ABOVE: u16 = 1000;
 
-/// How far above it its metrics are.
+/// The distance from a node's client port to its metrics port.
 const METRICS_ABOVE: u16 = 2000;
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
-    /// Its nodes' log directories are in it, as `node-1` and so on.
+    /// The parent of the log directories `node-1`, `node-2` and so on.
     data: PathBuf,
     port: u16,
     child: Child,
 }
 
 impl Cluster {
-    /// Starts on an empty directory, the first node at a port, with some keys set, and returns once all nodes serve.
-    /// One that ends is started again.
+    /// Starts the cluster on an empty directory, with the first node at `port`, and waits until all
+    /// nodes serve clients. A node that exits is restarted.
     pub(crate) fn start(
         port: u16,
         binary: &Path,
@@ -59,34 +60,34 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// All the places where clients may connect to, whichever of them is away.
+    /// The addresses of all nodes, so that clients can bootstrap while one is down.
     pub(crate) fn bootstraps(&self) -> String {
         let places: Vec<_> =
             (1..=NODES).map(|node| format!("127.0.0.1:{}", self.port_of(node))).collect();
         places.join(",")
     }
 
-    /// Where one node listens, counted from 1.
+    /// The client port of a node. Node ids start at 1.
     pub(crate) fn port_of(&self, node: u16) -> u16 {
         self.port + node - 1
     }
 
-    /// The process that started the nodes' processes.
+    /// The id of the `ottla dev` process, the parent of the nodes.
     pub(crate) fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// The log directory of one node, which has all topics of as many replicas as there are nodes.
+    /// The log directory of node 1, which holds every fully replicated topic.
     pub(crate) fn node_data(&self) -> PathBuf {
         self.data.join("node-1")
     }
 
-    /// What all its processes printed.
+    /// The file with the output of all the cluster's processes.
     pub(crate) fn log(&self) -> PathBuf {
         self.data.with_extension("log")
     }
 
-    /// Asks it to stop, which it must do soon and with exit code zero.
+    /// Sends SIGTERM, and fails unless the cluster exits in time with code zero.
     pub(crate) fn stop(mut self) -> Result<()> {
         stop(&mut self.child)
     }
@@ -94,7 +95,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // Only when something else has failed: asked kindly, it takes its nodes with it.
+        // The cluster is still running only after a failure. SIGTERM makes it stop its nodes too.
         if self.child.try_wait().is_ok_and(|status| status.is_none()) {
             let _ = stop(&mut self.child);
             let _ = self.child.kill();
@@ -103,12 +104,12 @@ impl Drop for Cluster {
     }
 }
 
-/// How many rows of ports were passed already. Nodes that were killed come back to theirs, and seem to need none
-/// meanwhile.
+/// The number of port blocks already handed out or skipped. A block is never reused: the ports of a
+/// killed node look free until it restarts.
 static ROWS_PASSED: AtomicUsize = AtomicUsize::new(0);
 
-/// The first of ports in a row that were free a moment ago, those of controllers and metrics with them. No two calls
-/// return the same.
+/// The first of [`NODES`] consecutive ports that are currently free, as are the matching controller
+/// and metrics ports. No two calls return the same port.
 pub(crate) fn free_ports() -> Result<u16> {
     let is_free = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
     let passed = ROWS_PASSED.load(Ordering::Relaxed);
@@ -118,7 +119,7 @@ pub(crate) fn free_ports() -> Result<u16> {
         (0..NODES).all(|node| above.iter().all(|above| is_free(first + above + node)))
     };
     let free = rows.find(|(_, first)| all_free(first));
-    let (row, first) = free.context("there are no free ports in a row")?;
+    let (row, first) = free.context("no block of consecutive ports is free")?;
     ROWS_PASSED.store(row + 1, Ordering::Relaxed);
     Ok(first)
 }

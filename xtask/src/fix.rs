@@ -1,4 +1,4 @@
-//! `cargo xtask fix`: the one command that writes into the sources.
+//! `cargo xtask fix`: applies clippy's suggestions and formats the sources.
 
 use crate::project::Project;
 use crate::toolchain::{Toolchain, World};
@@ -7,7 +7,7 @@ use std::process::{Command, ExitCode};
 
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     if let Some(surplus) = arguments.first() {
-        bail!("fix takes no arguments, and was given {surplus:?}");
+        bail!("fix takes no arguments, got {surplus:?}");
     }
     let project = Project::locate()?;
     let toolchain = Toolchain::prepare(&project)?;

@@ -1,4 +1,4 @@
-//! The log file of one step: every command that it ran, with all they printed.
+//! The log file of one step: every command that the step ran, with its output.
 
 use anyhow::{Context, Result, bail};
 use std::fs::File;
@@ -23,17 +23,17 @@ impl Journal {
         &self.path
     }
 
-    /// Writes a line of the step's own.
+    /// Appends a line to the log.
     pub(crate) fn note(&mut self, line: &str) -> Result<()> {
         writeln!(self.file, "{line}").context("writing the log")
     }
 
-    /// A handle to give a process as its output.
+    /// A handle that redirects a process's output to the log.
     pub(crate) fn output(&self) -> Result<Stdio> {
         Ok(self.file.try_clone().context("sharing the log")?.into())
     }
 
-    /// Starts a command.
+    /// Logs a command line and spawns the command, with its output in the log.
     pub(crate) fn start(&mut self, command: &mut Command) -> Result<Child> {
         self.note(&format!("$ {}", line_of(command)))?;
         command
@@ -44,30 +44,29 @@ impl Journal {
             .with_context(|| format!("starting {}", name_of(command)))
     }
 
-    /// Runs a command to its end. An exit code other than zero is an error, and so is no end
-    /// within the limit.
+    /// Runs a command to completion. Fails on a non-zero exit code or after `limit`.
     pub(crate) fn run(&mut self, command: &mut Command, limit: Duration) -> Result<()> {
         let mut child = self.start(command)?;
         finish(&mut child, &name_of(command), limit)
     }
 
-    /// The log so far.
+    /// The current contents of the log.
     pub(crate) fn text(&self) -> Result<String> {
         let bytes = std::fs::read(&self.path).context("reading the log")?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 }
 
-/// Waits until a process has ended. An exit code other than zero is an error, and so is no end within the limit.
+/// Waits for a process to exit. Fails on a non-zero exit code or after `limit`.
 pub(crate) fn finish(child: &mut Child, name: &str, limit: Duration) -> Result<()> {
     match wait(child, limit)? {
         Some(status) if status.success() => Ok(()),
-        Some(status) => bail!("{name} ended with {status}"),
-        None => bail!("{name} did not end within {limit:?}"),
+        Some(status) => bail!("{name} exited with {status}"),
+        None => bail!("{name} did not exit within {limit:?}"),
     }
 }
 
-/// Waits for a process, and kills it at the limit: then there is no status.
+/// Waits for a process to exit. After `limit`, kills it and returns `None`.
 pub(crate) fn wait(child: &mut Child, limit: Duration) -> Result<Option<ExitStatus>> {
     let deadline = Instant::now() + limit;
     loop {

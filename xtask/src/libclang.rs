@@ -1,5 +1,5 @@
-//! libclang, which RocksDB's bindings are generated with. It is taken from the environment, from
-//! the system, or as a wheel from PyPI.
+//! Locates libclang, which bindgen needs for RocksDB's bindings. It comes from the environment, the
+//! system, or a PyPI wheel, in that order.
 
 use crate::project::Project;
 use crate::python;
@@ -10,7 +10,7 @@ use std::process::Command;
 
 const WHEEL: &str = "libclang==18.1.1\n";
 
-/// The variables under which bindgen finds libclang and the headers that come with a compiler.
+/// The environment variables that point bindgen to libclang and to the compiler's built-in headers.
 pub(crate) fn environment(project: &Project) -> Result<Vec<(&'static str, OsString)>> {
     if std::env::var_os("LIBCLANG_PATH").is_some() {
         return Ok(Vec::new());
@@ -25,7 +25,7 @@ pub(crate) fn environment(project: &Project) -> Result<Vec<(&'static str, OsStri
         )?,
     };
     let mut environment = Vec::new();
-    // Without clang's own stddef.h and its kind, those of the C compiler do.
+    // If clang's built-in headers such as stddef.h are missing, use those of the C compiler.
     if std::env::var_os("BINDGEN_EXTRA_CLANG_ARGS").is_none()
         && !has_headers(&directory)
         && let Some(include) = include_of_gcc()
@@ -46,7 +46,7 @@ fn of_the_system() -> Option<PathBuf> {
             }
         }
     }
-    // The newest version first, as far as names tell.
+    // Reverse name order usually puts the newest version first.
     directories.sort();
     directories.reverse();
     directories.push("/Library/Developer/CommandLineTools/usr/lib".into());
@@ -100,8 +100,9 @@ fn from_the_wheel(project: &Project) -> Result<PathBuf> {
     let printed = Command::new(&python)
         .args(["-c", "import clang, os; print(os.path.dirname(clang.__file__))"])
         .output()
-        .context("asking Python where libclang is")?;
-    let package = String::from_utf8(printed.stdout).context("a path in UTF-8")?;
+        .context("locating the libclang wheel")?;
+    let package =
+        String::from_utf8(printed.stdout).context("the path of the libclang wheel is not UTF-8")?;
     Ok(Path::new(package.trim()).join("native"))
 }
 
@@ -110,7 +111,7 @@ mod tests {
     use super::is_library;
 
     #[test]
-    fn the_library_is_known_by_its_many_names() {
+    fn recognizes_versioned_library_names() {
         for name in ["libclang.so", "libclang.so.1", "libclang-14.so.1", "libclang.dylib"] {
             assert!(is_library(name), "{name}");
         }

@@ -1,7 +1,7 @@
-//! Every developer command of Ottla. Light on purpose: it builds in seconds, and prepares what the
-//! heavy builds need. It holds no logic of the product.
+//! Ottla's developer commands. The crate has few dependencies, so that it builds quickly and can
+//! prepare the toolchain for the heavy builds. It contains no product logic.
 
-// A developer's command is not simulated: it starts processes, reads files, and prints.
+// Developer commands are not simulated: they start processes, read files and print.
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::print_stderr)]
 
 mod api_snapshot;
@@ -33,31 +33,30 @@ use std::process::ExitCode;
 const HELP: &str = "\
 cargo xtask COMMAND
 
-  run [-- ARGS]            build in release and start a node on 127.0.0.1:9092, data under ./data;
-                           ARGS go to `ottla start`, for example: -- --set key=value
+  run [-- ARGS]            build in release mode and start a node on 127.0.0.1:9092 with its data in
+                           ./data; ARGS go to `ottla start`, for example: -- --set key=value
   test [--quick | --full] [WORD..]
-                           the steps of CI: a slice of every kind of test; --quick leaves out the
-                           slow steps; --full adds all planted bugs, more seeds, every client in
-                           every mode, a rolling upgrade and the release build; words pick the
-                           steps whose names contain one of them, also steps of --full
-  bench [--quick] [WORD..] measures a release node beside the machine's own ceiling; words pick the
-                           cells whose names contain one of them; `bench list` names them
+                           run the CI steps: a sample of every kind of test; --quick skips the slow
+                           steps; --full adds all planted bugs, more seeds, every client in every
+                           mode, a rolling upgrade and the release build; WORDs select the steps
+                           whose names contain one of them, including steps of --full
+  bench [--quick] [WORD..] benchmark a single node and the machine's own limits; WORDs select the
+                           benchmarks whose names contain one of them; `bench list` lists them
   bench cluster [--quick] [WORD..]
-                           the same of three nodes as one cluster: throughput, failover, idling
-  sim --seed N             one run of the simulation, its output shown
-  sim --seeds A..B         a campaign over the seeds A to B, both included
-      [--scenario NAME]    one scenario instead of the seed's own choice
-      [--bug NAME]         with a bug of the museum planted: up to the first seed that notices
-      [--blind]            judged only by what clients saw
-      [--history FILE]     writes down what they saw, as Jepsen does; for one seed
-  sim list                 the scenarios
-  sim museum               plants every bug in turn, and tells how soon each is noticed
+                           benchmark a three-node cluster: throughput, failover, idle load
+  sim --seed N             run one simulation and show its output
+  sim --seeds A..B         run the seeds A to B, inclusive
+      [--scenario NAME]    use this scenario instead of the one that the seed selects
+      [--bug NAME]         enable a planted bug, and stop at the first seed that detects it
+      [--blind]            check only the clients' history, not the nodes' internal state
+      [--history FILE]     write the clients' history in Jepsen's format; for one seed
+  sim list                 list the scenarios
+  sim bugs                 enable each planted bug in turn, and report how soon it is detected
   soak [--minutes N] [--seed N] [--ottla FILE] [--base-port PORT]
-                           a cluster of three under real clients, its processes killed at random;
-                           for ten minutes unless told otherwise, and of a fresh build unless of
-                           a binary that is named
+                           run real clients against a three-node cluster while killing its nodes
+                           at random; by default for ten minutes, with a fresh release build
   api-snapshot             regenerate xtask/released-api from the released commit
-  fix                      format, and apply what the lints suggest
+  fix                      apply clippy's suggestions and format the sources
 ";
 
 fn main() -> ExitCode {
@@ -88,6 +87,6 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
             print!("{HELP}");
             Ok(ExitCode::SUCCESS)
         }
-        unknown => bail!("there is no command {unknown:?}; `cargo xtask help` lists them"),
+        unknown => bail!("unknown command {unknown:?}; `cargo xtask help` lists the commands"),
     }
 }

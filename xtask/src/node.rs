@@ -1,5 +1,4 @@
-//! A real node on loopback, for real clients: started from the development build on free ports,
-//! stopped by a signal, or killed.
+//! A real single node on free loopback ports, for the tests with real clients.
 
 use crate::journal::wait;
 use anyhow::{Context, Result, bail};
@@ -13,8 +12,9 @@ use std::time::{Duration, Instant};
 const READY_WITHIN: Duration = Duration::from_secs(60);
 const STOPPED_WITHIN: Duration = Duration::from_secs(10);
 
-/// Groups begin with their first member: tests start the others when they want them. And members whose
-/// coordinator assigns are as quick as the tests want the others to be.
+/// Broker settings for fast group tests. The first rebalance starts at once, because tests decide
+/// when further members join. KIP-848 members get the short timeouts that the tests set for classic
+/// members.
 pub(crate) const QUICK_GROUPS: [&str; 5] = [
     "group.initial.rebalance.delay.ms=0",
     "group.consumer.min.session.timeout.ms=6000",
@@ -26,7 +26,7 @@ pub(crate) const QUICK_GROUPS: [&str; 5] = [
 #[derive(Debug)]
 pub(crate) struct Node {
     binary: PathBuf,
-    /// Its log directory. Kept after the node stopped, and replaced by the next of its name.
+    /// The log directory. It remains after the node stops, until another node uses the same path.
     pub(crate) data: PathBuf,
     port: u16,
     controller_port: u16,
@@ -35,7 +35,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Starts on an empty directory, with some keys set, and returns once clients are served.
+    /// Starts a node on an empty directory, and waits until it serves clients.
     pub(crate) fn start(binary: &Path, data: PathBuf, settings: &[&'static str]) -> Result<Self> {
         if data.exists() {
             std::fs::remove_dir_all(&data)
@@ -51,17 +51,18 @@ impl Node {
         Ok(node)
     }
 
-    /// Where clients connect to.
+    /// The address of the client listener.
     pub(crate) fn bootstrap(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
 
-    /// What all its processes printed.
+    /// The file with the node's output, across restarts.
     pub(crate) fn log(&self) -> PathBuf {
         log_beside(&self.data)
     }
 
-    /// Kills it as a power button would, but for the page cache, and starts it on what is left.
+    /// Kills the node with SIGKILL, which leaves the page cache intact, and restarts it on the same
+    /// data.
     pub(crate) fn kill_and_restart(&mut self) -> Result<()> {
         self.child.kill().context("killing the node")?;
         self.child.wait().context("waiting for the killed node")?;
@@ -70,7 +71,7 @@ impl Node {
         self.ready()
     }
 
-    /// Asks it to stop, which it must do soon and with exit code zero.
+    /// Sends SIGTERM, and fails unless the node exits in time with code zero.
     pub(crate) fn stop(mut self) -> Result<()> {
         stop(&mut self.child)
     }
@@ -80,37 +81,37 @@ impl Node {
     }
 }
 
-/// Waits until a process serves, and knows so many brokers.
+/// Waits until the Metadata response on `port` lists at least `brokers` brokers.
 pub(crate) fn until_listed(child: &mut Child, port: u16, brokers: u32) -> Result<()> {
     let deadline = Instant::now() + READY_WITHIN;
     while listed_brokers(port) < brokers {
-        if let Some(status) = child.try_wait().context("watching the node")? {
-            bail!("the node ended with {status} while it started");
+        if let Some(status) = child.try_wait().context("polling the node")? {
+            bail!("the node exited with {status} during startup");
         }
         if Instant::now() > deadline {
-            bail!("the node does not serve after {READY_WITHIN:?}");
+            bail!("the node is not ready after {READY_WITHIN:?}");
         }
         std::thread::sleep(Duration::from_millis(20));
     }
     Ok(())
 }
 
-/// Asks a process to stop, which it must do soon and with exit code zero.
+/// Sends SIGTERM, and fails unless the process exits in time with code zero.
 pub(crate) fn stop(child: &mut Child) -> Result<()> {
     let asked = Command::new("kill").args(["-TERM", &child.id().to_string()]).status();
     if !asked.context("running kill")?.success() {
-        bail!("the node is not there to be stopped");
+        bail!("cannot send SIGTERM: the node is not running");
     }
     match wait(child, STOPPED_WITHIN)? {
         Some(status) if status.success() => Ok(()),
-        Some(status) => bail!("the node ended with {status} after SIGTERM"),
+        Some(status) => bail!("the node exited with {status} after SIGTERM"),
         None => bail!("the node did not stop within {STOPPED_WITHIN:?} of SIGTERM"),
     }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may have ended already. Nothing that fails here can be mended.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -142,21 +143,21 @@ fn log_beside(data: &Path) -> PathBuf {
     data.with_extension("log")
 }
 
-/// Two ports that were free a moment ago.
+/// Two ports that are currently free.
 fn free_ports() -> Result<(u16, u16)> {
     let listen = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("finding a free port");
     let (first, second) = (listen()?, listen()?);
     Ok((first.local_addr()?.port(), second.local_addr()?.port()))
 }
 
-/// Asks for metadata, version 0, and sees how many brokers the answer lists.
+/// The number of brokers in a Metadata v0 response, or 0 if the request fails.
 pub(crate) fn listed_brokers(port: u16) -> u32 {
     const REQUEST: [u8; 18] = [
         0, 0, 0, 14, // length
         0, 3, 0, 0, // Metadata, version 0
         0, 0, 0, 7, // correlation id
         0xff, 0xff, // no client id
-        0, 0, 0, 0, // no topics named: all of them
+        0, 0, 0, 0, // empty topic list: all topics
     ];
     let ask = || -> std::io::Result<[u8; 12]> {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;

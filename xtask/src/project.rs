@@ -1,4 +1,4 @@
-//! Where things are on this machine.
+//! Locations of the checkout, the target directory and installed programs.
 
 use anyhow::{Context, Result};
 use std::num::NonZero;
@@ -7,25 +7,27 @@ use std::path::{Path, PathBuf};
 /// The checkout and its target directory.
 #[derive(Debug, Clone)]
 pub(crate) struct Project {
-    /// The folder of the root `Cargo.toml`.
+    /// The directory of the root `Cargo.toml`.
     pub(crate) root: PathBuf,
-    /// Where cargo puts what it builds, whatever set it.
+    /// Cargo's target directory, however it is configured.
     pub(crate) target: PathBuf,
 }
 
 impl Project {
     pub(crate) fn locate() -> Result<Self> {
-        // Asked when it runs: a target directory may outlive the checkout in which it was built.
-        let own = std::env::var_os("CARGO_MANIFEST_DIR").context("xtask is run by cargo")?;
-        let root =
-            Path::new(&own).parent().context("xtask lies in the checkout's root")?.to_owned();
+        // Read at run time, because a target directory may outlive the checkout that it was built
+        // from.
+        let own = std::env::var_os("CARGO_MANIFEST_DIR")
+            .context("CARGO_MANIFEST_DIR is not set: run `cargo xtask`")?;
+        let root = Path::new(&own).parent().context("CARGO_MANIFEST_DIR has no parent")?.to_owned();
         // This program is `<target>/debug/xtask`.
-        let program = std::env::current_exe().context("the path of this program")?;
-        let target = program.ancestors().nth(2).context("xtask lies in a target directory")?;
+        let program = std::env::current_exe().context("locating the xtask binary")?;
+        let target =
+            program.ancestors().nth(2).context("the xtask binary is not in a target directory")?;
         Ok(Self { root, target: target.to_owned() })
     }
 
-    /// The folder of the real clients' programs.
+    /// The directory of the test programs for real clients.
     pub(crate) fn clients(&self) -> PathBuf {
         self.root.join("xtask/clients")
     }
@@ -35,7 +37,7 @@ pub(crate) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, NonZero::get)
 }
 
-/// Whether a program of that name is on the `PATH`.
+/// Whether `program` is on the `PATH`.
 pub(crate) fn installed(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|dir| dir.join(program).is_file())

@@ -1,5 +1,5 @@
-//! What must not be linked: runtimes and engines into the pure crates, the simulator into
-//! production.
+//! Checks that the sans-IO crates link no runtime or storage engine, and that production does not
+//! link the simulator.
 
 use crate::clients;
 use crate::step::{Outcome, Stage};
@@ -8,22 +8,22 @@ use anyhow::{Context, Result, bail};
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Crates that decide and do nothing else.
+/// The crates that perform no I/O.
 const PURE: [&str; 7] =
     ["protocol", "metadata", "replica", "coordinator", "storage", "simdisk", "jepsen"];
 
-/// What would let them do something else. The simulator's tokio is the same thing in disguise.
+/// The crates that provide I/O. `madsim-tokio` re-exports tokio.
 const IMPURE: [&str; 7] =
     ["tokio", "madsim-tokio", "madsim", "rocksdb", "librocksdb-sys", "openraft", "mio"];
 
-/// The simulator itself. Its `madsim-tokio` is allowed: outside a simulation it is
-/// `pub use tokio::*` and nothing more.
+/// The simulator's crates. `madsim-tokio` is allowed: outside a simulation it is only `pub use
+/// tokio::*`.
 const SIMULATOR: [&str; 3] = ["madsim", "simdisk", "sim"];
 
 /// Words that the `ottla` binary must not contain, as a symbol or as text.
 const TRACES: [&str; 2] = ["museum", "madsim"];
 
-/// The name under which tokio itself is linked: no trace of the simulator.
+/// The names under which tokio is linked, which do not indicate the simulator.
 const TOKIO: [&str; 2] = ["madsim_tokio", "madsim-tokio"];
 
 pub(crate) fn check_crates(stage: &mut Stage<'_>) -> Result<Outcome> {
@@ -45,8 +45,7 @@ fn forbid(stage: &mut Stage<'_>, package: &str, forbidden: &[&str]) -> Result<()
     Ok(())
 }
 
-/// The names of all crates that end up in a package, without what only its tests and build
-/// scripts use.
+/// The names of all crates that `package` links, without dev and build dependencies.
 fn linked_into(stage: &Stage<'_>, package: &str) -> Result<BTreeSet<String>> {
     let mut command = stage.cargo(World::Real, "tree");
     command.args(["--package", package, "--edges", "normal", "--prefix", "none"]);
@@ -83,7 +82,7 @@ fn check_binary(stage: &mut Stage<'_>, path: &Path) -> Result<Outcome> {
     Ok(Outcome::Passed(format!("{} MB, no trace of the simulator", binary.len() / 1_000_000)))
 }
 
-/// Where `needle` begins, in any letter case, but where it is tokio's name.
+/// The first position of `needle` in any letter case, ignoring the names in [`TOKIO`].
 fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
     let is_tokio = |rest: &[u8]| TOKIO.iter().any(|name| rest.starts_with(name.as_bytes()));
     let mut windows = haystack.windows(needle.len()).enumerate();
@@ -98,7 +97,7 @@ mod tests {
     use super::find;
 
     #[test]
-    fn a_trace_is_found_in_any_letter_case() {
+    fn search_ignores_case_and_tokio() {
         assert_eq!(find(b"\0\0Museum\0", b"museum"), Some(2));
         assert_eq!(find(b"\0\0muse\0um", b"museum"), None);
         assert_eq!(find(b"madsim_tokio.896f15d79b404221-cgu.0, madsim::rand", b"madsim"), Some(37));

@@ -1,4 +1,4 @@
-//! Python packages, each set in a virtual environment of its own under the target directory.
+//! Python virtual environments under the target directory, one per set of requirements.
 
 use crate::project::{Project, installed};
 use anyhow::{Context, Result, bail};
@@ -6,7 +6,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Something that the machine lacks: what needs it is left out, and named.
+/// A tool that is not installed. A step that needs it is reported as skipped.
 #[derive(Debug)]
 pub(crate) struct Missing(String);
 
@@ -18,18 +18,18 @@ impl fmt::Display for Missing {
 
 impl std::error::Error for Missing {}
 
-/// The interpreter of an environment that holds the given requirements. Made when it is missing or
-/// holds others.
+/// The interpreter of a virtual environment with these requirements. Creates the environment if it
+/// is missing or its requirements differ.
 pub(crate) fn environment(project: &Project, name: &str, requirements: &str) -> Result<PathBuf> {
     let directory = project.target.join("python").join(name);
     let python = directory.join("bin/python");
-    // Written last, so that what it says was installed.
+    // The stamp is written last, so it marks a complete installation.
     let stamp = directory.join("requirements.txt");
     if python.is_file() && std::fs::read_to_string(&stamp).is_ok_and(|it| it == requirements) {
         return Ok(python);
     }
     if !installed("python3") {
-        bail!(Missing("there is no python3".to_owned()));
+        bail!(Missing("python3 is missing".to_owned()));
     }
     if directory.exists() {
         std::fs::remove_dir_all(&directory).context("removing an old virtual environment")?;
@@ -42,12 +42,12 @@ pub(crate) fn environment(project: &Project, name: &str, requirements: &str) -> 
     std::fs::write(&wanted, requirements).context("writing the requirements")?;
     let mut install = Command::new(&python);
     install.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-    succeed(install.arg("-r").arg(&wanted)).context("pip could not install")?;
+    succeed(install.arg("-r").arg(&wanted)).context("pip install failed")?;
     std::fs::rename(&wanted, &stamp).context("marking the environment as complete")?;
     Ok(python)
 }
 
-/// A Python program of the clients' folder, which leaves no files behind in it.
+/// A command that runs a Python program in `clients` without writing bytecode there.
 pub(crate) fn program(python: &Path, clients: &Path, file: &str) -> Command {
     let mut command = Command::new(python);
     command.arg(clients.join(file)).env("PYTHONDONTWRITEBYTECODE", "1");

@@ -1,5 +1,5 @@
-//! RocksDB's archive, built once. Its C++ takes longer to build than everything else together, so
-//! that debug, release and simulation builds all link the same archive.
+//! Builds RocksDB's static library once. Its C++ takes longer to build than everything else
+//! together, so the debug, release and simulation builds all link the same archive.
 
 use crate::project::Project;
 use anyhow::{Context, Result, bail};
@@ -12,11 +12,11 @@ use std::process::Command;
 const BINDINGS: &str = "librocksdb-sys";
 const ARCHIVE: &str = "librocksdb.a";
 
-/// How many of RocksDB's sources one compilation takes. Most of a source's time goes to the headers
-/// it shares with its neighbours; RocksDB keeps all of them fit to be one unit (`make unity_test`).
+/// The number of source files per compilation unit. Most compile time goes to shared headers, and
+/// RocksDB supports unity builds (`make unity_test`).
 const SOURCES_PER_UNIT: usize = 16;
 
-/// The variables under which the bindings link the archive instead of building one.
+/// The environment variables that make the bindings link the archive instead of building one.
 pub(crate) fn environment(
     project: &Project,
     build_environment: &[(&'static str, OsString)],
@@ -27,10 +27,10 @@ pub(crate) fn environment(
     let bindings = Bindings::of(project)?;
     let directory = project.target.join("rocksdb").join(bindings.folder(&macos_flags()));
     if !directory.join(ARCHIVE).is_file() {
-        eprintln!("building RocksDB: 5 to 10 minutes on two cores, this first time only");
+        eprintln!("building RocksDB: 5 to 10 minutes on two cores, only once");
         let built = build(project, &bindings, build_environment)?;
         keep(&built, &directory)?;
-        std::fs::remove_dir_all(scratch(project)).context("removing what it was built from")?;
+        std::fs::remove_dir_all(scratch(project)).context("removing RocksDB's build directory")?;
     }
     Ok(vec![("ROCKSDB_LIB_DIR", directory.into()), ("ROCKSDB_STATIC", "1".into())])
 }
@@ -42,10 +42,11 @@ fn macos_flags() -> String {
     std::env::var(variable).ok().filter(|_| cfg!(target_os = "macos")).unwrap_or_default()
 }
 
-/// The bindings as the workspace's lock file has them: what decides the archive's contents.
+/// The version and features of the bindings in the lock file, which determine the archive's
+/// contents.
 #[derive(Debug)]
 struct Bindings {
-    /// Where cargo unpacked the crate.
+    /// The directory in which cargo unpacked the crate.
     source: PathBuf,
     version: String,
     features: Vec<String>,
@@ -78,15 +79,16 @@ impl Bindings {
         })
     }
 
-    /// The archive's folder, named after its inputs so that a change of any of them rebuilds it.
+    /// The name of the archive's directory. It includes all inputs, so that a change of one causes
+    /// a rebuild.
     fn folder(&self, flags: &str) -> String {
         let flags = flags.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
         format!("v{}-{}{flags}", self.version, self.features.join("-"))
     }
 }
 
-/// Builds a copy of the bindings alone, in which RocksDB's sources come in few units. Their own
-/// build script still decides every flag.
+/// Builds a copy of the bindings as a unity build. Their build script still chooses the compiler
+/// flags.
 fn build(
     project: &Project,
     bindings: &Bindings,
@@ -94,7 +96,7 @@ fn build(
 ) -> Result<PathBuf> {
     let scratch = scratch(project);
     if scratch.exists() {
-        std::fs::remove_dir_all(&scratch).context("removing what an earlier build left")?;
+        std::fs::remove_dir_all(&scratch).context("removing an earlier RocksDB build")?;
     }
     let copy = scratch.join(BINDINGS);
     copy_folder(&bindings.source, &copy)?;
@@ -106,13 +108,14 @@ fn build(
         .arg(bindings.features.join(","))
         .arg("--target-dir")
         .arg(scratch.join("target"))
-        // As RocksDB's own Makefile does. More takes longer, and gains nothing here.
+        // The level of RocksDB's own Makefile. A higher one builds more slowly and gains nothing
+        // here.
         .args(["--config", "profile.release.opt-level=2"])
         .envs(environment.iter().cloned())
         .status()
         .context("running cargo build")?;
     if !status.success() {
-        bail!("RocksDB could not be built");
+        bail!("the RocksDB build failed");
     }
     let outputs = scratch.join("target/release/build");
     std::fs::read_dir(&outputs)
@@ -127,11 +130,11 @@ fn scratch(project: &Project) -> PathBuf {
     project.target.join("rocksdb/build")
 }
 
-/// Writes units that include [`SOURCES_PER_UNIT`] sources each, and lists them in the sources' place.
+/// Replaces the list of sources with units that each include [`SOURCES_PER_UNIT`] of them.
 fn gather_sources(copy: &Path) -> Result<()> {
     let list = copy.join("rocksdb_lib_sources.txt");
-    let listed = std::fs::read_to_string(&list).context("the list of RocksDB's sources")?;
-    // The build script has a version of this one of its own.
+    let listed = std::fs::read_to_string(&list).context("reading the list of RocksDB's sources")?;
+    // The build script supplies its own version of this file.
     let sources = listed.lines().map(str::trim).filter(|source| *source != "util/build_version.cc");
     let mut units = Vec::new();
     for (number, sources) in sources.collect::<Vec<_>>().chunks(SOURCES_PER_UNIT).enumerate() {
@@ -144,10 +147,11 @@ fn gather_sources(copy: &Path) -> Result<()> {
     std::fs::write(&list, units.join("\n")).context("listing the units")
 }
 
-/// The copy lies below this workspace's root where the target folder does, and is no member of it.
+/// Makes the copy a workspace of its own, because the target directory may be inside this
+/// workspace.
 fn leave_workspace(copy: &Path) -> Result<()> {
     let manifest = copy.join("Cargo.toml");
-    let text = std::fs::read_to_string(&manifest).context("the bindings' manifest")?;
+    let text = std::fs::read_to_string(&manifest).context("reading the bindings' manifest")?;
     std::fs::write(&manifest, text + "\n[workspace]\n").context("writing the bindings' manifest")
 }
 
@@ -166,13 +170,13 @@ fn copy_folder(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Puts the archive in its place at once, so that a half copied one is never linked.
+/// Installs the archive with an atomic rename, so that a partial copy is never linked.
 fn keep(built: &Path, directory: &Path) -> Result<()> {
     std::fs::create_dir_all(directory)
         .with_context(|| format!("creating {}", directory.display()))?;
     let copy = directory.join(format!("{ARCHIVE}.{}", std::process::id()));
     std::fs::copy(built, &copy).context("copying RocksDB's archive")?;
-    std::fs::rename(&copy, directory.join(ARCHIVE)).context("placing RocksDB's archive")
+    std::fs::rename(&copy, directory.join(ARCHIVE)).context("renaming RocksDB's archive")
 }
 
 #[cfg(test)]
@@ -180,7 +184,7 @@ mod tests {
     use super::Bindings;
 
     #[test]
-    fn compiler_flags_change_the_archives_folder() {
+    fn compiler_flags_change_the_archive_directory() {
         let bindings =
             Bindings { source: "".into(), version: "1.0".into(), features: vec!["lz4".into()] };
         assert_eq!(bindings.folder(""), "v1.0-lz4");

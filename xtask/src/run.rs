@@ -1,4 +1,4 @@
-//! `cargo xtask run`: a node in release, on this machine, from one command.
+//! `cargo xtask run`: builds the release binary and starts a single node.
 
 use crate::project::Project;
 use crate::toolchain::{Toolchain, World};
@@ -10,7 +10,9 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     let own = match arguments.split_first() {
         None => &[],
         Some((separator, own)) if separator == "--" => own,
-        Some((other, _)) => bail!("run passes on what follows `--`, and was given {other:?}"),
+        Some((other, _)) => {
+            bail!("unexpected argument {other:?}: put arguments for `ottla start` after `--`")
+        }
     };
     let project = Project::locate()?;
     let toolchain = Toolchain::prepare(&project)?;
@@ -20,11 +22,12 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
         bail!("the build failed");
     }
     let binary = project.target.join("release/ottla");
-    // What it prints to paste is for the folder that the command was given in.
-    let here = std::env::current_dir().context("the current folder")?;
+    // The node prints example commands with its `argv[0]`, so make that relative to the user's
+    // directory.
+    let here = std::env::current_dir().context("reading the current directory")?;
     let shown = binary.strip_prefix(&here).unwrap_or(&binary);
-    // Without a file it stands alone on 127.0.0.1:9092, with its data in the folder `data`. It
-    // takes this process's place, so that signals reach it and its exit code is ours.
+    // Without a configuration file the node listens on 127.0.0.1:9092 and stores its data in
+    // `data`. `exec` lets it receive signals and set the exit code.
     let failure =
         Command::new(&binary).arg0(shown).current_dir(&project.root).arg("start").args(own).exec();
     Err(failure).context("starting ottla")

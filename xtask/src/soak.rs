@@ -1,6 +1,6 @@
-//! `cargo xtask soak`: a cluster of three as `ottla dev` runs it, under real clients, whose
-//! processes are killed with kill -9 and started again at random, after a disk has stalled. Nothing
-//! acknowledged may be lost, and nothing be there twice or out of order: that is judged as in Jepsen's tests.
+//! `cargo xtask soak`: runs real clients against a three-node `ottla dev` cluster, stalls disks,
+//! and then kills and restarts nodes at random. The `jepsen` checkers verify that no acknowledged
+//! record is lost, duplicated or reordered.
 
 mod client;
 mod killer;
@@ -29,7 +29,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use verdict::Verdict;
 
-/// How many partitions the topic has: each node leads two of them.
+/// The topic's partition count: each node leads two partitions.
 const PARTITIONS: u32 = 6;
 const TOPIC: &str = "soak";
 
@@ -40,7 +40,7 @@ const SLICE: Duration = Duration::from_secs(15);
 const SLICE_FULL: Duration = Duration::from_secs(120);
 const SLICE_SEED: u64 = 1;
 
-/// A cluster of which nobody is killed any more is whole within this.
+/// The timeout for all replicas to rejoin the ISR after the last kill.
 const WHOLE_WITHIN: Duration = Duration::from_secs(120);
 
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
@@ -69,7 +69,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     Ok(ExitCode::FAILURE)
 }
 
-/// A short one with the development build, every assertion on.
+/// The CI step: a short soak of the debug binary, which has all assertions enabled.
 pub(crate) fn slice(stage: &mut Stage<'_>) -> Result<Outcome> {
     let python = match clients_python(stage.project) {
         Ok(python) => python,
@@ -107,7 +107,7 @@ fn build(project: &Project) -> Result<PathBuf> {
     Ok(project.target.join("release/ottla"))
 }
 
-/// The interpreter that has the clients' libraries.
+/// The Python interpreter that has the client libraries.
 fn clients_python(project: &Project) -> Result<PathBuf> {
     let requirements = std::fs::read_to_string(project.clients().join("requirements.txt"))
         .context("reading the clients' requirements")?;
@@ -118,15 +118,15 @@ fn clients_python(project: &Project) -> Result<PathBuf> {
 struct Options {
     lasts: Duration,
     seed: u64,
-    /// A binary that is there already.
+    /// A prebuilt binary to test.
     ottla: Option<PathBuf>,
-    /// The first node's port: a free one otherwise.
+    /// The first node's port. The default is a free port.
     port: Option<u16>,
 }
 
 impl Options {
     fn parse(arguments: &[String]) -> Result<Self> {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock")?;
+        let since = SystemTime::now().duration_since(UNIX_EPOCH).context("reading the clock")?;
         let mut options = Self {
             lasts: Duration::from_secs_f64(MINUTES * 60.0),
             seed: u64::from(since.subsec_micros()),
@@ -134,7 +134,7 @@ impl Options {
             port: None,
         };
         for pair in arguments.chunks(2) {
-            let [name, value] = pair else { bail!("{} wants a value", pair[0]) };
+            let [name, value] = pair else { bail!("{} needs a value", pair[0]) };
             match name.as_str() {
                 "--minutes" => {
                     let minutes: f64 = value.parse().context("--minutes")?;
@@ -151,28 +151,28 @@ impl Options {
     }
 }
 
-/// What one run needs.
+/// The parameters of one run.
 #[derive(Debug)]
 struct Soak {
     ottla: PathBuf,
-    /// The first node's.
+    /// The first node's port.
     port: u16,
     python: PathBuf,
-    /// Where the clients' programs are.
+    /// The directory of the client programs.
     programs: PathBuf,
-    /// For data, logs and histories.
+    /// The directory for data, logs and histories.
     directory: PathBuf,
     seed: u64,
     lasts: Duration,
 }
 
 impl Soak {
-    /// All of it. What it has to say meanwhile goes out line by line.
+    /// Runs the soak, and passes each progress line to `report`.
     fn run(&self, say: &mut dyn FnMut(&str)) -> Result<Verdict> {
         self.attempt(say).with_context(|| self.remains())
     }
 
-    /// Where to look if something is wrong.
+    /// A message that points to the run's files.
     fn remains(&self) -> String {
         format!("data, logs and histories are in {}", self.directory.display())
     }
@@ -188,7 +188,7 @@ impl Soak {
 
     fn attempt(&self, say: &mut dyn FnMut(&str)) -> Result<Verdict> {
         self.empty_directory()?;
-        // A copy, which no build replaces while nodes are started again.
+        // Use a copy, so that a concurrent build does not replace the binary between restarts.
         let ottla = self.file("ottla");
         std::fs::copy(&self.ottla, &ottla).context("copying ottla")?;
         let data = self.file("cluster");
@@ -203,18 +203,19 @@ impl Soak {
         for node in [controller, 1 + controller % NODES] {
             let gap = disks.stall(node, &nodes, &mut clients)?.as_secs_f64();
             say(&format!(
-                "the disk of node {node} stalled: no acknowledgement for {gap:.1} s, and nobody else is fenced"
+                "the disk of node {node} stalled: no acknowledgement for {gap:.1} s, no other \
+                 node fenced"
             ));
         }
         let mut killer = Killer::new(self.seed, Instant::now() + self.lasts);
         let gap = killer.kill_at_random(&nodes, &mut clients, say)?;
         nodes.until_whole(WHOLE_WITHIN, &mut clients)?;
         let longest_gap = gap.max(clients.longest_gap());
-        say("nobody is killed any more; the last reads");
+        say("kills finished; reading the remaining records");
         let histories = clients.end()?;
         cluster.stop()?;
 
-        say("the verdict");
+        say("checking the histories");
         let mut verdict = Verdict::on(&histories)?;
         (verdict.kills, verdict.longest_gap) = (killer.kills(), longest_gap);
         if verdict.is_valid() {
@@ -223,7 +224,7 @@ impl Soak {
         Ok(verdict)
     }
 
-    /// Where something goes that has a name.
+    /// The path of a file in the run's directory.
     fn file(&self, name: &str) -> PathBuf {
         self.directory.join(name)
     }

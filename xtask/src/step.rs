@@ -1,4 +1,4 @@
-//! One step of `cargo xtask test`, and how its end is told.
+//! A step of `cargo xtask test`: its definition, its context and its outcome.
 
 use crate::journal::Journal;
 use crate::project::Project;
@@ -8,15 +8,22 @@ use anyhow::Result;
 use std::process::Command;
 use std::time::Duration;
 
-/// A build from nothing on a small machine fits into this.
+/// The timeout of a build, enough for a clean build on a small machine.
 pub(crate) const BUILD: Duration = Duration::from_secs(45 * 60);
+
+/// Renamed steps with their released names, which still select them.
+const FORMER_NAMES: [(&str, &str); 3] = [
+    ("simulation: planted bugs", "simulation: museum"),
+    ("client: ottla commands", "client: ottla itself"),
+    ("client: tour", "client: the README's tour"),
+];
 
 /// How much `cargo xtask test` runs. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Level {
     /// `--quick`: for the inner loop.
     Quick,
-    /// No flag: a slice of every kind of test, within 25 minutes on two cores with a warm cache.
+    /// No flag: a sample of every kind of test, within 25 minutes on two cores with a warm cache.
     Standard,
     /// `--full`: everything.
     Full,
@@ -24,28 +31,30 @@ pub(crate) enum Level {
 
 pub(crate) struct Step {
     pub(crate) name: &'static str,
-    /// The lowest level that runs it.
+    /// The lowest level that runs the step.
     pub(crate) level: Level,
     pub(crate) run: fn(&mut Stage<'_>) -> Result<Outcome>,
 }
 
 impl Step {
-    /// Whether a word of the command line picks this step.
+    /// Whether a word of the command line selects this step.
     pub(crate) fn is_meant_by(&self, word: &str) -> bool {
-        self.name.to_lowercase().contains(&word.to_lowercase())
+        let former = FORMER_NAMES.iter().filter(|(name, _)| *name == self.name);
+        let mut names = former.map(|(_, former)| *former).chain([self.name]);
+        names.any(|name| name.to_lowercase().contains(&word.to_lowercase()))
     }
 }
 
-/// How a step ends that does not fail.
+/// The result of a step that did not fail.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// With a note of what was seen, or an empty one.
+    /// Holds a short summary, which may be empty.
     Passed(String),
-    /// With what is missing.
+    /// Holds the reason, such as a missing tool.
     Skipped(String),
 }
 
-/// What a step works with.
+/// The environment in which a step runs.
 #[derive(Debug)]
 pub(crate) struct Stage<'a> {
     pub(crate) project: &'a Project,
@@ -55,7 +64,7 @@ pub(crate) struct Stage<'a> {
 }
 
 impl Outcome {
-    /// What lacks a tool is skipped; whatever else went wrong is a failure.
+    /// Turns a [`Missing`] tool into a skipped step, and returns any other error.
     pub(crate) fn without(error: anyhow::Error) -> Result<Self> {
         error.downcast::<Missing>().map(|missing| Self::Skipped(missing.to_string()))
     }
@@ -85,12 +94,12 @@ impl Stage<'_> {
         command
     }
 
-    /// Runs a command that must succeed, for as long as a build may take.
+    /// Runs a command that must succeed, with the timeout of a build.
     pub(crate) fn build(&mut self, command: &mut Command) -> Result<()> {
         self.journal.run(command, BUILD)
     }
 
-    /// Runs `cargo test`, and counts what it ran.
+    /// Runs `cargo test`, and reports the number of passed tests.
     pub(crate) fn tests(&mut self, command: &mut Command) -> Result<Outcome> {
         self.build(command)?;
         let passed: u64 = self.journal.text()?.lines().filter_map(tests_passed).sum();
@@ -98,7 +107,7 @@ impl Stage<'_> {
     }
 }
 
-/// Reads the number out of `test result: ok. 12 passed; 0 failed; ..`.
+/// Parses the count in `test result: ok. 12 passed; 0 failed; ..`.
 fn tests_passed(line: &str) -> Option<u64> {
     let counts = line.strip_prefix("test result: ok. ")?;
     counts.split_once(" passed")?.0.parse().ok()
@@ -109,7 +118,7 @@ mod tests {
     use super::tests_passed;
 
     #[test]
-    fn the_count_of_a_test_binary_is_read() {
+    fn parses_the_passed_count() {
         let line = "test result: ok. 12 passed; 0 failed; 3 ignored; 0 measured; 0 filtered out";
         assert_eq!(tests_passed(line), Some(12));
         assert_eq!(tests_passed("test records::tests::round_trip ... ok"), None);

@@ -1,4 +1,5 @@
-//! `cargo xtask test`: every step that CI runs, one line each. A failure does not stop the others.
+//! `cargo xtask test`: runs the CI steps and prints one line for each. A failed step does not stop
+//! the others.
 
 use crate::journal::Journal;
 use crate::project::Project;
@@ -12,7 +13,7 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-/// In the order of how soon each tells something.
+/// Ordered so that the fastest feedback comes first.
 const STEPS: &[Step] = &[
     Step { name: "format", level: Quick, run: format },
     Step { name: "tidy", level: Quick, run: tidy::check },
@@ -26,9 +27,9 @@ const STEPS: &[Step] = &[
     Step { name: "simulation: tests", level: Quick, run: simulation_tests },
     Step { name: "simulation: seeds", level: Quick, run: sim::check_seeds },
     Step { name: "simulation: our client", level: Quick, run: sim::check_client_library },
-    Step { name: "simulation: museum", level: Standard, run: sim::check_museum },
-    Step { name: "client: ottla itself", level: Quick, run: clients::own_commands },
-    Step { name: "client: the README's tour", level: Quick, run: clients::tour },
+    Step { name: "simulation: planted bugs", level: Standard, run: sim::check_museum },
+    Step { name: "client: ottla commands", level: Quick, run: clients::own_commands },
+    Step { name: "client: tour", level: Quick, run: clients::tour },
     Step { name: "client: ottla library", level: Quick, run: clients::ottla_library },
     Step { name: "client: confluent-kafka", level: Standard, run: clients::confluent_kafka },
     Step { name: "client: kafka-python", level: Full, run: clients::kafka_python },
@@ -47,7 +48,7 @@ const STEPS: &[Step] = &[
     Step { name: "release: purity", level: Full, run: purity::check_release },
 ];
 
-/// How much of a failed step's log is shown.
+/// The number of lines shown from the end of a failed step's log.
 const TAIL: usize = 80;
 
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
@@ -83,7 +84,7 @@ fn select(arguments: &[String]) -> Result<(Level, Vec<&'static Step>)> {
     let chosen: Vec<&Step> = available.clone().filter(is_named).collect();
     if chosen.is_empty() {
         let names: Vec<&str> = available.map(|step| step.name).collect();
-        bail!("no step has such a name; the steps are: {}", names.join(", "));
+        bail!("no step matches; the steps are: {}", names.join(", "));
     }
     Ok((level, chosen))
 }
@@ -127,7 +128,7 @@ impl Tally {
             println!("skipped: {name}: {reason}");
         }
         for (name, log) in &self.failed {
-            println!("failed: {name}; all of it: {}", log.display());
+            println!("failed: {name}; full log: {}", log.display());
         }
         let (failed, skipped) = (self.failed.len(), self.skipped.len());
         println!("{} passed, {failed} failed, {skipped} skipped", self.passed);
@@ -159,7 +160,7 @@ fn duration(time: Duration) -> String {
 
 fn format(stage: &mut Stage<'_>) -> Result<Outcome> {
     let root = stage.project.root.join("Cargo.toml");
-    // A workspace of its own, which the first command does not see.
+    // This crate is a separate workspace, which `--all` does not cover.
     let rdkafka = stage.project.clients().join("rdkafka/Cargo.toml");
     for manifest in [root, rdkafka] {
         let mut command = Command::new(env!("CARGO"));
@@ -215,10 +216,16 @@ mod tests {
     }
 
     #[test]
-    fn a_word_selects_a_full_step_without_the_flag() {
+    fn word_selects_a_full_step_without_the_flag() {
         assert!(!selected("").unwrap().contains(&"rolling upgrade from 69bfdfb"));
         assert_eq!(selected("upgrade").unwrap(), ["rolling upgrade from 69bfdfb"]);
         assert_eq!(selected("--quick purity").unwrap(), ["purity"]);
+    }
+
+    #[test]
+    fn former_names_still_select_their_steps() {
+        assert_eq!(selected("museum").unwrap(), ["simulation: planted bugs"]);
+        assert_eq!(selected("itself readme").unwrap(), ["client: ottla commands", "client: tour"]);
     }
 
     #[test]
@@ -229,12 +236,12 @@ mod tests {
     }
 
     #[test]
-    fn a_steps_name_becomes_a_files_name() {
+    fn step_name_maps_to_a_log_file_name() {
         assert_eq!(log_name("client: kafka-python"), "client-kafka-python.log");
     }
 
     #[test]
-    fn minutes_are_shown_from_the_first_on() {
+    fn duration_shows_minutes_from_60_seconds() {
         assert_eq!(duration(Duration::from_millis(59_900)), "59.9 s");
         assert_eq!(duration(Duration::from_secs(125)), "2 m 05 s");
     }

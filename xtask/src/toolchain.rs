@@ -1,5 +1,5 @@
-//! What the builds need beyond Rust: a C and C++ compiler, libclang, and RocksDB's archive.
-//! Each is looked for, then made or installed, then named.
+//! The build requirements beyond Rust: a C and C++ compiler, libclang, and RocksDB's archive. A
+//! missing one is built or installed if possible, and reported otherwise.
 
 use crate::project::{Project, installed};
 use crate::{libclang, rocksdb};
@@ -15,27 +15,28 @@ pub(crate) struct Toolchain {
     environment: Vec<(&'static str, OsString)>,
 }
 
-/// Which of the two worlds a build is for.
+/// Whether a build is for production or for the simulator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum World {
-    /// Tokio, the system's clock and disk: what runs in production.
+    /// Tokio with the system's clock and disk.
     Real,
     /// The same crates inside the simulator.
     Simulation,
 }
 
-/// The flags that make a build a simulation. Always both: see DESIGN's section on doors.
+/// The flags of a simulation build: `madsim` replaces the runtime, and `museum` compiles the
+/// planted bugs in.
 pub(crate) const SIMULATION_FLAGS: &str = "--cfg madsim --cfg museum";
 
 impl Toolchain {
-    /// Quick when everything is there. The first time may take many minutes, and says so.
+    /// Finds or builds the requirements. The first call may take many minutes, and prints a notice.
     pub(crate) fn prepare(project: &Project) -> Result<Self> {
         demand_compilers()?;
-        // Two first commands at a time would remove what the other one builds.
+        // Without the lock, two concurrent first runs would delete each other's build directories.
         let lock = project.target.join("xtask.lock");
         let lock = File::create(&lock).with_context(|| format!("creating {}", lock.display()))?;
         if matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
-            eprintln!("another xtask prepares the build: waiting for it");
+            eprintln!("waiting for another xtask to prepare the build");
             lock.lock().context("waiting for another xtask")?;
         }
         let mut environment = libclang::environment(project)?;
@@ -43,8 +44,8 @@ impl Toolchain {
         Ok(Self { project: project.clone(), environment })
     }
 
-    /// `cargo SUBCOMMAND` for one of the worlds. Each has a target folder of its own, because
-    /// flags are part of what cargo builds for.
+    /// `cargo SUBCOMMAND` in the given mode. Each mode has its own target directory, because a
+    /// change of `RUSTFLAGS` rebuilds everything.
     pub(crate) fn cargo(&self, world: World, subcommand: &str) -> Command {
         let mut command = Command::new(env!("CARGO"));
         command.current_dir(&self.project.root).arg(subcommand);
@@ -72,9 +73,9 @@ fn demand_compilers() -> Result<()> {
         let program = compiler.split_whitespace().next().unwrap_or_default();
         if !installed(program) && !std::path::Path::new(program).is_file() {
             bail!(
-                "there is no `{compiler}`: install a C and C++ compiler (Debian, Ubuntu: apt-get \
-                 install g++; Fedora: dnf install gcc-c++; macOS: xcode-select --install), or set \
-                 {variable}"
+                "`{compiler}` is missing: install a C and C++ compiler (Debian, Ubuntu: apt-get \
+                 install g++; Fedora: dnf install gcc-c++; macOS: xcode-select --install), or \
+                 set {variable}"
             );
         }
     }

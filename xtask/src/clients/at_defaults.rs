@@ -1,7 +1,7 @@
-//! A client's groups once more, with nothing set anywhere: neither by the client nor by the nodes.
+//! Repeats a client's group checks with the default settings of both the client and the brokers.
 //!
-//! They mostly wait, for a session of a member that crashed to end. So they run beside the client's other
-//! checks, on a cluster of their own.
+//! These checks mostly wait for the session of a crashed member to expire, so they run concurrently
+//! with the client's other checks, on a separate cluster.
 
 use super::{CLIENT, clusters, ottla, tell_of};
 use crate::cluster::{self, Cluster};
@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use std::process::{Child, Command};
 
 pub(super) struct AtDefaults {
-    /// Ended before their cluster, also where something else has failed.
+    /// Declared first, so that it is dropped before the cluster, also after a failure.
     checks: Checks,
     cluster: Cluster,
 }
@@ -37,16 +37,16 @@ impl AtDefaults {
 
     pub(super) fn finish(mut self) -> Result<()> {
         let log = self.cluster.log();
-        let ended = finish(&mut self.checks.0, "their program", CLIENT);
+        let ended = finish(&mut self.checks.0, "the group checks", CLIENT);
         ended.and_then(|()| self.cluster.stop()).with_context(|| {
-            format!("groups with nothing set; the cluster's log is {}", log.display())
+            format!("group checks with default settings; the cluster's log is {}", log.display())
         })
     }
 }
 
 impl Drop for Checks {
     fn drop(&mut self) {
-        // They may have ended already. Members end with their input.
+        // The process may have exited already. Group members exit when their stdin closes.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

@@ -1,4 +1,4 @@
-//! Java's own clients, and Kafka's own reader of segment files.
+//! Tests with Kafka's Java client and with its segment reader, `DumpLogSegments`.
 
 use super::{adapter_client, clusters, nodes};
 use crate::project::installed;
@@ -12,20 +12,21 @@ use std::time::Duration;
 const DOWNLOAD: Duration = Duration::from_secs(900);
 const DUMP: &str = "kafka.tools.DumpLogSegments";
 
-/// How many files it's told of at a time: their names are one argument, which the system limits to 128 KiB.
+/// The number of files per invocation. Their names form one argument, which Linux limits to 128
+/// KiB.
 const FILES_AT_A_TIME: usize = 500;
 
-/// What makes a process cheap that lives for seconds.
+/// JVM options that reduce the cost of a short-lived process.
 const QUICK_STARTS: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
-/// What the reader says of a file that is not as it should be.
+/// Fragments of the output of `DumpLogSegments` that indicate a damaged file.
 const COMPLAINTS: [&str; 6] =
     ["ismatch", "out of order", "Non-consecutive", "isvalid: false", "Exception", "Error"];
 
-/// How the reader prints a key that it can read.
+/// The start of a record key that `DumpLogSegments` has decoded.
 const DECODED_KEY: &str = r#"key: {"type":"#;
 
-/// Files of a partition that the reader knows.
+/// The file extensions that `DumpLogSegments` reads.
 const KINDS: [&str; 4] = ["log", "index", "timeindex", "snapshot"];
 
 pub(crate) fn client(stage: &mut Stage<'_>) -> Result<Outcome> {
@@ -33,7 +34,7 @@ pub(crate) fn client(stage: &mut Stage<'_>) -> Result<Outcome> {
         Ok(classes) => classes,
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };
-    // Each member of a group is a process of its own: none of them is to compile it again.
+    // Compile the adapter once, because each group member is a separate process.
     let compiled = stage.project.target.join("java-adapter");
     let mut compiler = Command::new("javac");
     compiler.args(["-cp", &classes, "-d"]).arg(&compiled);
@@ -43,7 +44,7 @@ pub(crate) fn client(stage: &mut Stage<'_>) -> Result<Outcome> {
     adapter_client(stage, "java", &java)
 }
 
-/// Has Kafka's `DumpLogSegments` read every file that the clients' steps left behind.
+/// Runs Kafka's `DumpLogSegments` on every file that the client steps left behind.
 pub(crate) fn dump_log_segments(stage: &mut Stage<'_>) -> Result<Outcome> {
     let classes = match classes(stage)? {
         Ok(classes) => classes,
@@ -54,7 +55,7 @@ pub(crate) fn dump_log_segments(stage: &mut Stage<'_>) -> Result<Outcome> {
         files.extend(segment_files(&cluster)?);
     }
     if files.is_empty() {
-        return Ok(Outcome::Skipped("no client's step has left segments behind".into()));
+        return Ok(Outcome::Skipped("no segments found: run a client step first".into()));
     }
     let count = files.len();
     let (of_groups, others): (Vec<_>, Vec<_>) =
@@ -67,9 +68,9 @@ pub(crate) fn dump_log_segments(stage: &mut Stage<'_>) -> Result<Outcome> {
             understood += dumped.understood;
         }
     }
-    ensure!(batches > 0, "{DUMP} has found no batch");
-    ensure!(of_groups.is_empty() || understood > 0, "{DUMP} understands no record of groups");
-    let found = format!("{batches} batches in {count} files, {understood} records of groups");
+    ensure!(batches > 0, "{DUMP} found no batch");
+    ensure!(of_groups.is_empty() || understood > 0, "{DUMP} decoded no __consumer_offsets record");
+    let found = format!("{batches} batches in {count} files, {understood} group records");
     Ok(Outcome::Passed(found))
 }
 
@@ -78,14 +79,14 @@ fn is_in(file: &Path, topic: &str) -> bool {
     directory.is_some_and(|name| name.to_string_lossy().starts_with(topic))
 }
 
-/// What the reader has found.
+/// Counts from the output of `DumpLogSegments`.
 struct Dumped {
     batches: usize,
-    /// Records whose keys and values its decoder can read.
+    /// Records that the decoder could parse.
     understood: usize,
 }
 
-/// Has some files read, and their records by that decoder.
+/// Dumps `files`, and decodes their records if a `decoder` flag is given.
 fn dump(
     stage: &mut Stage<'_>,
     classes: &str,
@@ -101,10 +102,10 @@ fn dump(
         .stderr(stage.journal.output()?)
         .spawn()
         .context("starting java")?;
-    let output = reader.stdout.take().context("the reader's output")?;
+    let output = reader.stdout.take().context("java has no stdout")?;
     let (mut batches, mut understood, mut complaints) = (0_usize, 0_usize, 0_usize);
     for line in BufReader::new(output).lines() {
-        let line = line.context("reading what java prints")?;
+        let line = line.context("reading java's output")?;
         batches += usize::from(line.starts_with("baseOffset:"));
         understood += usize::from(decoder.is_some() && line.contains(DECODED_KEY));
         if line.starts_with("Dumping ") {
@@ -118,23 +119,21 @@ fn dump(
     let status = reader.wait().context("waiting for java")?;
     ensure!(
         status.success() && complaints == 0,
-        "{DUMP} ended with {status}, {complaints} complaints, {batches} batches"
+        "{DUMP} failed: {status}, {complaints} errors, {batches} batches"
     );
     Ok(Dumped { batches, understood })
 }
 
-/// The class path of Kafka's jars, or what is missing to have them.
+/// The class path of Kafka's jars, or the reason why they cannot be fetched.
 fn classes(stage: &mut Stage<'_>) -> Result<Result<String, String>> {
     for tool in ["javac", "mvn"] {
         if !installed(tool) {
-            return Ok(Err(format!(
-                "there is no {tool}: a JDK (17 or newer) and Maven are needed"
-            )));
+            return Ok(Err(format!("{tool} is missing: install a JDK (17 or newer) and Maven")));
         }
     }
     let jars = stage.project.target.join("java");
     let pom = stage.project.clients().join("java/pom.xml");
-    // A copy of what was resolved, written last.
+    // A copy of the POM is written last, so it marks a complete download.
     let stamp = jars.join("pom.xml");
     let wanted = std::fs::read(&pom).context("reading pom.xml")?;
     if std::fs::read(&stamp).is_ok_and(|resolved| resolved == wanted) {
@@ -152,13 +151,13 @@ fn class_path(jars: &Path) -> String {
     format!("{}/*", jars.display())
 }
 
-/// All files of all partitions that hold something, of all nodes, in order.
+/// The files of all non-empty partitions of all nodes, sorted.
 fn segment_files(nodes: &Path) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for node in directories(nodes)? {
         for partition in directories(&node)?.into_iter().filter(|dir| is_partition(dir)) {
             let of_partition = files_in(&partition)?;
-            // The reader stumbles over the empty index of an empty log.
+            // `DumpLogSegments` fails on the empty index of an empty log.
             if of_partition.iter().any(|(file, size)| *size > 0 && kind(file) == "log") {
                 files.extend(of_partition.into_iter().map(|(file, _)| file));
             }
@@ -168,13 +167,13 @@ fn segment_files(nodes: &Path) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// The files that the reader knows, with their sizes.
+/// The partition's files that `DumpLogSegments` reads, with their sizes.
 fn files_in(partition: &Path) -> Result<Vec<(PathBuf, u64)>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(partition).context("listing a partition")? {
         let entry = entry.context("listing a partition")?;
         if KINDS.contains(&&*kind(&entry.path())) {
-            files.push((entry.path(), entry.metadata().context("a file's size")?.len()));
+            files.push((entry.path(), entry.metadata().context("reading a file's size")?.len()));
         }
     }
     Ok(files)
@@ -198,7 +197,7 @@ fn directories(parent: &Path) -> Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Whether a folder's name ends in a partition's number.
+/// Whether a directory's name ends in a partition index.
 fn is_partition(directory: &Path) -> bool {
     let name = directory.file_name().unwrap_or_default().to_string_lossy();
     name.rsplit_once('-').is_some_and(|(_, number)| number.parse::<u32>().is_ok())

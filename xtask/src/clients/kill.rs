@@ -1,4 +1,5 @@
-//! kill -9 under load, again and again: what was acknowledged stays, in order, each record once.
+//! Kills a node repeatedly with SIGKILL under load. Every acknowledged record must remain, once and
+//! in order.
 
 use super::{rdkafka_program, with_node};
 use crate::journal::wait;
@@ -15,10 +16,10 @@ use std::time::{Duration, Instant};
 const KILLS: u64 = 10;
 const KILLS_FULL: u64 = 50;
 
-/// The node serves again and acknowledges well within this.
+/// The timeout for the restarted node to acknowledge the next records.
 const PROGRESS: Duration = Duration::from_secs(60);
 
-/// For the last deliveries and for reading everything back.
+/// The timeout for the last deliveries and for reading everything back.
 const JUDGEMENT: Duration = Duration::from_secs(400);
 
 pub(crate) fn kill_under_load(stage: &mut Stage<'_>) -> Result<Outcome> {
@@ -31,7 +32,7 @@ pub(crate) fn kill_under_load(stage: &mut Stage<'_>) -> Result<Outcome> {
     with_node(stage, "kill", |stage, node| {
         let mut load = Load::start(&program, &node.bootstrap(), stage)?;
         for kill in 1..=kills {
-            // Uneven, so that it hits the node at ever other moments of its work.
+            // Vary the count, so that the kills hit different phases of the node's work.
             let more = 200 + kill * 137 % 1500;
             load.acknowledges(more).with_context(|| format!("before kill {kill}"))?;
             node.kill_and_restart().with_context(|| format!("after kill {kill}"))?;
@@ -41,7 +42,7 @@ pub(crate) fn kill_under_load(stage: &mut Stage<'_>) -> Result<Outcome> {
         acknowledged = load.so_far();
         load.end(stage)
     })?;
-    Ok(Outcome::Passed(format!("{kills} kills, {acknowledged} records and more")))
+    Ok(Outcome::Passed(format!("{kills} kills, at least {acknowledged} records")))
 }
 
 /// The running producer.
@@ -60,10 +61,10 @@ impl Load {
             .stderr(stage.journal.output()?)
             .spawn()
             .context("starting the load")?;
-        let output = child.stdout.take().context("the load's output")?;
+        let output = child.stdout.take().context("the producer has no stdout")?;
         let acknowledged = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&acknowledged);
-        // Ends with the process. Returns what is not a count.
+        // The thread ends with the process, and returns the lines that are not counts.
         let reader = std::thread::spawn(move || {
             let mut other = Vec::new();
             for line in BufReader::new(output).lines().map_while(Result::ok) {
@@ -81,13 +82,13 @@ impl Load {
         self.acknowledged.load(Ordering::SeqCst)
     }
 
-    /// Waits until that many more records are acknowledged.
+    /// Waits until `more` further records are acknowledged.
     fn acknowledges(&mut self, more: u64) -> Result<()> {
         let goal = self.so_far() + more;
         let deadline = Instant::now() + PROGRESS;
         while self.so_far() < goal {
-            if let Some(status) = self.child.try_wait().context("watching the load")? {
-                bail!("the producer ended with {status}");
+            if let Some(status) = self.child.try_wait().context("polling the producer")? {
+                bail!("the producer exited with {status}");
             }
             if Instant::now() > deadline {
                 bail!("{} of {goal} records were acknowledged in {PROGRESS:?}", self.so_far());
@@ -97,25 +98,25 @@ impl Load {
         Ok(())
     }
 
-    /// Has the producer deliver what is left, and judge.
+    /// Closes the producer's stdin, upon which it flushes and verifies the log.
     fn end(mut self, stage: &mut Stage<'_>) -> Result<()> {
         drop(self.child.stdin.take());
         let status = wait(&mut self.child, JUDGEMENT)?;
-        let reader = self.reader.take().context("the load ends once")?;
+        let reader = self.reader.take().context("the producer's output was already read")?;
         for line in reader.join().unwrap_or_default() {
             stage.journal.note(&line)?;
         }
         match status {
             Some(status) if status.success() => Ok(()),
-            Some(status) => bail!("the producer's judgement: {status}"),
-            None => bail!("the producer did not end within {JUDGEMENT:?}"),
+            Some(status) => bail!("the producer's verification failed: {status}"),
+            None => bail!("the producer did not exit within {JUDGEMENT:?}"),
         }
     }
 }
 
 impl Drop for Load {
     fn drop(&mut self) {
-        // It may have ended already. Nothing that fails here can be mended.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

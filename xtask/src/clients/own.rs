@@ -1,4 +1,5 @@
-//! `ottla` itself, as a process: the README's first steps, and what a pipe carries both ways.
+//! Tests the `ottla` client commands as processes: topic administration, and producing and
+//! consuming through pipes.
 
 use super::{ottla, with_cluster, with_node};
 use crate::step::{Outcome, Stage};
@@ -27,7 +28,7 @@ fn first_steps(binary: &Path, bootstrap: &str) -> Result<()> {
     run(&[&["topic", "create", TOPIC, "--partitions", "1"][..], &set].concat(), "")?;
     ensure!(run(&["topic", "list"], "")?.contains(TOPIC), "the topic is not listed");
     let described = run(&["topic", "describe", TOPIC], "")?;
-    ensure!(described.contains("retention.ms"), "its configuration is not shown: {described}");
+    ensure!(described.contains("retention.ms"), "the description lacks retention.ms: {described}");
 
     run(&["produce", TOPIC, "--key-separator", ":"], "a:one\nb:two\nthree\n")?;
     let whole = run(&["consume", TOPIC, "--from-beginning", "--exit"], "")?;
@@ -38,13 +39,13 @@ fn first_steps(binary: &Path, bootstrap: &str) -> Result<()> {
     run(&["topic", "delete", TOPIC], "")?;
     ensure!(!run(&["topic", "list"], "")?.contains(TOPIC), "the topic is still listed");
     let refusal = run(&["topic", "describe", TOPIC], "");
-    ensure!(refusal.is_err(), "a deleted topic is described");
+    ensure!(refusal.is_err(), "describing a deleted topic succeeded");
     through_pipes(&run)
 }
 
-/// Everything that a record has goes in by one pipe and comes out of another.
+/// Checks that keys, values, headers and timestamps survive `produce` and `consume`.
 fn through_pipes(run: &impl Fn(&[&str], &str) -> Result<String>) -> Result<()> {
-    // The times are of 1970: nothing may be too old.
+    // The timestamps are in 1970, so retention must be off.
     run(&["topic", "create", PIPED, "--partitions", "1", "--config", "retention.ms=-1"], "")?;
     let produce = ["produce", PIPED, "-K", ":", "-Z", "-H", "source=own", "-z", "lz4"];
     for (time, lines) in [("1000", "a:one\nb:\n"), ("2000", "c:three\n"), ("3000", "four")] {
@@ -77,13 +78,13 @@ fn output_of(mut command: Command, input: &str) -> Result<String> {
         .stderr(Stdio::piped())
         .spawn()
         .context("starting ottla")?;
-    // Small enough for the pipe. Closed afterwards: it is the end of the input.
-    let mut stdin = child.stdin.take().context("its input")?;
-    stdin.write_all(input.as_bytes()).context("writing its input")?;
+    // The input fits into the pipe's buffer. Closing the pipe ends the input.
+    let mut stdin = child.stdin.take().context("ottla has no stdin")?;
+    stdin.write_all(input.as_bytes()).context("writing to ottla's stdin")?;
     drop(stdin);
     let done = child.wait_with_output().context("waiting for ottla")?;
     if !done.status.success() {
         bail!("{}: {}", done.status, String::from_utf8_lossy(&done.stderr).trim_end());
     }
-    String::from_utf8(done.stdout).context("its output is not UTF-8")
+    String::from_utf8(done.stdout).context("ottla's output is not UTF-8")
 }

@@ -1,7 +1,7 @@
-//! The `server.properties` that Kafka 4.2 ships starts a node, not one key changed.
+//! Checks that a node starts with the unmodified `server.properties` of Kafka 4.2.
 //!
-//! Its ports and its directory are fixed, so that the node runs in network and mount namespaces
-//! of its own, where nobody else uses them.
+//! That file fixes the ports and the log directory, so the node runs in its own network and mount
+//! namespaces.
 
 use super::{nodes, ottla, rdkafka_program};
 use crate::project::installed;
@@ -18,10 +18,10 @@ const LOG_DIRS: &str = "/tmp/kraft-combined-logs";
 
 pub(crate) fn shipped_config(stage: &mut Stage<'_>) -> Result<Outcome> {
     if !installed("ip") {
-        return Ok(Outcome::Skipped("there is no ip (Debian: apt-get install iproute2)".into()));
+        return Ok(Outcome::Skipped("ip is missing (Debian: apt-get install iproute2)".into()));
     }
     let Some(mut command) = apart() else {
-        return Ok(Outcome::Skipped("namespaces are not to be had by this user".into()));
+        return Ok(Outcome::Skipped("this user cannot create namespaces".into()));
     };
     let client = match rdkafka_program(stage)? {
         Ok(program) => program,
@@ -40,13 +40,13 @@ pub(crate) fn shipped_config(stage: &mut Stage<'_>) -> Result<Outcome> {
     command.arg(clients.join("server.properties")).arg(client).arg(data).arg(LOG_DIRS);
     let result = stage.journal.run(&mut command, LIMIT);
     if !was_there {
-        // Only the place to mount on. What was stored lies under the target directory.
+        // This is only the mount point. The data is under the target directory.
         let _ = std::fs::remove_dir(LOG_DIRS);
     }
     result.map(|()| Outcome::Passed(String::new()))
 }
 
-/// A command that runs another in namespaces of its own.
+/// An `unshare` command that runs its arguments in new namespaces, if this user may create them.
 fn apart() -> Option<Command> {
     let ways: [&[&str]; 2] = [&["--net", "--mount"], &["--net", "--mount", "--map-root-user"]];
     ways.into_iter().find_map(|way| {

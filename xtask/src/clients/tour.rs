@@ -1,8 +1,8 @@
-//! The README's tour, run as it is printed: every command of its section, and every answer that is
-//! printed behind one.
+//! Runs the commands of `docs/tour.md`, and compares their output with the page.
 //!
-//! Only the address is replaced, since another node may have 9092. In an answer, a line of `..`
-//! stands for any lines.
+//! Each `sh` block is a script for bash. A `text` block is the expected output of the `sh` block
+//! before it, and a line of `..` in it matches any lines. The broker address is replaced, because
+//! port 9092 may be in use.
 
 use super::{has_kcat, ottla, with_node};
 use crate::step::{Outcome, Stage};
@@ -10,129 +10,129 @@ use anyhow::{Context, Result, bail, ensure};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-const SECTION: &str = "## The tour";
-const PRINTED_ADDRESS: &str = "127.0.0.1:9092";
-/// A line of an answer that stands for any number of lines.
-const ANYTHING: &str = "..";
+const PAGE: &str = "docs/tour.md";
+const DOCUMENTED_ADDRESS: &str = "127.0.0.1:9092";
+/// A line of expected output that matches any number of lines.
+const WILDCARD: &str = "..";
 
-/// Commands to paste, and what they answer, where that is printed.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Stop {
+/// A block of commands, with its output if the page shows one.
+#[derive(Debug, PartialEq, Eq)]
+struct Example {
     commands: String,
-    answer: Option<String>,
+    expected: Option<String>,
 }
 
 pub(crate) fn tour(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let readme = std::fs::read_to_string(stage.project.root.join("README.md"))
-        .context("reading the README")?;
-    let stops = stops(&readme)?;
+    let page = std::fs::read_to_string(stage.project.root.join(PAGE))
+        .with_context(|| format!("reading {PAGE}"))?;
+    let examples = parse(&page).with_context(|| format!("parsing {PAGE}"))?;
     let binary = ottla(stage)?;
     let has_kcat = has_kcat(stage);
     let mut skipped = 0;
     with_node(stage, "tour", |_, node| {
-        for stop in &stops {
-            if stop.commands.contains("kcat") && !has_kcat {
+        for example in &examples {
+            if example.commands.contains("kcat") && !has_kcat {
                 skipped += 1;
                 continue;
             }
-            let commands = stop.commands.replace(PRINTED_ADDRESS, &node.bootstrap());
-            let said = run(&commands, &binary, &node.bootstrap(), &node.data)
-                .with_context(|| format!("in the README's tour: {}", stop.commands.trim_end()))?;
-            if let Some(answer) = &stop.answer {
-                let commands = stop.commands.trim_end();
+            let documented = example.commands.trim_end();
+            let commands = example.commands.replace(DOCUMENTED_ADDRESS, &node.bootstrap());
+            let output = run(&commands, &binary, &node.bootstrap(), &node.data)
+                .with_context(|| format!("in {PAGE}: {documented}"))?;
+            if let Some(expected) = &example.expected {
                 ensure!(
-                    is_answered(answer, &said),
-                    "{commands}\nanswers\n{said}\nand not, as the README's tour has it,\n{answer}"
+                    output_matches(expected, &output),
+                    "{documented}\nprinted\n{output}\nbut {PAGE} shows\n{expected}"
                 );
             }
         }
         Ok(())
     })?;
-    let count = stops.len() - skipped;
-    let without =
-        if skipped > 0 { format!(", {skipped} without kcat left out") } else { String::new() };
-    Ok(Outcome::Passed(format!("{count} stops{without}")))
+    let count = examples.len() - skipped;
+    let note =
+        if skipped > 0 { format!(", {skipped} skipped without kcat") } else { String::new() };
+    Ok(Outcome::Passed(format!("{count} examples{note}")))
 }
 
-/// Runs a stop's commands as a user's shell would, with `ottla` at hand.
+/// Runs `commands` in bash with `ottla` on the `PATH`, and returns their standard output.
 fn run(commands: &str, binary: &Path, bootstrap: &str, data: &Path) -> Result<String> {
-    let folder = binary.parent().context("a binary is in a folder")?;
+    let directory = binary.parent().context("the binary's path has no parent")?;
     let path = std::env::var("PATH").unwrap_or_default();
-    let done = Command::new("bash")
+    let output = Command::new("bash")
         .args(["-e", "-o", "pipefail", "-c", commands])
         .current_dir(data)
-        .env("PATH", format!("{}:{path}", folder.display()))
+        .env("PATH", format!("{}:{path}", directory.display()))
         .env("OTTLA_BOOTSTRAP", bootstrap)
         .stdin(Stdio::null())
         .output()
         .context("running bash")?;
-    let said = String::from_utf8(done.stdout).context("the output is not UTF-8")?;
-    if !done.status.success() {
-        bail!("{}: {said}{}", done.status, String::from_utf8_lossy(&done.stderr));
+    let stdout = String::from_utf8(output.stdout).context("the output is not UTF-8")?;
+    if !output.status.success() {
+        bail!("{}: {stdout}{}", output.status, String::from_utf8_lossy(&output.stderr));
     }
-    Ok(said)
+    Ok(stdout)
 }
 
-/// Takes the tour out of the README: each block of commands, with the block of text behind it.
-fn stops(readme: &str) -> Result<Vec<Stop>> {
-    let (_, tour) = readme.split_once(SECTION).context("the README has no tour")?;
-    let tour = tour.split("\n## ").next().unwrap_or(tour);
-    let mut stops: Vec<Stop> = Vec::new();
-    for (index, block) in tour.split("```").enumerate() {
-        // What is outside of the fences has the even numbers.
-        let Some((language, text)) = block.split_once('\n').filter(|_| index % 2 == 1) else {
-            continue;
-        };
+fn parse(page: &str) -> Result<Vec<Example>> {
+    let mut examples: Vec<Example> = Vec::new();
+    // Every second piece is inside a code fence.
+    for block in page.split("```").skip(1).step_by(2) {
+        let Some((language, text)) = block.split_once('\n') else { continue };
         match language {
-            "sh" => stops.push(Stop { commands: text.to_owned(), answer: None }),
+            "sh" => examples.push(Example { commands: text.to_owned(), expected: None }),
             "text" => {
-                let stop = stops.last_mut().context("the tour has an answer before a command")?;
-                stop.answer = Some(text.to_owned());
+                let example = examples.last_mut().context("a text block precedes all sh blocks")?;
+                example.expected = Some(text.to_owned());
             }
-            other => bail!("the tour has a block of {other:?}: neither sh nor text"),
+            // For commands that the step must not run, such as the one that starts the node.
+            "bash" | "console" => {}
+            other => bail!("a code block is marked {other:?}: use sh, text, bash or console"),
         }
     }
-    ensure!(!stops.is_empty(), "the tour has no commands");
-    Ok(stops)
+    ensure!(!examples.is_empty(), "the page has no sh block");
+    Ok(examples)
 }
 
-/// Whether an output is what was printed, where a line of [`ANYTHING`] matches any lines.
-fn is_answered(printed: &str, said: &str) -> bool {
-    fn matches(printed: &[&str], said: &[&str]) -> bool {
-        match (printed, said) {
+fn output_matches(expected: &str, output: &str) -> bool {
+    fn matches(expected: &[&str], output: &[&str]) -> bool {
+        match (expected, output) {
             ([], []) => true,
-            ([first, rest @ ..], _) if *first == ANYTHING => {
-                (0..=said.len()).any(|skipped| matches(rest, &said[skipped..]))
+            ([first, rest @ ..], _) if *first == WILDCARD => {
+                (0..=output.len()).any(|skipped| matches(rest, &output[skipped..]))
             }
-            ([first, printed @ ..], [line, said @ ..]) => first == line && matches(printed, said),
+            ([first, expected @ ..], [line, output @ ..]) => {
+                first == line && matches(expected, output)
+            }
             _ => false,
         }
     }
-    matches(&printed.lines().collect::<Vec<_>>(), &said.lines().collect::<Vec<_>>())
+    matches(&expected.lines().collect::<Vec<_>>(), &output.lines().collect::<Vec<_>>())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Stop, is_answered, stops};
+    use super::{Example, output_matches, parse};
 
     #[test]
-    fn a_stop_is_a_block_of_commands_and_the_answer_behind_it() {
-        let readme = "# A\n```sh\nno\n```\n## The tour\nFirst:\n```sh\necho a\n```\n\
-                      prints\n```text\na\n```\nThen:\n```sh\ntrue\n```\n## Else\n```sh\nno\n```\n";
+    fn text_block_is_the_output_of_the_preceding_sh_block() {
+        let page = "# Tour\n```bash\nno\n```\nFirst:\n```sh\necho a\n```\n\
+                    prints\n```text\na\n```\n## Next\n```sh\ntrue\n```\n";
         let expected = [
-            Stop { commands: "echo a\n".into(), answer: Some("a\n".into()) },
-            Stop { commands: "true\n".into(), answer: None },
+            Example { commands: "echo a\n".into(), expected: Some("a\n".into()) },
+            Example { commands: "true\n".into(), expected: None },
         ];
-        assert_eq!(stops(readme).unwrap(), expected);
-        assert!(stops("# A\n").is_err());
+        assert_eq!(parse(page).unwrap(), expected);
+        for invalid in ["# Tour\n", "```text\na\n```\n", "```sh\ntrue\n```\n```shell\nno\n```\n"] {
+            assert!(parse(invalid).is_err(), "{invalid}");
+        }
     }
 
     #[test]
-    fn two_dots_stand_for_any_lines() {
-        assert!(is_answered("a\n..\nd\n", "a\nb\nc\nd\n"));
-        assert!(is_answered("a\n..\nb\n", "a\nb\n"));
-        assert!(is_answered("..\n", ""));
-        assert!(!is_answered("a\n..\nd\n", "a\nb\n"));
-        assert!(!is_answered("a\n", "a\nb\n"));
+    fn two_dots_match_any_lines() {
+        assert!(output_matches("a\n..\nd\n", "a\nb\nc\nd\n"));
+        assert!(output_matches("a\n..\nb\n", "a\nb\n"));
+        assert!(output_matches("..\n", ""));
+        assert!(!output_matches("a\n..\nd\n", "a\nb\n"));
+        assert!(!output_matches("a\n", "a\nb\n"));
     }
 }

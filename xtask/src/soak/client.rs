@@ -1,5 +1,5 @@
-//! The clients: programs in Python that tell of their progress line by line, write down their
-//! histories, and come to their end when their input does.
+//! The soak's clients: Python programs that print their progress line by line, record their
+//! histories, and finish when their stdin closes.
 
 use super::{PARTITIONS, Soak, TOPIC};
 use crate::journal::wait;
@@ -12,20 +12,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// What both producers together send in a second.
+/// The records per second of both producers together.
 const RATE: u32 = 1500;
 
-/// How many seconds the hasty producer waits for an acknowledgement. A failover may take longer:
-/// this is how records come to fail.
+/// The delivery timeout in seconds of the `hasty` producer. A failover may take longer, so some of
+/// its sends fail.
 const PATIENCE: &str = "1";
 
-/// Until every client does something.
+/// The timeout for every client to make its first progress.
 const WORKS_WITHIN: Duration = Duration::from_secs(60);
 
-/// For the last deliveries, which may take as long as librdkafka tries, and for the last reads.
+/// The timeout for the last deliveries, including librdkafka's retries, and for the last reads.
 const ENDS_WITHIN: Duration = Duration::from_secs(900);
 
-/// The processes of Jepsen's that one client may be.
+/// The size of each client's range of Jepsen process ids.
 const PROCESSES: u32 = 100_000_000;
 
 #[derive(Debug)]
@@ -35,7 +35,8 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    /// A patient and a hasty producer, and a consumer by each library.
+    /// Starts two producers, one of them with a short delivery timeout, and one consumer per
+    /// library.
     pub(super) fn start(soak: &Soak, bootstrap: &str) -> Result<Self> {
         let producers: [(&str, &[&str]); 2] =
             [("patient", &[]), ("hasty", &["--patience", PATIENCE])];
@@ -70,7 +71,7 @@ impl Clients {
         while self.all().any(|client| client.progress.count() == 0) {
             self.watch()?;
             if Instant::now() > deadline {
-                bail!("not every client did something within {WORKS_WITHIN:?}");
+                bail!("a client made no progress within {WORKS_WITHIN:?}");
             }
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -78,11 +79,11 @@ impl Clients {
         Ok(())
     }
 
-    /// None of them ends by itself, unless something is wrong.
+    /// Fails if a client has exited, which none does before its stdin closes.
     pub(super) fn watch(&mut self) -> Result<()> {
         for client in self.producers.iter_mut().chain(&mut self.consumers) {
-            if let Some(status) = client.child.try_wait().context("watching a client")? {
-                bail!("{} ended with {status}: see {}", client.name, client.log.display());
+            if let Some(status) = client.child.try_wait().context("polling a client")? {
+                bail!("{} exited with {status}: see {}", client.name, client.log.display());
             }
         }
         Ok(())
@@ -97,14 +98,14 @@ impl Clients {
         self.producers.iter().map(failed).sum()
     }
 
-    /// How long a partition acknowledged nothing, since this was asked last.
+    /// The longest time without an acknowledgement on a partition since the previous call.
     pub(super) fn longest_gap(&self) -> Duration {
         let gap = |producer: &Client| producer.progress.gap_ms.swap(0, Ordering::Relaxed);
         Duration::from_millis(self.producers.iter().map(gap).max().unwrap_or_default())
     }
 
-    /// Lets the producers end and then the consumers, who so read all there is. Returns their
-    /// histories.
+    /// Stops the producers and then the consumers, so that the consumers read every record. Returns
+    /// the history files.
     pub(super) fn end(self) -> Result<Vec<PathBuf>> {
         let mut histories = Vec::new();
         for mut clients in [self.producers, self.consumers] {
@@ -121,13 +122,13 @@ impl Clients {
     }
 }
 
-/// What a client said last.
+/// The latest progress report of a client.
 #[derive(Debug, Default)]
 struct Progress {
-    /// Records acknowledged, or read.
+    /// Records acknowledged for a producer, records read for a consumer.
     count: AtomicU64,
     failed: AtomicU64,
-    /// The longest that was told and not asked for yet.
+    /// The longest gap reported since the last call of [`Clients::longest_gap`].
     gap_ms: AtomicU64,
 }
 
@@ -136,7 +137,7 @@ impl Progress {
         self.count.load(Ordering::Relaxed)
     }
 
-    /// A count, which producers follow up with failures and a gap.
+    /// Parses a progress line: a count, followed for producers by the failures and a gap.
     fn note(&self, line: &str) {
         let mut numbers = line.split_whitespace().map_while(|word| word.parse().ok());
         if let Some(count) = numbers.next() {
@@ -170,10 +171,10 @@ impl Client {
             .stderr(soak.log(name)?)
             .spawn()
             .with_context(|| format!("starting {name}"))?;
-        let output = child.stdout.take().context("the client's output")?;
+        let output = child.stdout.take().context("the client has no stdout")?;
         let progress = Arc::new(Progress::default());
         let told = Arc::clone(&progress);
-        // Ends with the process.
+        // The thread ends with the process.
         let reader = std::thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
                 told.note(&line);
@@ -187,25 +188,25 @@ impl Client {
         drop(self.child.stdin.take());
     }
 
-    /// Waits until it has. Returns its history.
+    /// Waits for the client to exit, and returns its history file.
     fn end(mut self) -> Result<PathBuf> {
         let status = wait(&mut self.child, ENDS_WITHIN)?;
         if let Some(reader) = self.reader.take() {
-            reader.join().ok().context("reading what a client says")?;
+            reader.join().ok().context("reading a client's output")?;
         }
         match status {
             Some(status) if status.success() => Ok(self.history.clone()),
             Some(status) => {
-                bail!("{} ended with {status}: see {}", self.name, self.log.display())
+                bail!("{} exited with {status}: see {}", self.name, self.log.display())
             }
-            None => bail!("{} did not end within {ENDS_WITHIN:?}", self.name),
+            None => bail!("{} did not exit within {ENDS_WITHIN:?}", self.name),
         }
     }
 }
 
 impl Drop for Client {
     fn drop(&mut self) {
-        // It may have ended already. Nothing that fails here can be mended.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -217,7 +218,7 @@ mod tests {
     use std::sync::atomic::Ordering;
 
     #[test]
-    fn a_gap_is_remembered_until_it_is_asked_for() {
+    fn progress_keeps_the_longest_gap() {
         let progress = Progress::default();
         for line in ["10 0 20", "30 2 900", "40 2 10", "no numbers"] {
             progress.note(line);

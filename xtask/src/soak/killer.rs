@@ -1,7 +1,7 @@
-//! Who kills the nodes: which, when and how often is drawn from a seed.
+//! Kills nodes with SIGKILL. The seed determines which nodes, when and how often.
 //!
-//! A killed process loses nothing that it has written, so that no number of kills breaks what
-//! acks=all promises. It's only that nobody acknowledges anything while too many are away.
+//! A killed process loses nothing that it has written, so no number of kills may break the
+//! `acks=all` guarantee. Acknowledgements only pause while too many nodes are down.
 
 use super::client::Clients;
 use super::nodes::Nodes;
@@ -11,7 +11,7 @@ use std::fmt;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// A killed node is started again, and back in sync, well within this.
+/// The timeout for a killed node to restart and rejoin the ISR.
 const MENDED_WITHIN: Duration = Duration::from_secs(120);
 
 const GLANCE: Duration = Duration::from_millis(20);
@@ -24,14 +24,15 @@ pub(super) struct Killer {
     kills: u32,
 }
 
-/// What happens at once.
+/// One round of kills.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Blow {
     /// One node is killed.
     Once(u16),
-    /// A second one soon after the first, which is hardly back by then.
+    /// A second node is killed shortly after the first, which may still be restarting.
     Both(u16, u16, Duration),
-    /// One is killed again whenever it comes back: its absence is noticed and not only its return.
+    /// A node is killed whenever it restarts, so that the cluster detects its absence and not only
+    /// its restart.
     Down(u16, Duration),
 }
 
@@ -44,8 +45,8 @@ impl Killer {
         self.kills
     }
 
-    /// Kills until its time is over, a line for each blow and what came of it. Returns the longest
-    /// time that a partition acknowledged nothing.
+    /// Injects faults until the deadline, and reports one line per fault. Returns the longest time
+    /// without an acknowledgement on a partition.
     pub(super) fn kill_at_random(
         &mut self,
         nodes: &Nodes,
@@ -60,7 +61,8 @@ impl Killer {
             let blow = self.draw(controller);
             let at = Instant::now();
             self.strike(blow, nodes)?;
-            // Not always: the next blow then meets replicas that have to catch up.
+            // Sometimes skip the wait, so that the next fault hits replicas that are still catching
+            // up.
             let waits = !self.dice.one_in(5);
             if waits {
                 nodes.until_whole(MENDED_WITHIN, clients)?;
@@ -70,7 +72,7 @@ impl Killer {
             let gap = clients.longest_gap();
             longest_gap = longest_gap.max(gap);
             let killed = match controller.filter(|node| blow.hits(*node)) {
-                Some(node) => format!("{blow}; {node} led the quorum"),
+                Some(node) => format!("{blow}; {node} was the active controller"),
                 None => blow.to_string(),
             };
             let line = Line {
@@ -86,7 +88,7 @@ impl Killer {
         Ok(longest_gap)
     }
 
-    /// A while without kills. Whether there is time for another.
+    /// Waits for a random time. Returns whether the deadline allows another fault.
     fn pause(&mut self, clients: &mut Clients) -> Result<bool> {
         let until = Instant::now() + self.dice.between_ms(200, 5000);
         while Instant::now() < until.min(self.until) {
@@ -155,7 +157,7 @@ impl fmt::Display for Blow {
                 write!(f, "node {node}, and {other} after {:.1} s", pause.as_secs_f64())
             }
             Self::Down(node, time) => {
-                write!(f, "node {node}, again and again for {:.0} s", time.as_secs_f64())
+                write!(f, "node {node}, repeatedly for {:.0} s", time.as_secs_f64())
             }
         }
     }
@@ -165,7 +167,7 @@ fn seconds(time: Duration) -> String {
     format!("{:.2} s", time.as_secs_f64())
 }
 
-/// A line of the table that people watch.
+/// A row of the progress table.
 struct Line<T> {
     time: T,
     killed: T,
@@ -193,7 +195,7 @@ impl<T: fmt::Display> fmt::Display for Line<T> {
     }
 }
 
-/// Numbers that look random and are the same for a seed (splitmix64).
+/// A seeded pseudo-random number generator (splitmix64).
 #[derive(Debug)]
 struct Dice(u64);
 
@@ -207,7 +209,7 @@ impl Dice {
     }
 
     fn below(&mut self, limit: u16) -> u16 {
-        u16::try_from(self.next() % u64::from(limit)).expect("it is below a u16")
+        u16::try_from(self.next() % u64::from(limit)).expect("the remainder is below a u16 limit")
     }
 
     fn one_in(&mut self, n: u16) -> bool {
@@ -225,7 +227,7 @@ mod tests {
     use std::time::Instant;
 
     #[test]
-    fn a_seed_draws_every_kind_of_blow_and_every_node() {
+    fn draws_every_fault_kind_and_every_node() {
         let mut killer = Killer::new(1, Instant::now());
         let blows: Vec<Blow> = (0..200).map(|_| killer.draw(Some(2))).collect();
         for node in 1..=3 {

@@ -1,26 +1,27 @@
-//! The cluster's nodes from outside: which process is which, and how they are, as the `ottla`
-//! command tells it.
+//! Observes the cluster from outside: finds the nodes' processes, and queries their state with the
+//! `ottla` command.
 
 use super::client::Clients;
 use crate::cluster::NODES;
 use crate::node::listed_brokers;
 use anyhow::{Context, Result, bail};
+use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 const GLANCE: Duration = Duration::from_millis(200);
 
-/// How long a question may take: another node may still have to answer it.
+/// The timeout of one `ottla` command. It is short, so that a retry can reach another node.
 const ANSWER_SECONDS: &str = "2";
 
 #[derive(Debug)]
 pub(super) struct Nodes {
     ottla: PathBuf,
     bootstrap: String,
-    /// Where they listen.
+    /// The client ports.
     ports: Vec<u16>,
-    /// Of the process that starts them.
+    /// The id of the nodes' parent process.
     parent: u32,
     topic: &'static str,
 }
@@ -49,40 +50,39 @@ impl Nodes {
         Ok(())
     }
 
-    /// The process that a node is now, if there is one.
+    /// The current process id of a node, if it is running.
     pub(super) fn process_of(&self, node: u16) -> Result<Option<u32>> {
         let listed = Command::new("ps").args(["-A", "-o", "pid=,ppid=,args="]).output();
         let text = listed.context("running ps")?.stdout;
         Ok(find_process(&String::from_utf8_lossy(&text), self.parent, node))
     }
 
-    /// Kills a node's process, if there is one.
+    /// Sends SIGKILL to a node. Returns whether it was running.
     pub(super) fn kill(&self, node: u16) -> Result<bool> {
         let Some(process) = self.process_of(node)? else { return Ok(false) };
         let killed = Command::new("kill").args(["-KILL", &process.to_string()]).output();
-        // One that ended meanwhile by itself cannot be killed.
+        // `kill` fails if the process has exited in the meantime.
         Ok(killed.context("running kill")?.status.success())
     }
 
-    /// Who leads the quorum, if somebody does.
+    /// The id of the active controller, if there is one.
     pub(super) fn active_controller(&self) -> Option<u16> {
         let text = self.ask(&["cluster", "quorum"])?;
         text.lines()
             .find_map(|line| line.strip_prefix("controller ")?.split(' ').next()?.parse().ok())
     }
 
-    /// How often a node was fenced, as far as the cluster remembers.
+    /// How often a node was fenced, according to the cluster's recent events.
     pub(super) fn times_fenced(&self, node: u16) -> Result<usize> {
-        let events = self.ask(&["cluster", "events", "--limit", "1000"]);
-        let events = events.context("the cluster doesn't tell what happened")?;
-        let fenced = format!("broker {node} is out of service");
-        Ok(events.lines().filter(|line| line.contains(&fenced)).count())
+        let events = self.ask(&["cluster", "events", "--limit", "1000", "--output", "json"]);
+        let events = events.context("`ottla cluster events` failed")?;
+        count_fenced(&events, node)
     }
 
-    /// Whether all of them serve, and all replicas are in sync.
+    /// Whether all nodes serve clients and all replicas are in the ISR.
     pub(super) fn are_whole(&self) -> bool {
-        // One that was killed a moment ago is still listed among those in sync. It has begun to
-        // serve again only after it was taken off that list.
+        // A node that was just killed is still in the ISR. It serves again only after it was
+        // removed from the ISR, so check that first.
         if self.ports.iter().any(|port| listed_brokers(*port) == 0) {
             return false;
         }
@@ -90,7 +90,7 @@ impl Nodes {
         described.is_some_and(|table| are_in_sync(&table, usize::from(NODES)))
     }
 
-    /// Waits until they are.
+    /// Waits until [`Self::are_healthy`] holds.
     pub(super) fn until_whole(&self, limit: Duration, clients: &mut Clients) -> Result<()> {
         let deadline = Instant::now() + limit;
         while !self.are_whole() {
@@ -115,7 +115,14 @@ impl Nodes {
     }
 }
 
-/// Finds a node among the children of a process: it was told its id.
+/// Counts the fencings of a node in the JSON output of `ottla cluster events`.
+fn count_fenced(events: &str, node: u16) -> Result<usize> {
+    let events: Vec<Value> =
+        serde_json::from_str(events).context("parsing the cluster's events")?;
+    Ok(events.iter().filter(|it| it["event"] == "broker-fenced" && it["broker"] == node).count())
+}
+
+/// Finds the child of `parent` that has the node's id on its command line, in the output of `ps`.
 fn find_process(list: &str, parent: u32, node: u16) -> Option<u32> {
     let id = format!("node.id={node}");
     list.lines().find_map(|line| {
@@ -126,7 +133,7 @@ fn find_process(list: &str, parent: u32, node: u16) -> Option<u32> {
     })
 }
 
-/// Whether the table that describes a topic lists as many replicas in sync everywhere.
+/// Whether every partition in the output of `ottla topic describe` has an ISR of size `replicas`.
 fn are_in_sync(table: &str, replicas: usize) -> bool {
     let mut rows = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
     let Some(isr) = rows.next().and_then(|names| names.iter().position(|name| *name == "ISR"))
@@ -140,10 +147,17 @@ fn are_in_sync(table: &str, replicas: usize) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{are_in_sync, find_process};
+    use super::{are_in_sync, count_fenced, find_process};
 
     #[test]
-    fn a_node_is_found_among_the_children_of_its_cluster() {
+    fn counts_only_the_fencings_of_the_given_node() {
+        let events = r#"[{"event":"broker-fenced","broker":1},{"event":"broker-unfenced","broker":1},
+                         {"event":"broker-fenced","broker":2}]"#;
+        assert_eq!(count_fenced(events, 1).unwrap(), 1);
+    }
+
+    #[test]
+    fn finds_a_node_among_the_children_of_its_cluster() {
         let list = "    7     1 ottla dev --restart\n   12     7 ottla start --set node.id=1 x\n\
                        13     9 ottla start --set node.id=2\n   14     7 ottla start --set node.id=2";
         assert_eq!(find_process(list, 7, 2), Some(14));
@@ -151,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_is_whole_when_every_partition_is() {
+    fn topic_is_in_sync_only_if_every_partition_is() {
         let table = |last: &str| {
             format!(
                 "TOPIC PARTITION LEADER EPOCH REPLICAS ISR OFFLINE CONFIGS\n\

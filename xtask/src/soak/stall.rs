@@ -1,5 +1,5 @@
-//! A disk that answers nothing for some seconds, under real processes: who has it waits, and nobody else is taken
-//! for dead.
+//! Stalls the disk of a real node for some seconds. That node must wait, and no other node may be
+//! fenced.
 
 use super::client::Clients;
 use super::nodes::Nodes;
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 const STALL: Duration = Duration::from_secs(8);
 
-/// All are in sync again within this.
+/// The timeout for all replicas to rejoin the ISR after a stall.
 const MENDED_WITHIN: Duration = Duration::from_secs(60);
 
 const GLANCE: Duration = Duration::from_millis(50);
@@ -23,14 +23,15 @@ const BUILT_WITHIN: Duration = Duration::from_secs(60);
 /// The disks of a cluster's nodes.
 #[derive(Debug)]
 pub(super) struct Disks {
-    /// Has the name of the directory whose disk stalls, while one does.
+    /// The control file. During a stall it contains the path of the stalled directory.
     stalled: PathBuf,
-    /// Where each node has a directory.
+    /// The parent of the nodes' directories.
     data: PathBuf,
 }
 
 impl Disks {
-    /// Puts something between a program and its disks that can hold them up. Returns the program to start instead.
+    /// Compiles the `LD_PRELOAD` library that stalls disk I/O. Also returns a script that runs
+    /// `ottla` with that library.
     pub(super) fn under(ottla: &Path, source: &Path, data: &Path) -> Result<(Self, PathBuf)> {
         let (library, program) = (ottla.with_extension("so"), ottla.with_extension("sh"));
         let compiler = std::env::var("CC").unwrap_or_else(|_| "cc".into());
@@ -40,9 +41,9 @@ impl Disks {
         let mut compiling = compile.arg("-ldl").spawn().context("running the C compiler")?;
         finish(&mut compiling, "the C compiler", BUILT_WITHIN)?;
         let stalled = data.with_extension("stalled");
-        // LD_PRELOAD ends a path at a space.
+        // `LD_PRELOAD` splits at spaces, so the directory goes into `LD_LIBRARY_PATH`.
         let (folder, name) = (library.parent(), library.file_name());
-        let (folder, name) = folder.zip(name).context("a library lies in a folder")?;
+        let (folder, name) = folder.zip(name).context("the library's path has no parent")?;
         let script = format!(
             "#!/bin/sh\nLD_LIBRARY_PATH='{}'\"${{LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}}\" LD_PRELOAD='{}' STALLED_DIRECTORY='{}' exec '{}' \"$@\"\n",
             folder.display(),
@@ -51,12 +52,13 @@ impl Disks {
             ottla.display()
         );
         fs::write(&program, script).context("writing a script")?;
-        fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).context("a script")?;
+        fs::set_permissions(&program, fs::Permissions::from_mode(0o755))
+            .context("making the script executable")?;
         Ok((Self { stalled, data: data.to_owned() }, program))
     }
 
-    /// Stalls one node's disk, and sees that no other node is fenced for it. Returns how long a partition
-    /// acknowledged nothing.
+    /// Stalls one node's disk, and checks that no other node is fenced. Returns the longest time
+    /// without an acknowledgement on a partition.
     pub(super) fn stall(
         &self,
         node: u16,
@@ -70,7 +72,7 @@ impl Disks {
         let before = fenced(&others)?;
         clients.longest_gap();
         let directory = fs::canonicalize(self.data.join(format!("node-{node}")));
-        let directory = directory.context("a node's directory")?;
+        let directory = directory.context("resolving the node's directory")?;
         fs::write(&self.stalled, directory.as_os_str().as_encoded_bytes())
             .context("stalling a disk")?;
         let until = Instant::now() + STALL;
@@ -78,13 +80,13 @@ impl Disks {
             clients.watch()?;
             std::thread::sleep(GLANCE);
         }
-        fs::remove_file(&self.stalled).context("letting a disk go on")?;
+        fs::remove_file(&self.stalled).context("ending the disk stall")?;
         nodes.until_whole(MENDED_WITHIN, clients)?;
         if fenced(&others)? > before {
             bail!("the disk of node {node} stalled, and another node was fenced");
         }
         let gap = clients.longest_gap();
-        ensure!(gap > STALL / 2, "the disk of node {node} was to stall, and nobody waited for it");
+        ensure!(gap > STALL / 2, "the disk stall of node {node} did not delay any acknowledgement");
         Ok(gap)
     }
 }

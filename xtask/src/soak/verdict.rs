@@ -1,4 +1,4 @@
-//! What the clients' histories say: one history of all of them, judged as Jepsen would.
+//! Merges the clients' histories and checks them with the `jepsen` checkers.
 
 use anyhow::{Context, Result};
 use jepsen::{Facts, History, Kind, Options, Value, analysis};
@@ -6,7 +6,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// What came of a soak.
+/// The result of a soak.
 #[derive(Debug)]
 pub(super) struct Verdict {
     pub(super) kills: u32,
@@ -14,7 +14,7 @@ pub(super) struct Verdict {
     pub(super) acknowledged: usize,
     /// Records whose delivery failed.
     failed: usize,
-    /// How many of those are there all the same.
+    /// Failed records that were nevertheless read from the log.
     failed_but_there: usize,
     read: usize,
     valid: bool,
@@ -22,13 +22,14 @@ pub(super) struct Verdict {
 }
 
 impl Verdict {
-    /// Judges. Kills and gaps are for others to fill in.
+    /// Checks the history files. The caller fills in `kills` and `longest_gap`.
     pub(super) fn on(histories: &[PathBuf]) -> Result<Self> {
         Self::of(&histories.iter().map(|path| read(path)).collect::<Result<Vec<_>>>()?)
     }
 
     fn of(texts: &[String]) -> Result<Self> {
-        let history = History::from_json(&merged(texts)?).context("the clients' history")?;
+        let history =
+            History::from_json(&merged(texts)?).context("parsing the clients' history")?;
         let facts = Facts::of(&history);
         let sent = |kind| {
             let ops = history.outcomes().filter(move |op| op.kind == kind);
@@ -36,9 +37,11 @@ impl Verdict {
         };
         let is_there =
             |(key, value): &(_, Value)| facts.partition(*key).is_some_and(|it| it.is_read(*value));
-        // Consumers choose their partitions, and nothing that is wrong is tolerated.
+        // The default options fit: the consumers use manual assignment, and no real anomaly is
+        // tolerated.
         let mut judged = analysis(&history, &Options::default());
-        // Two producers send to each partition, and so their records mix.
+        // Two producers interleave on each partition, which causes allowed findings. Omit those
+        // from the report.
         judged.allowed.clear();
         Ok(Self {
             kills: 0,
@@ -65,9 +68,12 @@ impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kills, acknowledged, failed, failed_but_there, read, findings, .. } = self;
         let gap = self.longest_gap.as_secs_f64();
-        writeln!(f, "{kills} kills; a partition acknowledged nothing for {gap:.2} s at most")?;
-        writeln!(f, "{acknowledged} records acknowledged, and read {read} times")?;
-        writeln!(f, "{failed} records given up, of which {failed_but_there} are there")?;
+        writeln!(
+            f,
+            "{kills} kills; longest time without an acknowledgement on a partition: {gap:.2} s"
+        )?;
+        writeln!(f, "{acknowledged} records acknowledged, {read} reads")?;
+        writeln!(f, "{failed} sends failed, of which {failed_but_there} are in the log")?;
         f.write_str(findings)
     }
 }
@@ -76,8 +82,8 @@ fn read(path: &Path) -> Result<String> {
     std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))
 }
 
-/// The lines of all histories in the order of their times. What happened at one time to one client
-/// stays in its order.
+/// The lines of all histories, sorted by time. The sort is stable, so a client's operations with
+/// equal times keep their order.
 fn merged(texts: &[String]) -> Result<String> {
     let lines = texts.iter().flat_map(|text| text.lines());
     let mut timed: Vec<(u64, &str)> =
@@ -87,18 +93,18 @@ fn merged(texts: &[String]) -> Result<String> {
     Ok(lines.join("\n"))
 }
 
-/// The time is what an operation begins with.
+/// Parses the `time` field, with which each operation starts.
 fn time_of(line: &str) -> Result<u64> {
     let time = line.strip_prefix(r#"{"time":"#).and_then(|rest| rest.split(',').next());
     let time = time.and_then(|digits| digits.parse().ok());
-    time.with_context(|| format!("this line does not begin with its time: {line}"))
+    time.with_context(|| format!("the history line does not start with its time: {line}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::{Verdict, merged};
 
-    /// A producer that sends 1, 2 and 3 to partition 0, and gives 4 up.
+    /// A producer whose sends of 1, 2 and 3 to partition 0 succeed, and whose send of 4 times out.
     const PRODUCER: &str = r#"
 {"time":1,"type":"invoke","process":0,"f":"send","value":[["send",0,1],["send",0,2],["send",0,3]]}
 {"time":4,"type":"ok","process":0,"f":"send","value":[["send",0,[0,1]],["send",0,[1,2]],["send",0,[2,3]]]}
@@ -106,7 +112,7 @@ mod tests {
 {"time":8,"type":"info","process":100,"f":"send","value":[["send",0,4]],"error":"_MSG_TIMED_OUT"}
 "#;
 
-    /// Judges the producer's history together with that of a consumer who polls this.
+    /// Checks the producer's history together with that of a consumer that polls `polled`.
     fn verdict(polled: &str) -> Verdict {
         let consumer = format!(
             r#"{{"time":2,"type":"invoke","process":200,"f":"poll","value":[["poll"]]}}
@@ -116,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_acknowledged_is_there_once_and_in_order() {
+    fn acknowledged_records_must_appear_once_and_in_order() {
         assert!(verdict("[0,1],[1,2],[2,3]").is_valid());
         for (polled, anomaly) in [
             ("[0,1],[2,3]", "lost-write"),
@@ -131,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_given_up_may_be_there_once() {
+    fn failed_send_may_appear_once() {
         let there = verdict("[0,1],[1,2],[2,3],[3,4]");
         assert!(there.is_valid());
         assert_eq!((there.acknowledged, there.failed, there.failed_but_there), (3, 1, 1));
