@@ -11,10 +11,10 @@ use protocol::Timestamp;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use tokio::time::Instant;
 
-/// When every simulation begins: 2026-01-01, in milliseconds.
+/// The wall-clock time at the start of every simulation: 2026-01-01, in Unix milliseconds.
 const BEGINNING_MS: i64 = 1_767_225_600_000;
 
-/// One machine's clock: simulated time, off by a little or by a lot.
+/// A machine's wall clock: simulated time plus an adjustable skew.
 #[derive(Debug)]
 pub struct SkewedClock {
     started: Instant,
@@ -22,13 +22,13 @@ pub struct SkewedClock {
 }
 
 impl SkewedClock {
-    /// A clock that shows the simulation's time plus a skew.
+    /// Creates a clock that counts from `started` and is off by `skew_ms`.
     #[must_use]
     pub fn new(started: Instant, skew_ms: i64) -> Self {
         Self { started, skew_ms: AtomicI64::new(skew_ms) }
     }
 
-    /// Sets the clock.
+    /// Replaces the skew, which makes the clock jump.
     pub fn skew(&self, skew_ms: i64) {
         self.skew_ms.store(skew_ms, Ordering::SeqCst);
     }
@@ -36,17 +36,18 @@ impl SkewedClock {
 
 impl Clock for SkewedClock {
     fn now(&self) -> Timestamp {
-        let elapsed = i64::try_from(self.started.elapsed().as_millis()).expect("no run is so long");
+        let elapsed = i64::try_from(self.started.elapsed().as_millis())
+            .expect("elapsed milliseconds fit an i64");
         Timestamp(BEGINNING_MS + elapsed + self.skew_ms.load(Ordering::SeqCst))
     }
 }
 
-/// Random bytes that follow from the seed.
+/// Random bytes derived from the seed.
 #[derive(Debug)]
 pub struct SeededEntropy(Mutex<StdRng>);
 
 impl SeededEntropy {
-    /// A source of its own for one node.
+    /// Creates an independent entropy source for one node.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(Mutex::new(StdRng::seed_from_u64(seed)))
@@ -55,6 +56,6 @@ impl SeededEntropy {
 
 impl Entropy for SeededEntropy {
     fn fill(&self, buffer: &mut [u8]) {
-        self.0.lock().expect("one thread").fill_bytes(buffer);
+        self.0.lock().expect("the lock is not poisoned").fill_bytes(buffer);
     }
 }

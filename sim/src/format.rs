@@ -1,12 +1,12 @@
-//! Prepares a node's directories, as an operator does with `ottla format`.
+//! Formats a node's directories, like `ottla format`.
 
 use broker::{Doors, FormatMode, InitialControllers, config::BrokerConfig, format_node};
 
-/// The one cluster there is.
+/// The id of every simulated cluster.
 const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
 
-/// Formats what isn't formatted yet: all of a new node, what is left of one whose formatting was cut
-/// short, the new disk of an old one.
+/// Formats the directories that are not formatted yet: on a new node, after an interrupted format,
+/// or on a replaced disk.
 pub(crate) fn format(
     config: &BrokerConfig,
     doors: &Doors,

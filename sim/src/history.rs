@@ -1,8 +1,7 @@
-//! What clients asked for and what they were told, in the order in which they did: the evidence of
-//! those outside, who see nothing of the nodes.
+//! The client history: the invocations and completions of all client operations, in order.
 //!
-//! An operation begins and ends. A process has one under way at a time, as Jepsen's histories have
-//! it: a producer with many records in flight is several processes, one lane each.
+//! As in Jepsen, a process has at most one operation in flight. A producer with several records in
+//! flight therefore uses several processes, from a [`ProcessPool`].
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,88 +15,88 @@ use protocol::{ErrorCode, Offset, TopicName, TopicPartition};
 
 use crate::trace::now;
 
-/// Who did it: unique in a run, and used by one client object only.
+/// A logical process. The id is unique in a run and belongs to one client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProcessId(pub u32);
 
-/// One line.
+/// One entry of the history: the invocation or the completion of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Op {
-    /// By whom.
+    /// The process that performs the operation.
     pub process: ProcessId,
-    /// When, since the run began.
+    /// The time since the start of the run.
     pub at: Duration,
-    /// Whether it begins or ends, and how.
+    /// The type of the entry.
     pub kind: Kind,
-    /// What it is.
+    /// The operation.
     pub act: Act,
 }
 
-/// Whether an operation begins, or how it ends.
+/// Jepsen's entry types: an invocation, or one of three outcomes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// It begins.
+    /// The operation starts.
     Invoke,
-    /// It was done.
+    /// The operation succeeded.
     Ok,
-    /// It certainly wasn't done.
+    /// The operation definitely had no effect.
     Fail(Reason),
-    /// Nobody knows whether it was done, or will be.
+    /// The outcome is unknown: the operation may have taken effect, or may still do so.
     Info(Reason),
 }
 
-/// Why an operation wasn't done, or may not have been.
+/// The error of a failed or indeterminate operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
-    /// The broker's own word, if it gave one.
+    /// The broker's error code, if there is one.
     pub code: Option<ErrorCode>,
-    /// In words.
+    /// The error message.
     pub text: String,
 }
 
 impl Reason {
-    /// What the client library says.
+    /// Converts an error of the client library.
     #[must_use]
     pub fn of(error: &client::Error) -> Self {
         Self { code: error.code(), text: error.to_string() }
     }
 }
 
-/// What is done.
+/// A client operation, with its arguments and results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
-    /// A record is sent.
+    /// Produces a record.
     Send {
-        /// Where to.
+        /// The target partition, if known.
         partition: Option<TopicPartition>,
-        /// What is in it, which nothing else is.
+        /// The record's value, unique in the run.
         value: Bytes,
-        /// Where it is, once somebody has said so.
+        /// The offset, if the produce response reported one.
         offset: Option<Offset>,
-        /// How its producer sends.
+        /// The producer's settings.
         care: Care,
     },
-    /// Records are asked for.
+    /// Polls for records.
     Poll {
-        /// What was given, in that order.
+        /// The records returned, in order.
         records: Vec<(TopicPartition, Offset, Bytes)>,
     },
-    /// A reader turns to these partitions, from their beginnings on or from elsewhere.
+    /// Assigns partitions to a consumer.
     Assign {
-        /// All that it reads from now on.
+        /// The complete new assignment.
         partitions: Vec<TopicPartition>,
-        /// Whether it starts at the beginning of each.
+        /// Whether the consumer seeks to the beginning of each partition.
         from_the_beginning: bool,
     },
-    /// Somebody asks where partitions end.
+    /// Lists the latest offsets of partitions.
     AskEnds {
-        /// What was said: one after the last record that may be read.
+        /// For each partition, the offset after the last readable record.
         ends: BTreeMap<TopicPartition, Offset>,
     },
 }
 
 impl Act {
-    /// The same, about the logs that these partitions are.
+    /// Applies `log_of` to every partition that the operation names.
     fn about(self, log_of: impl Fn(TopicPartition) -> TopicPartition) -> Self {
         match self {
             Self::Send { partition, value, offset, care } => {
@@ -119,53 +118,54 @@ impl Act {
     }
 }
 
-/// What a producer does for its records.
+/// The producer settings that determine a record's guarantees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Care {
-    /// Who must have one before it's acknowledged.
+    /// The `acks` setting.
     pub acks: Acks,
-    /// Whether each is to be there once.
+    /// Whether the producer is idempotent, so that a record appears at most once.
     pub is_idempotent: bool,
 }
 
-/// Whose acknowledgement promises that a record stays.
+/// The acknowledgements that guarantee durability on a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Pledge {
-    /// That of all in-sync replicas.
+    /// Records acknowledged with acks=all are durable.
     #[default]
     OfAll,
-    /// That of the leader: nobody else ever leads, and it loses nothing.
+    /// Records acknowledged with acks=1 are durable too: the leader never changes and loses no
+    /// data.
     OfTheLeader,
-    /// Nobody's: a loss may take what was acknowledged, and what was read.
+    /// No guarantee: acknowledged records, and even consumed ones, may be lost.
     Nothing,
 }
 
-/// All that clients did and were told, and what they were promised.
+/// The recorded operations, and the guarantees to check them against.
 #[derive(Clone, Debug, Default)]
 pub struct Account {
-    /// In the order in which it was noted.
+    /// The entries, in the order of recording.
     pub ops: Vec<Op>,
     processes: u32,
-    /// How often each topic was deleted and created again.
+    /// The number of times that each topic was deleted and recreated.
     recreations: BTreeMap<TopicName, u32>,
     pledges: BTreeMap<TopicName, Pledge>,
     read_to_the_end: BTreeSet<TopicPartition>,
 }
 
 impl Account {
-    /// What was promised of a topic: if nobody said anything, that what all have stays.
+    /// The guarantee of a topic. The default is [`DurabilityGuarantee::OfAll`].
     #[must_use]
     pub fn pledge_of(&self, topic: &TopicName) -> Pledge {
         self.pledges.get(topic).copied().unwrap_or_default()
     }
 
-    /// Notes what is promised of a topic, before anybody relies on it.
+    /// Sets the guarantee of a topic. Call it before the topic is used.
     pub fn pledge(&mut self, topic: &TopicName, pledge: Pledge) {
         let topic = self.name_of(topic);
         self.pledges.insert(topic, pledge);
     }
 
-    /// Notes that all of these partitions has been read since the last record was sent.
+    /// Records that these partitions were read to their ends after the last send.
     pub fn read_to_the_end(&mut self, partitions: &[TopicPartition]) {
         let logs: Vec<_> = partitions.iter().map(|at| self.log_of(at.clone())).collect();
         self.read_to_the_end.extend(logs);
@@ -174,7 +174,7 @@ impl Account {
     fn add(&mut self, process: ProcessId, kind: Kind, act: Act) {
         let act = act.about(|partition| self.log_of(partition));
         if let (Kind::Invoke, Act::Send { partition, .. }) = (&kind, &act) {
-            // Whoever has read everything has not read this.
+            // A new record invalidates an earlier read to the end.
             match partition {
                 Some(partition) => drop(self.read_to_the_end.remove(partition)),
                 None => self.read_to_the_end.clear(),
@@ -183,8 +183,8 @@ impl Account {
         self.ops.push(Op { process, at: now(), kind, act });
     }
 
-    /// What the topic is called here that has this name now: `phoenix` the first one, `phoenix#2`
-    /// the next.
+    /// The history's name for the current incarnation of a topic: `orders`, then `orders#2` after
+    /// it was recreated.
     fn name_of(&self, topic: &TopicName) -> TopicName {
         match self.recreations.get(topic) {
             Some(count) => TopicName::from(format!("{topic}#{}", count + 1).as_str()),
@@ -196,19 +196,19 @@ impl Account {
         TopicPartition { topic: self.name_of(&topic), partition }
     }
 
-    /// Whether somebody has read all of a partition after everything was sent.
+    /// Whether a partition was read to its end after the last send.
     #[must_use]
     pub fn is_read_to_the_end(&self, partition: &TopicPartition) -> bool {
         self.read_to_the_end.contains(partition)
     }
 }
 
-/// The account of a run, as it is written. Clones share it.
+/// The history of a run, as it is being recorded. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct History(Arc<Mutex<Account>>);
 
 impl History {
-    /// A process that did nothing yet.
+    /// Allocates a new process id.
     #[must_use]
     pub fn new_process(&self) -> ProcessId {
         let mut account = self.account();
@@ -216,34 +216,34 @@ impl History {
         ProcessId(account.processes)
     }
 
-    /// Notes what is promised of a topic, before anybody relies on it.
+    /// Sets the guarantee of a topic. Call it before the topic is used.
     pub fn pledge(&self, topic: &TopicName, pledge: Pledge) {
         self.account().pledge(topic, pledge);
     }
 
-    /// Notes that all of these partitions has been read since the last record was sent.
+    /// Records that these partitions were read to their ends after the last send.
     pub fn read_to_the_end(&self, partitions: &[TopicPartition]) {
         self.account().read_to_the_end(partitions);
     }
 
-    /// Notes that a topic was deleted, and another one created under its name, before anybody
-    /// knows of it: what is noted of that name from now on is about other logs.
+    /// Records that a topic was deleted and recreated, so that later operations on its name refer
+    /// to new logs. Call it before any client uses the new topic.
     pub fn recreated(&self, topic: &TopicName) {
         *self.account().recreations.entry(topic.clone()).or_default() += 1;
     }
 
-    /// Notes a beginning or an end.
+    /// Records an invocation or a completion.
     pub fn note(&self, process: ProcessId, kind: Kind, act: Act) {
         self.account().add(process, kind, act);
     }
 
-    /// Notes an operation that is over as soon as it has begun.
+    /// Records the invocation and the success of an instantaneous operation.
     pub fn note_done(&self, process: ProcessId, act: Act) {
         self.note(process, Kind::Invoke, act.clone());
         self.note(process, Kind::Ok, act);
     }
 
-    /// All that was noted. Leaves nothing.
+    /// Takes everything recorded so far, and leaves the history empty.
     #[must_use]
     pub fn take(&self) -> Account {
         std::mem::take(&mut self.account())
@@ -254,18 +254,19 @@ impl History {
     }
 }
 
-/// Processes of one client: as many as it had operations under way at once.
+/// The processes of one client. The pool grows to the client's peak number of concurrent
+/// operations.
 #[derive(Clone, Debug, Default)]
 pub struct Lanes(Arc<Mutex<Vec<ProcessId>>>);
 
 impl Lanes {
-    /// A process with nothing under way.
+    /// Takes an idle process, or allocates one.
     #[must_use]
     pub fn enter(&self, history: &History) -> ProcessId {
         self.idle().pop().unwrap_or_else(|| history.new_process())
     }
 
-    /// A process has nothing under way any more, and its end is known.
+    /// Returns a process whose operation has completed with a known outcome.
     pub fn leave(&self, process: ProcessId) {
         self.idle().push(process);
     }

@@ -16,12 +16,12 @@ pub mod topics;
 pub use crate::deprecated::invariant::*;
 use crate::machine::CleanStops;
 
-/// What an acknowledgement is worth.
+/// The durability of an acknowledged record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Promise {
-    /// The record is there.
+    /// The record is never lost.
     Kept,
-    /// The record is there unless the machine lost its power since, and then every record from
-    /// some offset on is gone. One that was there when the node stopped in good order stays.
+    /// Only a power loss can lose the record, and it loses a suffix of the log. A record written
+    /// before a clean shutdown is never lost.
     KeptWhilePowered(CleanStops),
 }

@@ -1,14 +1,14 @@
-//! The judge of what clients saw: Jepsen's checkers over the history of every run. It knows what was
-//! asked and answered, and nothing of any node.
+//! Runs Jepsen's checkers over the client history of every run. They see only requests and
+//! responses, and no internal state of a node.
 //!
-//! How much a history may show follows from what was promised, record by record and log by log:
+//! The permitted anomalies depend on the guarantee of each record and log:
 //!
-//! - What promised nothing counts as an operation of unknown outcome: a record that fewer replicas
-//!   acknowledged than had to keep it ([`Pledge`]). What was read of it is judged like all else, as
-//!   only what stays is given out.
-//! - A record of a producer that isn't idempotent may be there twice.
-//! - Where anything may be lost again, logs may have been others before, for whoever read them.
-//! - What nobody saw is missed only in logs that were read to their ends when all had been sent.
+//! - An acknowledgement weaker than the topic's [`DurabilityGuarantee`] counts as an unknown
+//!   outcome. Reads of such a record are still checked, because brokers serve only committed
+//!   records.
+//! - A record of a non-idempotent producer may be duplicated.
+//! - On a topic without any guarantee, consumers may have seen different versions of a log.
+//! - An unseen record is an anomaly only in a log that was read to its end after the last send.
 
 mod translation;
 
@@ -24,10 +24,10 @@ use crate::{
     property::Violation,
 };
 
-/// How much of the evidence is told.
+/// The number of examples that a violation shows.
 const SHOWN_MAX: usize = 3;
 
-/// What a log may show of which anything may be lost again: it's another one after a loss.
+/// The anomalies permitted on a topic without a guarantee, where data loss changes the log.
 const OF_LOSSES: &[Anomaly] = &[
     Anomaly::InconsistentOffsets,
     Anomaly::Duplicate,
@@ -36,36 +36,36 @@ const OF_LOSSES: &[Anomaly] = &[
     Anomaly::NonmonotonicPoll,
 ];
 
-/// What only those can tell who have read everything.
+/// The anomalies that count only if the log was read to its end.
 const OF_THE_UNSEEN: &[Anomaly] = &[Anomaly::LostWrite, Anomaly::Unseen];
 
-/// What clients were told, as Jepsen writes it down, and what of it must not be.
+/// A history in Jepsen's format, and the anomalies found in it.
 #[derive(Clone, Debug)]
 pub struct Testimony {
     history: jepsen::History,
     charges: Vec<Charge>,
 }
 
-/// What is wrong, once.
+/// One occurrence of an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Charge {
-    /// Jepsen's name of it.
+    /// The type of the anomaly.
     pub anomaly: Anomaly,
-    /// Of which log, if it's about one.
+    /// The affected partition, if there is one.
     pub partition: Option<TopicPartition>,
     /// The evidence.
     pub evidence: String,
 }
 
 impl Testimony {
-    /// Hears what clients have to say, and judges it.
+    /// Translates the recorded operations to Jepsen's format and checks them.
     ///
     /// # Errors
-    /// It's no history: a client did what clients must not do.
+    /// The history is malformed, which is a bug in a workload.
     pub fn hear(account: &Account) -> Result<Self> {
-        let translation = Translation::of(account).context("what clients did is no history")?;
+        let translation = Translation::of(account).context("malformed client history")?;
         let mut charges = Vec::new();
-        // Somebody who did nothing can't complain.
+        // An empty history has no anomalies.
         if !translation.history.ops().is_empty() {
             let verdict = jepsen::analysis(&translation.history, &Options::default());
             let findings = verdict.errors.values().flatten();
@@ -75,13 +75,13 @@ impl Testimony {
         Ok(Self { history: translation.history, charges })
     }
 
-    /// The history as Jepsen has it: what promised nothing ends in it as unknown.
+    /// The history in Jepsen's format. Acknowledgements that guarantee nothing appear as `info`.
     #[must_use]
     pub fn history(&self) -> &jepsen::History {
         &self.history
     }
 
-    /// The names of what is wrong, the worst first; none if all is well.
+    /// The names of the anomalies found, the most severe first.
     #[must_use]
     pub fn anomalies(&self) -> Vec<&'static str> {
         let mut names: Vec<_> = self.charges.iter().map(|charge| charge.anomaly.name()).collect();
@@ -89,18 +89,18 @@ impl Testimony {
         names
     }
 
-    /// The worst of what is wrong, and how much of the same there is.
+    /// A violation that reports the most severe anomaly and its number of occurrences.
     #[must_use]
     pub fn violation(&self) -> Option<Violation> {
         let Charge { anomaly, partition, .. } = self.charges.first()?;
         let same = self.charges.iter().filter(|charge| charge.anomaly == *anomaly);
         let evidence: Vec<_> = same.map(|charge| charge.evidence.as_str()).collect();
         let shown = evidence[..evidence.len().min(SHOWN_MAX)].join("\n");
-        let details = format!("clients saw it {} times: {shown}", evidence.len());
+        let details = format!("{} occurrences in the client history: {shown}", evidence.len());
         Some(Violation { property: anomaly.name(), partition: partition.clone(), details })
     }
 
-    /// All that is wrong.
+    /// All occurrences of anomalies.
     #[must_use]
     pub fn charges(&self) -> &[Charge] {
         &self.charges
@@ -120,7 +120,7 @@ impl fmt::Display for Charge {
     }
 }
 
-/// Whether less was promised than what a finding misses.
+/// Whether the topic's guarantee or the producer's settings permit a finding.
 fn is_excused(finding: &Finding<'_>, account: &Account, translation: &Translation) -> bool {
     let Some(key) = finding.key() else { return false };
     let partition = translation.partition(key);

@@ -1,8 +1,8 @@
-//! The time that a machine's disk, stores and name lookups take.
+//! The latency of a machine's disk, stores and name lookups.
 //!
-//! Each operation that waits for the device adds its latency to the job that makes it. A job on the blocking pool takes
-//! effect at one instant, with simulated time passing before and after. An operation made outside the pool blocks an
-//! async worker, so the whole process stands still for that long.
+//! Each operation that waits for the device adds its latency to the calling job. A job on the
+//! blocking pool takes effect at one instant, with simulated time passing before and after. An
+//! operation outside the pool blocks an async worker, so the whole process is paused for that long.
 
 mod wrappers;
 
@@ -54,14 +54,14 @@ struct State {
     slow_sync: Duration,
     /// Added to every connect.
     slow_lookup: Duration,
-    /// The device completes nothing before this.
+    /// The device completes no operation before this time.
     stalled_until: Option<Instant>,
-    /// The process stands still until then, because a worker waits for the device.
+    /// The process is paused until this time, because a worker waits for the device.
     blocked_until: Option<Instant>,
 }
 
 impl Latency {
-    /// A healthy machine, whose speed the seed decides.
+    /// Creates a healthy machine, with a device speed chosen by the seed.
     pub(crate) fn of(node: NodeId) -> Arc<Self> {
         let latency = Arc::new(Self {
             node,
@@ -85,7 +85,7 @@ impl Latency {
         self.state().slow_lookup = by;
     }
 
-    /// Lets the device complete nothing for a while.
+    /// Stalls the device for `time`.
     pub(crate) fn stall(&self, time: Duration) {
         self.state().stalled_until = Some(Instant::now() + time);
     }
@@ -109,7 +109,7 @@ impl Latency {
         }
     }
 
-    /// The next process does not wait for the workers of the last one.
+    /// Clears the worker's wait, so that it does not delay the next process.
     pub(crate) fn process_ended(&self) {
         self.state().blocked_until = None;
     }

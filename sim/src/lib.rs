@@ -2,7 +2,7 @@
 #![cfg(madsim)]
 #![allow(
     clippy::disallowed_methods,
-    reason = "tokio's Instant is the standard one here, intercepted"
+    reason = "madsim intercepts the standard Instant, which tokio re-exports here"
 )]
 
 pub mod cast;

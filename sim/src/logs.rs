@@ -1,5 +1,5 @@
-//! What nodes log. People see it when they ask for it (`RUST_LOG`); and stories read what an operator has to be
-//! told, which is in no answer and no metric.
+//! Captures the nodes' log output. `RUST_LOG` prints it, and scenarios check the lines that report
+//! events which appear in no response or metric.
 
 use std::{cell::RefCell, collections::BTreeSet, fmt, io::stderr, ops::Range};
 
@@ -19,17 +19,19 @@ use tracing_subscriber::{
 /// The module that logs truncations.
 const FOLLOWERS: &str = "broker::partition::truncation";
 
-// A run of the simulator has a thread of its own.
+// Each run has its own thread.
 thread_local! {
     static TRUNCATIONS: RefCell<Vec<Truncation>> = const { RefCell::new(Vec::new()) };
     static WARNINGS: RefCell<BTreeSet<String>> = const { RefCell::new(BTreeSet::new()) };
 }
 
-/// Whoever listens to nodes, to be set on the thread of a run. Not to be made there: the first hash map of a
-/// thread decides how all others of it are ordered, and must belong to the simulated world.
+/// Creates the subscriber to install on a run's thread.
+///
+/// Call this on another thread: a thread's first hash map seeds the order of all later ones, so it
+/// must be created inside the simulation.
 #[must_use]
 pub fn listener() -> Dispatch {
-    // Silent unless asked: a node that is killed complains a lot.
+    // Off by default, since injected faults cause many warnings.
     let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned());
     let for_people = layer().with_writer(stderr).without_time().with_ansi(false);
     let of_followers = Targets::new().with_target(FOLLOWERS, LevelFilter::INFO);
@@ -39,7 +41,7 @@ pub fn listener() -> Dispatch {
     Dispatch::new(subscriber)
 }
 
-/// What any broker says to have cut off its log of a partition, in the order of their saying so.
+/// The offset ranges that brokers logged as truncated from a partition, in order.
 #[must_use]
 pub fn truncations_of(partition: &TopicPartition) -> Vec<Range<Offset>> {
     let name = partition.to_string();
@@ -49,13 +51,13 @@ pub fn truncations_of(partition: &TopicPartition) -> Vec<Range<Offset>> {
     })
 }
 
-/// Whether any broker has warned of records that are lost in a partition.
+/// Whether a broker has logged a warning about lost records in a partition.
 #[must_use]
 pub fn warn_of_losses(partition: &TopicPartition) -> bool {
     WARNINGS.with_borrow(|all| all.contains(&partition.to_string()))
 }
 
-/// A line that says that a log was cut: it ended at `from`, and ends at `to`.
+/// A log line that reports a truncation from log end offset `from` to `to`.
 #[derive(Debug, Default)]
 struct Truncation {
     message: String,

@@ -1,5 +1,5 @@
-//! One machine: its disk, its store, its clock, its place in the network, and the node's process
-//! that runs on it.
+//! A simulated machine: its disk, stores, clock and network address, and the node process that runs
+//! on it.
 
 use std::{
     collections::BTreeMap,
@@ -46,19 +46,19 @@ use crate::{
     trace::{Trace, now},
 };
 
-/// How often something that is waited for is looked at.
+/// The poll interval of the waits in this module.
 const GLANCE: Duration = Duration::from_millis(1);
 
-/// How long a node may take to serve, and to stop, at most. Everything in this world is fast but
-/// for a link that is cut, and those are mended by then.
+/// The time limits for a node to start serving and to stop. Only a blocked link can delay a node
+/// this long, and links are healed by then.
 const START_TIME_MAX: Duration = Duration::from_secs(60);
 const STOP_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// When the node stopped in good order: of each time between two power losses the last one, by the
-/// number of the losses before.
+/// The time of the last clean shutdown in each power cycle, keyed by the number of earlier power
+/// losses.
 pub type CleanStops = BTreeMap<u32, Duration>;
 
-/// A machine. Clones are the same one.
+/// A handle to a simulated machine. Clones refer to the same machine.
 #[derive(Clone)]
 pub struct Machine {
     shared: Arc<Shared>,
@@ -68,9 +68,9 @@ struct Shared {
     shape: NodeShape,
     address: IpAddr,
     node: NodeId,
-    /// Whether an operator formats it before its first start, which a node alone does itself.
+    /// Whether it must be formatted before its first start. A single node formats itself.
     needs_format: bool,
-    /// How it's formatted, for the first time.
+    /// The initial controllers for the first format.
     initial: InitialControllers,
     config: BrokerConfig,
     disk: SimDisk,
@@ -83,29 +83,30 @@ struct Shared {
     cast: Cast,
     observer: Observer,
     life: Mutex<Life>,
-    /// Held by what is about to happen to the process, so that one thing happens at a time.
+    /// Shared with the current [`Reservation`], so that only one fault at a time targets the
+    /// process.
     hand: Arc<()>,
 }
 
-/// Holds a machine's process: nobody else does anything to it meanwhile.
+/// An exclusive claim on a machine's process. No other fault targets the process while it exists.
 #[derive(Debug)]
-pub struct Hold(#[expect(dead_code, reason = "it is held")] Arc<()>);
+pub struct Hold(#[expect(dead_code, reason = "only the reference count matters")] Arc<()>);
 
-/// What there is to know of processes, this one and those before it.
+/// The state of the current process, and facts about earlier ones.
 #[derive(Default)]
 struct Life {
     process: Option<Arc<Process>>,
-    /// Why the last process ended by itself.
+    /// The error with which the last process exited.
     last_words: Option<String>,
-    /// It found nobody who takes it into service.
+    /// The last process exited because no controller registered or unfenced it.
     found_no_controller: bool,
-    /// Until the process ends.
+    /// A sync failure was injected. Cleared when the process ends.
     may_fail_to_sync: bool,
     power_losses: u32,
     power_lost_at: Option<Duration>,
     clean_stops: CleanStops,
     is_formatted: bool,
-    /// The others know a controller that it has forgotten.
+    /// The controller's disk was replaced, so the other voters know a state that it has lost.
     is_replaced: bool,
     needs_new_disk: bool,
     is_paused: bool,
@@ -116,27 +117,27 @@ struct Life {
 #[derive(Default)]
 struct Process {
     serves: AtomicBool,
-    /// It was told to stop.
+    /// A shutdown was requested.
     is_to_stop: AtomicBool,
     stop: Notify,
 }
 
-/// What a node is started with, as it reads it.
+/// Loads a node's configuration from the settings of the spec.
 ///
 /// # Errors
-/// The settings aren't a node's.
+/// The settings are invalid.
 pub(crate) fn configuration(shape: &Shape, of: &NodeShape) -> Result<BrokerConfig> {
     let sources = Sources {
         sets: shape.settings_of(of),
         hostname: of.address().to_string(),
         ..Sources::default()
     };
-    Ok(BrokerConfig::load(&sources).context("the node's configuration")?.config)
+    Ok(BrokerConfig::load(&sources).context("loading the node's configuration")?.config)
 }
 
 impl Machine {
-    /// A machine that is switched on, with an empty disk and no process. Its store lives in a
-    /// directory of the real world.
+    /// Creates a powered machine with an empty disk and no process. Its stores live in `directory`,
+    /// on the real file system.
     pub(crate) fn new(
         shape: &Shape,
         own: &NodeShape,
@@ -181,12 +182,12 @@ impl Machine {
         }
     }
 
-    /// Starts the node's process, with the machine if need be.
+    /// Starts the node's process, and powers the machine on if needed.
     pub fn start(&self) {
         let Shared { node, disk, network, address, .. } = &*self.shared;
         let process = Arc::new(Process::default());
         let before = self.life().process.replace(Arc::clone(&process));
-        assert!(before.is_none(), "a machine runs one process of the node at a time");
+        assert!(before.is_none(), "the machine already runs a process");
         self.note("start");
         {
             let mut life = self.life();
@@ -199,14 +200,14 @@ impl Machine {
         let running = self.madsim_node().spawn(running);
         let machine = self.clone();
         tokio::spawn(async move {
-            // Killed processes have no last words.
+            // A killed process returns no result.
             if let Ok(last_words) = running.await {
                 machine.exited(&process, last_words);
             }
         });
     }
 
-    /// What `main` does. Returns what the process says at its end.
+    /// The equivalent of `main`. Returns the error message with which the process exits.
     async fn run(self, process: Arc<Process>, doors: Doors) -> Result<(), String> {
         let config = self.shared.config.clone();
         if self.shared.needs_format && !self.life().is_formatted {
@@ -254,7 +255,7 @@ impl Machine {
         life.last_words = last_words.err();
     }
 
-    /// Kills the process, as `kill -9` does. Nothing happens if there is none.
+    /// Kills the process, like `kill -9`. Does nothing if there is none.
     pub fn kill(&self) {
         if self.is_running() {
             self.note("kill -9");
@@ -262,7 +263,7 @@ impl Machine {
         }
     }
 
-    /// Pulls the plug.
+    /// Cuts the machine's power, which may lose unsynced data.
     pub fn lose_power(&self) {
         self.end_process(Ending::PowerLost);
         let batches = self.shared.stores.lose_power();
@@ -275,10 +276,10 @@ impl Machine {
         self.note(format_args!("power lost, and {batches} batches of the store"));
     }
 
-    /// From this instant nothing of the process has any effect: not its destructors either.
+    /// Ends the process. From this instant it has no effect, not even through its destructors.
     fn end_process(&self, ending: Ending) {
         let Shared { node, disk, stores, network, address, observer, .. } = &*self.shared;
-        // What a failed sync was to write is gone as if the power had failed.
+        // A failed sync loses its data, like a power loss.
         let may_have_lost = std::mem::take(&mut self.life().may_fail_to_sync);
         observer.process_ended(self.id(), if may_have_lost { Ending::PowerLost } else { ending });
         disk.crash(match ending {
@@ -294,32 +295,33 @@ impl Machine {
         life.is_paused = false;
     }
 
-    /// Lets a sync fail, the one after so many more. What it was to write is lost, and the device is sound otherwise.
+    /// Fails one sync after `syncs` successful ones. Its data is lost; the device otherwise keeps
+    /// working.
     pub fn fail_a_sync_after(&self, syncs: u64) {
         self.note(format_args!("a sync is going to fail, after {syncs} more"));
         self.life().may_fail_to_sync = true;
         self.shared.disk.fail_after(Call::Sync, syncs);
     }
 
-    /// The device fails, or damages something: the node isn't to blame.
+    /// Reports an injected disk fault to the observer, which then tolerates the resulting damage.
     pub fn disk_is_damaged(&self) {
         self.shared.observer.disk_damaged(self.id());
     }
 
-    /// The same, and it stays so until the disk is replaced.
+    /// Like [`Machine::mark_disk_damaged`], for damage that lasts until the disk is replaced.
     pub fn disk_rots(&self) {
         self.disk_is_damaged();
         self.life().needs_new_disk = true;
     }
 
-    /// Whether its disk has to be replaced.
+    /// Whether the disk must be replaced.
     #[must_use]
     pub fn needs_new_disk(&self) -> bool {
         self.life().needs_new_disk
     }
 
-    /// Stops the process's clock, so to speak: it does nothing until it goes on, and its peers see
-    /// its machine accept what they send. Nothing happens if there is no process.
+    /// Pauses the process, like `SIGSTOP`. The machine still accepts the bytes that peers send.
+    /// Does nothing if there is no process.
     pub fn pause(&self) {
         if self.is_running() {
             self.note("pause");
@@ -328,7 +330,7 @@ impl Machine {
         }
     }
 
-    /// Lets the process go on, if it was paused.
+    /// Resumes the process, if it was paused.
     pub fn go_on(&self) {
         if std::mem::take(&mut self.life().is_paused) {
             self.note("go on");
@@ -336,20 +338,20 @@ impl Machine {
         }
     }
 
-    /// The machine loses its power, and comes back with new disks where the partitions' logs were:
-    /// an operator formats them when it starts. What its controller has is on another one.
+    /// Cuts the power and empties the log directories, which are formatted at the next start. The
+    /// controller's data is on another disk and survives.
     ///
     /// # Errors
-    /// The new disk's.
+    /// The simulated disk failed.
     pub fn wipe(&self) -> Result<()> {
         self.lose_power();
         let files = self.files();
         for log_dir in &self.shared.config.log_dirs {
             if files.exists(log_dir)? {
-                files.remove_dir_all(log_dir).context("taking the disk out")?;
+                files.remove_dir_all(log_dir).context("wiping a log directory")?;
             }
         }
-        files.sync_dir(Path::new("/")).context("taking the disk out")?;
+        files.sync_dir(Path::new("/")).context("syncing the wiped disk")?;
         self.shared.observer.wiped(self.id());
         {
             let mut life = self.life();
@@ -359,16 +361,17 @@ impl Machine {
         Ok(())
     }
 
-    /// The same, and the disk of its controller is new as well. The others have to know it by its directory.
+    /// Like [`Machine::wipe`], but also empties the controller's disk. The other voters must know
+    /// the controller by its directory id.
     ///
     /// # Errors
-    /// The new disks'.
+    /// A disk or store operation failed.
     pub fn replace(&self) -> Result<()> {
         self.wipe()?;
         let (files, metadata) = (self.files(), &self.shared.config.metadata_log_dir);
-        files.remove_dir_all(metadata).context("taking the controller's disk out")?;
-        files.sync_dir(Path::new("/")).context("taking the controller's disk out")?;
-        self.shared.stores.destroy_all().context("taking the controller's disk out")?;
+        files.remove_dir_all(metadata).context("wiping the metadata directory")?;
+        files.sync_dir(Path::new("/")).context("syncing the wiped disk")?;
+        self.shared.stores.destroy_all().context("destroying the stores")?;
         self.shared.observer.forgot(self.id());
         self.life().is_replaced = true;
         Ok(())
@@ -390,15 +393,15 @@ impl Machine {
         life.store_was_damaged || life.is_replaced
     }
 
-    /// Takes hold of the process, unless somebody else has.
+    /// Reserves the process, unless it is already reserved.
     #[must_use]
     pub fn take_hold(&self) -> Option<Hold> {
         let hand = &self.shared.hand;
         (Arc::strong_count(hand) == 1).then(|| Hold(Arc::clone(hand)))
     }
 
-    /// Undoes what was done to the machine and would last. A process that can't go on is ended: one
-    /// whose disk or store has failed is about to give up by itself.
+    /// Clears all lasting faults. Kills a process whose disk or store has failed, since it would
+    /// soon exit anyway.
     pub fn recover(&self) {
         self.go_on();
         self.clock().skew(0);
@@ -412,11 +415,11 @@ impl Machine {
         }
     }
 
-    /// Kills the process, or takes the power, in the middle of a change to the disk: after so many
-    /// whole ones, or when the process serves without having changed the disk so often.
+    /// Crashes the machine in the middle of a disk change, after `changes` complete ones, or as
+    /// soon as the node serves.
     ///
     /// # Errors
-    /// Neither happens.
+    /// Neither happens within the time limit.
     pub async fn crash_while_starting(&self, changes: u64, crash: Crash) -> Result<()> {
         self.shared.disk.crash_after(changes);
         let watched = async {
@@ -424,13 +427,13 @@ impl Machine {
                 sleep(GLANCE).await;
             }
         };
-        timeout(START_TIME_MAX, watched).await.context("neither a crash nor service")?;
+        timeout(START_TIME_MAX, watched).await.context("the node neither crashed nor started")?;
         self.crash(crash);
         Ok(())
     }
 
-    /// Kills the process, or takes the power, in the middle of a change to the disk: after so many
-    /// whole ones, or at the latest after so long.
+    /// Crashes the machine in the middle of a disk change, after `changes` complete ones, or after
+    /// `at_most` at the latest.
     pub async fn crash_within(&self, changes: u64, at_most: Duration, crash: Crash) {
         self.shared.disk.crash_after(changes);
         let deadline = Instant::now() + at_most;
@@ -450,10 +453,10 @@ impl Machine {
         }
     }
 
-    /// Stops the process as an operator does.
+    /// Shuts the process down gracefully.
     ///
     /// # Errors
-    /// It doesn't stop, or not in good order.
+    /// The shutdown timed out or failed.
     pub async fn stop(&self) -> Result<()> {
         let Some(process) = self.life().process.clone() else { return Ok(()) };
         self.note("stop");
@@ -464,11 +467,11 @@ impl Machine {
                 sleep(GLANCE).await;
             }
         };
-        timeout(STOP_TIME_MAX, ended).await.context("the node doesn't stop")?;
+        timeout(STOP_TIME_MAX, ended).await.context("the node did not stop in time")?;
         let last_words = self.life().last_words.take();
         ensure!(
             last_words.is_none(),
-            "it stopped with an error: {}",
+            "the node stopped with an error: {}",
             last_words.unwrap_or_default()
         );
         Ok(())
@@ -477,62 +480,62 @@ impl Machine {
     /// Waits until the node serves.
     ///
     /// # Errors
-    /// It ended instead, or takes too long.
+    /// The node exited or timed out.
     pub async fn until_it_serves(&self) -> Result<()> {
         let serving = async {
             while self.is_running() && !self.serves() {
                 sleep(GLANCE).await;
             }
         };
-        timeout(START_TIME_MAX, serving).await.context("the node doesn't come into service")?;
+        timeout(START_TIME_MAX, serving).await.context("the node did not start in time")?;
         let last_words = self.life().last_words.take();
-        ensure!(self.serves(), "the node ended: {}", last_words.unwrap_or_default());
+        ensure!(self.serves(), "the node exited: {}", last_words.unwrap_or_default());
         Ok(())
     }
 
-    /// Waits until the node ends by itself. Returns its last words.
+    /// Waits until the node exits with an error, and returns the message.
     ///
     /// # Errors
-    /// It doesn't.
+    /// The node keeps running, or exits without an error.
     pub async fn until_it_gives_up(&self) -> Result<String> {
         let ended = async {
             while self.is_running() {
                 sleep(GLANCE).await;
             }
         };
-        timeout(STOP_TIME_MAX, ended).await.context("the node goes on")?;
+        timeout(STOP_TIME_MAX, ended).await.context("the node did not exit in time")?;
         self.life().last_words.take().context("the node stopped without an error")
     }
 
-    /// Why there is no process, if it has ended by itself for another reason than that it found no controller.
+    /// The error with which the process exited, unless it only failed to find a controller.
     #[must_use]
     pub fn gave_up(&self) -> Option<String> {
         let life = self.life();
         life.last_words.clone().filter(|_| !life.found_no_controller)
     }
 
-    /// Whether there is a process.
+    /// Whether a process is running.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.life().process.is_some()
     }
 
-    /// Whether there is a process that was told to stop, and hasn't yet.
+    /// Whether the process is shutting down.
     #[must_use]
     pub fn is_stopping(&self) -> bool {
         let process = self.life().process.clone();
         process.is_some_and(|process| process.is_to_stop.load(Ordering::SeqCst))
     }
 
-    /// Whether the process takes requests.
+    /// Whether the process serves requests.
     #[must_use]
     pub fn serves(&self) -> bool {
         let process = self.life().process.clone();
         process.is_some_and(|process| process.serves.load(Ordering::SeqCst))
     }
 
-    /// How often the machine had lost its power when it sent what arrives now. None if that isn't
-    /// clear: it may still have been under way when the power went.
+    /// The machine's count of power losses at the time when it sent a response that arrives now.
+    /// `None` if the response may have been in flight during the last power loss.
     #[must_use]
     pub fn power_losses_of_sender(&self) -> Option<u32> {
         let life = self.life();
@@ -540,36 +543,36 @@ impl Machine {
         is_clear.then_some(life.power_losses)
     }
 
-    /// When the node stopped in good order.
+    /// The times of the node's clean shutdowns.
     #[must_use]
     pub fn clean_stops(&self) -> CleanStops {
         self.life().clean_stops.clone()
     }
 
-    /// The disk, to break.
+    /// The disk, for fault injection.
     #[must_use]
     pub fn disk(&self) -> &SimDisk {
         &self.shared.disk
     }
 
-    /// What its stores are on, to break.
+    /// The stores, for fault injection.
     #[must_use]
     pub fn stores(&self) -> &SimStores {
         &self.shared.stores
     }
 
-    /// Its latencies, to lengthen.
+    /// The latency model, for fault injection.
     pub(crate) fn latency(&self) -> &Latency {
         &self.shared.latency
     }
 
-    /// A handle on the disk as the process has it.
+    /// A handle to the disk, with the same view as the process.
     #[must_use]
     pub fn files(&self) -> SimDisk {
         self.shared.disk.reopen()
     }
 
-    /// What is in its log directories: a directory for each log, also of those that are being deleted.
+    /// The partition directories in all log directories, including those being deleted.
     #[must_use]
     pub fn logs(&self) -> Vec<PathBuf> {
         let files = self.files();
@@ -581,43 +584,43 @@ impl Machine {
         self.shared.config.log_dirs.iter().flat_map(logs).collect()
     }
 
-    /// The clock, to set.
+    /// The wall clock, for fault injection.
     #[must_use]
     pub fn clock(&self) -> &SkewedClock {
         &self.shared.clock
     }
 
-    /// What time the machine thinks it is.
+    /// The current time on the machine's wall clock.
     #[must_use]
     pub fn wall_clock(&self) -> Timestamp {
         client::door::Clock::now(&*self.shared.clock)
     }
 
-    /// Where it is.
+    /// The machine's IP address.
     #[must_use]
     pub fn address(&self) -> IpAddr {
         self.shared.address
     }
 
-    /// Its number in the cluster.
+    /// The node id.
     #[must_use]
     pub fn id(&self) -> BrokerId {
         self.shared.shape.id
     }
 
-    /// Whether it is all of its cluster.
+    /// Whether this is the only node of its cluster.
     #[must_use]
     pub fn is_alone(&self) -> bool {
         !self.shared.needs_format
     }
 
-    /// What it is there for.
+    /// The node's id, roles and rack.
     #[must_use]
     pub fn shape(&self) -> &NodeShape {
         &self.shared.shape
     }
 
-    /// Adds a line to the trace, about this machine.
+    /// Adds a line about this machine to the trace.
     fn note(&self, line: impl fmt::Display) {
         self.shared.trace.note(format_args!("node {}: {line}", self.id()));
     }
@@ -641,7 +644,7 @@ impl Machine {
     }
 
     fn madsim_node(&self) -> NodeHandle {
-        Handle::current().get_node(self.shared.node).expect("built with the machine")
+        Handle::current().get_node(self.shared.node).expect("the node was created with the machine")
     }
 
     fn life(&self) -> MutexGuard<'_, Life> {

@@ -1,14 +1,15 @@
-//! `sim --seed N [--scenario NAME] [--bug NAME] [--history FILE] [--blind]` plays a scenario with a
-//! seed, and prints the hash of its trace. `sim list` names the scenarios, `sim bugs` the bugs that
-//! can be planted. `sim museum` is an alias of `sim bugs` that prints codes instead of names.
+//! `sim --seed N [--scenario NAME] [--bug NAME] [--history FILE] [--blind]` runs a scenario with a
+//! seed and prints the hash of its trace. `sim list` lists the scenarios, and `sim bugs` the
+//! planted bugs. `sim museum` is an alias of `sim bugs` that prints codes instead of names.
 //!
-//! `--history` writes what clients saw, as Jepsen's `history.edn`, or as lines of JSON if the file is
-//! called so. `--blind` judges by that alone, and says what it shows.
+//! `--history` writes the client history in the format of Jepsen's `history.edn`, or as JSON lines
+//! if the file name ends in `.json`. `--blind` checks only that history, and prints the anomalies
+//! in it.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line program")]
 
 use std::process::ExitCode;
 
-/// A run allocates more than it computes.
+/// Allocation dominates the CPU time of a run.
 #[cfg(madsim)]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -19,7 +20,7 @@ const USAGE: &str = "usage: sim --seed N [--scenario NAME] [--bug NAME] [--histo
 
 #[cfg(not(madsim))]
 fn main() -> ExitCode {
-    eprintln!("this program needs the simulated world: run `cargo xtask sim --seed 1`");
+    eprintln!("this program needs the simulation build: run `cargo xtask sim --seed 1`");
     eprintln!("{USAGE}");
     ExitCode::from(2)
 }
@@ -65,17 +66,17 @@ fn print_bug(bug: &sim::planted_bugs::PlantedBug, name: &str, properties: &[&str
     println!("{name}\t{tier}\t{seeds}\t{scenario}\t{properties}\t{title}");
 }
 
-/// What the options ask for.
+/// The parsed command line.
 #[cfg(madsim)]
 struct Request {
     plan: sim::run::Plan,
-    /// Where to write what clients saw.
+    /// The output file for the client history.
     history: Option<std::path::PathBuf>,
 }
 
 #[cfg(madsim)]
 impl Request {
-    /// Reads the options, or tells what is wrong with them.
+    /// Parses the options. The error is the message to print.
     fn parse(options: &[&str]) -> Result<Self, String> {
         let (mut seed, mut name, mut bug, mut history) = (None, None, None, None);
         let mut is_blind = false;
@@ -89,7 +90,7 @@ impl Request {
             match *option {
                 "--seed" => {
                     let number = value.parse::<u64>();
-                    let no_seed = |_| format!("{value} is no seed: a seed is a number");
+                    let no_seed = |_| format!("invalid seed {value}: expected a number");
                     seed = Some(number.map_err(no_seed)?);
                 }
                 "--scenario" => name = Some(value),
@@ -119,7 +120,7 @@ impl Request {
                 println!("seed {seed} trace {:016x}", outcome.trace);
                 println!("seed {seed} simulated {simulated:.1}");
                 if let Some(error) = &outcome.not_minded {
-                    println!("seed {seed} not minded: {error:#}");
+                    println!("seed {seed} failure ignored by --blind: {error:#}");
                 }
             }
             Err(failure) => {
@@ -141,13 +142,14 @@ impl Request {
         };
         let is_told = testimony.is_none_or(|testimony| self.tell(testimony));
         if played.is_err() {
-            println!("what clients saw, for Jepsen's checker: the same with --history FILE.edn");
+            println!("add --history FILE.edn to write the client history for Jepsen's checker");
             println!("reproduce: {}", self.again());
         }
         if played.is_ok() && is_told { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }
 
-    /// Says what the history shows, and writes it where it's to be. Whether it could.
+    /// Prints the anomalies of the history and writes it to the output file. Returns false if the
+    /// write failed.
     fn tell(&self, testimony: &sim::judge::Testimony) -> bool {
         let (seed, anomalies) = (self.plan.seed, testimony.anomalies());
         if !anomalies.is_empty() {
@@ -159,7 +161,7 @@ impl Request {
         let history = testimony.history();
         let is_json = file.extension().is_some_and(|extension| extension == "json");
         let text = if is_json { history.to_json() } else { history.to_edn() };
-        #[allow(clippy::disallowed_methods, reason = "the real disk: nothing is simulated here")]
+        #[allow(clippy::disallowed_methods, reason = "writes to the real file system")]
         let written = std::fs::write(file, text);
         if let Err(error) = &written {
             eprintln!("{}: {error}", file.display());
@@ -167,7 +169,7 @@ impl Request {
         written.is_ok()
     }
 
-    /// What to type to see the same.
+    /// The command that reproduces this run.
     fn again(&self) -> String {
         let sim::run::Plan { scenario, seed, bug, is_blind } = self.plan;
         let mut again = format!("cargo xtask sim --scenario {} --seed {seed}", scenario.name);

@@ -1,5 +1,5 @@
-//! What goes wrong, at random moments, on machines picked at random or by the role that they play.
-//! Nothing here knows what clients do meanwhile, nor what is expected of the nodes.
+//! Fault injection at random times, on machines chosen at random or by role. The nemesis is
+//! independent of the workloads and the invariants.
 
 pub mod bit_rot;
 pub mod budget;
@@ -32,65 +32,65 @@ use tokio::time::{Instant, sleep};
 
 use crate::{machine::Machine, world::World};
 
-/// A process is dead at once, and buried a little later.
+/// The delay between killing a process and restarting it, in which its tasks are dropped.
 const BURIAL: Duration = Duration::from_millis(2);
 
-/// One thing that can go wrong.
+/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Chaos {
     /// `kill -9`.
     Kill,
-    /// `kill -9`, again and again while the node starts.
+    /// Repeated `kill -9` during startup.
     KillWhileStarting,
-    /// The process dies in the middle of a change to its disk.
+    /// The process is killed in the middle of a disk change.
     KillWithinChange,
-    /// `kill -9` of who was about to be in sync, while the controller hears of it late.
+    /// `kill -9` of a replica that is joining the ISR, while the AlterPartition request is delayed.
     KillWhileJoining,
-    /// The power fails.
+    /// A power loss.
     PowerLoss,
-    /// The power fails, and again while the node starts.
+    /// Repeated power losses during startup.
     PowerLossWhileStarting,
-    /// The power fails in the middle of a change to the disk.
+    /// A power loss in the middle of a disk change.
     PowerLossWithinChange,
-    /// The power fails just after a controller has voted.
+    /// A power loss just after a controller has voted.
     PowerLossAfterVote,
-    /// The power of several machines fails, or of all.
+    /// A simultaneous power loss on several or all machines.
     WidePowerLoss,
-    /// An operator replaces the disks of a broker.
+    /// A broker's disks are replaced with empty ones.
     Wipe,
-    /// An operator stops the node, and starts it.
+    /// A graceful shutdown and restart.
     Restart,
-    /// An operator has the preferred replicas lead.
+    /// A preferred leader election.
     Election,
-    /// A process does nothing for a while.
+    /// A process is paused for a while.
     Pause,
-    /// Some links deliver nothing for a while.
+    /// A network partition.
     Cut,
-    /// The active controller reaches no other, while other brokers still reach it.
+    /// The active controller is cut off from the other voters, but brokers still reach it.
     QuorumLoss,
-    /// Leadership moves twice, while no follower fetches.
+    /// Two leader failovers in a row, while no follower fetches.
     DoubleFailover,
-    /// Connections break.
+    /// Connections are reset.
     Reset,
-    /// Connections fall silent, and nobody is told.
+    /// Connections silently stop delivering data.
     Silence,
     /// Some links, or a disk, are slow for a while.
     Slowness,
-    /// Requests come once more, much later.
+    /// Requests are delivered again, much later.
     LateDuplicates,
-    /// A clock jumps.
+    /// A wall clock jumps.
     ClockJump,
-    /// The device damages a bit, and an operator replaces the disk in the end.
+    /// A bit of a log is flipped, and the disk is later replaced.
     BitRot,
-    /// A call to the disk fails.
+    /// A disk operation fails with an I/O error.
     IoError,
     /// A disk is full for a while.
     FullDisk,
-    /// A node's stores can't write any more, or its controller's store is damaged.
+    /// Writes to a node's stores fail, or its controller's store is damaged.
     StoreError,
 }
 
-/// All that leaves unsynced writes where they are, on a machine alone.
+/// The faults for a single node that lose no unsynced writes.
 pub const WITHOUT_POWER_LOSS: &[Chaos] = &[
     Chaos::Kill,
     Chaos::KillWhileStarting,
@@ -103,7 +103,7 @@ pub const WITHOUT_POWER_LOSS: &[Chaos] = &[
     Chaos::ClockJump,
 ];
 
-/// Everything that a machine alone can take.
+/// All faults for a single node.
 pub const EVERYTHING: &[Chaos] = &[
     Chaos::Kill,
     Chaos::KillWhileStarting,
@@ -119,7 +119,7 @@ pub const EVERYTHING: &[Chaos] = &[
     Chaos::ClockJump,
 ];
 
-/// What a cluster of several has to take beyond that.
+/// All faults for a cluster of several nodes.
 pub const OF_A_CLUSTER: &[Chaos] = &[
     Chaos::Kill,
     Chaos::KillWhileStarting,
@@ -149,10 +149,10 @@ pub const OF_A_CLUSTER: &[Chaos] = &[
 ];
 
 impl Chaos {
-    /// Lets it happen to a machine. Returns when it's over.
+    /// Injects the fault into a machine, and returns when it is over.
     ///
     /// # Errors
-    /// The node can't cope where nothing else is wrong.
+    /// The node failed to start or stop, or the injection itself failed.
     pub async fn strike(self, world: &World, on: &Machine) -> Result<()> {
         world.trace.note(format_args!("nemesis: {self:?} of node {}", on.id()));
         match self {
@@ -186,10 +186,10 @@ impl Chaos {
         Ok(())
     }
 
-    /// A machine to pick on, where it may matter.
+    /// Picks a machine on which this fault is likely to matter.
     fn victim(self, world: &World) -> &Machine {
         let mut voters: Vec<_> = world.controllers().collect();
-        // Whoever is active asks for no vote, and gives none.
+        // The active controller neither requests nor grants votes.
         voters.retain(|voter| world.cast.active_controller() != Some(voter.id()));
         match self {
             Self::PowerLossAfterVote if !voters.is_empty() => {
@@ -199,8 +199,7 @@ impl Chaos {
         }
     }
 
-    /// Whether it happens to a process or its disk, so that nothing else may happen to it
-    /// meanwhile.
+    /// Whether the fault targets a process or its disk, and so needs the machine's reservation.
     #[must_use]
     pub fn needs_the_process(self) -> bool {
         !matches!(
@@ -217,7 +216,7 @@ impl Chaos {
         )
     }
 
-    /// Whether a machine may lose what it has acknowledged and hadn't synced.
+    /// Whether the fault may lose acknowledged data that was not synced.
     #[must_use]
     pub fn loses_unsynced(self) -> bool {
         matches!(
@@ -230,8 +229,8 @@ impl Chaos {
         )
     }
 
-    /// Whether a process ends, or may end, without having said so. One whose disk is full ends by
-    /// itself, or is killed.
+    /// Whether the fault may cause an unclean shutdown. A process with a full disk exits or is
+    /// killed.
     #[must_use]
     pub fn is_unclean_stop(self) -> bool {
         let is_kill = matches!(
@@ -246,23 +245,23 @@ impl Chaos {
         is_kill || self.loses_unsynced() || self.loses_synced()
     }
 
-    /// Whether what is lost is lost when it begins.
+    /// Whether the data loss occurs at the start of the fault.
     #[must_use]
     pub fn strikes_at_once(self) -> bool {
         matches!(self, Self::PowerLoss | Self::Wipe)
     }
 
-    /// Whether a machine may lose what it had synced.
+    /// Whether the fault may lose synced data.
     #[must_use]
     pub fn loses_synced(self) -> bool {
         matches!(self, Self::Wipe | Self::BitRot | Self::IoError)
     }
 }
 
-/// Lets one thing after the other go wrong on the only machine, for so long.
+/// Injects random faults into a single node, one at a time, for at least `at_least`.
 ///
 /// # Errors
-/// The node can't cope where nothing else is wrong.
+/// A fault's injection failed; see [`FaultKind::inject`].
 pub async fn rampage(world: &World, repertoire: &[Chaos], at_least: Duration) -> Result<()> {
     let end = Instant::now() + at_least;
     while Instant::now() < end {
@@ -273,10 +272,10 @@ pub async fn rampage(world: &World, repertoire: &[Chaos], at_least: Duration) ->
     Ok(())
 }
 
-/// Mends everything, and waits until all nodes serve.
+/// Clears all faults, restarts stopped nodes, and waits until all nodes serve.
 ///
 /// # Errors
-/// One of them doesn't.
+/// A node fails to start.
 pub async fn heal(world: &World) -> Result<()> {
     world.trace.note("heal");
     world.network.mend();
@@ -290,7 +289,8 @@ pub async fn heal(world: &World) -> Result<()> {
     for machine in world.machines().iter().filter(|machine| !machine.is_running()) {
         machine.start();
     }
-    // Whoever told these to stop may be gone, and they may need the others to stop in good order.
+    // The task that requested these shutdowns may have been aborted, and a controlled shutdown may
+    // need the other nodes to be running.
     let stopping = world.machines().iter().filter(|machine| machine.is_stopping());
     join_all(stopping.map(restart_stopping)).await;
     world.until_all_serve().await
@@ -302,7 +302,8 @@ async fn restart_stopping(machine: &Machine) {
     machine.start();
 }
 
-/// A machine to pick on: half of the time somebody who plays a role, otherwise anybody.
+/// Picks a machine: half of the time the active controller, a lagging replica or a leader,
+/// otherwise any machine.
 fn anybody(world: &World) -> &Machine {
     let mut rng = thread_rng();
     let machines = world.machines();
@@ -320,7 +321,7 @@ fn anybody(world: &World) -> &Machine {
     }
 }
 
-/// Waits for a moment that is worth striking at, which may never come.
+/// Polls `condition` until it holds or `limit` has passed.
 async fn lurk(patience: Duration, glance: Duration, has_come: impl Fn() -> bool) {
     let deadline = Instant::now() + patience;
     while !has_come() && Instant::now() < deadline {
@@ -328,14 +329,14 @@ async fn lurk(patience: Duration, glance: Duration, has_come: impl Fn() -> bool)
     }
 }
 
-/// How long something stays as it is: mostly shortly, at times for long.
+/// A random duration: usually below 300 ms, sometimes up to 5 s.
 fn a_while() -> Duration {
     let mut rng = thread_rng();
     let most = if rng.gen_bool(0.2) { 5_000 } else { 300 };
     Duration::from_millis(rng.gen_range(1..most))
 }
 
-/// A time between two others, such that each order of magnitude is as likely.
+/// A random duration with a log-uniform distribution.
 fn between(least: Duration, most: Duration) -> Duration {
     let (least, most) = (least.as_secs_f64().ln(), most.as_secs_f64().ln());
     Duration::from_secs_f64(thread_rng().gen_range(least..most).exp())

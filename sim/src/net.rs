@@ -1,11 +1,12 @@
-//! The simulated network: the door that a node listens and connects through.
+//! The simulated network: an implementation of [`Net`] with fault injection.
 //!
-//! A connection is an ordered stream of bytes with bounded windows, carried in pieces that arrive
-//! late, later where the link is slow, and not at all while it is cut. What the two ends learn of
-//! each other's deaths is what TCP tells: a process that dies closes its ends; a machine that loses
-//! its power falls silent, and resets the connections that it doesn't remember once it's back. What
-//! TCP never does, and clients that try again do: a request that was sent may come once more, much
-//! later, on another connection. A connection may also break between a request and its response.
+//! A connection is an ordered byte stream with bounded windows. Its segments arrive after a delay,
+//! which is longer on a slow link, and are held back while the link is blocked. Failures look as in
+//! TCP: a process that dies closes its connections; a machine that loses power goes silent, and
+//! resets its old connections when it returns.
+//!
+//! Two more faults model client retries: a request may be delivered again, much later and on
+//! another connection, and a connection may break between a request and its response.
 
 mod connection;
 mod partition;
@@ -37,23 +38,24 @@ pub use partition::NetworkPartition;
 use requests::Recent;
 pub use requests::Request;
 
-/// Connections that wait to be accepted.
+/// The size of a listener's accept queue.
 const BACKLOG_MAX: usize = 128;
 
-/// How often a link that delivers nothing is looked at again.
+/// The interval at which delivery over a blocked link is retried.
 const RETRANSMISSION: Duration = Duration::from_millis(10);
 
-/// How long the answer to a request is waited for that was sent once more.
+/// How long a duplicated request waits for its response.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// The first port for the near ends of connections.
+/// The first port for the client ends of connections.
 const EPHEMERAL_PORT_FIRST: u16 = 32_768;
 
-/// All links of the simulated world. Clones share it.
+/// All links of the simulation. Clones share the state.
 #[derive(Clone)]
 pub struct Network {
     state: Arc<Mutex<State>>,
-    /// Carries the bytes: apart from the machines, so that none of their deaths ends it.
+    /// The node whose tasks deliver the bytes. It is separate from the machines, so it survives
+    /// their crashes.
     carrier: Arc<NodeHandle>,
 }
 
@@ -61,13 +63,14 @@ pub struct Network {
 struct State {
     listeners: BTreeMap<SocketAddr, mpsc::Sender<Arrival>>,
     connections: Vec<Weak<Connection>>,
-    /// Links that deliver nothing, each one way, and by how many cuts.
+    /// The blocked one-way links, each with its number of active blocks.
     cuts: BTreeMap<Link, usize>,
-    /// Who reaches a port nowhere, both ways, and by how many cuts.
+    /// The blocked pairs of source address and destination port, each with its number of active
+    /// blocks. They apply to both directions of a connection.
     port_cuts: BTreeMap<(IpAddr, u16), usize>,
-    /// Machines that nobody connects to, though they reach everybody.
+    /// Machines that can open connections, but are unreachable on their own ports.
     unreachable: BTreeSet<IpAddr>,
-    /// How much later than usual some links deliver.
+    /// The extra delay of each slow link.
     slowness: BTreeMap<Link, Duration>,
     without_power: BTreeSet<IpAddr>,
     last_port: Option<u16>,
@@ -75,79 +78,79 @@ struct State {
     /// The probability with which a response is lost, by API key.
     response_loss: BTreeMap<i16, f64>,
     responses_lost: u64,
-    /// How often everything was mended.
+    /// The number of calls to [`Network::heal`].
     mends: u64,
 }
 
-/// From one machine to another.
+/// A one-way link: the source and the destination address.
 type Link = (IpAddr, IpAddr);
 
-/// Who opened a connection, and to where.
+/// The client address and the server socket of a connection.
 type Service = (IpAddr, SocketAddr);
 
 type Arrival = (Stream, SocketAddr);
 
 impl Network {
-    /// A network whose bytes are carried by tasks of the given node.
+    /// Creates a network whose delivery tasks run on `carrier`.
     #[must_use]
     pub fn new(carrier: NodeHandle) -> Self {
         Self { state: Arc::default(), carrier: Arc::new(carrier) }
     }
 
-    /// The door of one machine.
+    /// The [`Net`] of the machine with this address.
     #[must_use]
     pub fn door(&self, address: IpAddr) -> Arc<dyn Net> {
         Arc::new(Door { network: self.clone(), address })
     }
 
-    /// Cuts the links between two machines, both ways.
+    /// Blocks the links between two machines in both directions.
     pub fn cut(&self, one: IpAddr, other: IpAddr) {
         self.cut_one_way(one, other);
         self.cut_one_way(other, one);
     }
 
-    /// Cuts one direction: what is sent that way arrives after the link is mended. What was cut
-    /// twice has to be mended twice.
+    /// Blocks one direction. Data sent meanwhile arrives after the link is unblocked. Blocks are
+    /// counted, so each one needs its own [`Network::unblock_one_way`].
     pub fn cut_one_way(&self, from: IpAddr, to: IpAddr) {
         *self.state().cuts.entry((from, to)).or_default() += 1;
     }
 
-    /// Takes back one cut of one direction. Nothing happens if there is none.
+    /// Removes one block from a direction. Does nothing if there is none.
     pub fn mend_one_way(&self, from: IpAddr, to: IpAddr) {
         take_back(&mut self.state().cuts, (from, to));
     }
 
-    /// Keeps a machine from reaching anybody's port, though it reaches everybody's others.
+    /// Blocks a machine's connections to one port on all machines.
     pub fn cut_from_port(&self, from: IpAddr, port: u16) {
         *self.state().port_cuts.entry((from, port)).or_default() += 1;
     }
 
-    /// Takes back one such cut. Nothing happens if there is none.
+    /// Removes one block added by [`Network::block_port`]. Does nothing if there is none.
     pub fn mend_to_port(&self, from: IpAddr, port: u16) {
         take_back(&mut self.state().port_cuts, (from, port));
     }
 
-    /// Lets nobody else reach a machine's ports, as a firewall does that somebody has set up badly. The machine reaches
-    /// everybody.
+    /// Blocks inbound connections to a machine, like a misconfigured firewall. Its outbound
+    /// connections still work.
     pub fn make_unreachable(&self, address: IpAddr) {
         self.state().unreachable.insert(address);
     }
 
-    /// Makes one direction slow: each delivery takes so much longer, and the next waits for it.
+    /// Adds a delay to each delivery in one direction. Later deliveries queue behind it.
     ///
     /// # Panics
-    /// If that is more than [`SLOWNESS_MAX`].
+    /// If the delay exceeds [`SLOWNESS_MAX`].
     pub fn slow_down(&self, from: IpAddr, to: IpAddr, slowness: Duration) {
-        assert!(slowness <= SLOWNESS_MAX, "nothing is under way for longer");
+        assert!(slowness <= SLOWNESS_MAX, "the delay exceeds SLOWNESS_MAX");
         self.state().slowness.insert((from, to), slowness);
     }
 
-    /// Lets one direction be as fast as usual.
+    /// Removes the extra delay from one direction.
     pub fn speed_up(&self, from: IpAddr, to: IpAddr) {
         self.state().slowness.remove(&(from, to));
     }
 
-    /// Loses responses of an API with the given probability, until [`Network::mend`]. The server
+    /// Loses responses of an API with the given probability, until [`Network::heal`]. The server
     /// handles the request, and the connection is reset in place of the response.
     pub fn lose_responses(&self, api: ApiKey, probability: f64) {
         self.state().response_loss.insert(api as i16, probability);
@@ -159,7 +162,7 @@ impl Network {
         self.state().responses_lost
     }
 
-    /// Mends all links. What was to come once more doesn't any more.
+    /// Clears all link faults, and cancels pending duplicates.
     pub fn mend(&self) {
         let mut state = self.state();
         state.cuts.clear();
@@ -170,8 +173,7 @@ impl Network {
         state.mends += 1;
     }
 
-    /// Sends one of the requests that were sent lately once more, so much later. Nothing happens if everything
-    /// was mended meanwhile.
+    /// Resends a random recent request after `delay`, unless the network is healed first.
     pub async fn send_again(&self, late: Duration) {
         let (request, mends) = {
             let state = self.state();
@@ -184,14 +186,14 @@ impl Network {
         }
     }
 
-    /// The last request that a machine sent to an API, if that was lately.
+    /// A machine's last request to an API, if it is among the recent requests.
     #[must_use]
     pub fn last_request(&self, from: IpAddr, api: ApiKey) -> Option<Request> {
         self.state().recent.last(from, api)
     }
 
-    /// Sends a request once more, on a connection of its own, and drops the answer. Nothing happens if the
-    /// connection can't be opened.
+    /// Resends a request on a new connection, and discards the response. Does nothing if the
+    /// connection cannot be opened.
     pub async fn send(&self, request: Request) {
         let Request { from, to, frame } = request;
         sleep(self.delay((from, to.ip()))).await;
@@ -200,12 +202,12 @@ impl Network {
         }
         let Ok(mut stream) = self.connect(from, to) else { return };
         if stream.write_all(&frame).await.is_ok() {
-            // As long as it takes to be answered: a server that sees the end first may not begin.
+            // Keep the connection open: a server that sees EOF first may not handle the request.
             let _answer = timeout(ANSWER_TIME_MAX, stream.read_u8()).await;
         }
     }
 
-    /// Resets the connections between two machines, as a firewall that lost its memory does.
+    /// Resets the connections between two machines, like a firewall that lost its connection table.
     pub fn reset(&self, one: IpAddr, other: IpAddr) {
         for connection in self.state().living_connections() {
             if connection.is_between(one, other) {
@@ -214,8 +216,8 @@ impl Network {
         }
     }
 
-    /// Lets the connections between two machines fall silent, as a firewall does that forgot them
-    /// and drops what belongs to none it knows. Neither end is told.
+    /// Silently drops all further data on the connections between two machines, like a firewall
+    /// that discards packets of unknown connections.
     pub fn silence(&self, one: IpAddr, other: IpAddr) {
         for connection in self.state().living_connections() {
             if connection.is_between(one, other) {
@@ -224,7 +226,7 @@ impl Network {
         }
     }
 
-    /// A machine loses its power: its connections fall silent.
+    /// Powers a machine off. Its connections go silent.
     pub fn power_off(&self, address: IpAddr) {
         let mut state = self.state();
         state.without_power.insert(address);
@@ -234,19 +236,19 @@ impl Network {
         }
     }
 
-    /// A machine has its power back, and remembers no connection.
+    /// Powers a machine on. It remembers none of its connections.
     pub fn power_on(&self, address: IpAddr) {
         self.state().without_power.remove(&address);
     }
 
-    /// A process of the machine has ended: nobody listens any more. Its connections are closed
-    /// when its tasks are dropped.
+    /// Removes the listeners of a machine whose process has ended. Its connections close when its
+    /// tasks are dropped.
     pub fn process_ended(&self, address: IpAddr) {
         self.state().listeners.retain(|listening, _| listening.ip() != address);
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("nothing panics under this lock")
+        self.state.lock().expect("the lock is not poisoned")
     }
 
     fn listen(&self, at: SocketAddr) -> io::Result<SimListener> {
@@ -260,7 +262,7 @@ impl Network {
         Ok(SimListener { arrivals, address: at })
     }
 
-    /// What the other machine answers to the first packet of a connection.
+    /// Completes the handshake, or refuses the connection.
     fn connect(&self, from: IpAddr, to: SocketAddr) -> io::Result<Stream> {
         let mut state = self.state();
         let listener = state.listeners.get(&to).cloned().ok_or(io::ErrorKind::ConnectionRefused)?;
@@ -290,12 +292,12 @@ impl Network {
         self.state().recent.note(request);
     }
 
-    /// How long what is sent now is under way.
+    /// The delay of a segment that is sent now.
     fn delay(&self, link: Link) -> Duration {
         latency() + self.state().slowness.get(&link).copied().unwrap_or_default()
     }
 
-    /// Waits for as long as nothing gets through.
+    /// Waits until the link is not blocked.
     async fn passable(&self, link: Link, service: Service) {
         while self.is_blocked(link, service) {
             sleep(RETRANSMISSION).await;
@@ -336,15 +338,15 @@ impl fmt::Debug for Network {
     }
 }
 
-/// The longest that bytes are under way where no link is cut.
+/// The longest delay on a link that is not blocked.
 pub(crate) const DELAY_MAX: Duration = LATENCY_MAX.saturating_add(SLOWNESS_MAX);
 
-/// The most that a slow link adds.
+/// The longest extra delay of a slow link.
 pub const SLOWNESS_MAX: Duration = Duration::from_millis(400);
 
 const LATENCY_MAX: Duration = Duration::from_millis(100);
 
-/// Mostly a millisecond or two, now and then much longer.
+/// A random latency: 1 to 3 ms, and up to 100 ms in 1% of the cases.
 fn latency() -> Duration {
     let mut rng = thread_rng();
     let usually = Duration::from_millis(3);
@@ -361,9 +363,9 @@ struct Door {
     address: IpAddr,
 }
 
-/// There are no names in this world.
+/// The simulation has no host names, only IP addresses.
 fn resolve(host: &str) -> io::Result<IpAddr> {
-    host.parse().map_err(|_| io::Error::other(format!("{host} is no address")))
+    host.parse().map_err(|_| io::Error::other(format!("{host} is not an IP address")))
 }
 
 impl Net for Door {

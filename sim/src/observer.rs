@@ -1,20 +1,19 @@
-//! The global observer: outside of all nodes, it is told of everything that happens in them, and
-//! judges after every event whether the properties of `invariant` hold.
+//! The global observer. It receives the internal events of all nodes, and checks the invariants
+//! after each one.
 //!
-//! It draws no chance, reads no clock but the world's, and does nothing that a node could notice. It believes no
-//! node about what only a disk can tell: what a recovered log holds is read there. The first
-//! violation is kept, for whoever runs the world to ask for; a panic in the middle of a node would
-//! tell less.
+//! It uses no randomness, reads only simulated time, and has no effect that a node could notice. It
+//! reads recovered logs from the disk instead of trusting a node's report. It stores the first
+//! violation for the runner, because a panic inside a node would be less informative.
 //!
-//! | file | what |
+//! | module | contents |
 //! |---|---|
-//! | `model` | all that is known, and how each event changes it |
-//! | `partition`, `replica`, `log` | a partition: what each replica has, and the truth |
+//! | `model` | the modelled state, and how each event changes it |
+//! | `partition`, `replica`, `log` | a partition's replicas and its committed log |
 //! | `invariant` | the checks |
-//! | `losses` | what may be lost |
-//! | `quorum` | what the controllers have committed |
-//! | `disk` | what is really there |
-//! | `coverage` | which places worth reaching were reached |
+//! | `losses` | the data loss that is permitted |
+//! | `quorum` | the committed metadata log |
+//! | `disk` | reading a replica's files |
+//! | `coverage` | counters of rare situations that a run has reached |
 
 pub mod coverage;
 pub mod disk;
@@ -53,18 +52,18 @@ use crate::{
     trace::Trace,
 };
 
-/// How a process ends.
+/// The way in which a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// As an operator wants it: everything is synced and closed.
+    /// A graceful shutdown: all files are synced and closed.
     Clean,
-    /// Killed, or by itself: what it wrote is there.
+    /// A kill or an error exit: all writes survive.
     Killed,
-    /// With its machine's power: what wasn't synced may be gone.
+    /// A power loss: unsynced writes may be lost.
     PowerLost,
 }
 
-/// The observer of a world. Clones are the same one.
+/// The observer of a simulation. Clones share the state.
 #[derive(Clone)]
 pub struct Observer(Arc<Shared>);
 
@@ -76,8 +75,8 @@ struct Shared {
 }
 
 impl Observer {
-    /// An observer of nodes that have these broker keys in their files, all alike, and of which so many
-    /// vote. It tells the trace what it finds.
+    /// Creates an observer for a cluster with this static broker configuration and this number of
+    /// voters. It writes violations to the trace.
     #[must_use]
     pub fn new(trace: &Trace, static_config: Overrides, voters: usize) -> Self {
         let quorum = Quorum::new(voters);
@@ -89,8 +88,8 @@ impl Observer {
         }))
     }
 
-    /// A process of a node starts. Returns the witness for its doors; those of its earlier
-    /// processes are deaf from now on.
+    /// Records the start of a process, and returns the hook to which the process reports events.
+    /// Events from the node's earlier processes are ignored from now on.
     #[must_use]
     pub fn process_started(
         &self,
@@ -101,42 +100,42 @@ impl Observer {
         Arc::new(Seat { observer: self.clone(), broker, life, files })
     }
 
-    /// A process of a broker takes requests from now on.
+    /// Records that a broker has started to serve requests.
     pub fn process_serves(&self, broker: BrokerId) {
         self.judge(|model| model.serves(broker));
     }
 
-    /// The node's process has ended: nothing that it still does has any effect.
+    /// Records the end of a node's process. Its later events are ignored.
     pub fn process_ended(&self, broker: BrokerId, ending: Ending) {
         self.model().process_ended(broker, ending);
     }
 
-    /// Everything on the node's disk is gone; there is no process.
+    /// Records that the log directories of a stopped node were emptied.
     pub fn wiped(&self, broker: BrokerId) {
         self.model().wiped(broker);
     }
 
-    /// What the node's controller had is gone; there is no process.
+    /// Records that the controller of a stopped node lost its store.
     pub fn forgot(&self, controller: BrokerId) {
         self.model().quorum.forgot(controller);
     }
 
-    /// Something on the node's disk is damaged, and the node isn't to blame.
+    /// Records an injected disk fault, so that the damage is not reported as a violation.
     pub fn disk_damaged(&self, broker: BrokerId) {
         self.model().disk_damaged(broker);
     }
 
-    /// An operator is going to ask for unclean elections of a topic.
+    /// Records that an operator is about to request unclean elections for a topic.
     pub fn unclean_election_requested(&self, topic: &TopicName) {
         self.model().unclean_election_requested(topic);
     }
 
-    /// Takes note of a place that only somebody else can see that it was reached.
+    /// Counts a coverage point that the observer cannot detect itself.
     pub fn reach(&self, place: &'static str) {
         self.model().coverage.reach(place);
     }
 
-    /// Which places were reached, and how often.
+    /// The hit count of each coverage point.
     #[must_use]
     pub fn reached(&self) -> Reached {
         self.model().coverage.reached().clone()
@@ -148,7 +147,7 @@ impl Observer {
         self.0.violation.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Waits for the first violation. One may wait at a time.
+    /// Waits for the first violation. Only one task may wait at a time.
     pub async fn violated(&self) -> Violation {
         loop {
             if let Some(violation) = self.violation() {
@@ -158,7 +157,7 @@ impl Observer {
         }
     }
 
-    /// Lets the model judge, unless it's over.
+    /// Runs a check on the model, unless a violation was already found.
     fn judge(&self, judge: impl FnOnce(&mut Model) -> Judged) {
         if self.violation().is_some() {
             return;
@@ -182,7 +181,7 @@ impl fmt::Debug for Observer {
     }
 }
 
-/// From where one process of a node is watched.
+/// The event hook of one process of a node.
 struct Seat {
     observer: Observer,
     broker: BrokerId,
@@ -191,19 +190,20 @@ struct Seat {
 }
 
 impl Seat {
-    /// Judges what this process does, if it is alive: a dead one's destructors may still talk.
+    /// Runs a check if this process is still alive. The destructors of a dead process may still
+    /// emit events.
     fn judge(&self, judge: impl FnOnce(&mut Model) -> Judged) {
         self.observer
             .judge(|model| if model.lives(self.broker, self.life) { judge(model) } else { Ok(()) });
     }
 
-    /// What is on the disk of a replica, if anything is.
+    /// Reads a replica's log from the disk, if it exists.
     fn find(&self, replica: ReplicaId) -> Option<Found> {
         let files = self.files.partition(&self.directory(replica)?, replica.topic)?;
         Some(Found::read(&files))
     }
 
-    /// What the device has of a replica, from the segment on whose records weren't synced before.
+    /// Reads a replica's durable data, starting at the segment that holds the previous synced end.
     fn find_on_device(&self, replica: ReplicaId, synced_end: Offset) -> Option<Found> {
         let of = PartitionId { topic: replica.topic, partition: replica.partition };
         let from = self.observer.model().synced_end(of, replica.broker);
@@ -223,7 +223,8 @@ impl Seat {
 
 impl broker::witness::Witness for Seat {
     fn saw(&self, replica: ReplicaId, event: &Event<'_>) {
-        // The model has stopped there, and would have more and more of the disk read.
+        // After a violation the model no longer advances, so each event would reread more of the
+        // disk.
         if self.observer.violation().is_some() {
             return;
         }

@@ -1,4 +1,4 @@
-//! One run: a seed, a scenario, a thread of its own, and what came of it.
+//! Runs one scenario with one seed on its own thread, and reports the result.
 
 mod scenario;
 
@@ -25,52 +25,52 @@ use crate::{
     world::World,
 };
 
-/// A run that takes longer in its own time has lost its way.
+/// A run that exceeds this simulated time counts as hung.
 const SIMULATED_TIME_MAX: Duration = Duration::from_secs(1_200);
 
-/// What a run is played with.
+/// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
-    /// The story.
+    /// The scenario to run.
     pub scenario: &'static Scenario,
-    /// The world.
+    /// The seed of all randomness.
     pub seed: u64,
-    /// A bug that is planted.
+    /// The planted bug to enable.
     pub bug: Option<Bug>,
-    /// Whether clients alone are believed: nobody looks into a node, and the story's own end doesn't
-    /// matter.
+    /// Whether only the client history is checked. The observer's violations and the scenario's own
+    /// result are then ignored.
     pub is_blind: bool,
 }
 
 impl Plan {
-    /// A run as it usually is.
+    /// Creates a plan with all checks and no planted bug.
     #[must_use]
     pub fn new(scenario: &'static Scenario, seed: u64) -> Self {
         Self { scenario, seed, bug: None, is_blind: false }
     }
 }
 
-/// What a run that went well leaves.
+/// The result of a successful run.
 #[derive(Debug)]
 pub struct Outcome {
-    /// The hash of its trace.
+    /// The hash of the trace.
     pub trace: u64,
-    /// How long it took in its own time.
+    /// The simulated duration.
     pub simulated: Duration,
-    /// What clients were told.
+    /// The checked client history.
     pub testimony: Testimony,
-    /// What a blind run has not minded.
+    /// The failure that a blind run ignored.
     pub not_minded: Option<anyhow::Error>,
 }
 
-/// A run that didn't go well.
+/// The result of a failed run.
 #[derive(Debug)]
 pub struct Failure {
-    /// What did not hold, or why the run could not go on.
+    /// The violation, or the error that stopped the run.
     pub error: anyhow::Error,
-    /// How often the planted bug was met, if there is one.
+    /// The number of times that the planted bug's code ran.
     pub times_met: u64,
-    /// What clients had been told until then.
+    /// The client history up to the failure.
     pub testimony: Option<Testimony>,
 }
 
@@ -88,14 +88,13 @@ impl Failure {
     }
 }
 
-/// Plays a scenario with a seed. Clients have the last word: what they saw is judged whatever else
-/// held.
+/// Runs a scenario with a seed. The client history is checked even if all other checks pass.
 ///
 /// # Errors
-/// What did not hold, or why the run could not go on: a panic is the run's failure too.
+/// A property is violated, the scenario failed, or a task panicked.
 pub fn run(plan: Plan) -> Result<Outcome, Failure> {
-    // The simulator's state belongs to a thread: a fresh one owes nothing to earlier runs. So do
-    // the switches of planted bugs.
+    // The simulator's state and the switches of planted bugs are thread-local, so a new thread
+    // isolates the run from earlier ones.
     let listener = logs::listener();
     let thread = std::thread::spawn(move || {
         let _listening = tracing::dispatcher::set_default(&listener);
@@ -111,10 +110,10 @@ pub fn run(plan: Plan) -> Result<Outcome, Failure> {
             testimony,
         })
     });
-    thread.join().expect("panics are caught within")
+    thread.join().expect("the thread catches its panics")
 }
 
-/// What is left of a run, however it ended.
+/// The state of a run that survives a panic.
 #[derive(Default)]
 struct Evidence {
     trace: Trace,
@@ -124,7 +123,8 @@ struct Evidence {
 }
 
 impl Evidence {
-    /// A node may trip over the very thing that the observer has just seen: then that is the finding.
+    /// The cause of a panic. The observer's violation takes precedence, since the node probably
+    /// panicked on the same defect.
     fn cause_of(&self, panic: &(dyn Any + Send)) -> anyhow::Error {
         match self.observer.get().and_then(Observer::violation) {
             Some(violation) => violation.into(),

@@ -1,4 +1,4 @@
-//! What a cluster looks like: how many machines, what each of them does, and with which settings.
+//! The specification of a cluster: its nodes, their roles and their settings.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -6,22 +6,22 @@ use broker::{InitialController, InitialControllers, config::Address};
 use madsim::rand::{Rng, thread_rng};
 use protocol::{BrokerId, DirectoryId, Uuid};
 
-/// Where clients reach a broker.
+/// The port of the broker listener.
 pub const BROKER_PORT: u16 = 9092;
 
-/// Where controllers are reached, by brokers and by each other.
+/// The port of the controller listener.
 pub const CONTROLLER_PORT: u16 = 9093;
 
-/// The directory of the partitions' logs.
+/// The log directory.
 pub const LOG_DIR: &str = "/data";
 
-/// Where a machine that has two has the other one.
+/// The second log directory, on machines that have two.
 pub const SECOND_LOG_DIR: &str = "/more-data";
 
-/// The directory of a controller's log, apart from the others: those can be wiped alone.
+/// The metadata log directory. It is separate, so that the log directories can be wiped alone.
 pub const METADATA_DIR: &str = "/metadata";
 
-/// What every node is started with: everything that happens in minutes happens in seconds.
+/// The settings of every node. Intervals are shortened from minutes to seconds.
 const SETTINGS: &[&str] = &[
     "log.retention.check.interval.ms=3000",
     "log.flush.offset.checkpoint.interval.ms=2000",
@@ -31,37 +31,37 @@ const SETTINGS: &[&str] = &[
     "ottla.log.dir.free.bytes.min=1000000",
 ];
 
-/// What a node of a cluster is started with beyond that.
+/// The additional settings of a node in a multi-node cluster.
 const CLUSTER_SETTINGS: &[&str] = &[
     "default.replication.factor=3",
     "min.insync.replicas=2",
     "log.cleaner.backoff.ms=1000",
     "leader.imbalance.check.interval.seconds=10",
-    // A connection that has fallen silent is given up after so long, and clients wait no longer than 20 s.
+    // A silent connection must time out well within the 20 s that clients wait.
     "replica.socket.timeout.ms=5000",
 ];
 
-/// A cluster before it exists.
+/// The nodes and settings of a cluster to simulate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shape {
-    /// The machines, in the order of their ids.
+    /// The nodes, ordered by id.
     pub nodes: Vec<NodeShape>,
-    /// What is set on all of them, over what is usual here.
+    /// Settings for all nodes, which override the simulator's defaults.
     pub settings: Vec<String>,
-    /// Whether the first controllers are told of each other when they are formatted, and not by their configuration.
+    /// Whether the initial voters are set at format time instead of by `controller.quorum.voters`.
     pub introduces_controllers: bool,
 }
 
-/// A machine before it exists.
+/// The id, roles and rack of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeShape {
-    /// Its number.
+    /// The node id.
     pub id: BrokerId,
-    /// Whether it holds partitions.
+    /// Whether it has the broker role.
     pub is_broker: bool,
-    /// Whether it votes in the quorum.
+    /// Whether it has the controller role.
     pub is_controller: bool,
-    /// Where it stands, if anybody says.
+    /// Its `broker.rack`.
     pub rack: Option<&'static str>,
 }
 
@@ -76,38 +76,38 @@ impl NodeShape {
         address_of(self.id)
     }
 
-    /// The directory that the others know its controller with, where they were introduced.
+    /// The controller's directory id, if the initial voters are set at format time.
     #[must_use]
     pub fn controllers_directory(&self) -> DirectoryId {
-        let number = u128::try_from(self.id.0).expect("a small number");
+        let number = u128::try_from(self.id.0).expect("node ids are not negative");
         Uuid((1 << 64 | number).to_be_bytes())
     }
 }
 
-/// The address of the machine with this number.
+/// The address of the node with this id.
 ///
 /// # Panics
-/// If it isn't one of a small cluster.
+/// If the id is outside 0 to 255.
 #[must_use]
 pub fn address_of(id: BrokerId) -> IpAddr {
-    let host = u8::try_from(id.0).expect("a small number");
+    let host = u8::try_from(id.0).expect("node ids fit a byte");
     IpAddr::V4(Ipv4Addr::new(10, 0, 0, host))
 }
 
 impl Shape {
-    /// One node that is all there is, and formats itself.
+    /// A single node, which formats itself.
     #[must_use]
     pub fn single() -> Self {
         Self::of(vec![NodeShape::new(1, true, true)])
     }
 
-    /// So many nodes, each of them broker and controller.
+    /// A cluster of nodes that are both broker and controller.
     #[must_use]
     pub fn combined(nodes: i32) -> Self {
         Self::of((1..=nodes).map(|id| NodeShape::new(id, true, true)).collect())
     }
 
-    /// So many controllers, with numbers from 101 on, and so many brokers.
+    /// A cluster of dedicated controllers, with ids from 101, and dedicated brokers.
     #[must_use]
     pub fn separate(controllers: i32, brokers: i32) -> Self {
         let brokers = (1..=brokers).map(|id| NodeShape::new(id, true, false));
@@ -119,8 +119,8 @@ impl Shape {
         Self { nodes, settings: Vec::new(), introduces_controllers: false }
     }
 
-    /// What the seed likes: three nodes of both roles, or five, or roles apart: only there can most
-    /// brokers be down and a controller elect one of the others.
+    /// A cluster chosen by the seed: three or five combined nodes, or separate roles. Only separate
+    /// roles let the controller elect a leader while most brokers are down.
     #[must_use]
     pub fn of_the_seed() -> Self {
         let mut rng = thread_rng();
@@ -133,7 +133,7 @@ impl Shape {
         };
         let lag = if rng.gen_bool(0.5) { 1_000 } else { rng.gen_range(1_000..10_000) };
         let session = if rng.gen_bool(0.5) { 9_000 } else { rng.gen_range(2_000..9_000) };
-        // Either nobody writes to a disk that is almost full, or its last byte is fought for.
+        // Either the broker stops writing before the disk is full, or it runs into ENOSPC.
         let free = if rng.gen_bool(0.5) { 1_000_000 } else { 0 };
         let shape = shape
             .with(format!("ottla.log.dir.free.bytes.min={free}"))
@@ -144,28 +144,28 @@ impl Shape {
         if rng.gen_bool(0.5) { shape.in_racks() } else { shape }
     }
 
-    /// The same with two log directories on every node, of which one may fail alone.
+    /// Gives every node two log directories, which can fail independently.
     #[must_use]
     pub fn with_two_log_dirs(self) -> Self {
         self.with(format!("log.dirs={LOG_DIR},{SECOND_LOG_DIR}"))
     }
 
-    /// The same with a setting on every node.
+    /// Adds a `key=value` setting for every node.
     #[must_use]
     pub fn with(mut self, setting: impl Into<String>) -> Self {
         self.settings.push(setting.into());
         self
     }
 
-    /// The same with a snapshot of the metadata after so many entries, and so many of them kept in
-    /// the log behind it: whoever was away for more is sent the snapshot.
+    /// Takes a metadata snapshot every `entries` entries, and keeps `kept` entries before it in the
+    /// log. A node that lags further receives the snapshot.
     #[must_use]
     pub fn with_snapshots(self, entries: u64, kept: u64) -> Self {
         let shape = self.with(format!("ottla.metadata.snapshot.entries={entries}"));
         shape.with(format!("ottla.metadata.log.entries.kept={kept}"))
     }
 
-    /// The same in three racks.
+    /// Spreads the nodes over three racks.
     #[must_use]
     pub fn in_racks(mut self) -> Self {
         for (node, rack) in self.nodes.iter_mut().zip(["a", "b", "c"].into_iter().cycle()) {
@@ -174,7 +174,7 @@ impl Shape {
         self
     }
 
-    /// The same with controllers that are told of each other when they are formatted: one whose disk is lost can be
+    /// Sets the initial voters at format time, so that a controller with a lost disk can be
     /// replaced.
     #[must_use]
     pub fn introducing_controllers(mut self) -> Self {
@@ -182,7 +182,7 @@ impl Shape {
         self
     }
 
-    /// Whom the quorum begins with, as an operator tells a node.
+    /// The initial controllers with which a node is formatted.
     #[must_use]
     pub fn initial_controllers(&self, to: &NodeShape) -> InitialControllers {
         if !self.introduces_controllers || !to.is_controller {
@@ -197,19 +197,19 @@ impl Shape {
         InitialControllers::Known(introduced.collect())
     }
 
-    /// Whether it is one node alone.
+    /// Whether the cluster has one node.
     #[must_use]
     pub fn is_single(&self) -> bool {
         self.nodes.len() == 1
     }
 
-    /// How many nodes hold partitions.
+    /// The number of brokers.
     #[must_use]
     pub fn brokers(&self) -> usize {
         self.nodes.iter().filter(|node| node.is_broker).count()
     }
 
-    /// What a node is started with.
+    /// All settings of a node, as `key=value` strings.
     #[must_use]
     pub fn settings_of(&self, node: &NodeShape) -> Vec<String> {
         let address = node.address();

@@ -1,11 +1,10 @@
-//! The simulated store: a real one, with what isn't synced yet held above it.
+//! The simulated store: a real store, with unsynced batches buffered on top of it.
 //!
-//! RocksDB has one write-ahead log, so what survives a power loss is a prefix of the batches, and a
-//! synced batch makes all before it durable. That is all there is to model: batches since the last
-//! sync wait in a tail, and a power loss keeps the first few of them. A process that ends, however
-//! it ends, loses none: the system has its writes; opening the store again makes them durable, as
-//! RocksDB's recovery does. From the instant of a crash the handles that were open refuse
-//! everything, so that no destructor can tidy up.
+//! RocksDB has one write-ahead log, so a prefix of the batches survives a power loss, and a synced
+//! batch makes all earlier ones durable. The model therefore buffers the batches since the last
+//! sync, and a power loss keeps a random prefix of them. A process crash loses none, since the OS
+//! has the writes; reopening the store makes them durable, like RocksDB's recovery. After a crash,
+//! open handles reject every operation, so that no destructor can clean up.
 
 mod damage;
 
@@ -19,40 +18,40 @@ use std::{
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use store::{Batch, Durability, Entry, Error, Operation, Order, Store, Stores};
 
-/// What RocksDB says when its timer refuses a task, and how often to try again.
+/// RocksDB's error message when its timer rejects a task, and the limit of retries.
 const TIMER_AT_WORK: &str = "Failed to register periodic task";
 const OPENINGS_MAX: u32 = 1000;
 
-/// Opens stores that can crash.
+/// A factory of stores that simulate crashes.
 #[derive(Debug)]
 pub struct SimStores {
     inner: Arc<dyn Stores>,
-    /// Where the real stores are, whatever directories their users name.
+    /// The real directory that holds all stores, regardless of their simulated paths.
     root: PathBuf,
     volumes: Mutex<BTreeMap<PathBuf, Arc<Mutex<Volume>>>>,
     rng: Mutex<StdRng>,
 }
 
-/// One store as the machine has it, open or not.
+/// The state of one store, whether open or closed.
 #[derive(Debug, Default)]
 struct Volume {
     /// The real store, while a process has it open.
     base: Option<Arc<dyn Store>>,
-    /// How often the volume was opened: older handles are dead.
+    /// The number of times that the volume was opened. It invalidates older handles.
     openings: u64,
-    /// Written and not synced, in this order.
+    /// The unsynced batches, in write order.
     unsynced: Vec<Batch>,
-    /// What the unsynced batches lead to; `None` = deleted.
+    /// The combined effect of the unsynced batches. `None` marks a deleted key.
     overlay: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
-    /// After how many more writes the device fails, if it does.
+    /// The number of writes until an injected failure.
     fails_after: Option<u32>,
-    /// Whether it has refused a write since it was opened.
+    /// Whether a write has failed since the volume was opened.
     has_failed: bool,
 }
 
 impl SimStores {
-    /// Crashing stores above others, which are kept in one directory that must exist. The seed
-    /// decides what a power loss takes.
+    /// Wraps `inner`, whose stores are kept in the existing directory `root`. The seed determines
+    /// which batches a power loss drops.
     #[must_use]
     pub fn new(inner: Arc<dyn Stores>, root: &Path, seed: u64) -> Arc<Self> {
         let rng = Mutex::new(StdRng::seed_from_u64(seed));
@@ -68,15 +67,15 @@ impl SimStores {
         self.root.join(names.collect::<Vec<_>>().join("."))
     }
 
-    /// The process that has the stores open dies: what it wrote stays.
+    /// Simulates a process crash: closes all stores, and keeps all writes.
     pub fn crash_process(&self) {
         for volume in locked(&self.volumes).values() {
             locked(volume).close();
         }
     }
 
-    /// The machine loses its power: of the batches since the last sync a prefix stays.
-    /// Returns how many are lost.
+    /// Simulates a power loss: keeps a random prefix of the unsynced batches. Returns the number of
+    /// batches lost.
     pub fn lose_power(&self) -> usize {
         let mut lost = 0;
         for volume in locked(&self.volumes).values() {
@@ -89,8 +88,8 @@ impl SimStores {
         lost
     }
 
-    /// Lets every store that is open write so many times more. Then it refuses, until it's opened again: as RocksDB does
-    /// when its write-ahead log can't be written.
+    /// Makes every open store fail after `writes` more writes, until it is reopened. RocksDB
+    /// behaves like this when it cannot write its write-ahead log.
     pub fn fail_after(&self, writes: u32) {
         for volume in locked(&self.volumes).values() {
             let mut volume = locked(volume);
@@ -98,13 +97,13 @@ impl SimStores {
         }
     }
 
-    /// Whether a store that is open has refused a write.
+    /// Whether a write to an open store has failed.
     #[must_use]
     pub fn has_failed(&self) -> bool {
         locked(&self.volumes).values().any(|volume| locked(volume).has_failed)
     }
 
-    /// Lets no store fail that hasn't yet.
+    /// Cancels the injected failures that have not occurred yet.
     pub fn mend(&self) {
         for volume in locked(&self.volumes).values() {
             locked(volume).fails_after = None;
@@ -114,15 +113,15 @@ impl SimStores {
     /// Damages the files of a closed store, so that it loses synced data.
     pub(crate) fn damage(&self, path: &Path) -> anyhow::Result<()> {
         let place = self.place(path);
-        // The real store has seen no sync so far, and so has promised nothing.
+        // The real store has never been synced, so sync it first to give it durable data to lose.
         self.open_base(&place)?.write(Batch::new(), Durability::Synced)?;
         Ok(damage::strike(&place, &mut locked(&self.rng))?)
     }
 
-    /// The machine, which is off, gets a new disk.
+    /// Destroys all stores, to simulate a new disk. They must be closed.
     ///
     /// # Errors
-    /// The real disk's.
+    /// A store is open, or its real files cannot be removed.
     pub fn destroy_all(&self) -> Result<(), Error> {
         let paths: Vec<PathBuf> = locked(&self.volumes).keys().cloned().collect();
         paths.iter().try_for_each(|path| self.destroy(path))
@@ -130,8 +129,9 @@ impl SimStores {
 }
 
 impl SimStores {
-    /// RocksDB's timer is a thread of the real world, with that one's clock. It refuses what is added
-    /// by a clock that is behind, as ours is, while it is at work: which it isn't for long.
+    /// Opens the real store, with retries. RocksDB's timer is a real thread on the real clock.
+    /// While it briefly runs a task, it rejects new tasks scheduled by the simulated clock, which
+    /// is behind.
     fn open_base(&self, place: &Path) -> Result<Arc<dyn Store>, Error> {
         for _ in 0..OPENINGS_MAX {
             match self.inner.open(place) {
@@ -179,14 +179,14 @@ impl Volume {
         self.overlay.clear();
     }
 
-    /// Whether the device fails at this write.
+    /// Counts a write, and returns whether it fails.
     fn fails(&mut self) -> bool {
         self.has_failed |= self.fails_after == Some(0);
         self.fails_after = self.fails_after.map(|left| left.saturating_sub(1));
         self.has_failed
     }
 
-    /// Hands what is unsynced down to the real store, which never loses anything.
+    /// Writes the unsynced batches to the real store, which never loses data.
     fn make_durable(&mut self) -> Result<(), Error> {
         self.overlay.clear();
         let unsynced = std::mem::take(&mut self.unsynced);
@@ -245,7 +245,7 @@ impl Volume {
     }
 }
 
-/// What one process holds of a volume. Dropping the last reference closes it, and syncs nothing.
+/// A process's handle to a volume. Dropping it closes the volume without a sync.
 #[derive(Debug)]
 struct SimStore {
     path: PathBuf,
@@ -254,7 +254,7 @@ struct SimStore {
 }
 
 impl SimStore {
-    /// The volume and the real store in it, while the process lives.
+    /// The volume and its real store, or an error if the process has crashed.
     fn alive(
         &self,
         operation: &'static str,
@@ -313,7 +313,7 @@ impl Drop for SimStore {
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("nothing panics under this lock")
+    mutex.lock().expect("the lock is not poisoned")
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! What happened, line by line, each at its simulated time. Two runs of one seed are the same run
-//! if their traces have the same hash.
+//! The trace: the events of a run, each with its simulated time. Equal trace hashes show that two
+//! runs of a seed were identical.
 
 use std::{
     fmt,
@@ -9,7 +9,7 @@ use std::{
 
 use madsim::time::TimeHandle;
 
-/// The lines so far. Clones share them.
+/// The running hash of a run's trace lines. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Trace(Arc<Mutex<Hash>>);
 
@@ -30,12 +30,12 @@ impl Trace {
     }
 }
 
-/// How long the simulation has been running.
+/// The simulated time since the start of the run.
 pub(crate) fn now() -> Duration {
     TimeHandle::current().elapsed()
 }
 
-/// FNV-1a: small, and the same on every machine for ever.
+/// FNV-1a, which is small and stable across platforms and Rust versions.
 #[derive(Debug)]
 struct Hash(u64);
 

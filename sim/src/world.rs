@@ -1,4 +1,4 @@
-//! The world: one network, the machines of one cluster, and a place for clients.
+//! The simulated world: a network, the machines of one cluster, and a host for clients.
 
 mod verbs;
 
@@ -27,42 +27,42 @@ use crate::{
     trace::Trace,
 };
 
-/// Where the clients are: beside all machines.
+/// The id from which the clients' address is derived. No node uses it.
 const CLIENTS: BrokerId = BrokerId(200);
 
-/// How long a client tries again: it outlasts whatever is done to the cluster.
+/// How long a client retries. It is longer than any injected fault.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Between two attempts to find anybody.
+/// The pause between two bootstrap attempts.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Everything there is. Clones are the same world.
+/// The whole simulation. Clones share the state.
 #[derive(Clone)]
 pub struct World {
-    /// All links.
+    /// The network between all machines and clients.
     pub network: Network,
-    /// What happened.
+    /// The trace of the run.
     pub trace: Trace,
-    /// Who plays which role.
+    /// The current roles of the nodes: leaders, ISRs and the active controller.
     pub cast: Cast,
-    /// Who sees everything, and judges.
+    /// The checker of the nodes' internal invariants.
     pub observer: Observer,
-    /// What clients asked for, and what they were told.
+    /// The history of client operations.
     pub history: History,
-    /// Whether only they are believed: whoever looks into nodes keeps it to himself.
+    /// Whether only the client history is checked, and the observer's violations are ignored.
     pub is_blind: bool,
     shape: Arc<Shape>,
     machines: Arc<[Machine]>,
-    /// Whose loss has to be made good first before another may lose what it hadn't synced.
+    /// The broker that lost data and has not caught up yet. No other broker may lose data
+    /// meanwhile.
     loss: Arc<Mutex<Option<BrokerId>>>,
 }
 
 impl World {
-    /// A world in which nothing has happened yet. What must be kept in the real one is kept in a
-    /// directory of its own.
+    /// Creates a world with no node running. The nodes' real RocksDB files are kept in `directory`.
     ///
     /// # Errors
-    /// The settings aren't the nodes'.
+    /// The settings are invalid, or a directory cannot be created.
     pub fn new(directory: &Path, shape: Shape, trace: Trace) -> Result<Self> {
         let carrier = Handle::current().create_node().name("network").build();
         let network = Network::new(carrier);
@@ -91,7 +91,7 @@ impl World {
     /// Starts all nodes, and waits until they serve.
     ///
     /// # Errors
-    /// One of them doesn't.
+    /// A node fails to start.
     pub async fn start(&self) -> Result<()> {
         for machine in self.machines() {
             machine.start();
@@ -102,7 +102,7 @@ impl World {
     /// Waits until all nodes serve.
     ///
     /// # Errors
-    /// One of them doesn't.
+    /// A node exits or times out.
     pub async fn until_all_serve(&self) -> Result<()> {
         for machine in self.machines() {
             let serves = machine.until_it_serves().await;
@@ -111,7 +111,7 @@ impl World {
         Ok(())
     }
 
-    /// What the cluster looks like.
+    /// The spec of the cluster.
     #[must_use]
     pub fn shape(&self) -> &Shape {
         &self.shape
@@ -123,53 +123,53 @@ impl World {
         &self.machines
     }
 
-    /// The machines that hold partitions.
+    /// The machines with the broker role.
     pub fn brokers(&self) -> impl Iterator<Item = &Machine> {
         self.machines().iter().filter(|machine| machine.shape().is_broker)
     }
 
-    /// The machines that vote in the quorum.
+    /// The machines with the controller role.
     pub fn controllers(&self) -> impl Iterator<Item = &Machine> {
         self.machines().iter().filter(|machine| machine.shape().is_controller)
     }
 
-    /// The machine with a number.
+    /// The machine with this node id.
     ///
     /// # Panics
     /// If there is none.
     #[must_use]
     pub fn machine(&self, id: BrokerId) -> &Machine {
         let found = self.machines().iter().find(|machine| machine.id() == id);
-        found.expect("the machines of a cluster are known")
+        found.expect("the node id belongs to the cluster")
     }
 
-    /// The machine, where there is only one.
+    /// The machine of a single-node cluster.
     ///
     /// # Panics
-    /// If there are more.
+    /// If the cluster has several nodes.
     #[must_use]
     pub fn lone(&self) -> &Machine {
-        assert!(self.shape.is_single(), "there are several machines: say which");
+        assert!(self.shape.is_single(), "the cluster has more than one machine");
         &self.machines[0]
     }
 
-    /// A client of the cluster, as patient as it takes to outlast what is done to it.
+    /// Connects a client that retries for long enough to outlast any fault.
     ///
     /// # Errors
-    /// No node answers.
+    /// No broker responds.
     pub async fn client(&self) -> Result<Cluster> {
         self.client_by(self.brokers().map(Machine::address).collect(), PATIENCE).await
     }
 
-    /// A client that asks once, so that whoever uses it knows what became of every request.
+    /// Connects a client that never retries, so that the caller sees the outcome of every attempt.
     ///
     /// # Errors
-    /// No node answers.
+    /// No broker responds.
     pub async fn hasty_client(&self) -> Result<Cluster> {
         let addresses: Vec<_> = self.brokers().map(Machine::address).collect();
         let patience = Instant::now() + PATIENCE;
         loop {
-            // Before it knows anybody, it has nothing to give up.
+            // Only the bootstrap is retried.
             match self.client_by(addresses.clone(), Duration::ZERO).await {
                 Err(_) if Instant::now() < patience => sleep(RECONNECT_PAUSE).await,
                 connected => return connected,
@@ -177,10 +177,10 @@ impl World {
         }
     }
 
-    /// A client that was told of one node only.
+    /// Connects a client that bootstraps from one node.
     ///
     /// # Errors
-    /// It doesn't answer.
+    /// The node does not respond.
     pub async fn client_of(&self, machine: &Machine) -> Result<Cluster> {
         self.client_by(vec![machine.address()], PATIENCE).await
     }
@@ -204,17 +204,17 @@ impl World {
         let bootstrap =
             bootstrap.map(|address| Endpoint { host: address.to_string(), port: BROKER_PORT });
         let connected = Cluster::connect(doors, bootstrap.collect(), options).await;
-        connected.context("no client can connect")
+        connected.context("connecting a client")
     }
 
-    /// Where the clients are.
+    /// The address of the clients' host.
     #[must_use]
     pub fn clients(&self) -> IpAddr {
         address_of(CLIENTS)
     }
 
-    /// How often the machine had lost its power when it sent what arrives now; none if that isn't
-    /// clear, as it never is of one among several.
+    /// The machine's count of power losses at the time when it sent a response that arrives now.
+    /// `None` if that is ambiguous, as it always is with several machines.
     #[must_use]
     pub fn power_losses_of_sender(&self) -> Option<u32> {
         match &*self.machines {
@@ -223,13 +223,13 @@ impl World {
         }
     }
 
-    /// The machine that lost something, until that's made good.
+    /// The broker that lost data and has not caught up yet.
     pub(crate) fn loss(&self) -> MutexGuard<'_, Option<BrokerId>> {
         self.loss.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Where one machine's stores are in the real world: RocksDB's files.
+/// Creates the real directory for one machine's RocksDB files.
 fn stores_of(directory: &Path, node: &NodeShape) -> Result<PathBuf> {
     let own = directory.join(node.id.to_string());
     fs::create_dir(&own).with_context(|| format!("creating {}", own.display()))?;

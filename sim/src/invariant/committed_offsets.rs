@@ -1,10 +1,11 @@
-//! `committed-offset-durable` and `one-coordinator`, committed offsets: one that was acknowledged
-//! is never lost, nor taken back. Whoever asks later is told of it, or of one that was committed
-//! after it.
+//! `committed-offset-durable` and `one-coordinator`: an acknowledged offset commit is never lost or
+//! rolled back. A later OffsetFetch returns that offset or one committed after it.
 //!
-//! Nothing numbers commits. A request that nobody answered may come much later, and then it takes
-//! the others back: so it is with Kafka. Planted bugs `OffsetCommitAckBeforeReplication`,
-//! `CoordinatorDoesNotResign`, `CoordinatorServesBeforeLoad`.
+//! As in Kafka, commits have no sequence numbers, so a request that got no response may arrive late
+//! and overwrite newer commits.
+//!
+//! Planted bugs `OffsetCommitAckBeforeReplication`, `CoordinatorDoesNotResign` and
+//! `CoordinatorServesBeforeLoad`.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,11 +16,10 @@ use crate::{
     workload::registers::{Attempt, Outcome},
 };
 
-/// Judges what was told. Whoever coordinated a group and doesn't know yet that it no longer does may
-/// tell what was so a while ago, at most so long.
+/// Checks the fetched offsets. A deposed coordinator may serve stale offsets for up to `stale_max`.
 ///
 /// # Errors
-/// An offset that went back.
+/// A fetched offset was never committed, or is older than an acknowledged commit.
 pub fn check(attempts: &[Attempt], stale_max: Duration) -> Result<(), Violation> {
     let mut groups: BTreeMap<&GroupId, Vec<&Attempt>> = BTreeMap::new();
     for attempt in attempts {
@@ -40,7 +40,7 @@ fn check_group(attempts: &[&Attempt], stale_max: Duration) -> Verdict {
         demand!(
             was_tried,
             COMMITTED_OFFSET_DURABLE,
-            "{} never had {found:?}, which was told",
+            "group {} returned offset {found:?}, which was never committed",
             asked.group
         );
         let known = attempts.iter().filter(|known| known.ended + stale_max <= asked.began);
@@ -52,7 +52,7 @@ fn check_group(attempts: &[&Attempt], stale_max: Duration) -> Verdict {
         demand!(
             found >= Some(least) || attempts.iter().any(comes_late),
             COMMITTED_OFFSET_DURABLE,
-            "{} had committed {least} by {:?}, and whoever asked at {:?} was told {found:?}",
+            "group {} had committed {least} by {:?}, but a fetch at {:?} returned {found:?}",
             asked.group,
             known.ended,
             asked.began
@@ -61,7 +61,7 @@ fn check_group(attempts: &[&Attempt], stale_max: Duration) -> Verdict {
     Ok(())
 }
 
-/// What is committed for sure: what was acknowledged, and what somebody was told.
+/// The offset that an outcome proves to be committed: an acknowledged or a fetched one.
 fn sure(outcome: Outcome) -> Option<Offset> {
     match outcome {
         Outcome::Committed(offset) => Some(offset),
@@ -74,7 +74,7 @@ fn sure(outcome: Outcome) -> Option<Offset> {
 mod tests {
     use super::*;
 
-    /// One thing after the other, a second each.
+    /// Checks consecutive outcomes that take one second each.
     fn judge(outcomes: &[Outcome], stale_max: u64) -> Option<&'static str> {
         let attempt = |(second, outcome): (u64, &Outcome)| Attempt {
             group: GroupId::from("group"),
@@ -95,12 +95,12 @@ mod tests {
     }
 
     #[test]
-    fn what_was_committed_last_is_found() {
+    fn fetch_of_the_last_commit_passes() {
         assert_eq!(judge(&[Outcome::Found(None), committed(1), committed(2), found(2)], 0), None);
     }
 
     #[test]
-    fn what_is_lost_or_taken_back_is_caught() {
+    fn lost_or_rolled_back_commit_is_detected() {
         assert_eq!(
             judge(&[committed(1), committed(2), found(1)], 0),
             Some(COMMITTED_OFFSET_DURABLE)
@@ -111,17 +111,17 @@ mod tests {
         assert_eq!(
             judge(&told, 0),
             Some(COMMITTED_OFFSET_DURABLE),
-            "whoever was told relies on it"
+            "a fetched offset counts as committed"
         );
     }
 
     #[test]
-    fn what_nobody_has_committed_is_caught() {
+    fn offset_that_was_never_committed_is_detected() {
         assert_eq!(judge(&[committed(1), found(5)], 0), Some(COMMITTED_OFFSET_DURABLE));
     }
 
     #[test]
-    fn an_error_may_or_may_not_have_committed() {
+    fn failed_commit_may_or_may_not_take_effect() {
         let refused = Outcome::Refused(Offset(2));
         assert_eq!(judge(&[committed(1), refused, found(1)], 0), None);
         assert_eq!(judge(&[committed(1), refused, found(2)], 0), None);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_nobody_answered_may_come_late() {
+    fn commit_without_response_may_arrive_late() {
         let unanswered = Outcome::Unanswered(Offset(2));
         assert_eq!(judge(&[committed(1), unanswered, committed(3), found(2)], 0), None);
         assert_eq!(
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_so_a_while_ago_may_be_told_for_a_while() {
+    fn stale_offset_is_tolerated_up_to_the_limit() {
         assert_eq!(judge(&[committed(1), committed(2), found(1)], 2), None);
         assert_eq!(
             judge(&[committed(1), committed(2), committed(3), found(1)], 1),

@@ -1,6 +1,5 @@
-//! `compaction-keeps-latest`: however often a log is compacted, the last value of every key is
-//! there that was committed, unless a later one is. So nothing is compacted that may yet be
-//! truncated.
+//! `compaction-keeps-latest`: compaction keeps the last committed value of every key. This requires
+//! that it never acts on records that may still be truncated.
 //!
 //! Planted bug `CompactionAboveHighWatermark`.
 
@@ -11,10 +10,10 @@ use crate::{
     workload::latest::{Latest, Values},
 };
 
-/// Judges what is left of each key's values, in the order of the log.
+/// Checks the remaining values of each key, given in log order.
 ///
 /// # Errors
-/// One has gone that nothing has replaced.
+/// A key's last value is neither the last acknowledged one nor one whose outcome is unknown.
 pub fn check(written: &Values, there: &BTreeMap<u32, Vec<u64>>) -> Result<(), Violation> {
     let judged = written.iter().try_for_each(|(key, latest)| {
         let last = there.get(key).and_then(|values| values.last().copied());
@@ -31,7 +30,8 @@ fn check_key(key: u32, Latest { acknowledged, in_doubt }: &Latest, last: Option<
     demand!(
         last == *acknowledged || last.is_some_and(|last| in_doubt.contains(&last)),
         COMPACTION_KEEPS_LATEST,
-        "of key {key}, {acknowledged:?} was acknowledged last, and {last:?} is there, which was replaced"
+        "key {key}: the last acknowledged value is {acknowledged:?}, but the log ends with \
+         {last:?}"
     );
     Ok(())
 }
@@ -47,14 +47,14 @@ mod tests {
     }
 
     #[test]
-    fn earlier_values_may_go_and_a_doubtful_one_may_be_there() {
+    fn older_values_may_be_removed_and_indeterminate_ones_may_remain() {
         assert_eq!(judge(Some(7), &[], &[7]), None);
         assert_eq!(judge(Some(7), &[9], &[3, 7, 9]), None);
         assert_eq!(judge(None, &[2], &[]), None);
     }
 
     #[test]
-    fn a_last_value_that_went_and_an_earlier_one_that_came_back_are_caught() {
+    fn lost_last_value_and_resurrected_value_are_detected() {
         assert_eq!(judge(Some(7), &[9], &[3]), Some(COMPACTION_KEEPS_LATEST));
         assert_eq!(judge(Some(7), &[9], &[]), Some(COMPACTION_KEEPS_LATEST));
         assert_eq!(judge(Some(8), &[], &[8, 7]), Some(COMPACTION_KEEPS_LATEST));

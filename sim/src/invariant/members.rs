@@ -1,12 +1,12 @@
-//! What a consumer group promises, by what its members were told:
+//! The guarantees of a consumer group, checked against the events that its members recorded:
 //!
-//! - Nothing is skipped: a record is handed out only when all before it have been, to one member or
-//!   another. So nothing is committed that nobody was given. Whoever is given a partition begins no later
-//!   than where somebody may have committed it, and goes on record by record.
-//! - What was committed holds: nobody begins before it.
-//! - `one-partition-owner`: in one generation a partition has one owner.
-//! - `commit-fencing`: nobody commits offsets of a partition that is somebody else's by then.
-//! - `generations-increase`: generations rise.
+//! - No record is skipped: a record is delivered only after all earlier ones were delivered to some
+//!   member, and no offset is committed beyond the delivered records. A new owner starts at or
+//!   before the highest offset that may have been committed, and continues without gaps.
+//! - `committed-offset-durable`: no member starts before the committed offset.
+//! - `one-partition-owner`: a partition has one owner per generation.
+//! - `commit-fencing`: a member cannot commit offsets of a partition that has a new owner.
+//! - `generations-increase`: generations never decrease.
 //!
 //! Planted bugs `OffsetCommitSkipsFencing` and `AssignBeforeRevocation`.
 
@@ -27,14 +27,14 @@ use crate::{
 
 const SKIPPED: &str = "group reads";
 
-/// What was committed less than so long ago may not be known to whoever still takes itself for the coordinator,
-/// and news of it may come out of order.
+/// For this long after a commit, a deposed coordinator may still serve the previous offset, and
+/// commit responses may arrive out of order.
 const UNCERTAIN: Duration = Duration::from_secs(20);
 
-/// Judges what a group's members were told.
+/// Checks the events that a group's members recorded.
 ///
 /// # Errors
-/// A broken promise.
+/// One of the guarantees is violated.
 pub fn check(record: &Record) -> Result<(), Violation> {
     let mut group = Known::default();
     let told = record.diary.iter().try_for_each(|event| group.hear(event));
@@ -46,33 +46,35 @@ pub fn check(record: &Record) -> Result<(), Violation> {
     })
 }
 
-/// What follows from the news so far.
+/// The state of the group, derived from the events so far.
 #[derive(Default)]
 struct Known {
     instances: BTreeMap<ConsumerId, Option<u32>>,
-    /// The highest generation when each consumer was new, and its own last one.
+    /// Each consumer's last generation. It starts as the group's highest one when the consumer is
+    /// created.
     generations: BTreeMap<ConsumerId, GenerationId>,
     latest: GenerationId,
-    /// When each consumer began: it can't have joined before.
+    /// The start time of each consumer, a lower bound for its join time.
     began: BTreeMap<ConsumerId, Duration>,
-    /// Who had a partition, by generation, and by when it was told so within one.
+    /// The owners of each partition, ordered by generation and then by assignment time.
     tenures: BTreeMap<TopicPartition, BTreeSet<Tenure>>,
-    /// The next record of each partition that nobody was given.
+    /// The first offset of each partition that has not been delivered yet.
     next: BTreeMap<TopicPartition, Offset>,
     commits: BTreeMap<TopicPartition, Commits>,
     commit_by_hand: BTreeSet<ConsumerId>,
-    /// When each consumer got each partition that is still its own, and what it was given of it last.
+    /// For each consumer and partition: the time of the assignment, and the last offset delivered
+    /// since.
     given: BTreeMap<(ConsumerId, TopicPartition), (Duration, Option<Offset>)>,
 }
 
-/// How far a partition was read, as members have said.
+/// The offset commits of one partition.
 #[derive(Default)]
 struct Commits {
-    /// The furthest that anybody may have committed.
+    /// The highest offset that may have been committed.
     furthest: Offset,
-    /// What was acknowledged, and when.
+    /// The acknowledged commits, with their times.
     acknowledged: Vec<(Duration, Offset)>,
-    /// What may or may not be committed, and since when.
+    /// The commits whose outcome is unknown, with their start times.
     in_doubt: Vec<(Duration, Offset)>,
 }
 
@@ -89,8 +91,8 @@ impl Commits {
         self.acknowledged.push((at, offset));
     }
 
-    /// What is committed, if somebody who asks at that time can't be told so, nor of what came later, nor of
-    /// what was in doubt then.
+    /// The committed offset that was lost if a fetch at `now` returned `fetched`. `None` if a
+    /// recent or indeterminate commit explains the result.
     fn is_forgotten(&self, told: Offset, now: Duration) -> Option<Offset> {
         let certain = self.acknowledged.iter().rposition(|(at, _)| *at + UNCERTAIN <= now)?;
         let since = &self.acknowledged[certain..];
@@ -102,7 +104,7 @@ impl Commits {
     }
 }
 
-/// A partition was given to somebody.
+/// The assignment of a partition to a consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Tenure {
     generation: GenerationId,
@@ -127,7 +129,7 @@ impl Known {
                 demand!(
                     *generation >= before,
                     GENERATIONS_INCREASE,
-                    "{consumer:?} is in generation {generation}, and there was {before} before"
+                    "{consumer:?} joined generation {generation} after generation {before}"
                 );
                 self.latest = self.latest.max(*generation);
                 for partition in partitions {
@@ -142,7 +144,8 @@ impl Known {
                 demand!(
                     *offset <= *next,
                     SKIPPED,
-                    "{consumer:?} is given {offset} of {partition}, and nobody was given {next}"
+                    "{consumer:?} received offset {offset} of {partition}, but no member \
+                     received {next}"
                 );
                 *next = offset.plus(1).max(*next);
                 Ok(())
@@ -166,7 +169,8 @@ impl Known {
         self.commits.entry(partition.clone()).or_default()
     }
 
-    /// At least once: what was handed out and not committed comes again, and nothing before it.
+    /// Checks at-least-once delivery: a new owner resumes from the committed offset, and offsets
+    /// are consecutive afterwards.
     fn follows_on(
         &mut self,
         to: ConsumerId,
@@ -182,13 +186,14 @@ impl Known {
         demand!(
             before.map_or(offset <= furthest, |before| offset == before.plus(1)),
             SKIPPED,
-            "{to:?} is given {offset} of {partition} after {before:?}, and no more than {furthest} was committed"
+            "{to:?} received offset {offset} of {partition} after {before:?}; the highest \
+             commit is {furthest}"
         );
         let forgotten = commits.is_forgotten(offset, since).filter(|_| before.is_none());
         demand!(
             forgotten.is_none(),
             COMMITTED_OFFSET_DURABLE,
-            "{to:?} begins at {offset} of {partition}, and {forgotten:?} was committed"
+            "{to:?} starts at offset {offset} of {partition}, but {forgotten:?} was committed"
         );
         if !commits_by_hand {
             commits.tried(at, offset.plus(1));
@@ -208,7 +213,7 @@ impl Known {
         demand!(
             other.is_none(),
             ONE_PARTITION_OWNER,
-            "{partition} is given to {:?} in generation {}, and {:?} has it",
+            "{partition} is assigned to {:?} in generation {}, but {:?} already owns it",
             tenure.owner,
             tenure.generation,
             other.map(|other| other.owner)
@@ -224,14 +229,16 @@ impl Known {
         demand!(
             heir.is_none(),
             COMMIT_FENCING,
-            "{who:?} has committed an offset of {at} since {began:?}, which was another's: {heir:?}"
+            "{who:?} started a successful commit for {at} at {began:?}, but the owner was {heir:?}"
         );
         Ok(())
     }
 
-    /// Whether somebody was surely given a partition after another one had it. In one generation both are
-    /// processes of a static member. Either may have thrown out the other, and hear late of what it has, so
-    /// that only one that had yet to begin when the other was told is sure to have come later.
+    /// Whether `later` definitely came after `earlier`.
+    ///
+    /// Two owners in one generation are processes of the same static member. Either may have fenced
+    /// the other, and may receive its assignment late. The order is certain only if one process
+    /// started after the other's assignment.
     fn follows(&self, later: &Tenure, earlier: Option<&Tenure>) -> bool {
         let Some(earlier) = earlier else { return true };
         let began = self.began.get(&later.owner).copied().unwrap_or_default();
@@ -245,7 +252,7 @@ impl Known {
             demand!(
                 *committed <= next,
                 SKIPPED,
-                "{committed} is committed of {at}, and nobody was given {next}"
+                "offset {committed} of {at} is committed, but no member received {next}"
             );
         }
         Ok(())
@@ -280,7 +287,7 @@ mod tests {
         News::Committed { began: Duration::from_secs(began), offsets }
     }
 
-    /// One thing after the other, a second each.
+    /// Checks consecutive events that are one second apart.
     fn judge(news: &[(u32, News)]) -> Option<&'static str> {
         let event = |(second, (consumer, news)): (u64, &(u32, News))| Event {
             at: Duration::from_secs(second),
@@ -294,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn one_member_goes_on_where_another_left_off() {
+    fn new_owner_resumes_from_the_committed_offset() {
         let commits = News::Commits { offsets: BTreeMap::from([(first(), Offset(1))]) };
         let begin_at = |offset| {
             judge(&[
@@ -311,11 +318,11 @@ mod tests {
             ])
         };
         assert_eq!(begin_at(1), None);
-        assert_eq!(begin_at(2), Some("group reads"), "1 wasn't committed");
+        assert_eq!(begin_at(2), Some("group reads"), "offset 1 was skipped");
     }
 
     #[test]
-    fn a_group_that_forgets_what_was_committed_is_caught() {
+    fn lost_committed_offset_is_detected() {
         let begins_at = |second: u64, offset| {
             let mut news = vec![
                 (1, began(None)),
@@ -331,52 +338,52 @@ mod tests {
         };
         assert_eq!(begins_at(30, 0), Some(COMMITTED_OFFSET_DURABLE));
         assert_eq!(begins_at(30, 1), None);
-        assert_eq!(begins_at(10, 0), None, "another coordinator may not have known it yet");
+        assert_eq!(begins_at(10, 0), None, "a deposed coordinator may serve a stale offset");
     }
 
     #[test]
-    fn a_member_that_leaves_something_out_is_caught() {
+    fn non_consecutive_delivery_is_detected() {
         let began = began(None);
         let news = [(1, began), (1, assigned(1)), (1, delivered(0)), (1, delivered(0))];
         assert_eq!(judge(&news), Some("group reads"));
     }
 
     #[test]
-    fn a_record_that_nobody_was_given_is_missed() {
+    fn undelivered_record_is_detected() {
         assert_eq!(judge(&[(1, delivered(0)), (2, delivered(2))]), Some("group reads"));
     }
 
     #[test]
-    fn two_owners_in_one_generation_are_caught() {
+    fn two_owners_in_one_generation_are_detected() {
         let two = |instance| {
             let began = [(1, began(instance)), (2, began(instance))];
             judge(&[&began[..], &[(1, assigned(1)), (2, assigned(1))]].concat())
         };
         assert_eq!(two(None), Some(ONE_PARTITION_OWNER));
-        assert_eq!(two(Some(1)), None, "the same static member, started again");
+        assert_eq!(two(Some(1)), None, "a restarted static member is the same owner");
     }
 
     #[test]
-    fn a_zombie_that_commits_is_caught() {
+    fn commit_of_a_previous_owner_is_detected() {
         let news = |commit| [(1, assigned(1)), (2, assigned(2)), (1, commit)];
         assert_eq!(judge(&news(committed(1, 2))), Some(COMMIT_FENCING));
-        assert_eq!(judge(&news(committed(1, 1))), None, "it had asked for it before");
+        assert_eq!(judge(&news(committed(1, 1))), None, "the commit started before the handover");
     }
 
     #[test]
-    fn a_static_members_old_process_that_commits_is_caught_unless_it_may_have_come_back() {
+    fn commit_of_a_replaced_static_member_is_detected_unless_it_rejoined() {
         let (old, new) = (began(Some(1)), began(Some(1)));
         let replaced = [(1, old), (1, assigned(1)), (2, new), (2, assigned(1))];
         let then = |news: &[(u32, News)]| judge(&[&replaced[..], news].concat());
         assert_eq!(then(&[(1, committed(1, 5))]), Some(COMMIT_FENCING));
         assert_eq!(then(&[(2, committed(1, 5))]), None);
-        // It was frozen, and is told late; or it has thrown out the new one.
+        // The old process was paused and received its assignment late, or it fenced the new one.
         assert_eq!(then(&[(1, assigned(1)), (2, committed(1, 6))]), None);
         assert_eq!(then(&[(1, assigned(1)), (1, committed(1, 6))]), None);
     }
 
     #[test]
-    fn generations_that_fall_are_caught() {
+    fn decreasing_generation_is_detected() {
         let news = [(1, assigned(2)), (2, began(None)), (2, assigned(1))];
         assert_eq!(judge(&news), Some(GENERATIONS_INCREASE));
     }

@@ -1,4 +1,4 @@
-//! No producer id is given out twice.
+//! `unique-producer-ids`: InitProducerId never returns the same id twice.
 
 use std::collections::BTreeSet;
 
@@ -6,14 +6,14 @@ use anyhow::{Result, ensure};
 
 use crate::workload::producer_ids::Ids;
 
-/// Judges the ids that were given out.
+/// Checks the allocated producer ids.
 ///
 /// # Errors
-/// One that was given out twice.
+/// An id was allocated twice.
 pub fn check(ids: &Ids) -> Result<()> {
     let mut seen = BTreeSet::new();
     for id in ids {
-        ensure!(seen.insert(id), "producer id {id} was given out twice");
+        ensure!(seen.insert(id), "producer id {id} was allocated twice");
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What a reader was given stays, and comes without gaps.
+//! `reads-match-log`: consumed records have no gaps and are still in the final log.
 
 use std::collections::BTreeMap;
 
@@ -8,27 +8,27 @@ use protocol::TopicPartition;
 
 use crate::workload::consume::{Logs, Reads};
 
-/// Judges what a reader was given by what is there at the end. Only where nothing that was
-/// acknowledged may be lost: there what isn't safe yet must not be given out.
+/// Checks a consumer's reads against the final logs. It applies only to runs that may lose no
+/// acknowledged data, in which every record that was served must survive.
 ///
 /// # Errors
-/// What is wrong.
+/// The consumer got an error, an unexpected record or a wrong offset for a timestamp.
 pub fn check(reads: &Reads, logs: &Logs) -> Result<()> {
     if let Some(error) = reads.errors.first() {
-        anyhow::bail!("a reader was told: {error}");
+        anyhow::bail!("a consumer got an error: {error}");
     }
     if let Some(surprise) = reads.surprises.first() {
-        anyhow::bail!("a reader was given what wasn't next: {surprise:?}");
+        anyhow::bail!("a consumer received a record out of order: {surprise:?}");
     }
     if let Some((partition, offset)) = reads.while_paused.first() {
-        anyhow::bail!("a reader was given {offset} of {partition}, which was paused");
+        anyhow::bail!("a consumer received offset {offset} of {partition} while it was paused");
     }
     for read in &reads.records {
         let log = log_of(logs, &read.partition);
         let there = usize::try_from(read.offset.0).ok().and_then(|index| log.get(index));
         ensure!(
             there.is_some_and(|record| record == read),
-            "a reader was given an offset {} of {} that is gone, or another record now",
+            "the consumed record at offset {} of {} is missing or different in the final log",
             read.offset,
             read.partition
         );
@@ -37,13 +37,12 @@ pub fn check(reads: &Reads, logs: &Logs) -> Result<()> {
         let found = log_of(logs, partition).iter().find(|record| record.offset == *offset);
         ensure!(
             found.is_none_or(|record| record.timestamp >= *time),
-            "looking for time {time:?} in {partition}, a reader was led to {offset}, which is older"
+            "the lookup of time {time:?} in {partition} returned offset {offset}, which is older"
         );
         let before = log_of(logs, partition).iter().take_while(|record| record.offset < *offset);
         if let Some(passed_over) = before.into_iter().find(|record| record.timestamp >= *time) {
             anyhow::bail!(
-                "looking for time {time:?} in {partition}, a reader was led to {offset}, and not \
-                 to {}",
+                "the lookup of time {time:?} in {partition} returned offset {offset} instead of {}",
                 passed_over.offset
             );
         }
@@ -51,10 +50,10 @@ pub fn check(reads: &Reads, logs: &Logs) -> Result<()> {
     Ok(())
 }
 
-/// Judges a reader that went straight from the beginning to the end: it has seen all there is.
+/// Checks that a consumer that read from the beginning to the end received exactly the final logs.
 ///
 /// # Errors
-/// What is wrong.
+/// The consumed records differ from a log.
 pub fn are_everything(reads: &Reads, logs: &Logs) -> Result<()> {
     let mut seen: BTreeMap<&TopicPartition, Vec<&ConsumerRecord>> = BTreeMap::new();
     for record in &reads.records {
@@ -64,7 +63,7 @@ pub fn are_everything(reads: &Reads, logs: &Logs) -> Result<()> {
         let seen = seen.get(partition).map(Vec::as_slice).unwrap_or_default();
         ensure!(
             seen.iter().copied().eq(log),
-            "a reader has seen {} records of {partition}, which has {}",
+            "a consumer received {} records of {partition} that differ from the {} in the log",
             seen.len(),
             log.len()
         );

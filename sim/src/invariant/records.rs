@@ -1,4 +1,5 @@
-//! Acknowledged records are there, once and in order; others were at least sent.
+//! `acked-records-present`: acknowledged records are in the final log, once and in order, and the
+//! log holds only records that were sent.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,10 +16,10 @@ use crate::workload::{
     produce::{Acknowledged, RecordId, Sends, Sent},
 };
 
-/// Judges what is in the partitions by what was sent to them.
+/// Checks the final logs against the records that were sent.
 ///
 /// # Errors
-/// What is wrong.
+/// A record is missing, altered, duplicated, out of order or was never sent.
 pub fn check(sends: &Sends, logs: &Logs, promise: &Promise) -> Result<()> {
     let mut seen = BTreeSet::new();
     for (partition, log) in logs {
@@ -43,7 +44,11 @@ pub fn check(sends: &Sends, logs: &Logs, promise: &Promise) -> Result<()> {
 
 fn offsets_are_dense(log: &[ConsumerRecord]) -> Result<()> {
     for (expected, record) in (0..).zip(log) {
-        ensure!(record.offset == Offset(expected), "{} where {expected} is next", record.offset);
+        ensure!(
+            record.offset == Offset(expected),
+            "found offset {}, expected {expected}",
+            record.offset
+        );
     }
     Ok(())
 }
@@ -57,18 +62,18 @@ fn everything_was_sent(
         let sent = id_of(record).and_then(|id| sends.get(&id));
         ensure!(
             sent.is_some_and(|sent| is_what_was_sent(sent, partition, record)),
-            "nobody sent what is at offset {}: {record:?}",
+            "the record at offset {} was never sent: {record:?}",
             record.offset
         );
     }
     Ok(())
 }
 
-/// A record is there as it was sent, where it belongs.
+/// Whether a stored record is unaltered and in the right partition.
 fn is_what_was_sent(sent: &Sent, partition: &TopicPartition, there: &ConsumerRecord) -> bool {
     let told = sent.acknowledged.as_ref();
     let belongs_here = sent.partition.as_ref().is_none_or(|belongs| belongs == partition);
-    // A leader stamps each copy of a record with its own time.
+    // With LogAppendTime, each duplicate of a record has its own timestamp.
     let is_told_of = |told: &&Acknowledged| {
         there.timestamp_type == TimestampType::CreateTime || told.offset == Some(there.offset)
     };
@@ -80,7 +85,8 @@ fn is_what_was_sent(sent: &Sent, partition: &TopicPartition, there: &ConsumerRec
     belongs_here && !was_told_another_time && same(&sent.record)
 }
 
-/// Each once in all partitions, and those of a partition in the order in which they were sent.
+/// Checks that each record appears once across all partitions, and in send order within a
+/// partition.
 fn idempotent_records_are_there_once_and_in_order(
     sends: &Sends,
     log: &[ConsumerRecord],
@@ -92,7 +98,7 @@ fn idempotent_records_are_there_once_and_in_order(
         if !sends[&id].writer.is_idempotent {
             continue;
         }
-        ensure!(seen.insert(id), "{id} is there twice, again at offset {}", record.offset);
+        ensure!(seen.insert(id), "{id} is duplicated at offset {}", record.offset);
         if let Some(before) = last.insert(id.writer, id) {
             ensure!(before < id, "{id} at offset {} comes after {before}", record.offset);
         }
@@ -100,7 +106,8 @@ fn idempotent_records_are_there_once_and_in_order(
     Ok(())
 }
 
-/// Each is where the node said it is; where the node didn't say, it is anywhere.
+/// Checks that each record is at its acknowledged offset, or anywhere if the response had no
+/// offset.
 fn acknowledged_records_are_there(
     sends: &Sends,
     logs: &Logs,
@@ -116,20 +123,19 @@ fn acknowledged_records_are_there(
                 let found = at(logs, partition, offset);
                 ensure!(
                     found == Some(*id),
-                    "{id} was acknowledged at offset {offset} of {partition}, where {} is",
+                    "{id} was acknowledged at offset {offset} of {partition}, which holds {}",
                     found.map_or_else(|| "nothing".to_owned(), |found| found.to_string())
                 );
             }
-            // acks=0 promises nothing.
+            // acks=0 guarantees nothing.
             None if sent.writer.acks == client::Acks::None => {}
-            None => ensure!(present.contains(id), "{id} was acknowledged, and isn't there"),
+            None => ensure!(present.contains(id), "{id} was acknowledged but is missing"),
         }
     }
     Ok(())
 }
 
-/// Of what was acknowledged between two power losses the first records are there, up to some
-/// offset, and those after it are not.
+/// Checks that, of the records acknowledged between two power losses, only a suffix is lost.
 fn a_power_loss_takes_a_suffix(sends: &Sends, logs: &Logs) -> Result<()> {
     let mut lives: BTreeMap<(&TopicPartition, u32), BTreeMap<Offset, RecordId>> = BTreeMap::new();
     for (id, sent) in sends {
@@ -150,8 +156,8 @@ fn a_power_loss_takes_a_suffix(sends: &Sends, logs: &Logs) -> Result<()> {
                 lost = lost.or(Some((offset, id)));
             } else if let Some((lost_offset, lost)) = lost {
                 anyhow::bail!(
-                    "{partition}: a power loss took {lost} at {lost_offset}, and left {id} behind \
-                     it at {offset}"
+                    "{partition}: a power loss lost {lost} at {lost_offset} but kept {id} at \
+                     {offset}"
                 );
             }
         }
@@ -171,16 +177,18 @@ fn id_of(record: &ConsumerRecord) -> Option<RecordId> {
     RecordId::of(record.value.as_deref()?)
 }
 
-/// Whoever had time enough was told that everything is there: retries succeed in the end
-/// (`retries-succeed`). A broker that takes one for something else leaves its sender without a way
-/// on (planted bug `OnlyLastProducerBatchCached`). Only where nothing that was acknowledged may be
-/// lost: otherwise what a producer relied on may be gone.
+/// `retries-succeed`: a producer whose delivery timeout exceeds the longest outage gets every
+/// record acknowledged. A broker that does not recognize a retry blocks the producer forever
+/// (planted bug `OnlyLastProducerBatchCached`).
+///
+/// It applies only to runs that may lose no acknowledged data, since producer state may be lost
+/// with the data.
 ///
 /// # Errors
-/// A record that its writer gave up.
+/// Such a producer failed to deliver a record.
 pub fn patient_writers_gave_up_nothing(sends: &Sends, longest_outage: Duration) -> Result<()> {
     for (id, sent) in sends.iter().filter(|(_, sent)| sent.writer.patience > longest_outage) {
-        ensure!(sent.acknowledged.is_some(), "{id} was given up");
+        ensure!(sent.acknowledged.is_some(), "{id} was never acknowledged");
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! `metadata-linearizable`: what administrators are told about a topic may come of one list of
-//! topics that changes step by step, however many controllers took turns.
+//! `metadata-linearizable`: the responses to concurrent admin requests are consistent with one
+//! sequence of changes, across controller failovers.
 //!
 //! Planted bugs `ActiveWithoutQuorumCheck` and `PublishUncommittedMetadata`.
 
@@ -8,15 +8,15 @@ use jepsen::linearizability;
 
 use crate::workload::shared_topics::{Answer, Question, Questions};
 
-/// Judges the answers, topic by topic.
+/// Checks the history of each topic for linearizability.
 ///
 /// # Errors
-/// The first answer that fits no order of the questions.
+/// A response fits no order of the requests.
 pub fn check(questions: &Questions) -> Result<()> {
     for (topic, calls) in questions {
         if let Err(at) = linearizability::check(0, calls, after) {
             bail!(
-                "topic {topic}: in no order of the questions the answer is this: {:?}",
+                "topic {topic}: no order of the requests explains this response: {:?}",
                 calls[at]
             );
         }
@@ -24,8 +24,8 @@ pub fn check(questions: &Questions) -> Result<()> {
     Ok(())
 }
 
-/// How many partitions the topic has after a question, if it had so many before: none when it isn't there.
-/// `None` if the answer would have been another one.
+/// The sequential model: the topic's partition count after a request, where 0 means that the topic
+/// does not exist. `None` if the response is impossible in state `before`.
 fn after(before: &usize, question: &Question) -> Option<usize> {
     let Question { creates, partitions, is_hypothetical, answer } = *question;
     let (before, is_there) = (*before, *before > 0);
@@ -33,7 +33,7 @@ fn after(before: &usize, question: &Question) -> Option<usize> {
     let done = if is_hypothetical { before } else { partitions };
     match answer {
         Answer::Done => is_due.then_some(done),
-        // A broker may have asked twice, and the first time it was done.
+        // A broker may have retried the request after its first attempt succeeded.
         Answer::Needless if is_due => (!is_hypothetical).then_some(done),
         Answer::Needless => is_there.then_some(before),
         Answer::Missing => (!creates && !is_there).then_some(before),
@@ -65,7 +65,7 @@ mod tests {
         Question { answer: Answer::Needless, ..question }
     }
 
-    /// Judges questions that are answered one after another.
+    /// Whether these requests, run one after another, are linearizable.
     fn judge(questions: &[Question]) -> bool {
         let calls = questions.iter().zip(0..).map(|(question, second)| {
             let began = Duration::from_secs(second);
@@ -76,15 +76,15 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_follow_from_each_other_are_fine() {
+    fn consistent_responses_pass() {
         let missing = Question { answer: Answer::Missing, ..grow(2) };
         assert!(judge(&[missing, is_possible(create(1)), create(2), needless(create(3))]));
         assert!(judge(&[create(2), needless(grow(2)), is_possible(grow(3)), grow(3), grow(4)]));
-        assert!(judge(&[needless(create(2)), needless(is_possible(grow(2)))]), "asked twice");
+        assert!(judge(&[needless(create(2)), needless(is_possible(grow(2)))]), "a retried request");
     }
 
     #[test]
-    fn a_controller_that_answers_with_what_was_so_once_is_caught() {
+    fn stale_response_is_detected() {
         let missing = Question { answer: Answer::Missing, ..grow(2) };
         for late in [is_possible(create(1)), is_possible(grow(3)), create(2), grow(3), missing] {
             assert!(!judge(&[create(2), grow(3), late]), "{late:?}");

@@ -28,7 +28,7 @@ fn add(account: &mut Account, process: u32, begun: Act, done: Act) {
     }
 }
 
-/// A record is sent, and acknowledged at an offset.
+/// Adds a send that is acknowledged at `offset`.
 fn send(account: &mut Account, value: &'static str, offset: i64, care: Care) {
     let act = |offset| Act::Send {
         partition: Some(partition()),
@@ -39,7 +39,7 @@ fn send(account: &mut Account, value: &'static str, offset: i64, care: Care) {
     add(account, 1, act(None), act(Some(Offset(offset))));
 }
 
-/// Somebody else polls, and is given these.
+/// Adds a poll that returns these records.
 fn poll(account: &mut Account, process: u32, records: &[(i64, &'static str)]) {
     let record = |(offset, value): &(i64, &'static str)| {
         (partition(), Offset(*offset), Bytes::from_static(value.as_bytes()))
@@ -53,7 +53,7 @@ fn judge(account: &Account) -> Vec<&'static str> {
 }
 
 #[test]
-fn a_record_that_all_acknowledged_is_missed() {
+fn lost_acks_all_record_is_detected() {
     let mut account = account();
     send(&mut account, "a", 0, SAFE);
     send(&mut account, "b", 1, SAFE);
@@ -64,7 +64,7 @@ fn a_record_that_all_acknowledged_is_missed() {
 }
 
 #[test]
-fn a_record_is_missed_only_where_somebody_read_to_the_end() {
+fn lost_record_counts_only_if_the_log_was_read_to_its_end() {
     let mut account = Account::default();
     send(&mut account, "a", 0, SAFE);
     send(&mut account, "b", 1, SAFE);
@@ -73,7 +73,7 @@ fn a_record_is_missed_only_where_somebody_read_to_the_end() {
 }
 
 #[test]
-fn an_acknowledgement_is_worth_what_was_promised() {
+fn acks_1_counts_only_under_the_leader_guarantee() {
     for (pledge, expected) in
         [(Pledge::OfAll, false), (Pledge::OfTheLeader, true), (Pledge::Nothing, false)]
     {
@@ -87,7 +87,7 @@ fn an_acknowledgement_is_worth_what_was_promised() {
 }
 
 #[test]
-fn what_was_given_out_once_stays_whatever_its_producer_asked_for() {
+fn consumed_record_must_survive_regardless_of_acks() {
     let mut account = account();
     send(&mut account, "a", 0, OF_ONE);
     poll(&mut account, 2, &[(0, "a")]);
@@ -99,7 +99,7 @@ fn what_was_given_out_once_stays_whatever_its_producer_asked_for() {
 }
 
 #[test]
-fn only_a_producer_that_is_not_idempotent_may_repeat_itself() {
+fn only_a_non_idempotent_producer_may_write_duplicates() {
     let twice = |care| {
         let mut account = account();
         send(&mut account, "a", 0, care);
@@ -111,7 +111,7 @@ fn only_a_producer_that_is_not_idempotent_may_repeat_itself() {
 }
 
 #[test]
-fn what_nobody_sent_is_noticed_wherever_it_is() {
+fn phantom_read_is_detected_even_without_a_guarantee() {
     let mut account = account();
     account.pledge(&partition().topic, Pledge::Nothing);
     send(&mut account, "a", 0, SAFE);
@@ -120,7 +120,7 @@ fn what_nobody_sent_is_noticed_wherever_it_is() {
 }
 
 #[test]
-fn a_record_that_may_go_anywhere_belongs_where_it_was_seen() {
+fn partition_of_a_record_is_inferred_from_later_operations() {
     let mut account = account();
     let value = Bytes::from_static(b"a");
     let act = |partition| Act::Send { partition, value: value.clone(), offset: None, care: SAFE };
@@ -132,6 +132,6 @@ fn a_record_that_may_go_anywhere_belongs_where_it_was_seen() {
 }
 
 #[test]
-fn nobody_complains_who_did_nothing() {
+fn empty_history_has_no_anomalies() {
     assert!(judge(&Account::default()).is_empty());
 }

@@ -1,8 +1,8 @@
-//! From what clients were told to a history as Jepsen has it.
+//! Translates the simulator's history to Jepsen's format.
 //!
-//! A log is a key, a value is a number, each in the order in which they are first heard of. Whoever
-//! was told something that promises nothing goes on as another process, as one does who was told
-//! nothing.
+//! Logs become keys and record values become integers, both numbered in order of first appearance.
+//! An acknowledgement that guarantees nothing becomes `info`, after which the client continues as a
+//! new process, as after a timeout.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,13 +17,13 @@ use protocol::TopicPartition;
 
 use crate::history::{Account, Act, Kind, Op, Pledge, ProcessId, Reason};
 
-/// A history, and what its numbers stand for.
+/// A Jepsen history, and the meaning of its keys and values.
 #[derive(Debug)]
 pub(super) struct Translation {
     pub(super) history: jepsen::History,
-    /// By key.
+    /// Indexed by key.
     partitions: Vec<TopicPartition>,
-    /// What only producers sent that repeat nothing.
+    /// The values sent by idempotent producers.
     idempotent: BTreeSet<Value>,
 }
 
@@ -36,13 +36,13 @@ impl Translation {
         translator.finish()
     }
 
-    /// The log that a key of the history stands for.
+    /// The partition that a key stands for.
     pub(super) fn partition(&self, Key(key): Key) -> &TopicPartition {
-        let index = usize::try_from(key).expect("keys are counted from 0");
+        let index = usize::try_from(key).expect("keys are not negative");
         &self.partitions[index]
     }
 
-    /// Whether a value must be there once at most.
+    /// Whether a value may appear at most once.
     pub(super) fn is_idempotent(&self, value: Value) -> bool {
         self.idempotent.contains(&value)
     }
@@ -54,7 +54,7 @@ struct Translator<'a> {
     pending: BTreeMap<ProcessId, Pending>,
     keys: BTreeMap<&'a TopicPartition, Key>,
     values: BTreeMap<&'a Bytes, Value>,
-    /// Where records turned out to belong whose senders left that to the library.
+    /// The partitions of the records for which the producer's partitioner made the choice.
     homes: BTreeMap<&'a Bytes, &'a TopicPartition>,
     idempotent: BTreeSet<Value>,
 }
@@ -83,11 +83,11 @@ impl<'a> Translator<'a> {
             }
             return;
         }
-        // What nobody ever saw, and nobody knows where it was to be, isn't told.
+        // A send whose partition never became known is left out.
         let Some(mut pending) = self.pending.remove(&op.process) else { return };
         match &op.kind {
             Kind::Ok if self.promises_nothing(&op.act) => {
-                pending.error("acknowledged by too few to promise anything");
+                pending.error("the acks setting does not guarantee durability");
                 self.recorder.info(pending, time);
             }
             Kind::Ok => {
@@ -106,7 +106,7 @@ impl<'a> Translator<'a> {
         }
     }
 
-    /// What is asked for; none if nobody knows where that is.
+    /// The invocation of an operation. `None` for a send whose partition is unknown.
     fn begun(&mut self, act: &'a Act) -> Option<Action> {
         Some(match act {
             Act::Send { partition, value, care, .. } => {
@@ -126,7 +126,7 @@ impl<'a> Translator<'a> {
         })
     }
 
-    /// Adds what was told in the end.
+    /// Adds the results of a successful operation.
     fn learn(&mut self, pending: &mut Pending, act: &'a Act) {
         match act {
             Act::Send { offset, .. } => {
@@ -152,7 +152,7 @@ impl<'a> Translator<'a> {
         }
     }
 
-    /// Whether an acknowledgement came of fewer than those who keep a record.
+    /// Whether a send's `acks` is too weak for the topic's guarantee.
     fn promises_nothing(&self, act: &Act) -> bool {
         let Act::Send { partition: Some(partition), care, .. } = act else { return false };
         match self.account.pledge_of(&partition.topic) {
@@ -184,7 +184,7 @@ impl<'a> Translator<'a> {
     }
 }
 
-/// Where the records are, as far as anybody was told, that were sent to wherever the library likes.
+/// The partitions, as far as responses reveal them, of the records that were sent without one.
 fn homes(ops: &[Op]) -> BTreeMap<&Bytes, &TopicPartition> {
     let homeless = ops.iter().filter_map(|op| match &op.act {
         Act::Send { partition: None, value, .. } => Some(value),
@@ -212,9 +212,9 @@ fn homes(ops: &[Op]) -> BTreeMap<&Bytes, &TopicPartition> {
 }
 
 fn number(count: usize) -> i64 {
-    i64::try_from(count).expect("fewer than fit into the memory")
+    i64::try_from(count).expect("a count fits an i64")
 }
 
 fn nanos(time: Duration) -> i64 {
-    i64::try_from(time.as_nanos()).expect("no run takes centuries")
+    i64::try_from(time.as_nanos()).expect("a run's nanoseconds fit an i64")
 }

@@ -1,4 +1,4 @@
-//! The device damages a bit of a log, and nobody is told.
+//! Silent corruption: the device flips a bit in a log.
 
 use std::{
     collections::BTreeMap,
@@ -13,8 +13,8 @@ use tokio::time::sleep;
 use super::{a_while, wipe};
 use crate::machine::Machine;
 
-/// Damages a bit of some log, or what is written next, which is on its way to followers in the same
-/// moment. What is damaged stays damaged, so that an operator replaces the disk in the end.
+/// Corrupts an existing segment, or the next write, which followers then fetch at once. The damage
+/// is permanent, so the fault ends by replacing the disk.
 pub(super) async fn strike(on: &Machine) -> Result<()> {
     let logs = logs(on);
     if !logs.is_empty() {
@@ -39,13 +39,13 @@ fn damage_a_bit(on: &Machine, log: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Of each partition the segment that is written to.
+/// The active segment of each partition.
 fn newest(logs: &[PathBuf]) -> impl Iterator<Item = &PathBuf> {
     let newest: BTreeMap<_, _> = logs.iter().map(|log| (log.parent(), log)).collect();
     newest.into_values()
 }
 
-/// The segments of all partitions, in their order.
+/// The segment files of all partitions, in order.
 fn logs(on: &Machine) -> Vec<PathBuf> {
     if !on.is_running() {
         return Vec::new();

@@ -1,16 +1,16 @@
-//! How much may be lost at once: no more than replication promises to survive.
+//! The fault budget: limits data loss to what replication guarantees to survive.
 //!
-//! A machine that loses what it hadn't synced, or its disk, must be in every ISR again before
-//! another one may. Where everything is synced before it's acknowledged, power losses are free.
+//! After a machine loses unsynced data or its disk, it must rejoin every ISR before another machine
+//! may lose data. If every write is synced before it is acknowledged, power losses are unlimited.
 //!
-//! The controller can't tell a kill from a power loss: either makes a replica ineligible, and when
-//! none is eligible, whoever led last leads again, be it the one that has lost something (KIP-966).
-//! So as long as one machine lacks something, no process of another one ends uncleanly either; and
-//! none lacks anything that the controller hasn't heard of yet when something is lost. The ISR
-//! alone doesn't say so: whoever died a moment ago is still in it.
+//! The controller cannot distinguish a kill from a power loss. Both remove a replica from the ELR,
+//! and if the ELR is empty, the last known leader is elected even if it lost data (KIP-966). So
+//! while one machine lacks data, no other machine may shut down uncleanly, and a loss is allowed
+//! only when the controller has noticed all earlier unclean shutdowns. The ISR alone does not show
+//! that, since a broker that just died is still in it.
 //!
-//! What a replica has that is neither in sync nor eligible nobody relies on: it may lose that at any
-//! time, and again, while it comes back too.
+//! A replica outside the ISR and the ELR may lose its data at any time, even repeatedly while it
+//! catches up.
 
 use protocol::BrokerId;
 
@@ -21,8 +21,8 @@ use crate::{
     world::World,
 };
 
-/// Asks whether this may happen to a machine now, and notes that it does. `hold` is what the asker
-/// has of the machine's process.
+/// Whether the budget allows this fault on this machine now. If so, charges the fault to the
+/// budget. `reservation` is the caller's reservation of the machine.
 pub(super) fn allows(
     world: &World,
     chaos: Chaos,
@@ -32,7 +32,7 @@ pub(super) fn allows(
 ) -> bool {
     let is_wide = chaos == Chaos::WidePowerLoss;
     if !is_wide && !on.shape().is_broker {
-        // It holds no records, and what its controller has synced must not be lost.
+        // A dedicated controller holds no records, but must not lose synced data.
         return !chaos.loses_synced();
     }
     let is_free = flush == Flush::BeforeAcknowledging;
@@ -40,7 +40,7 @@ pub(super) fn allows(
     if !costs && !chaos.is_unclean_stop() {
         return true;
     }
-    // What the asker holds, nobody else does anything to.
+    // No other fault can target the machine that the caller has reserved.
     let is_let_alone = |machine: &Machine| {
         hold.is_some() && machine.id() == on.id() || machine.take_hold().is_some()
     };
@@ -56,7 +56,7 @@ pub(super) fn allows(
     }
     let is_permitted =
         loss.is_none() && is_whole(world) || chaos.strikes_at_once() && is_dispensable(world, on);
-    // Some of what is under way strikes long after it was allowed.
+    // A fault in progress may take effect long after it was allowed.
     if is_permitted && world.brokers().all(is_let_alone) {
         *loss = Some(on.id());
         return true;
@@ -64,14 +64,14 @@ pub(super) fn allows(
     false
 }
 
-/// Whether nothing relies on what the machine has, and nothing is about to: whoever may lead lives.
+/// Whether the machine's data is not needed now or soon: all other brokers are serving.
 fn is_dispensable(world: &World, on: &Machine) -> bool {
     let mut others = world.brokers().filter(|machine| machine.id() != on.id());
     others.all(Machine::serves) && world.cast.is_dispensable(on.id())
 }
 
-/// Whether every replica is in sync, and is that of a process that lives: one that serves has
-/// registered, so that the one before it isn't in any ISR.
+/// Whether all replicas are in the ISR and all brokers are serving. A serving broker has
+/// registered, so its previous incarnation is in no ISR.
 fn is_whole(world: &World) -> bool {
     world.brokers().all(Machine::serves) && world.cast.is_fully_replicated()
 }

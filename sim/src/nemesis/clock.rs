@@ -1,13 +1,13 @@
-//! What happens to a machine's clock.
+//! Jumps of a machine's wall clock.
 
 use madsim::rand::{Rng, thread_rng};
 
 use crate::machine::Machine;
 
-/// How far off a clock may be, in milliseconds.
+/// The largest skew, in milliseconds.
 const SKEW_MS_MAX: i64 = 10 * 60 * 1_000;
 
-/// Sets the clock, forward or back.
+/// Moves the clock forward or back.
 pub(super) fn strike(on: &Machine) {
     on.clock().skew(thread_rng().gen_range(-SKEW_MS_MAX..=SKEW_MS_MAX));
 }

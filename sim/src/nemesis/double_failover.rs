@@ -1,7 +1,7 @@
-//! Leadership moves twice, and the replicas learn nothing from one another in between: whoever leads
-//! third has more of the first epoch than the second had, and nothing of the second epoch (KIP-279).
+//! Two leader failovers with no replication in between. The third leader has more records of the
+//! first epoch than the second leader had, and none of the second epoch (KIP-279).
 //!
-//! Only links are cut. Nobody loses anything, so it may happen at any time.
+//! The fault only blocks links and loses no data, so the budget always allows it.
 
 use std::time::Duration;
 
@@ -13,16 +13,17 @@ use tokio::time::sleep;
 use super::{between, lurk};
 use crate::{machine::Machine, net::NetworkPartition, shape::BROKER_PORT, world::World};
 
-/// For how long the other followers still fetch when the heir no longer does: less than any session.
+/// How long the other followers keep fetching after the successor has stopped. It is shorter than
+/// any broker session timeout.
 const HEAD_START_LEAST: Duration = Duration::from_millis(100);
 const HEAD_START_MOST: Duration = Duration::from_millis(1_500);
 
-/// How long it's waited for a leader to be given up, and how often that is looked at. Where the
-/// controllers are in trouble too, it never is.
+/// The time limit and the poll interval of the wait for a failover. The failover never happens if
+/// the controller quorum is down too.
 const PATIENCE: Duration = Duration::from_secs(15);
 const GLANCE: Duration = Duration::from_millis(10);
 
-/// Has some leader deposed, and then its heir.
+/// Deposes a leader, and then its successor.
 pub(super) async fn strike(world: &World) {
     let succession = world.cast.successions().choose(&mut thread_rng()).copied();
     let Some((first, heir)) = succession else { return };
@@ -36,7 +37,7 @@ pub(super) async fn strike(world: &World) {
     depose(world, heir).await;
 }
 
-/// Keeps followers from their leaders. Clients still reach everybody.
+/// Blocks the followers' fetches. Clients still reach all brokers.
 fn stop_fetching<'a>(
     world: &World,
     followers: impl IntoIterator<Item = &'a Machine>,
@@ -45,8 +46,8 @@ fn stop_fetching<'a>(
     NetworkPartition::of_ports(&world.network, ports.collect())
 }
 
-/// Keeps a broker from the controller until it leads nothing. It takes records to the last, and
-/// can't have anybody taken out of sync.
+/// Blocks a broker's requests to the controller until it leads no partition. Meanwhile it keeps
+/// accepting records, and cannot shrink the ISR.
 async fn depose(world: &World, leader: BrokerId) {
     let _muted = NetworkPartition::of_questions(world, world.machine(leader));
     lurk(PATIENCE, GLANCE, || !world.cast.leaders().contains(&leader)).await;

@@ -1,5 +1,4 @@
-//! An operator has the preferred replicas lead again, wherever that is possible: leadership moves
-//! while everybody is well.
+//! A preferred leader election, which moves leadership between healthy brokers.
 
 use std::time::Duration;
 
@@ -8,15 +7,14 @@ use tokio::time::timeout;
 
 use crate::world::World;
 
-/// How long the operator waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Asks for it once.
+/// Requests a preferred election for all partitions.
 pub(super) async fn strike(world: &World) {
     let asked = async {
         let admin = Admin::new(world.client().await?);
         anyhow::Ok(admin.elect_leaders(Election::Preferred, None).await?)
     };
-    // What comes of it nobody relies on.
+    // No check depends on the result.
     let _answer = timeout(PATIENCE, asked).await;
 }

@@ -1,4 +1,4 @@
-//! A call to the disk fails.
+//! A disk operation fails with an I/O error.
 
 use madsim::rand::{Rng, thread_rng};
 use simdisk::Call;
@@ -7,8 +7,8 @@ use tokio::time::sleep;
 use super::{a_while, kill::start_later};
 use crate::machine::Machine;
 
-/// Lets a call of some kind fail soon. A node that gives up then is started again on the same disk, as if whatever
-/// it was had been set right. What a failed sync was to write is lost all the same.
+/// Fails one of the next disk operations of a random kind, then restarts the node on the same,
+/// repaired disk. The data of a failed sync stays lost.
 pub(super) async fn strike(on: &Machine) {
     const CALLS: [Call; 4] = [Call::Read, Call::Write, Call::Sync, Call::Name];
     let call = CALLS[thread_rng().gen_range(0..CALLS.len())];
@@ -19,7 +19,7 @@ pub(super) async fn strike(on: &Machine) {
     }
     sleep(a_while()).await;
     on.disk().mend();
-    // Its log directory is off until it starts again.
+    // The log directory stays offline until the next start.
     on.kill();
     start_later(on).await;
 }

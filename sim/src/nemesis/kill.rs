@@ -1,5 +1,5 @@
-//! `kill -9`: at any moment, while the node starts, in the middle of a change to its disk, when it is
-//! about to be in sync.
+//! `kill -9`: at a random time, during startup, in the middle of a disk change, or while the broker
+//! joins an ISR.
 
 use std::time::Duration;
 
@@ -12,42 +12,41 @@ use tokio::time::sleep;
 use super::{a_while, between, lurk};
 use crate::{machine::Machine, net::NetworkPartition, world::World};
 
-/// How many changes to the disk a node makes while it starts, about.
+/// The approximate number of disk changes during a node's startup.
 pub(super) const CHANGES_OF_A_START: u64 = 60;
 
-/// How long a node of a cluster is away.
+/// The range of a node's downtime in a cluster.
 const LEAST: Duration = Duration::from_millis(1);
 const MOST: Duration = Duration::from_secs(30);
 
-/// How long it's waited for a leader to ask for a broker, and how often that is looked at.
+/// The time limit and the poll interval of the wait for a leader to propose the broker for its ISR.
 const PATIENCE: Duration = Duration::from_secs(5);
 const GLANCE: Duration = Duration::from_millis(1);
 
-/// How late the controller hears what that leader has to say: most leaders aren't given up by then.
+/// The range of the delay of that AlterPartition request. It is usually too short to get the leader
+/// fenced.
 const LATENESS_LEAST: Duration = Duration::from_millis(50);
 const LATENESS_MOST: Duration = Duration::from_secs(5);
 
-/// Kills the process, wherever it is, and starts it again later: maybe to be killed before it
-/// serves.
+/// Kills the process and restarts it later. The next fault may hit it before it serves.
 pub(super) async fn strike(on: &Machine) {
     on.kill();
     start_later(on).await;
 }
 
-/// Kills the process again and again in the middle of what it does to its disk as it starts.
+/// Kills the process repeatedly, in the middle of the disk changes of its startup.
 pub(super) async fn strike_while_starting(on: &Machine) -> Result<()> {
     on.kill();
     crash_while_starting(on, Crash::Process).await
 }
 
-/// The process dies in the middle of a change to the disk.
+/// Kills the process in the middle of a disk change.
 pub(super) async fn strike_within_a_change(on: &Machine) {
     crash_within_a_change(on, Crash::Process).await;
 }
 
-/// Kills the process, and the next one when it has caught up: a leader has just asked to count it as
-/// in sync. What that leader says is under way for a while, and may be about somebody who has been
-/// replaced when it arrives.
+/// Kills the process, and kills the next one as soon as a leader proposes it for the ISR. The
+/// AlterPartition request is delayed, so it may arrive with a stale broker epoch.
 pub(super) async fn strike_while_joining(world: &World, on: &Machine) {
     strike(on).await;
     lurk(PATIENCE, GLANCE, || world.cast.proposer_of(on.id()).is_some()).await;
@@ -67,7 +66,7 @@ pub(super) async fn crash_while_starting(on: &Machine, crash: Crash) -> Result<(
         if on.is_alone() {
             on.crash_while_starting(changes, crash).await?;
         } else {
-            // It may have to wait for others.
+            // In a cluster, the startup may be blocked on other nodes.
             on.crash_within(changes, a_while(), crash).await;
         }
     }
@@ -81,8 +80,8 @@ pub(super) async fn crash_within_a_change(on: &Machine, crash: Crash) {
     start_later(on).await;
 }
 
-/// Starts the process after a while, if there is none. The others of a cluster go on without it:
-/// then it takes shorter or longer than they need to notice, and much may have changed.
+/// Starts the process after a random delay, unless it is running. In a cluster, the delay may be
+/// shorter or longer than the session timeout.
 pub(super) async fn start_later(on: &Machine) {
     sleep(if on.is_alone() { a_while() } else { between(LEAST, MOST) }).await;
     if !on.is_running() {
@@ -104,13 +103,13 @@ mod tests {
         workload::{Flush, create, small_topic},
     };
 
-    /// Each broker comes to be in sync, and is killed over it, a few times.
+    /// Kills each broker three times while it joins the ISR.
     fn strike_everybody(world: World) -> LocalBoxFuture<'static, Result<()>> {
         Box::pin(async move {
             world.start().await?;
             create(&world.client().await?, small_topic("t", 1, Flush::Sometime)).await?;
             for machine in world.machines().iter().cycle().take(9) {
-                world.until("all in sync", || world.cast.is_fully_replicated()).await?;
+                world.until("full replication", || world.cast.is_fully_replicated()).await?;
                 strike_while_joining(&world, machine).await;
                 machine.until_it_serves().await?;
             }
@@ -124,10 +123,10 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_comes_to_speak_of_a_broker_that_has_been_replaced() {
+    fn delayed_alter_partition_carries_a_stale_broker_epoch() {
         let heard = play(Some(Bug::StaleBrokerEpochJoinsIsr))
-            .expect_err("whoever takes its word is misled");
+            .expect_err("the planted bug accepts the stale epoch");
         assert_eq!(heard.property(), Some(ISR_RULES));
-        play(None).expect("whoever minds the registration isn't");
+        play(None).expect("the controller rejects the stale epoch");
     }
 }

@@ -1,4 +1,4 @@
-//! Requests come once more, on connections of their own, long after they were answered.
+//! Requests are delivered again on new connections, long after their responses.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use tokio::time::sleep;
 use super::a_while;
 use crate::world::World;
 
-/// How late a duplicate comes at most.
+/// The longest delay of a duplicate.
 const LATENESS_MAX: Duration = Duration::from_secs(30);
 
-/// Picks some requests that were sent lately, and sends each again sometime.
+/// Resends some recent requests, each after a random delay.
 pub(super) async fn strike(world: &World) {
     for _ in 0..thread_rng().gen_range(1..10) {
         let late = thread_rng().gen_range(Duration::ZERO..LATENESS_MAX);

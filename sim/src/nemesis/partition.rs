@@ -1,4 +1,4 @@
-//! Some machines don't reach others: both ways or one, all or a few.
+//! Network partitions: one-way or two-way, complete or partial.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -10,12 +10,12 @@ use super::{a_while, between};
 pub use crate::deprecated::nemesis_partition::*;
 use crate::{machine::Machine, net::NetworkPartition, shape::CONTROLLER_PORT, world::World};
 
-/// How long a partition of a cluster lasts.
+/// The range of a partition's duration in a cluster.
 const LEAST: Duration = Duration::from_millis(500);
 const MOST: Duration = Duration::from_secs(60);
 
 impl NetworkPartition {
-    /// Cuts a machine off from all others, but not from clients.
+    /// Isolates a machine from all other nodes, but not from clients.
     #[must_use]
     pub fn around(world: &World, machine: &Machine) -> Self {
         let own = machine.address();
@@ -24,8 +24,8 @@ impl NetworkPartition {
         Self::of_links(&world.network, links)
     }
 
-    /// Holds back what a broker asks the active controller. That one still reaches the others, and
-    /// goes on deciding.
+    /// Delays a broker's requests to the active controller. The controller keeps its quorum and
+    /// continues to commit changes.
     #[must_use]
     pub fn of_questions(world: &World, broker: &Machine) -> Self {
         let own = broker.address();
@@ -37,7 +37,7 @@ impl NetworkPartition {
     }
 }
 
-/// Cuts some links around a machine for a while.
+/// Blocks some of a machine's links for a while.
 pub(super) async fn strike(world: &World, on: &Machine) {
     let (network, own) = (&world.network, on.address());
     let is_alone = world.shape().is_single();
@@ -54,8 +54,8 @@ pub(super) async fn strike(world: &World, on: &Machine) {
     drop(partition);
 }
 
-/// Keeps the active controller from its quorum for a while. It goes on deciding at first, and whoever asks it is
-/// not to believe what the next one won't know.
+/// Cuts the active controller off from its quorum for a while. It keeps handling requests at first,
+/// and must not expose changes that its successor will lack.
 pub(super) async fn strike_active_controller(world: &World) {
     let Some(active) = world.cast.active_controller() else { return };
     let ports = vec![(world.machine(active).address(), CONTROLLER_PORT)];
@@ -71,21 +71,21 @@ fn some_links(world: &World, own: IpAddr) -> Vec<(IpAddr, IpAddr)> {
     nodes.shuffle(&mut rng);
     let others: Vec<IpAddr> = nodes.iter().copied().filter(|node| *node != own).collect();
     let pairs: Vec<(IpAddr, IpAddr)> = match rng.gen_range(0..6) {
-        // Alone, maybe with its clients.
+        // Isolate the node, sometimes from the clients too.
         0 | 1 => {
             let clients = rng.gen_bool(0.3).then(|| world.clients());
             others.into_iter().chain(clients).map(|other| (own, other)).collect()
         }
-        // From one other node.
+        // Cut it off from one other node.
         2 => vec![(own, others[0])],
-        // Two halves, one of them with the clients or none.
+        // Split the cluster in two, and sometimes cut one half off from the clients.
         3 => {
             let (some, rest) = nodes.split_at(nodes.len() / 2);
             let pairs = some.iter().flat_map(|one| rest.iter().map(|other| (*one, *other)));
             let clients = rng.gen_bool(0.5).then(|| some.iter().map(|one| (*one, world.clients())));
             pairs.chain(clients.into_iter().flatten()).collect()
         }
-        // Two halves that both reach this one.
+        // Split the other nodes in two, with this node as a bridge.
         4 => {
             let (some, rest) = others.split_at(others.len() / 2);
             some.iter().flat_map(|one| rest.iter().map(|other| (*one, *other))).collect()

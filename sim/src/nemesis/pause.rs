@@ -1,5 +1,5 @@
-//! A process does nothing for a while, as one that is stopped, swapped out or moved to another host:
-//! long enough to be given up, and it doesn't know.
+//! A process pause, as from `SIGSTOP`, swapping or a VM migration. It may last long enough for the
+//! node to be fenced without noticing.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::machine::Machine;
 const LEAST: Duration = Duration::from_millis(50);
 const MOST: Duration = Duration::from_secs(60);
 
-/// Pauses the process.
+/// Pauses the process, and resumes it later.
 pub(super) async fn strike(on: &Machine) {
     on.pause();
     sleep(between(LEAST, MOST)).await;

@@ -1,5 +1,5 @@
-//! The power fails: on one machine, while it starts, in the middle of a change to its disk, after
-//! its controller has voted, on several at once.
+//! Power losses: at a random time, during startup, in the middle of a disk change, after a
+//! controller's vote, or on several machines at once.
 
 use std::time::Duration;
 
@@ -15,30 +15,30 @@ use super::{
 };
 use crate::{machine::Machine, net::NetworkPartition, world::World};
 
-/// How long it's waited for a vote, and how often that is looked at.
+/// The time limit and the poll interval of the wait for a vote.
 const PATIENCE: Duration = Duration::from_secs(5);
 const GLANCE: Duration = Duration::from_millis(1);
 
-/// Takes the power, and gives it back later.
+/// Cuts the power, and restarts the machine later.
 pub(super) async fn strike(on: &Machine) {
     on.lose_power();
     start_later(on).await;
 }
 
-/// The same, again and again while the node starts.
+/// Cuts the power repeatedly during startup.
 pub(super) async fn strike_while_starting(on: &Machine) -> Result<()> {
     on.lose_power();
     crash_while_starting(on, Crash::Power).await
 }
 
-/// The power fails in the middle of a change to the disk.
+/// Cuts the power in the middle of a disk change.
 pub(super) async fn strike_within_a_change(on: &Machine) {
     crash_within_a_change(on, Crash::Power).await;
 }
 
-/// The power fails when the machine's controller has just voted: its answer is under way, and whoever
-/// it has voted for hasn't written anything yet. So that there is an election, the controller that is
-/// active is cut off meanwhile, unless it's this one.
+/// Cuts the power just after the machine's controller has voted, while the response is in flight
+/// and the candidate has appended nothing. To force an election, it isolates the active controller,
+/// unless that is this machine.
 pub(super) async fn strike_after_a_vote(world: &World, on: &Machine) {
     let active = world.cast.active_controller().filter(|active| *active != on.id());
     let _cut = active.map(|active| NetworkPartition::around(world, world.machine(active)));
@@ -48,7 +48,7 @@ pub(super) async fn strike_after_a_vote(world: &World, on: &Machine) {
     strike(on).await;
 }
 
-/// The power of some machines fails in the same moment, or that of all.
+/// Cuts the power of several or all machines at the same instant.
 pub(super) async fn strike_many(world: &World) {
     let all = thread_rng().gen_bool(0.5);
     let unlucky = world.machines().iter().filter(|_| all || thread_rng().gen_bool(0.5));

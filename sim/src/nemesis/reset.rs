@@ -1,4 +1,4 @@
-//! Connections break, and both ends are told.
+//! Connection resets, which both ends see.
 
 use crate::{machine::Machine, nemesis::silence::some_neighbours, world::World};
 

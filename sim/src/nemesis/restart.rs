@@ -1,12 +1,13 @@
-//! An operator stops a node, and starts it.
+//! A graceful shutdown and restart.
 
 use anyhow::Result;
 
 use super::kill::start_later;
 use crate::machine::Machine;
 
-/// Stops the node in good order, and starts it later. A node alone must serve first, and must stop;
-/// one of several may have to wait for others, and is killed if that takes too long.
+/// Shuts the node down, and starts it later. A single node must start serving and then stop
+/// cleanly. In a cluster, the shutdown may be blocked on other nodes, and the node is killed if it
+/// times out.
 pub(super) async fn strike(on: &Machine) -> Result<()> {
     if on.is_alone() {
         on.until_it_serves().await?;
@@ -18,7 +19,7 @@ pub(super) async fn strike(on: &Machine) -> Result<()> {
     Ok(())
 }
 
-/// Stops the node in good order, or lets it go on stopping; kills it if that takes too long.
+/// Starts or continues a graceful shutdown, and kills the node if that fails or times out.
 pub(super) async fn stop_or_kill(on: &Machine) {
     if on.stop().await.is_err() {
         on.kill();

@@ -1,4 +1,4 @@
-//! Connections fall silent: both ends are there, and nothing gets through. New ones work.
+//! Established connections silently stop delivering data. New connections work.
 
 use std::net::IpAddr;
 
@@ -13,7 +13,8 @@ pub(super) fn strike(world: &World, on: &Machine) {
     }
 }
 
-/// The clients of a machine that is alone; some of all others that one of several talks to.
+/// The clients' address for a single node; in a cluster, a random subset of the other nodes and the
+/// clients.
 pub(super) fn some_neighbours(world: &World, of: &Machine) -> Vec<IpAddr> {
     let clients = world.clients();
     if world.shape().is_single() {

@@ -1,4 +1,4 @@
-//! The links of a machine are slow for a while, each way by itself.
+//! A machine's links are slow for a while, with a separate delay in each direction.
 
 use std::time::Duration;
 
@@ -8,12 +8,12 @@ use tokio::time::sleep;
 use super::{a_while, between};
 use crate::{machine::Machine, net::SLOWNESS_MAX, world::World};
 
-/// How long the links of a cluster are slow: while they are, decisions and what they are about
-/// overtake each other.
+/// The range of the fault's duration in a cluster. Slow links reorder metadata updates and the
+/// requests that depend on them.
 const LEAST: Duration = Duration::from_millis(50);
 const MOST: Duration = Duration::from_secs(20);
 
-/// Makes the links to clients and to some of the others slow.
+/// Slows down the links to the clients and to some other nodes.
 pub(super) async fn strike(world: &World, on: &Machine) {
     let most = u64::try_from(SLOWNESS_MAX.as_millis()).expect("less than a second");
     let slowness = || Duration::from_millis(thread_rng().gen_range(0..=most));

@@ -1,4 +1,5 @@
-//! The device under a node's stores fails: what its controller has voted and knows, and its view of consumers' offsets.
+//! Failures of the device under a node's stores, which hold its controller's vote and log, and its
+//! view of the committed offsets.
 
 use anyhow::Result;
 use madsim::rand::{Rng, thread_rng};
@@ -7,11 +8,11 @@ use tokio::time::sleep;
 use super::{a_while, kill::start_later};
 use crate::{machine::Machine, world::World};
 
-/// How many writes may still succeed, at most.
+/// The most writes that succeed before the failure.
 const WRITES_MAX: u32 = 20;
 
-/// Lets no store write any more, from some moment on, until the next process opens it. One that can't keep its vote
-/// mustn't give it. At times the controller's store then loses synced data too.
+/// Fails all store writes from a random point until the next restart. A controller that cannot
+/// persist its vote must not grant it. Sometimes the controller's store then loses synced data too.
 pub(super) async fn strike(world: &World, on: &Machine) -> Result<()> {
     on.stores().fail_after(thread_rng().gen_range(0..WRITES_MAX));
     sleep(a_while()).await;
@@ -23,7 +24,8 @@ pub(super) async fn strike(world: &World, on: &Machine) -> Result<()> {
     Ok(())
 }
 
-/// A quorum survives the loss of one voter's store, once it has begun.
+/// Whether the quorum would survive the loss of this voter's store: it has at least three voters,
+/// all initialized and intact.
 fn can_be_refilled(world: &World, on: &Machine) -> bool {
     let is_whole =
         |voter: &Machine| !voter.has_lost_store() && world.cast.applied_by(voter.id()) > 0;

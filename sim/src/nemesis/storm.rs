@@ -1,4 +1,4 @@
-//! A storm: many things go wrong, some of them at once, and what can go wrong changes with time.
+//! A random schedule of overlapping faults. The set of enabled faults changes from phase to phase.
 
 use std::time::Duration;
 
@@ -12,24 +12,25 @@ use tokio::{
 use super::{Chaos, between, budget};
 use crate::{workload::Flush, world::World};
 
-/// How long one selection of faults lasts, on average.
+/// The mean duration of a phase.
 const PHASE_MEAN: Duration = Duration::from_secs(20);
 
-/// How bad it gets. All of it follows from the seed.
+/// The kinds, the rate and the concurrency of the faults to inject.
 #[derive(Clone, Debug)]
 pub struct Storm {
-    /// What can go wrong.
+    /// The enabled kinds of faults.
     pub repertoire: Vec<Chaos>,
-    /// How long it is between one thing and the next, on average.
+    /// The mean time between two faults.
     pub gap_mean: Duration,
-    /// How many things may be under way at once.
+    /// The most faults in progress at once.
     pub at_once_max: usize,
-    /// When acknowledged records are synced, which decides what may be lost.
+    /// The flush policy, which determines the fault budget.
     pub flush: Flush,
 }
 
 impl Storm {
-    /// What the seed likes: some of what may go wrong, one thing alone, or nothing at all.
+    /// Chooses a schedule by the seed: a random subset of `candidates`, a single kind, or no
+    /// faults.
     #[must_use]
     pub fn of_the_seed(may_happen: &[Chaos], flush: Flush) -> Self {
         let mut rng = thread_rng();
@@ -46,10 +47,10 @@ impl Storm {
         }
     }
 
-    /// Lets it rage for so long. What isn't over then is stopped where it is.
+    /// Injects faults for `duration`, then aborts those still in progress.
     ///
     /// # Errors
-    /// A node can't cope where nothing else is wrong.
+    /// A fault's injection failed, or a node exited unexpectedly.
     pub async fn rage(&self, world: &World, lasts: Duration) -> Result<()> {
         tracing::debug!(target: "sim", "{self:?}");
         let end = Instant::now() + lasts;
@@ -75,7 +76,8 @@ impl Storm {
                 && let Some(chaos) = wished.or_else(|| phase.any())
             {
                 let begun = self.begin(world, chaos);
-                // What costs something may seldom happen: it waits for its turn.
+                // The budget often refuses faults that lose data, so a refused fault is retried
+                // later.
                 wish =
                     if begun.is_some() { wish.filter(|wish| *wish != chaos) } else { Some(chaos) };
                 under_way.extend(begun);
@@ -88,7 +90,7 @@ impl Storm {
         Ok(())
     }
 
-    /// Begins something, if there is a machine that it may happen to.
+    /// Starts a fault, unless the chosen machine is reserved or the budget refuses it.
     fn begin(&self, world: &World, chaos: Chaos) -> Option<JoinHandle<Result<()>>> {
         let on = chaos.victim(world).clone();
         let needs_one = chaos.needs_the_process() && chaos != Chaos::WidePowerLoss;
@@ -104,7 +106,7 @@ impl Storm {
     }
 }
 
-/// A time in which the same things can go wrong.
+/// A period with a fixed set of enabled faults.
 #[derive(Debug)]
 struct Phase {
     repertoire: Vec<Chaos>,
@@ -125,15 +127,15 @@ impl Phase {
     }
 }
 
-/// Starts processes that ended by themselves, as a supervisor does. Whoever damages a disk holds its machine until
-/// that's over: no other process has a reason to end but that it was started and found no controller.
+/// Restarts exited processes, like a supervisor. A disk fault keeps its machine reserved until it
+/// ends, so an unreserved process may exit only because it found no controller at startup.
 fn supervise(world: &World) -> Result<()> {
     for machine in world.machines() {
         if !machine.is_running()
             && let Some(_hold) = machine.take_hold()
         {
             if let Some(words) = machine.gave_up() {
-                bail!("node {} has ended by itself: {words}", machine.id());
+                bail!("node {} exited unexpectedly: {words}", machine.id());
             }
             machine.start();
         }
@@ -147,7 +149,7 @@ async fn still_under_way(
     let mut left = Vec::new();
     for task in tasks {
         if task.is_finished() {
-            task.await.context("something that went wrong was cancelled")??;
+            task.await.context("a fault task was cancelled")??;
         } else {
             left.push(task);
         }

@@ -11,7 +11,7 @@ use crate::{
 };
 
 #[test]
-fn a_node_that_was_stopping_serves_when_all_is_healed() {
+fn heal_restarts_a_node_that_was_shutting_down() {
     let three = || Shape::combined(3);
     let scenario = Scenario::new("a_test", three, |world| {
         Box::pin(async move {
@@ -23,9 +23,9 @@ fn a_node_that_was_stopping_serves_when_all_is_healed() {
             });
             sleep(Duration::from_millis(1)).await;
             operator.abort();
-            anyhow::ensure!(machine.is_stopping(), "it stopped at once, which shows nothing");
+            anyhow::ensure!(machine.is_stopping(), "the node should still be shutting down");
             heal(&world).await?;
-            anyhow::ensure!(machine.serves(), "it doesn't serve");
+            anyhow::ensure!(machine.serves(), "the node is not serving after healing");
             Ok(())
         })
     });

@@ -1,4 +1,4 @@
-//! One connection: two ends, and what carries bytes between them.
+//! A simulated connection: its two ends, and the task that moves bytes between them.
 
 use std::{
     io,
@@ -25,22 +25,21 @@ use tokio::{
 
 use super::{Link, Network, requests::Framing};
 
-/// What an end may have written that isn't carried away yet, and what may have arrived unread: the
-/// socket buffers.
+/// The size of the send buffer and of the receive buffer.
 const WINDOW_BYTES: usize = 64 << 10;
 
-/// The most that one delivery carries.
+/// The largest segment of one delivery.
 const SEGMENT_BYTES_MAX: usize = 16 << 10;
 
-/// What the ends, the carrying task and the network know of a connection.
+/// The connection state that the two ends, the delivery task and the network share.
 #[derive(Debug)]
 pub(super) struct Connection {
     ends: [Machine; 2],
-    /// What was connected to.
+    /// The server's address.
     to: SocketAddr,
     is_reset: AtomicBool,
     reset: Notify,
-    /// Nothing gets through any more, and neither end knows.
+    /// All data is dropped, and neither end is notified.
     is_silent: AtomicBool,
     /// The connection is reset in place of the next bytes from the server.
     loses_response: AtomicBool,
@@ -49,22 +48,22 @@ pub(super) struct Connection {
 #[derive(Debug)]
 struct Machine {
     address: IpAddr,
-    /// It lost its power since.
+    /// The machine has lost power since the connection was opened.
     has_forgotten: AtomicBool,
 }
 
-/// A new connection, not carried yet.
+/// A new connection whose delivery task has not started.
 pub(super) struct Opened {
     pub(super) shared: Arc<Connection>,
     near: DuplexStream,
     far: DuplexStream,
 }
 
-/// Why the carrying of one direction ended before its last byte.
+/// The error that ends delivery in one direction: the connection was reset.
 struct Reset;
 
 impl Connection {
-    /// A connection and its two ends, the opening one first.
+    /// Creates a connection, and returns it with its client end and its server end.
     pub(super) fn open(from: IpAddr, to: SocketAddr) -> (Opened, Stream, Stream) {
         let machine = |address| Machine { address, has_forgotten: AtomicBool::new(false) };
         let shared = Arc::new(Self {
@@ -87,26 +86,26 @@ impl Connection {
         (near, far) == (one, other) || (near, far) == (other, one)
     }
 
-    /// Ends the connection at once, visibly for both ends.
+    /// Resets the connection. Both ends get an error.
     pub(super) fn reset(&self) {
         self.is_reset.store(true, Ordering::SeqCst);
         self.reset.notify_one();
     }
 
-    /// Lets nothing through from now on, invisibly for both ends.
+    /// Drops all further data, without notifying either end.
     pub(super) fn silence(&self) {
         self.is_silent.store(true, Ordering::SeqCst);
     }
 
-    /// A machine lost its power, and its side of the connection with it.
+    /// Discards the connection state of a machine that lost power.
     pub(super) fn forget(&self, address: IpAddr) {
         for end in self.ends.iter().filter(|end| end.address == address) {
             end.has_forgotten.store(true, Ordering::SeqCst);
         }
     }
 
-    /// Returns if the sender is there to send and is let through, and never otherwise: then the
-    /// other end is held open, so that it sees nothing.
+    /// Never returns if the connection is silent or the sender lost power. That keeps the other end
+    /// open, so it sees no EOF.
     async fn is_sent(&self, sender: IpAddr) {
         if self.is_silent.load(Ordering::SeqCst) || self.is_forgotten_by(sender) {
             std::future::pending::<()>().await;
@@ -120,7 +119,7 @@ impl Connection {
 }
 
 impl Opened {
-    /// Carries bytes both ways until both ends are closed, or the connection is reset.
+    /// Delivers bytes in both directions until both ends are closed or the connection is reset.
     pub(super) async fn carry(self, network: Network) {
         let Self { shared, near, far } = self;
         let there = (shared.ends[0].address, shared.ends[1].address);
@@ -161,7 +160,7 @@ async fn carry_one_way(
         sleep(network.delay(link)).await;
         if network.is_blocked(link, service) {
             network.passable(link, service).await;
-            // What got lost on the way has to be sent again.
+            // A retransmission needs the sender to be still alive.
             connection.is_sent(sender).await;
         }
         if connection.is_forgotten_by(receiver) {
@@ -184,7 +183,7 @@ async fn carry_one_way(
     }
 }
 
-/// What a process holds of a connection. Dropping it closes it.
+/// One end of a connection, as a process holds it. Dropping it closes it.
 #[derive(Debug)]
 struct End {
     stream: DuplexStream,

@@ -1,4 +1,4 @@
-//! Requests that went by: the last of them, to be sent once more.
+//! Captures recent requests, so that they can be duplicated.
 
 use std::{
     collections::VecDeque,
@@ -8,24 +8,23 @@ use std::{
 use madsim::rand::{Rng, thread_rng};
 use protocol::ApiKey;
 
-/// How many are remembered.
+/// The number of requests kept.
 const RECENT_MAX: usize = 200;
 
-/// Larger ones aren't.
+/// Larger requests are not kept.
 const FRAME_BYTES_MAX: usize = 64 << 10;
 
-/// What changes the cluster by its name: sent once more by nobody's client without asking for it
-/// once more, so that it would be another wish, and not a late duplicate. Creating and deleting
-/// topics, adding partitions, changing configurations, and whatever a broker passes on. Committing
-/// offsets too: nothing tells an old commit from a new one.
+/// The APIs that are never duplicated, because the server cannot distinguish a late duplicate from
+/// a new request: OffsetCommit, CreateTopics, DeleteTopics, AlterConfigs, CreatePartitions,
+/// IncrementalAlterConfigs, UpdateFeatures and Envelope.
 const WISHES: &[i16] = &[8, 19, 20, 33, 37, 44, 57, 58];
 
-/// A request as it was sent.
+/// A captured request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
     pub(super) from: IpAddr,
     pub(super) to: SocketAddr,
-    /// With its length before it.
+    /// The frame, including its length prefix.
     pub(super) frame: Vec<u8>,
 }
 
@@ -40,7 +39,7 @@ impl Request {
     }
 }
 
-/// The last requests.
+/// The most recent requests.
 #[derive(Debug, Default)]
 pub(super) struct Recent(VecDeque<Request>);
 
@@ -55,25 +54,25 @@ impl Recent {
         self.0.push_back(request);
     }
 
-    /// One of them.
+    /// A random one of the requests.
     pub(super) fn any(&self) -> Option<Request> {
         let index = (!self.0.is_empty()).then(|| thread_rng().gen_range(0..self.0.len()));
         index.map(|index| self.0[index].clone())
     }
 
-    /// The last one of a machine to an API.
+    /// A machine's last request to an API.
     pub(super) fn last(&self, from: IpAddr, api: ApiKey) -> Option<Request> {
         let is_it = |it: &&Request| it.from == from && it.api_key() == Some(api as i16);
         self.0.iter().rev().find(is_it).cloned()
     }
 }
 
-/// Finds the requests in what one side of a connection sends.
+/// Splits the client's byte stream into request frames.
 #[derive(Debug)]
 pub(super) struct Framing {
     from: IpAddr,
     to: SocketAddr,
-    /// What has come of the next one.
+    /// The bytes received so far of the next frame.
     partial: Vec<u8>,
 }
 
@@ -82,7 +81,7 @@ impl Framing {
         Self { from, to, partial: Vec::new() }
     }
 
-    /// Takes what was sent, and hands on each request that is complete.
+    /// Consumes bytes, and calls `on_request` for each complete request.
     pub(super) fn take(&mut self, bytes: &[u8], mut hand_on: impl FnMut(Request)) {
         self.partial.extend_from_slice(bytes);
         while let Some(len) = self.next_frame_len() {
@@ -92,7 +91,7 @@ impl Framing {
         }
     }
 
-    /// The length of the next request, with its length before it, if all of it is there.
+    /// The length of the next frame, including its prefix, if the frame is complete.
     fn next_frame_len(&self) -> Option<usize> {
         let (length, rest) = self.partial.split_first_chunk::<4>()?;
         let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
@@ -118,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_found_however_it_is_cut_into_pieces() {
+    fn requests_are_framed_across_segment_boundaries() {
         let sent = [0, 0, 0, 3, 0, 1, 7, 0, 0, 0, 2, 0, 0];
         let expected = vec![sent[..7].to_vec(), sent[7..].to_vec()];
         assert_eq!(requests_of(&[&sent]), expected);

@@ -31,7 +31,7 @@ async fn dial(network: &Network) -> io::Result<Stream> {
     network.door(address(NEAR)).connect(FAR, PORT).await
 }
 
-/// The far end is given first.
+/// Returns the server end and the client end of a new connection.
 async fn connected(network: &Network) -> (Stream, Stream) {
     let mut listener = listen(network).await;
     let near = dial(network).await.unwrap();
@@ -66,7 +66,7 @@ fn bytes_arrive_late_and_in_order() {
 }
 
 #[test]
-fn a_writer_waits_for_a_reader() {
+fn full_window_blocks_the_writer() {
     simulate(1, async |network| {
         let (_far, mut near) = connected(&network).await;
         let flood = vec![0; 1 << 20];
@@ -75,7 +75,7 @@ fn a_writer_waits_for_a_reader() {
 }
 
 #[test]
-fn a_process_that_ends_closes_its_connections() {
+fn killed_process_closes_its_connections() {
     simulate(1, async |network| {
         let machine = Handle::current().create_node().name("far").build();
         let mut listener = listen(&network).await;
@@ -95,25 +95,25 @@ fn a_process_that_ends_closes_its_connections() {
 }
 
 #[test]
-fn a_machine_without_power_is_silent() {
+fn powered_off_machine_is_silent() {
     simulate(1, async |network| {
         let (mut far, mut near) = connected(&network).await;
-        far.write_all(b"lost in the wires").await.unwrap();
+        far.write_all(b"in flight").await.unwrap();
         network.power_off(address(FAR));
         drop(far);
-        near.write_all(b"anybody there?").await.unwrap();
-        assert!(timeout(LONG, near.read_u8()).await.is_err(), "it was told something");
-        assert!(timeout(LONG, dial(&network)).await.is_err(), "who should have refused it?");
+        near.write_all(b"ping").await.unwrap();
+        assert!(timeout(LONG, near.read_u8()).await.is_err(), "the read should hang");
+        assert!(timeout(LONG, dial(&network)).await.is_err(), "the connect should hang");
     });
 }
 
 #[test]
-fn a_machine_that_is_back_resets_what_it_does_not_remember() {
+fn restarted_machine_resets_its_old_connections() {
     simulate(1, async |network| {
         let (far, mut near) = connected(&network).await;
         network.power_off(address(FAR));
         drop(far);
-        near.write_all(b"anybody there?").await.unwrap();
+        near.write_all(b"ping").await.unwrap();
         sleep(LONG).await;
         network.power_on(address(FAR));
         let reset = timeout(LONG, near.read_u8()).await.unwrap().unwrap_err();
@@ -126,7 +126,7 @@ fn a_machine_that_is_back_resets_what_it_does_not_remember() {
 }
 
 #[test]
-fn a_cut_link_delays_and_loses_nothing() {
+fn blocked_link_delays_data_without_loss() {
     simulate(1, async |network| {
         let (mut far, mut near) = connected(&network).await;
         network.cut(address(NEAR), address(FAR));
@@ -141,7 +141,7 @@ fn a_cut_link_delays_and_loses_nothing() {
 }
 
 #[test]
-fn a_link_can_be_cut_one_way() {
+fn link_can_be_blocked_in_one_direction() {
     simulate(1, async |network| {
         let (mut far, mut near) = connected(&network).await;
         network.cut_one_way(address(FAR), address(NEAR));
@@ -196,16 +196,16 @@ fn the_same_seed_takes_the_same_time() {
 }
 
 #[test]
-fn a_connection_that_fell_silent_tells_nobody_and_others_work() {
+fn silenced_connection_hangs_and_new_connections_work() {
     simulate(1, async |network| {
         let mut listener = listen(&network).await;
         let mut near = dial(&network).await.unwrap();
         let (mut far, _) = listener.accept().await.unwrap();
         network.silence(address(NEAR), address(FAR));
-        near.write_all(b"anybody there?").await.unwrap();
-        assert!(timeout(LONG, far.read_u8()).await.is_err(), "it arrived");
+        near.write_all(b"ping").await.unwrap();
+        assert!(timeout(LONG, far.read_u8()).await.is_err(), "the data should be dropped");
         drop(near);
-        assert!(timeout(LONG, far.read_u8()).await.is_err(), "it was told of the end");
+        assert!(timeout(LONG, far.read_u8()).await.is_err(), "the EOF should be dropped");
 
         let mut near = dial(&network).await.unwrap();
         let (mut far, _) = listener.accept().await.unwrap();
@@ -215,7 +215,7 @@ fn a_connection_that_fell_silent_tells_nobody_and_others_work() {
 }
 
 #[test]
-fn a_slow_link_delivers_late_until_it_is_mended() {
+fn slow_link_delays_data_until_healed() {
     simulate(1, async |network| {
         let (mut far, mut near) = connected(&network).await;
         network.slow_down(address(NEAR), address(FAR), SLOWNESS_MAX);

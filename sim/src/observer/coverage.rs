@@ -1,74 +1,74 @@
-//! What was reached: how often a run came to the places that are worth coming to. A campaign that
-//! never gets to one of them proves nothing about it.
+//! Coverage points: counters of rare situations. A campaign that never reaches one has not tested
+//! it.
 
 use std::collections::BTreeMap;
 
-/// How often each place was reached, by its name.
+/// The hit count of each coverage point, by name.
 pub type Reached = BTreeMap<&'static str, u64>;
 
-macro_rules! places {
+macro_rules! coverage_points {
     ($( $(#[$doc:meta])* $name:ident = $text:literal; )*) => {
         $( $(#[$doc])* pub const $name: &str = $text; )*
 
-        /// All places that the observer itself knows of.
+        /// All coverage points that the observer detects.
         pub const ALL: &[&str] = &[$( $name ),*];
     };
 }
 
-places! {
-    /// A leader was told that it leads no more, with records that not all had.
+coverage_points! {
+    /// A leader is deposed while it has uncommitted records.
     LEADER_DEPOSED_WITH_UNCOMMITTED = "a leader is deposed with records uncommitted";
-    /// It must not trust its own high watermark before followers have fetched.
+    /// The leader must not rely on its high watermark until the followers have fetched.
     NEW_LEADER_LAGS_HIGH_WATERMARK = "a new leader's high watermark is below its epoch's start";
-    /// A follower cut off records.
+    /// A follower truncates its log.
     TRUNCATION = "a follower truncates";
-    /// KIP-279: one question about one epoch isn't enough.
+    /// The divergence spans more than one leader epoch (KIP-279).
     TRUNCATION_OVER_EPOCHS = "a follower truncates over two epochs";
-    /// Fewer are in sync.
+    /// The ISR shrinks.
     ISR_SHRUNK = "the ISR shrinks";
-    /// Only one is in sync, of several.
+    /// The ISR of a replicated partition shrinks to one member.
     ISR_SHRUNK_TO_ONE = "the ISR shrinks to one";
-    /// More are in sync.
+    /// The ISR expands.
     ISR_EXPANDED = "the ISR expands";
-    /// Kafka's proposal of other in-sync replicas.
+    /// A leader sends AlterPartition.
     ISR_PROPOSED = "a leader proposes an ISR";
-    /// Nobody leads.
+    /// A partition is offline.
     LEADERLESS = "a partition has no leader";
-    /// A replica leads that wasn't in sync but eligible (KIP-966).
+    /// A member of the ELR is elected (KIP-966).
     ELIGIBLE_ELECTED = "an eligible replica is elected";
-    /// Whoever led last leads again, though it may have lost something (KIP-966).
+    /// The last known leader is elected, although it may have lost data (KIP-966).
     LAST_KNOWN_ELECTED = "the last known leader is elected";
-    /// A replica leads that nobody knows to have everything.
+    /// A replica outside the ISR and the ELR is elected.
     UNCLEAN_ELECTED = "a leader is elected uncleanly";
-    /// And committed records are gone.
+    /// An election loses committed records.
     COMMITTED_LOST = "an election loses committed records";
-    /// acks=1 is worth as much.
+    /// A record acknowledged with acks=1 is lost.
     ACKS_ONE_LOST = "a record acknowledged by its leader alone is lost";
-    /// A leader that isn't one any more goes on.
+    /// A deposed leader appends a batch.
     ZOMBIE_APPENDS = "a deposed leader appends";
-    /// A leader that isn't one any more moves its high watermark.
+    /// A deposed leader advances its high watermark.
     ZOMBIE_COMMITS = "a deposed leader moves its high watermark";
-    /// Earlier values of some keys went.
+    /// Compaction removes superseded values.
     COMPACTION = "a log is compacted";
-    /// What wasn't synced is gone.
+    /// A power loss drops unsynced records.
     POWER_LOSS_TOOK_RECORDS = "a power loss takes records";
-    /// Something is found that nobody was told of: the process died in between.
+    /// Recovery finds a batch whose append was never reported, because the process died first.
     DIED_IN_AN_APPEND = "a process dies between writing a batch and saying so";
-    /// A controller starts from a snapshot or its store.
+    /// A controller loads an image from a snapshot or from its store.
     CONTROLLER_RESTORED = "a controller restores an image";
-    /// Another controller is the active one.
+    /// The active controller changes.
     CONTROLLER_FAILOVER = "another controller becomes active";
-    /// A broker is out.
+    /// A broker is fenced.
     BROKER_FENCED = "a broker is fenced";
-    /// A broker came back as another incarnation.
+    /// A broker registers with a new incarnation.
     BROKER_RETURNED = "a broker registers again";
-    /// The same name, another topic.
+    /// A deleted topic's name is reused.
     TOPIC_RECREATED = "a topic is created again under its name";
-    /// A broker will find out later.
+    /// A topic is deleted while one of its replicas is offline.
     TOPIC_DELETED_BEHIND_A_BROKER = "a topic is deleted while a replica is down";
 }
 
-/// Counts.
+/// The counters of one run.
 #[derive(Debug, Default)]
 pub(crate) struct Coverage(Reached);
 

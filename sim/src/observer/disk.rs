@@ -1,5 +1,4 @@
-//! What is really on a machine's disk: read there, and not asked of the node whose recovery is in
-//! question.
+//! Reads logs directly from a machine's disk, independently of the recovery code under test.
 
 use std::{
     collections::BTreeMap,
@@ -15,14 +14,14 @@ use simdisk::SimDisk;
 
 use super::log::{Log, Mark};
 
-/// A machine's files.
+/// Read access to a machine's partition directories.
 pub trait LogFiles: Send + Sync {
-    /// The files, by name, of the directory of that name (such as `orders-0`) in whichever log
-    /// directory has it: that topic's, if there are several. `None` where none has.
+    /// The files, by name, of a partition directory such as `orders-0`. If several log directories
+    /// have one, prefers the one with this topic id. `None` if there is none.
     fn partition(&self, directory: &str, of: TopicId) -> Option<BTreeMap<String, Vec<u8>>>;
 
-    /// What would be left of the topic's own if the power failed now: of the segments from the one on that
-    /// an offset is in.
+    /// The files of this topic's partition that would survive a power loss now, starting at the
+    /// segment that contains `from`.
     fn on_device(
         &self,
         directory: &str,
@@ -31,21 +30,21 @@ pub trait LogFiles: Send + Sync {
     ) -> Option<BTreeMap<String, Vec<u8>>>;
 }
 
-/// The files of a disk.
+/// The [`LogFiles`] of a simulated disk.
 pub struct DiskFiles {
     disk: SimDisk,
     log_dirs: Vec<PathBuf>,
 }
 
 impl DiskFiles {
-    /// The files of that disk, in these log directories.
+    /// Reads from these log directories of `disk`.
     #[must_use]
     pub fn new(disk: SimDisk, log_dirs: Vec<PathBuf>) -> Self {
         Self { disk, log_dirs }
     }
 
-    /// The directories of that name. A log directory that was off while a topic was deleted still has the
-    /// topic's, and another one may have that of a topic of the same name.
+    /// All partition directories with this name. A log directory that was offline during a topic's
+    /// deletion still has the old one, while another may have that of the recreated topic.
     fn named(&self, directory: &str) -> impl Iterator<Item = PathBuf> {
         let paths = self.log_dirs.iter().map(move |log_dir| log_dir.join(directory));
         paths.filter(|path| self.disk.look_at_names(path, |_| ()).is_some())
@@ -77,7 +76,7 @@ impl LogFiles for DiskFiles {
         of: TopicId,
         from: Offset,
     ) -> Option<BTreeMap<String, Vec<u8>>> {
-        // A topic of the same name may have taken its place.
+        // The directory may belong to a recreated topic by now.
         let path = self.named(directory).find(|path| self.is_of(of, path))?;
         let wanted = self.disk.look_at_names(&path, |names| names_from(names, from))?;
         let read = |name: String| {
@@ -94,19 +93,19 @@ impl fmt::Debug for DiskFiles {
     }
 }
 
-/// What was found of a replica.
+/// A replica's log as read from the disk.
 #[derive(Clone, Debug)]
 pub(crate) struct Found {
-    /// Whose it is, as it says itself.
+    /// The topic id in `partition.metadata`.
     pub(crate) topic: Option<TopicId>,
-    /// What is in it, or why nobody can tell.
+    /// The batches, or the reason why they cannot be read.
     pub(crate) log: Result<Log, String>,
-    /// An entry of an index, or of the list of epochs, that leads astray, where anybody looked.
+    /// A wrong entry in an offset index or in the leader epoch checkpoint, if those were checked.
     pub(crate) misleading: Option<String>,
 }
 
 impl Found {
-    /// What somebody found who looked at no index.
+    /// Creates a result without checking the indexes.
     pub(crate) fn of(topic: Option<TopicId>, log: Result<Log, String>) -> Self {
         Self { topic, log, misleading: None }
     }
@@ -116,8 +115,8 @@ impl Found {
         Self::of(topic_of(files), read_segments(files, None))
     }
 
-    /// Reads the part of a partition's directory that is said to be synced up to an offset, and the
-    /// indexes of the segments that are closed.
+    /// Reads a partition's directory up to `synced_end`, and checks the leader epoch checkpoint and
+    /// the indexes of closed segments.
     pub(crate) fn read_synced(files: &BTreeMap<String, Vec<u8>>, synced_end: Offset) -> Self {
         let log = read_segments(files, Some(synced_end));
         let misleading = misleading(files).or_else(|| misleading_epoch(files, synced_end));
@@ -130,15 +129,15 @@ const INDEX: &str = ".index";
 const METADATA: &str = "partition.metadata";
 const EPOCHS: &str = "leader-epoch-checkpoint";
 
-/// The offset that a file of a segment is named by.
+/// The base offset in the name of a segment's file.
 fn start_of(name: &str, extension: &str) -> Option<Offset> {
     name.strip_suffix(extension)?.parse().ok().map(Offset)
 }
 
-/// Of the names in a partition's directory, those that matter for its log from an offset on.
+/// Selects the files of a partition directory that are needed to read the log from `from` on.
 fn names_from(names: &mut dyn DoubleEndedIterator<Item = &str>, from: Offset) -> Vec<String> {
     let (mut wanted, mut first) = (Vec::new(), None);
-    // The last segment comes first, and there may be hundreds before those that are wanted.
+    // Iterate backwards, since hundreds of older segments may precede the wanted ones.
     for name in names.rev() {
         let log = start_of(name, LOG);
         match log.or_else(|| start_of(name, INDEX)) {
@@ -164,8 +163,7 @@ fn topic_in(metadata: &[u8]) -> Option<TopicId> {
     id.trim().parse().ok()
 }
 
-/// An entry of a closed segment's index that names no batch: each says where the batch is that ends
-/// with an offset.
+/// Finds an index entry of a closed segment that does not point to the batch ending at its offset.
 fn misleading(files: &BTreeMap<String, Vec<u8>>) -> Option<String> {
     let mut segments: Vec<(Offset, &Vec<u8>)> =
         files.iter().filter_map(|(name, bytes)| Some((start_of(name, LOG)?, bytes))).collect();
@@ -178,15 +176,15 @@ fn misleading(files: &BTreeMap<String, Vec<u8>>) -> Option<String> {
             let rest = usize::try_from(position).ok().and_then(|position| log.get(position..));
             let batch = rest.and_then(|rest| BatchHeader::parse(rest).ok());
             if batch.is_none_or(|batch| batch.last_offset() != Offset(last)) {
-                return Some(format!("{name} says that offset {last} is at {position}"));
+                return Some(format!("{name} wrongly maps offset {last} to position {position}"));
             }
         }
     }
     None
 }
 
-/// A batch before an offset that has another epoch than the list of epochs gives it. What is said of a
-/// log's deleted beginning doesn't matter.
+/// Finds a batch before `end` whose leader epoch differs from the checkpoint's. Entries for the
+/// deleted prefix of the log are ignored.
 fn misleading_epoch(files: &BTreeMap<String, Vec<u8>>, end: Offset) -> Option<String> {
     let text = std::str::from_utf8(files.get(EPOCHS)?).ok()?;
     let entry = |line: &str| {
@@ -200,24 +198,27 @@ fn misleading_epoch(files: &BTreeMap<String, Vec<u8>>, end: Offset) -> Option<St
         let (at, epoch) = (header.base_offset, header.partition_leader_epoch);
         let listed = starts.range(..=at.0).next_back()?.1;
         (*listed != epoch.0).then(|| {
-            format!("{EPOCHS} says that epoch {listed} wrote offset {at}, and it was {epoch}")
+            format!("{EPOCHS} maps offset {at} to epoch {listed}, but the batch has epoch {epoch}")
         })
     })
 }
 
-/// All segments, which are named by their first offset, batch by batch, or as many as it takes to
-/// reach an offset: whatever is behind may be anything.
+/// Reads and validates the batches of all segments. It stops at `up_to`, since later data may be
+/// torn.
 fn read_segments(files: &BTreeMap<String, Vec<u8>>, up_to: Option<Offset>) -> Result<Log, String> {
     let mut log: Option<Log> = None;
     for (name, bytes) in files {
         let Some(base) = name.strip_suffix(".log") else { continue };
-        let base = Offset(base.parse().map_err(|_| format!("a segment is named {name}"))?);
+        let base = Offset(base.parse().map_err(|_| format!("invalid segment name {name}"))?);
         let log = log.get_or_insert_with(|| Log::empty_at(base));
         if up_to.is_some_and(|up_to| log.end() >= up_to) {
             break;
         }
         if base != log.end() {
-            return Err(format!("segment {name} follows on offset {}", log.end()));
+            return Err(format!(
+                "segment {name} does not start at the previous end offset {}",
+                log.end()
+            ));
         }
         let mut batches = Batches::new(bytes);
         for batch in batches.by_ref() {
@@ -227,7 +228,7 @@ fn read_segments(files: &BTreeMap<String, Vec<u8>>, up_to: Option<Offset>) -> Re
             })?;
             if header.base_offset < log.end() {
                 return Err(format!(
-                    "in {name}, a batch at offset {} follows on {}",
+                    "in {name}, the batch at offset {} overlaps the log, which ends at {}",
                     header.base_offset,
                     log.end()
                 ));
@@ -271,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn only_segments_from_an_offset_on_are_looked_at() {
+    fn only_segments_from_the_offset_on_are_selected() {
         let names = |from| {
             let names =
                 ["00.index", "00.log", "05.index", "05.log", "05.snapshot", "09.log", METADATA];
@@ -294,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_torn_or_damaged_or_missing_is_told() {
+    fn torn_corrupt_or_missing_data_is_reported() {
         let whole = [batch(0, 2), batch(2, 3)].concat();
         let torn = whole[..whole.len() - 1].to_vec();
         let mut damaged = whole;
@@ -307,14 +308,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_behind_the_part_that_is_synced_does_not_matter() {
+    fn data_after_the_synced_end_is_ignored() {
         let torn = [batch(0, 2), batch(2, 3), batch(5, 1).slice(..30)].concat();
         let found = Found::read_synced(&files(&[(FIRST, torn)]), Offset(5));
         assert_eq!(found.log.unwrap().end(), Offset(5));
     }
 
     #[test]
-    fn the_epochs_are_those_of_the_batches() {
+    fn epoch_checkpoint_must_match_the_batches() {
         let log = [batch(0, 2), batch(2, 3)].concat();
         for (epochs, end, leads_astray) in [
             ("0\n1\n0 0\n", 5, false),
@@ -329,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_of_a_closed_segment_names_its_batches() {
+    fn index_of_a_closed_segment_must_match_its_batches() {
         let first = [batch(0, 2), batch(2, 3)].concat();
         let position = u32::try_from(batch(0, 2).len()).unwrap();
         for (offset, leads_astray) in [(4_u32, false), (5, true)] {

@@ -40,7 +40,7 @@ use super::{
 };
 use crate::property::{Finding, Verdict};
 
-/// Something is about to happen to a replica: all that is known doesn't know of it yet.
+/// An event of a replica, together with the model's state before the event.
 pub(crate) struct Scene<'a> {
     pub(crate) model: &'a Model,
     pub(crate) of: PartitionId,
@@ -48,12 +48,12 @@ pub(crate) struct Scene<'a> {
     pub(crate) partition: &'a Partition,
     pub(crate) replica: &'a Replica,
     pub(crate) event: &'a Event<'a>,
-    /// What is on the disk, of a replica that is opened, or on the device, of one that is synced.
+    /// The log on the disk for an `Opened` event, or its durable part for a `Synced` event.
     pub(crate) found: Option<&'a Found>,
 }
 
 impl<'a> Scene<'a> {
-    /// The log of the leader that the replica follows, if that leads the same epoch.
+    /// The log of the replica's leader, if that broker leads in the epoch that the replica follows.
     pub(crate) fn leader(&self) -> Option<&'a Log> {
         let Role::Follower { leader, leader_epoch } = self.replica.role else { return None };
         let leader = self.partition.replicas.get(&leader)?;
@@ -61,8 +61,8 @@ impl<'a> Scene<'a> {
         leads.then_some(&leader.log)
     }
 
-    /// Whether a replica becomes the leader that the controllers have elected last, as far as it
-    /// knows nothing newer.
+    /// Whether the event makes the replica leader in the latest epoch that the controller has
+    /// committed.
     pub(crate) fn begins_to_lead(&self) -> bool {
         let Event::Assigned(assignment) = self.event else { return false };
         let epoch = assignment.leader_epoch;
@@ -77,55 +77,55 @@ impl<'a> Scene<'a> {
         self.model.topics.get(&self.of.topic).is_some_and(|topic| topic.is_synced)
     }
 
-    /// Whether a broker may delete the log's beginning, and die before it says so.
+    /// Whether the broker may have deleted a prefix of the log and died before reporting it.
     pub(crate) fn may_lose_its_beginning(&self) -> bool {
         let topic = self.model.topics.get(&self.of.topic);
         self.is_compacted() || topic.is_none_or(|topic| topic.is_shortened)
     }
 
-    /// Whether compaction may have taken records out of the middle.
+    /// Whether compaction may have removed batches from the middle of the log.
     pub(crate) fn is_compacted(&self) -> bool {
         self.model.is_compacted(self.of)
     }
 
-    /// What tells a batch from others in this log.
+    /// The identity of a batch in this log.
     pub(crate) fn mark(&self, header: &BatchHeader) -> Mark {
         self.model.mark(self.of, header)
     }
 
-    /// Which process of the broker it is.
+    /// The number of the broker's current process.
     pub(crate) fn life(&self) -> u32 {
         self.model.machines.get(&self.broker).map_or(0, |machine| machine.life)
     }
 }
 
-/// An entry of the metadata log is applied for the first time. The model knows the configuration
-/// with it, and the partitions without it.
+/// An entry of the metadata log, as it is applied for the first time. The model already has the
+/// entry's configuration changes, but not yet its partition changes.
 pub(crate) struct Entry<'a> {
     pub(crate) model: &'a Model,
     pub(crate) records: &'a [MetadataRecord],
-    /// What its records do to partitions, one after another.
+    /// The changes that its records make to partitions, in order.
     pub(crate) steps: &'a [Step],
-    /// All that the cluster knows with it.
+    /// The image after the entry.
     pub(crate) image: &'a ClusterImage,
 }
 
-/// What a record does to a partition.
+/// The change that one record makes to one partition.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
-    /// Which of the entry's records.
+    /// The index of the record in its entry.
     pub(crate) record: usize,
     pub(crate) of: PartitionId,
     pub(crate) before: Option<Decided>,
     pub(crate) after: Option<Decided>,
-    /// Whether one of those that were in sync or eligible still is, as far as is known: it may be
-    /// away, but nothing says that its log has suffered.
+    /// Whether a previous member of the ISR or the ELR is still presumed to have its log. It may be
+    /// offline.
     has_heirs: bool,
 }
 
 impl Step {
-    /// What becomes of a partition on the way to an image. Those whom it means who come back with
-    /// it, or with entries up to it, aren't known to have what they had.
+    /// Describes a change that leads towards `image`. `reregisters` selects the brokers that
+    /// register again on the way, and so may have lost data.
     pub(crate) fn new(
         record: usize,
         of: PartitionId,
@@ -145,11 +145,11 @@ impl Step {
         Self { record, of, before, after, has_heirs }
     }
 
-    /// How the leader came to lead, if it is a new epoch's.
+    /// The kind of election, if the change starts a new leader epoch with a leader.
     pub(crate) fn election(&self) -> Option<Election> {
         let (before, after) = (self.before.as_ref()?, self.after.as_ref()?);
         let leader = after.leader.filter(|_| after.leader_epoch > before.leader_epoch)?;
-        // Somebody who led since then has what whoever led before may lack.
+        // Only the most recent leader qualifies: it may have records that earlier leaders lack.
         let led_last = before.leader.is_none() && before.last_known_elr.first() == Some(&leader);
         Some(if before.isr.contains(&leader) {
             Election::InSync
@@ -163,17 +163,16 @@ impl Step {
     }
 }
 
-/// Judges an event of a replica.
+/// A check of a replica's event.
 pub(crate) type OfEvent = fn(&Scene<'_>) -> Verdict;
 
-/// Judges a partition as it is.
+/// A check of a partition's current state.
 pub(crate) type OfPartition = fn(&Model, PartitionId, &Partition) -> Verdict;
 
-/// Judges an entry of the metadata log; a finding may be about a partition.
+/// A check of a metadata log entry. A finding may name a partition.
 pub(crate) type OfEntry = fn(&Entry<'_>) -> Result<(), (Finding, Option<PartitionId>)>;
 
-/// What is judged at every event of a replica. The order says which name a violation of several
-/// properties gets.
+/// The checks of every replica event. If several fail, the first one is reported.
 pub(crate) const OF_EVENTS: &[OfEvent] = &[
     identity::check,
     recovered_log::check,
@@ -192,13 +191,13 @@ pub(crate) const OF_EVENTS: &[OfEvent] = &[
     no_uncommitted_read::check,
 ];
 
-/// What is judged whenever it may have changed.
+/// The checks that run whenever a partition's state may have changed.
 pub(crate) const OF_PARTITIONS: &[OfPartition] = &[
     acked_durable::check_candidates,
     leader_completeness::check_candidates,
     replication_quorum_superset::check_leader,
 ];
 
-/// What is judged of every entry.
+/// The checks of every metadata log entry.
 pub(crate) const OF_ENTRIES: &[OfEntry] =
     &[topic_ids::check, epochs::check, isr_rules::check, unclean_only_if_allowed::check];

@@ -1,4 +1,4 @@
-//! One replica's log as the observer knows it: batches by their marks, without the records.
+//! The observer's model of a log: batch metadata, without the records.
 
 use std::{collections::VecDeque, fmt};
 
@@ -7,7 +7,7 @@ use protocol::{
     records::{Attributes, BatchHeader},
 };
 
-/// What tells one batch from another.
+/// The header fields that identify a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) base: Offset,
@@ -23,23 +23,23 @@ pub(crate) struct Mark {
 }
 
 impl Mark {
-    /// How many offsets it takes.
+    /// The number of offsets that the batch spans.
     pub(crate) fn offsets(&self) -> i64 {
         self.end.0 - self.base.0
     }
 
     /// The sequence of the producer's next batch.
     pub(crate) fn next_sequence(&self) -> Sequence {
-        let count = i32::try_from(self.offsets()).expect("a batch counts its records by an i32");
+        let count = i32::try_from(self.offsets()).expect("a batch's offset count fits an i32");
         self.sequence.plus(count)
     }
 
-    /// What is left of it whatever compaction makes of its records: its place, and whose it is.
+    /// The batch without the fields that compaction may change.
     pub(crate) fn compacted(self) -> Self {
         Self { crc: 0, size: 0, attributes: self.attributes.with_delete_horizon(false), ..self }
     }
 
-    /// Whether its records are numbered by an idempotent producer.
+    /// Whether the batch has sequence numbers of an idempotent producer.
     pub(crate) fn is_numbered(&self) -> bool {
         self.producer.0 >= 0 && !self.attributes.is_control()
     }
@@ -68,7 +68,7 @@ impl fmt::Display for Mark {
     }
 }
 
-/// Batches in the order of their offsets.
+/// Batches in offset order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Log {
     start: Offset,
@@ -77,7 +77,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// A log without records.
+    /// An empty log with this start offset.
     pub(crate) fn empty_at(start: Offset) -> Self {
         Self { start, end: start, marks: VecDeque::new() }
     }
@@ -86,7 +86,7 @@ impl Log {
         self.start
     }
 
-    /// The same of batches as they are whatever compaction makes of their records.
+    /// The log without the batch fields that compaction may change.
     pub(crate) fn compacted(mut self) -> Self {
         self.marks.iter_mut().for_each(|mark| *mark = mark.compacted());
         self
@@ -110,25 +110,25 @@ impl Log {
         self.marks.push_back(mark);
     }
 
-    /// The batches that reach beyond an offset.
+    /// The batches that end after `offset`.
     pub(crate) fn beyond(&self, offset: Offset) -> impl Iterator<Item = &Mark> {
         let first = self.marks.partition_point(|mark| mark.end <= offset);
         self.marks.range(first..)
     }
 
-    /// The batch that the record before an offset is in.
+    /// The batch that contains the offset just before `offset`.
     pub(crate) fn before(&self, offset: Offset) -> Option<&Mark> {
         let last = Offset(offset.0 - 1);
         let first = self.marks.partition_point(|mark| mark.end <= last);
         self.marks.get(first).filter(|mark| mark.base <= last)
     }
 
-    /// Whether it has that very batch.
+    /// Whether the log has exactly this batch.
     pub(crate) fn has(&self, mark: &Mark) -> bool {
         self.before(mark.end) == Some(mark)
     }
 
-    /// Cuts off the end. A log that ends before is emptied, and starts there.
+    /// Truncates the log to `end`. If `end` is beyond the log, the log restarts there, empty.
     pub(crate) fn truncate(&mut self, end: Offset) {
         if end > self.end {
             *self = Self::empty_at(end);
@@ -140,7 +140,7 @@ impl Log {
         self.start = self.start.min(end);
     }
 
-    /// Deletes the beginning.
+    /// Advances the log start offset.
     pub(crate) fn move_start(&mut self, start: Offset) {
         let gone = self.marks.partition_point(|mark| mark.end <= start);
         self.marks.drain(..gone);
@@ -148,8 +148,8 @@ impl Log {
         self.end = self.end.max(start);
     }
 
-    /// Whether it has what another log has before an offset, as far as neither was deleted. That
-    /// the last batch is the same is enough: `log-matching` sees to what comes before.
+    /// Whether this log has the records of `other` before `end`, ignoring deleted prefixes. It
+    /// compares only the last batch, since `log-matching` covers the earlier ones.
     pub(crate) fn has_prefix(&self, other: &Self, end: Offset) -> bool {
         let same = match (self.before(end), other.before(end)) {
             (Some(ours), Some(theirs)) => ours == theirs,
@@ -158,14 +158,14 @@ impl Log {
         self.end >= end && same
     }
 
-    /// Where the part ends that two logs have in common.
+    /// The end of the common prefix of two logs.
     pub(crate) fn common_end(&self, other: &Self) -> Offset {
         let common = self.marks.iter().rev().find(|mark| other.has(mark));
         common.map_or(self.start, |mark| mark.end)
     }
 }
 
-/// A batch of one record per offset, by nobody in particular.
+/// The header of a batch with one record per offset and no producer id.
 #[cfg(test)]
 pub(crate) fn header(base: i64, end: i64, epoch: i32) -> BatchHeader {
     use protocol::Timestamp;
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn the_common_part_of_two_logs_ends_where_they_diverge() {
+    fn common_end_is_the_divergence_point() {
         let one = log(&[(0, 2, 0), (2, 5, 1), (5, 6, 1)]);
         let other = log(&[(0, 2, 0), (2, 5, 1), (5, 6, 2), (6, 9, 2)]);
         assert_eq!(one.common_end(&other), Offset(5));
@@ -210,12 +210,12 @@ mod tests {
     }
 
     #[test]
-    fn a_log_is_cut_at_both_ends() {
+    fn log_can_be_shortened_at_both_ends() {
         let mut log = log(&[(0, 2, 0), (2, 5, 1), (5, 6, 1)]);
         log.truncate(Offset(5));
         assert_eq!((log.end(), log.last().unwrap().base), (Offset(5), Offset(2)));
         log.move_start(Offset(3));
-        assert_eq!((log.start(), log.marks().count()), (Offset(3), 1), "a batch goes as a whole");
+        assert_eq!((log.start(), log.marks().count()), (Offset(3), 1), "batches are never split");
         log.truncate(Offset(9));
         assert_eq!(log, Log::empty_at(Offset(9)));
     }

@@ -1,44 +1,44 @@
 //! The data loss that replication permits.
 //!
-//! A committed record may vanish only by an election that the rules know to be dangerous, and none
-//! but the leader elected by it may lack records:
+//! Only an unsafe election may lose committed records, and only the leader that it elects may lack
+//! them. There are two kinds:
 //!
-//! - an unclean election, where that is allowed (`unclean-only-if-allowed` sees to it);
-//! - the election of the last known leader (KIP-966), if at least as many replicas as must be in
-//!   sync have stopped uncleanly since they were last in sync, and one of them has really forgotten
-//!   something: killing processes alone must not cost anything.
+//! - An unclean election. `unclean-only-if-allowed` checks that it is allowed.
+//! - The election of the last known leader (KIP-966), if at least `min.insync.replicas` replicas
+//!   have shut down uncleanly since they were last in the ISR, and one of them may really have lost
+//!   data. Process kills alone must lose nothing.
 //!
-//! Either election passes over all other replicas, whatever they have. Until enough of them are in sync
-//! again, fewer than the minimum hold what was committed, and it's enough that those stop.
+//! Both kinds discard the logs of all other replicas. Until the ISR has grown again, fewer replicas
+//! than the minimum hold the committed records, so fewer unclean shutdowns suffice.
 
 use std::collections::BTreeMap;
 
 use protocol::{BrokerId, LeaderEpoch};
 
-/// How a leader came to lead.
+/// The kinds of leader election, from the safest to the least safe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Election {
-    /// It was in sync.
+    /// The leader was in the ISR.
     InSync,
-    /// It was eligible (KIP-966).
+    /// The leader was in the ELR (KIP-966).
     Eligible,
-    /// Nobody was either, and it led last.
+    /// The ISR and the ELR had no candidate, and the last known leader was elected.
     LastKnown,
-    /// It was none of these.
+    /// Any other replica was elected.
     Unclean,
 }
 
-/// What a partition may lose, and what it has lost.
+/// The state that determines which data a partition may lose.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Losses {
-    /// Brokers that stopped uncleanly since they were last in sync, and whether they may have forgotten what
-    /// they had: their power was lost, or their disk failed.
+    /// The brokers that shut down uncleanly since they were last in the ISR. The value is whether
+    /// they may have lost data, through a power loss or a disk failure.
     stopped_uncleanly: BTreeMap<BrokerId, bool>,
-    /// The dangerous election whose leader hasn't come to lead yet.
+    /// The unsafe election whose leader has not taken over yet.
     dangerous: Option<(LeaderEpoch, Election)>,
-    /// The most that were in sync at once since the last dangerous election, if there was one.
+    /// The largest ISR size since the last unsafe election, if there was one.
     in_sync_since: Option<usize>,
-    /// What leaders of earlier epochs do is worth nothing: they were passed over.
+    /// An unsafe election has invalidated the actions of leaders before this epoch.
     pub(crate) void_before: LeaderEpoch,
 }
 
@@ -47,7 +47,7 @@ impl Losses {
         *self.stopped_uncleanly.entry(broker).or_default() |= may_have_forgotten;
     }
 
-    /// A broker has joined those in sync, who are so many with it.
+    /// Records that a broker has joined the ISR, which now has `isr_size` members.
     pub(crate) fn is_in_sync_again(&mut self, broker: BrokerId, in_sync: usize) {
         self.stopped_uncleanly.remove(&broker);
         self.in_sync_since = self.in_sync_since.map(|most| most.max(in_sync));
@@ -64,12 +64,13 @@ impl Losses {
         }
     }
 
-    /// Whether a dangerous election is open: who has what will be known when its leader leads.
+    /// Whether an unsafe election is pending. Its losses are unknown until the new leader takes
+    /// over.
     pub(crate) fn is_open(&self) -> bool {
         self.dangerous.is_some()
     }
 
-    /// Whether a leader of that epoch may lack what was committed.
+    /// Whether the leader of this epoch may lack committed records.
     pub(crate) fn permit(&self, leader_epoch: LeaderEpoch, min_insync_replicas: usize) -> bool {
         let holders = min_insync_replicas.min(self.in_sync_since.unwrap_or(usize::MAX));
         self.dangerous.is_some_and(|(since, election)| {
@@ -83,7 +84,8 @@ impl Losses {
         })
     }
 
-    /// A leader of that epoch leads: what it has is the truth from now on.
+    /// Records that the leader of this epoch has taken over. Its log now defines the committed
+    /// records.
     pub(crate) fn settled(&mut self, leader_epoch: LeaderEpoch) {
         if self.dangerous.is_some_and(|(since, _)| leader_epoch >= since) {
             self.dangerous = None;

@@ -1,5 +1,5 @@
-//! All that the observer knows, and how each event changes it. Every event is judged first, by what
-//! is known before it; some things are judged again when it's known.
+//! The observer's model of the cluster, and how each event changes it. An event is first checked
+//! against the state before it, then applied; some checks run again on the new state.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use replica::{Acks, Assignment};
 
 use super::{
     Ending,
-    coverage::{self as place, Coverage},
+    coverage::{self as point, Coverage},
     disk::Found,
     invariant::{self, Entry, Scene, Step},
     log::{Log, Mark},
@@ -27,17 +27,17 @@ use super::{
 };
 use crate::property::{Finding, Violation};
 
-/// What one event or another has led to.
+/// The result of checking an event.
 pub(crate) type Judged = Result<(), Violation>;
 
-/// All that is known.
+/// The modelled state of all nodes, topics and partitions.
 #[derive(Debug, Default)]
 pub(crate) struct Model {
-    /// What is set in the files of all nodes alike.
+    /// The static configuration, which is the same on all nodes.
     static_config: Overrides,
     pub(crate) quorum: Quorum,
     pub(crate) machines: BTreeMap<BrokerId, Machine>,
-    /// Topics that there are or were.
+    /// All topics, including deleted ones.
     pub(crate) topics: BTreeMap<TopicId, Topic>,
     pub(crate) partitions: BTreeMap<PartitionId, Partition>,
     pub(crate) coverage: Coverage,
@@ -46,31 +46,31 @@ pub(crate) struct Model {
 /// A machine that runs a node.
 #[derive(Debug, Default)]
 pub(crate) struct Machine {
-    /// How often a process was started.
+    /// The number of processes started so far.
     pub(crate) life: u32,
     pub(crate) is_up: bool,
-    /// The broker's registration when its last process ended: it isn't that broker any more.
+    /// The broker epoch when the last process ended. A new process must register with a higher one.
     pub(crate) epoch_at_end: BrokerEpoch,
-    /// What is on its disk may be damaged, and not by its node.
+    /// The disk has injected damage.
     is_damaged: bool,
-    /// The index of the image that its broker shows.
+    /// The index of the broker's published image.
     pub(crate) published: Option<i64>,
 }
 
-/// A topic, and what its configuration was at its loosest: brokers learn of changes late.
+/// A topic, with the weakest configuration that it ever had, since brokers apply changes late.
 #[derive(Debug)]
 pub(crate) struct Topic {
     name: TopicName,
     pub(crate) min_insync_replicas: usize,
-    /// Whether every batch was to be synced before it is acknowledged, at all times.
+    /// Whether the topic has always had `flush.messages=1`.
     pub(crate) is_synced: bool,
-    /// Whether compaction may take records out of the middle.
+    /// Whether the topic has ever been compacted.
     pub(crate) is_compacted: bool,
-    /// Whether retention may delete its beginning.
+    /// Whether `retention.bytes` has ever been set.
     pub(crate) is_shortened: bool,
-    /// Whether an unclean election is allowed, now.
+    /// Whether an unclean election is currently allowed.
     pub(crate) is_unclean_allowed: bool,
-    /// Whether an operator asked for one.
+    /// Whether an operator has requested an unclean election.
     is_unclean_requested: bool,
 }
 
@@ -79,19 +79,19 @@ impl Model {
         Self { static_config, quorum, ..Self::default() }
     }
 
-    /// A name for people.
+    /// The partition's name, for messages and directory names.
     pub(crate) fn name(&self, id: PartitionId) -> Option<TopicPartition> {
         let topic = self.topics.get(&id.topic)?.name.clone();
         Some(TopicPartition { topic, partition: id.partition })
     }
 
-    /// Up to where a replica has said that it's synced.
+    /// The offset up to which a replica has reported a sync.
     pub(crate) fn synced_end(&self, id: PartitionId, broker: BrokerId) -> Offset {
         let replica = self.partitions.get(&id).and_then(|known| known.replicas.get(&broker));
         replica.map_or(Offset(0), |replica| replica.synced_end)
     }
 
-    /// How many replicas must be in sync, at the least, by any configuration there was.
+    /// The lowest effective `min.insync.replicas` that the partition ever had.
     pub(crate) fn min_insync_replicas(&self, id: PartitionId) -> usize {
         let configured = self.topics.get(&id.topic).map_or(1, |topic| topic.min_insync_replicas);
         let decided = self.partitions.get(&id).and_then(|partition| partition.decided.as_ref());
@@ -101,19 +101,19 @@ impl Model {
         )
     }
 
-    /// Whether compaction may have taken records out of the middle.
+    /// Whether compaction may have removed batches from the middle of the log.
     pub(crate) fn is_compacted(&self, id: PartitionId) -> bool {
         self.topics.get(&id.topic).is_some_and(|topic| topic.is_compacted)
     }
 
-    /// What tells a batch from others in its log.
+    /// The identity of a batch in this partition.
     pub(crate) fn mark(&self, id: PartitionId, header: &BatchHeader) -> Mark {
         let mark = Mark::from(header);
         if self.is_compacted(id) { mark.compacted() } else { mark }
     }
 
-    /// The replicas that may come to lead, as far as they are open. Nobody knows which, while an
-    /// election is open that may have lost something.
+    /// The open replicas that may become leader. There are none while an unsafe election is
+    /// pending, since its losses are still unknown.
     pub(crate) fn candidates<'a>(
         &'a self,
         partition: &'a Partition,
@@ -126,8 +126,7 @@ impl Model {
             .filter(|(_, replica)| replica.is_open)
     }
 
-    /// Whether the broker runs, as the controller has it registered: neither a process that hasn't
-    /// come so far, nor one that is gone and that the controller hasn't noticed yet.
+    /// Whether the broker is running, and its current process is the registered one.
     pub(crate) fn is_itself(&self, broker: BrokerId) -> bool {
         let registered = self.quorum.image.brokers().get(broker);
         let machine = self.machines.get(&broker);
@@ -143,7 +142,7 @@ impl Model {
         machine.life
     }
 
-    /// Whether that process of the broker is alive.
+    /// Whether this process of the broker is alive.
     pub(crate) fn lives(&self, broker: BrokerId, life: u32) -> bool {
         let machine = self.machines.get(&broker);
         machine.is_some_and(|machine| machine.is_up && machine.life == life)
@@ -181,7 +180,7 @@ impl Model {
         }
     }
 
-    /// Whether its disk is as its node left it.
+    /// Whether the broker's disk has no injected damage.
     pub(crate) fn is_sound(&self, broker: BrokerId) -> bool {
         self.machines.get(&broker).is_none_or(|machine| !machine.is_damaged)
     }
@@ -192,8 +191,8 @@ impl Model {
         }
     }
 
-    /// Something happened to a replica. `found` is what is on its disk, of one that was opened, or on
-    /// its device, of one that was synced.
+    /// Checks and applies an event of a replica. `found` is the log on the disk for an `Opened`
+    /// event, or its durable part for a `Synced` event.
     pub(crate) fn saw(
         &mut self,
         id: ReplicaId,
@@ -202,7 +201,7 @@ impl Model {
     ) -> Judged {
         let of = PartitionId { topic: id.topic, partition: id.partition };
         if let Event::FollowerFetched { follower, broker_epoch, fetch_offset } = *event {
-            // The most frequent event, by which nothing is judged: only later ones by what it tells.
+            // A fast path for the most frequent event, which has no checks of its own.
             let replicas = self.partitions.get_mut(&of).map(|partition| &mut partition.replicas);
             let leader = replicas.and_then(|replicas| replicas.get_mut(&id.broker));
             if let Some(leading) = leader.and_then(Replica::leading_mut) {
@@ -231,7 +230,7 @@ impl Model {
         }
     }
 
-    /// Judges a partition as it is.
+    /// Checks a partition's current state.
     fn judge(&self, of: PartitionId) -> Judged {
         let Some(partition) = self.partitions.get(&of) else { return Ok(()) };
         for property in invariant::OF_PARTITIONS {
@@ -240,7 +239,7 @@ impl Model {
         Ok(())
     }
 
-    /// An entry of the metadata log was applied.
+    /// Checks and records that a controller applied an entry of the metadata log.
     pub(crate) fn applied(
         &mut self,
         node: BrokerId,
@@ -273,7 +272,7 @@ impl Model {
             self.decided(step);
         }
         steps.iter().try_for_each(|step| self.judge(step.of))?;
-        // Who registers is itself again, and may come to lead.
+        // A registration makes the broker's replicas leader candidates again.
         let registers = |record: &_| matches!(record, MetadataRecord::RegisterBroker(_));
         if records.iter().any(registers) {
             self.partitions.keys().try_for_each(|of| self.judge(*of))?;
@@ -281,13 +280,13 @@ impl Model {
         Ok(())
     }
 
-    /// A controller has an image that isn't an entry's.
+    /// Checks and records an image that a controller loaded from a snapshot or its store.
     pub(crate) fn restored(&mut self, node: BrokerId, index: u64, image: &ClusterImage) -> Judged {
         let digest = image.digest();
         invariant::same_applied::check(&self.quorum, node, None, index, digest)
             .map_err(|finding| self.violation(finding, None))?;
         self.quorum.progress.entry(node).or_default().applied = Some(index);
-        self.coverage.reach_if(index > 0, place::CONTROLLER_RESTORED);
+        self.coverage.reach_if(index > 0, point::CONTROLLER_RESTORED);
         if !self.quorum.reaches(index) {
             self.configure(image);
             self.quorum.note(index, Outcome { term: None, digest }, image);
@@ -301,17 +300,17 @@ impl Model {
             .map_err(|finding| self.violation(finding, None))?;
         let before = self.quorum.active.replace((term, node));
         let is_another = before.is_some_and(|(_, before)| before != node);
-        self.coverage.reach_if(is_another, place::CONTROLLER_FAILOVER);
+        self.coverage.reach_if(is_another, point::CONTROLLER_FAILOVER);
         Ok(())
     }
 
-    /// A controller says that a change is made.
+    /// Checks a controller's acknowledgement of a change.
     pub(crate) fn acknowledged(&self, node: BrokerId, after: i64) -> Judged {
         invariant::acked_change::check(&self.quorum, node, after)
             .map_err(|finding| self.violation(finding, None))
     }
 
-    /// A voter answers for something from now on.
+    /// Checks and records a voter's new vote or log end.
     pub(crate) fn vowed(&mut self, node: BrokerId, vow: Vow) -> Judged {
         invariant::voter_memory::check_vow(&self.quorum, node, vow)
             .map_err(|finding| self.violation(finding, None))?;
@@ -319,7 +318,7 @@ impl Model {
         Ok(())
     }
 
-    /// A controller has started. It may have more than it lived to say.
+    /// Checks the state that a controller recovered at startup. It may be ahead of the last report.
     pub(crate) fn remembered(&mut self, node: BrokerId, vows: &[Vow]) -> Judged {
         invariant::voter_memory::check(&self.quorum, node, vows)
             .map_err(|finding| self.violation(finding, None))?;
@@ -327,7 +326,7 @@ impl Model {
         Ok(())
     }
 
-    /// Something has come so far in a controller's log.
+    /// Checks and records a controller's new commit, snapshot or purge index.
     pub(crate) fn reached(&mut self, node: BrokerId, milestone: Milestone, index: u64) -> Judged {
         invariant::state_order::check_milestone(&self.quorum, node, milestone, index)
             .map_err(|finding| self.violation(finding, None))?;
@@ -335,7 +334,7 @@ impl Model {
         Ok(())
     }
 
-    /// A broker takes requests.
+    /// Checks a broker that starts to serve requests.
     pub(crate) fn serves(&mut self, broker: BrokerId) -> Judged {
         invariant::epochs::check_serving(self, broker)
             .map_err(|finding| self.violation(finding, None))
@@ -358,7 +357,7 @@ impl Model {
         Violation { property, partition: of.and_then(|of| self.name(of)), details }
     }
 
-    /// What each record changes in a partition, by the records alone.
+    /// Computes the partition changes of an entry from its records alone.
     fn steps(&self, records: &[MetadataRecord], image: &ClusterImage) -> Vec<Step> {
         let mut now: BTreeMap<PartitionId, Option<Decided>> = BTreeMap::new();
         let mut steps = Vec::new();
@@ -397,8 +396,8 @@ impl Model {
         steps
     }
 
-    /// Takes over an image whose last entries nobody was seen to apply: whoever did so first has
-    /// died over it.
+    /// Adopts an image whose last entries were never reported as applied, because the first
+    /// controller to apply them died.
     fn adopt(&mut self, image: &ClusterImage) {
         let mut steps = Vec::new();
         let may_have_come_back = |broker: BrokerId| !image.brokers().is_active(broker);
@@ -419,7 +418,7 @@ impl Model {
         steps.iter().filter(|step| step.before != step.after).for_each(|step| self.decided(step));
     }
 
-    /// What the configuration of each topic is.
+    /// Updates the configuration of each topic from an image.
     fn configure(&mut self, image: &ClusterImage) {
         for topic in image.topics().iter() {
             let layers = image.configs().layers(topic.name.as_str(), &self.static_config);
@@ -446,23 +445,23 @@ impl Model {
         for record in records {
             match record {
                 MetadataRecord::BrokerRegistrationChange(change) => {
-                    self.coverage.reach_if(change.fenced == Some(true), place::BROKER_FENCED);
+                    self.coverage.reach_if(change.fenced == Some(true), point::BROKER_FENCED);
                 }
                 MetadataRecord::RegisterBroker(record) => {
                     let known = self.quorum.image.brokers().get(record.broker_id);
-                    self.coverage.reach_if(known.is_some(), place::BROKER_RETURNED);
+                    self.coverage.reach_if(known.is_some(), point::BROKER_RETURNED);
                 }
                 MetadataRecord::Topic(record) => {
                     let mut others = self.topics.iter().filter(|(id, _)| **id != record.topic_id);
                     let known = others.any(|(_, topic)| topic.name == record.name);
-                    self.coverage.reach_if(known, place::TOPIC_RECREATED);
+                    self.coverage.reach_if(known, point::TOPIC_RECREATED);
                 }
                 _ => {}
             }
         }
     }
 
-    /// The controller has decided about a partition.
+    /// Applies a committed change of a partition.
     fn decided(&mut self, step: &Step) {
         let Step { of, before, after, .. } = step;
         let partition = self.partitions.entry(*of).or_default();
@@ -472,16 +471,16 @@ impl Model {
                 .replicas
                 .keys()
                 .any(|broker| !self.machines.get(broker).is_some_and(|machine| machine.is_up));
-            self.coverage.reach_if(is_down, place::TOPIC_DELETED_BEHIND_A_BROKER);
+            self.coverage.reach_if(is_down, point::TOPIC_DELETED_BEHIND_A_BROKER);
             return;
         };
         partition.elected.insert(after.leader_epoch, after.leader);
-        self.coverage.reach_if(after.leader.is_none(), place::LEADERLESS);
+        self.coverage.reach_if(after.leader.is_none(), point::LEADERLESS);
         let Some(before) = before else { return };
         let (was, is) = (before.isr.len(), after.isr.len());
-        self.coverage.reach_if(is < was, place::ISR_SHRUNK);
-        self.coverage.reach_if(is < was && is == 1, place::ISR_SHRUNK_TO_ONE);
-        self.coverage.reach_if(is > was, place::ISR_EXPANDED);
+        self.coverage.reach_if(is < was, point::ISR_SHRUNK);
+        self.coverage.reach_if(is < was && is == 1, point::ISR_SHRUNK_TO_ONE);
+        self.coverage.reach_if(is > was, point::ISR_EXPANDED);
         if after.leader_epoch == before.leader_epoch {
             let joined = after.isr.iter().filter(|broker| !before.isr.contains(broker));
             joined.for_each(|broker| partition.losses.is_in_sync_again(*broker, is));
@@ -489,14 +488,14 @@ impl Model {
             partition.losses.elected(after.leader_epoch, election);
             match election {
                 Election::InSync => {}
-                Election::Eligible => self.coverage.reach(place::ELIGIBLE_ELECTED),
-                Election::LastKnown => self.coverage.reach(place::LAST_KNOWN_ELECTED),
-                Election::Unclean => self.coverage.reach(place::UNCLEAN_ELECTED),
+                Election::Eligible => self.coverage.reach(point::ELIGIBLE_ELECTED),
+                Election::LastKnown => self.coverage.reach(point::LAST_KNOWN_ELECTED),
+                Election::Unclean => self.coverage.reach(point::UNCLEAN_ELECTED),
             }
         }
     }
 
-    /// Takes over what happened to a replica.
+    /// Applies an event of a replica.
     fn take(&mut self, of: PartitionId, id: BrokerId, event: &Event<'_>, found: Option<&Found>) {
         let life = self.machines.get(&id).map_or(0, |machine| machine.life);
         let mark = match event {
@@ -512,17 +511,18 @@ impl Model {
                 let mut log = log_of(replica, found, log_end_offset);
                 log.move_start(log_start_offset);
                 let died_in_an_append = register_unseen(partition, &log);
-                coverage.reach_if(died_in_an_append, place::DIED_IN_AN_APPEND);
+                coverage.reach_if(died_in_an_append, point::DIED_IN_AN_APPEND);
                 let replica = partition.replicas.entry(id).or_default();
                 let lost = replica.power_lost && log.end() < replica.log.end();
-                coverage.reach_if(lost, place::POWER_LOSS_TOOK_RECORDS);
+                coverage.reach_if(lost, point::POWER_LOSS_TOOK_RECORDS);
                 let before = std::mem::take(&mut replica.log);
                 replica.opened(log, high_watermark);
                 partition.forget_acks_by_leader(&before, id, coverage);
             }
             Event::Closed => {
                 replica.closed();
-                // Unless it's on its way out, its disk has failed it. Whoever had it forget something says so.
+                // Outside a controlled shutdown, a replica closes because its disk failed. Any data
+                // loss is reported separately by the injected fault.
                 let registered = self.quorum.image.brokers().get(id);
                 if !registered.is_some_and(|broker| broker.in_controlled_shutdown) {
                     partition.losses.stopped_uncleanly(id, false);
@@ -532,13 +532,13 @@ impl Model {
                 self.assigned(of, id, assignment);
             }
             Event::Appended { as_leader, leader_epoch, .. } => {
-                let mark = mark.expect("it has a header");
+                let mark = mark.expect("computed above for an Appended event");
                 partition.batches.add(mark, replica.log.last());
                 replica.append(mark);
                 if as_leader {
                     let appender = Appender { broker: id, life };
                     partition.appenders.entry(leader_epoch).or_insert(appender);
-                    coverage.reach_if(leader_epoch < decided_epoch, place::ZOMBIE_APPENDS);
+                    coverage.reach_if(leader_epoch < decided_epoch, point::ZOMBIE_APPENDS);
                 }
             }
             Event::Truncating { from } => replica.unsync(from),
@@ -548,26 +548,26 @@ impl Model {
                 let mut epochs: Vec<_> =
                     before.beyond(log_end_offset).map(|mark| mark.epoch).collect();
                 epochs.dedup();
-                coverage.reach_if(!epochs.is_empty(), place::TRUNCATION);
-                coverage.reach_if(epochs.len() > 1, place::TRUNCATION_OVER_EPOCHS);
+                coverage.reach_if(!epochs.is_empty(), point::TRUNCATION);
+                coverage.reach_if(epochs.len() > 1, point::TRUNCATION_OVER_EPOCHS);
                 partition.forget_acks_by_leader(&before, id, coverage);
             }
             Event::LogStartMoved { log_start_offset } => replica.move_start(log_start_offset),
-            Event::Compacted { .. } => coverage.reach(place::COMPACTION),
+            Event::Compacted { .. } => coverage.reach(point::COMPACTION),
             Event::Synced { synced_end } => {
                 replica.synced_end = replica.synced_end.max(synced_end);
             }
             Event::HighWatermark { high_watermark, as_leader, leader_epoch } => {
                 replica.move_high_watermark(high_watermark, leader_epoch);
                 if as_leader {
-                    coverage.reach_if(leader_epoch < decided_epoch, place::ZOMBIE_COMMITS);
+                    coverage.reach_if(leader_epoch < decided_epoch, point::ZOMBIE_COMMITS);
                     if partition.counts(leader_epoch) {
                         partition.commit(id, high_watermark);
                     }
                 }
             }
             Event::IsrProposed { isr, .. } => {
-                coverage.reach(place::ISR_PROPOSED);
+                coverage.reach(point::ISR_PROPOSED);
                 if let Some(leading) = replica.leading_mut() {
                     leading.propose(isr);
                 }
@@ -593,30 +593,30 @@ impl Model {
         let (led, lags) = (replica.leading().is_some(), replica.high_watermark < replica.log.end());
         replica.assign(id, assignment);
         let leads = replica.leading().is_some();
-        coverage.reach_if(led && !leads && lags, place::LEADER_DEPOSED_WITH_UNCOMMITTED);
-        coverage.reach_if(!led && leads && lags, place::NEW_LEADER_LAGS_HIGH_WATERMARK);
+        coverage.reach_if(led && !leads && lags, point::LEADER_DEPOSED_WITH_UNCOMMITTED);
+        coverage.reach_if(!led && leads && lags, point::NEW_LEADER_LAGS_HIGH_WATERMARK);
         if leads && assignment.leader_epoch >= decided_epoch {
             let lost = partition.settle(id, assignment.leader_epoch);
-            coverage.reach_if(lost > 0, place::COMMITTED_LOST);
+            coverage.reach_if(lost > 0, point::COMMITTED_LOST);
         }
     }
 }
 
 impl Partition {
-    /// What a leader alone had acknowledged is gone with its batches.
+    /// Counts and removes the acks=1 acknowledgements of batches that a replica has lost.
     fn forget_acks_by_leader(&mut self, before: &Log, broker: BrokerId, coverage: &mut Coverage) {
         let Some(replica) = self.replicas.get(&broker) else { return };
         let gone = before.beyond(replica.log.end());
         for mark in gone.filter(|mark| mark.end > self.committed.end()) {
             if self.acked_by_leader.get(&mark.end) == Some(&mark.epoch) {
                 self.acked_by_leader.remove(&mark.end);
-                coverage.reach(place::ACKS_ONE_LOST);
+                coverage.reach(point::ACKS_ONE_LOST);
             }
         }
     }
 }
 
-/// The partitions that have a replica on a broker, with it.
+/// The replicas on a broker, each with its partition's loss state.
 fn replicas_on(
     partitions: &mut BTreeMap<PartitionId, Partition>,
     broker: BrokerId,
@@ -627,7 +627,7 @@ fn replicas_on(
     })
 }
 
-/// The log of a replica that was opened: as it is on the disk, if anybody looked.
+/// The log of an opened replica: from the disk if it was read, otherwise from the model.
 fn log_of(replica: &Replica, found: Option<&Found>, end: Offset) -> Log {
     match found.map(|found| found.log.clone()) {
         Some(Ok(log)) => log,
@@ -639,7 +639,7 @@ fn log_of(replica: &Replica, found: Option<&Found>, end: Offset) -> Log {
     }
 }
 
-/// Takes note of batches that nobody was told of. Returns whether there are any.
+/// Records batches whose append was never reported, and returns whether there were any.
 fn register_unseen(partition: &mut Partition, log: &Log) -> bool {
     let (mut unseen, mut previous) = (false, None);
     for mark in log.marks() {

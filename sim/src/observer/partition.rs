@@ -1,4 +1,4 @@
-//! One partition: its replicas, and the truth about it that no replica knows whole.
+//! The model of one partition: its replicas, its committed log and its history of leaders.
 
 use std::{collections::BTreeMap, fmt, iter::successors};
 
@@ -11,7 +11,7 @@ use super::{
     replica::Replica,
 };
 
-/// A partition of a topic: of this one, not of another one of the same name.
+/// A partition, identified by topic id so that a recreated topic's partitions are distinct.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PartitionId {
     pub(crate) topic: TopicId,
@@ -24,28 +24,28 @@ impl fmt::Display for PartitionId {
     }
 }
 
-/// All that is known of a partition.
+/// The modelled state of a partition.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Partition {
     pub(crate) replicas: BTreeMap<BrokerId, Replica>,
     /// All batches that any replica ever had.
     pub(crate) batches: Batches,
-    /// What was ever counted as committed: up to the true high watermark.
+    /// The committed log, which ends at the true high watermark.
     pub(crate) committed: Log,
-    /// Everything before was acknowledged to somebody who asked for all replicas' acknowledgement.
+    /// The end of the records acknowledged with acks=all.
     pub(crate) acked_end: Offset,
-    /// What was acknowledged by a leader alone, by the batch's end.
+    /// The leader epochs of the batches acknowledged with acks=1, by end offset.
     pub(crate) acked_by_leader: BTreeMap<Offset, LeaderEpoch>,
-    /// Who appended as leader of an epoch.
+    /// The process that appended as leader in each epoch.
     pub(crate) appenders: BTreeMap<LeaderEpoch, Appender>,
-    /// Who was elected for an epoch.
+    /// The elected leader of each epoch.
     pub(crate) elected: BTreeMap<LeaderEpoch, Option<BrokerId>>,
-    /// As the controller decided last; none once the topic is deleted.
+    /// The controller's latest state of the partition. `None` once the topic is deleted.
     pub(crate) decided: Option<Decided>,
     pub(crate) losses: Losses,
 }
 
-/// One life of one broker.
+/// One process of one broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Appender {
     pub(crate) broker: BrokerId,
@@ -53,29 +53,28 @@ pub(crate) struct Appender {
 }
 
 impl Partition {
-    /// The epoch of the controller's leader; the last one once the topic is deleted.
+    /// The latest leader epoch that the controller has committed, even if the topic is deleted.
     pub(crate) fn leader_epoch(&self) -> LeaderEpoch {
         self.elected.last_key_value().map_or(LeaderEpoch(-1), |(last, _)| *last)
     }
 
-    /// Up to where everything was ever counted as committed.
+    /// The highest high watermark of any leader.
     pub(crate) fn true_high_watermark(&self) -> Offset {
         self.committed.end()
     }
 
-    /// Whether what a replica does in that epoch may still count: no later leader was elected that
-    /// needn't have it.
+    /// Whether actions in this epoch are still valid: no unsafe election has happened since.
     pub(crate) fn counts(&self, leader_epoch: LeaderEpoch) -> bool {
         leader_epoch >= self.losses.void_before
     }
 
-    /// Whether a replica may come to lead without an unclean election.
+    /// Whether a broker is in the ISR or the ELR.
     pub(crate) fn may_elect(&self, broker: BrokerId) -> bool {
         let mut eligible = self.decided.iter().flat_map(|it| it.isr.iter().chain(&it.elr));
         eligible.any(|eligible| *eligible == broker)
     }
 
-    /// A leader has moved its high watermark: what is before it is committed.
+    /// Extends the committed log to a leader's new high watermark.
     pub(crate) fn commit(&mut self, leader: BrokerId, end: Offset) {
         let Some(replica) = self.replicas.get(&leader) else { return };
         let from = self.committed.end();
@@ -83,13 +82,13 @@ impl Partition {
             self.committed.append(*mark);
         }
         if self.committed.end() < end {
-            // The leader's log has no batch there: what was in it is deleted.
+            // The leader has already deleted these batches.
             self.committed.move_start(end);
         }
     }
 
-    /// A leader leads that may lack what was committed: from now on what it has is the truth.
-    /// Returns how many committed offsets are lost.
+    /// Completes a pending unsafe election: truncates the committed log to its common prefix with
+    /// the new leader's log. Returns the number of committed offsets lost.
     pub(crate) fn settle(&mut self, leader: BrokerId, leader_epoch: LeaderEpoch) -> i64 {
         if !self.losses.is_open() {
             return 0;
@@ -97,8 +96,8 @@ impl Partition {
         self.losses.settled(leader_epoch);
         let Some(replica) = self.replicas.get(&leader) else { return 0 };
         let before = self.committed.end();
-        // Where the leader has deleted its records, the way to its first batch tells what they were. No way
-        // leads to an empty log, nor to a batch that began one.
+        // If the leader has deleted the records, the predecessors of its first batch identify them.
+        // An empty log, or a batch that started a log, has no predecessors.
         let first = replica.log.marks().next();
         let had = first.and_then(|first| self.batches.on_the_way_to(first, before));
         let had_another = had
@@ -115,7 +114,7 @@ impl Partition {
     }
 }
 
-/// What a change makes of a partition: the observer's own reading of the record.
+/// Applies a change record to a partition, independently of the controller's own replay.
 pub(crate) fn changed(before: &Decided, record: &PartitionChangeRecord) -> Decided {
     let mut after = before.clone();
     after.isr = record.isr.clone().unwrap_or(after.isr);
@@ -133,33 +132,33 @@ pub(crate) fn changed(before: &Decided, record: &PartitionChangeRecord) -> Decid
     after
 }
 
-/// Batches by offset and epoch, each with the one before it. There is one batch at most of an
-/// offset and an epoch, and one way to it.
+/// All batches by base offset and leader epoch, each with a link to its predecessor. The key is
+/// unique, so each batch has one chain of predecessors.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Batches(BTreeMap<(Offset, LeaderEpoch), Known>);
 
-/// A batch that was seen.
+/// A batch that some replica has appended.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Known {
     pub(crate) mark: Mark,
-    /// What comes before it; none where it is the first of a log.
+    /// The key of its predecessor. `None` for the first batch of a log.
     pub(crate) previous: Option<(Offset, LeaderEpoch)>,
 }
 
 impl Batches {
-    /// The one that has a batch's place.
+    /// The known batch with the same base offset and epoch.
     pub(crate) fn get(&self, mark: &Mark) -> Option<&Known> {
         self.0.get(&(mark.base, mark.epoch))
     }
 
-    /// The batch that the record before an offset is in, of those that lead up to a batch.
+    /// Among `last` and its predecessors, the batch that contains the offset just before `offset`.
     fn on_the_way_to(&self, last: &Mark, offset: Offset) -> Option<&Mark> {
         let way = successors(self.get(last), |known| self.0.get(&known.previous?));
         let mut marks = way.map(|known| &known.mark);
         marks.find(|mark| mark.base < offset).filter(|mark| offset <= mark.end)
     }
 
-    /// Takes note of a batch behind another one.
+    /// Records a batch and its predecessor.
     pub(crate) fn add(&mut self, mark: Mark, previous: Option<&Mark>) {
         let previous = previous.map(|previous| (previous.base, previous.epoch));
         let known = self.0.entry((mark.base, mark.epoch)).or_insert(Known { mark, previous });

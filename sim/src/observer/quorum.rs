@@ -1,4 +1,4 @@
-//! The metadata log as the observer knows it: what every node must come to at every index.
+//! The model of the metadata log: the image that every node must reach at each index.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,30 +6,30 @@ use controller::{Milestone, Vow};
 use metadata::ClusterImage;
 use protocol::{BrokerEpoch, BrokerId, TopicId};
 
-/// What the quorum has committed.
+/// The committed metadata, and the state of each controller.
 #[derive(Debug, Default)]
 pub(crate) struct Quorum {
-    /// All that was committed.
+    /// The latest committed image.
     pub(crate) image: ClusterImage,
-    /// Its index; none before anything was seen.
+    /// The index of that image. `None` before the first entry.
     pub(crate) index: Option<u64>,
-    /// What each entry led to, as whoever was first found out.
+    /// The result of each entry, as reported by the first controller to apply it.
     entries: BTreeMap<u64, Outcome>,
-    /// How far each controller has come, in its life.
+    /// The indexes of each controller's current process.
     pub(crate) progress: BTreeMap<BrokerId, Progress>,
-    /// Who was active last, in the latest term.
+    /// The latest term with an active controller, and that controller.
     pub(crate) active: Option<(u64, BrokerId)>,
-    /// What each voter answers for.
+    /// The persistent state that each voter has reported.
     pub(crate) vows: BTreeMap<BrokerId, Vows>,
-    /// How many vote.
+    /// The number of voters.
     pub(crate) voters: usize,
-    /// All topics that there ever were.
+    /// The ids of all topics, including deleted ones.
     pub(crate) topic_ids: BTreeSet<TopicId>,
-    /// The highest that was ever given out.
+    /// The highest broker epoch assigned so far.
     pub(crate) last_broker_epoch: BrokerEpoch,
 }
 
-/// How far a controller has come: the last entry that it has applied, and that of each milestone.
+/// A controller's applied, commit, snapshot and purge indexes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Progress {
     pub(crate) applied: Option<u64>,
@@ -49,8 +49,8 @@ impl Progress {
     }
 }
 
-/// What a voter answers for: its last vote, and the end of its log. And what it had on a disk that is lost: others
-/// relied on that.
+/// A voter's persistent state: its last vote and the end of its log. `lost` is the log end on a
+/// lost disk, which still counted towards earlier commits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Vows {
     pub(crate) vote: Option<Vow>,
@@ -74,7 +74,7 @@ impl Vows {
         }
     }
 
-    /// Whether an entry of that term may be there.
+    /// Whether the voter may have, or have had, this entry.
     pub(crate) fn may_have(&self, term: u64, index: u64) -> bool {
         [self.log_end, self.lost].into_iter().any(|log_end| match log_end {
             Some(Vow::LogEnd { term: last_term, end }) => {
@@ -85,10 +85,10 @@ impl Vows {
     }
 }
 
-/// What an entry led to.
+/// The term of an entry, and the digest of the image after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Outcome {
-    /// None for an image that nobody was seen to get by an entry.
+    /// `None` for an image that was only seen restored.
     pub(crate) term: Option<u64>,
     pub(crate) digest: u64,
 }
@@ -106,19 +106,19 @@ impl Quorum {
         self.vows.entry(node).or_default().take(vow);
     }
 
-    /// The disk of a voter is lost, and all that it would have to remember.
+    /// Records that a voter lost its disk, and with it all persistent state.
     pub(crate) fn forgot(&mut self, node: BrokerId) {
         let vowed = self.vows.entry(node).or_default();
         *vowed = Vows { lost: vowed.log_end.or(vowed.lost), ..Vows::default() };
     }
 
-    /// What held at an index: after the last entry that isn't beyond it.
+    /// The last known entry at or before `index`.
     pub(crate) fn at(&self, index: u64) -> Option<(u64, Outcome)> {
         let (index, outcome) = self.entries.range(..=index).next_back()?;
         Some((*index, *outcome))
     }
 
-    /// Whether somebody has been there.
+    /// Whether any controller has applied this index.
     pub(crate) fn reaches(&self, index: u64) -> bool {
         self.index.is_some_and(|last| index <= last)
     }

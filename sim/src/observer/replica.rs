@@ -1,4 +1,4 @@
-//! One replica as the observer knows it.
+//! The model of one replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,33 +7,33 @@ use replica::Assignment;
 
 use super::log::{Log, Mark};
 
-/// A replica: what is in its log, and what it takes itself for.
+/// A replica's log and role.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replica {
-    /// What is there, or was there when the process died.
+    /// The log, or its last state before the process died.
     pub(crate) log: Log,
-    /// What it had before the first batch of that log, as far back as there is no gap.
+    /// The deleted batches that directly precede the log, without gaps.
     pub(crate) deleted: Log,
-    /// Where the last batch of each idempotent producer ends.
+    /// The end offset of each idempotent producer's last batch.
     pub(crate) last_by_producer: BTreeMap<ProducerId, Offset>,
-    /// Everything before survives a power loss, as was said.
+    /// The offset up to which the replica has reported a sync.
     pub(crate) synced_end: Offset,
-    /// Where the log ended when it was opened: recovery may have synced it, and doesn't say.
+    /// The log end offset at open. Recovery may have synced up to it without reporting that.
     pub(crate) recovered_end: Offset,
     pub(crate) high_watermark: Offset,
-    /// The epoch in which it rose last, in this process or an earlier one.
+    /// The epoch in which the high watermark last rose, in this process or an earlier one.
     high_watermark_epoch: LeaderEpoch,
-    /// Whether a living process has it open.
+    /// Whether a running process has the replica open.
     pub(crate) is_open: bool,
     pub(crate) role: Role,
-    /// What became of the machine since it was last open.
+    /// Whether the machine has lost power since the replica was last opened.
     pub(crate) power_lost: bool,
 }
 
-/// What a replica takes itself for.
+/// A replica's role, according to its own metadata.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Role {
-    /// It hasn't been told yet.
+    /// No assignment has arrived yet.
     #[default]
     None,
     Follower {
@@ -43,31 +43,31 @@ pub(crate) enum Role {
     Leader(Leading),
 }
 
-/// A leader of one epoch.
+/// A leader's state in one epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct Leading {
     pub(crate) leader_epoch: LeaderEpoch,
-    /// Where its log ended when it was told.
+    /// The log end offset when it became leader.
     pub(crate) epoch_start: Offset,
-    /// The in-sync replicas, as it knows them.
+    /// The leader's view of the ISR.
     pub(crate) isr: BTreeSet<BrokerId>,
-    /// Those it asked for since.
+    /// The members that it has proposed since the last assignment.
     pub(crate) proposed: BTreeSet<BrokerId>,
-    /// Where followers fetched from in this epoch.
+    /// Each follower's last fetch offset in this epoch.
     pub(crate) fetched: BTreeMap<BrokerId, Offset>,
-    /// In which registration each of them did so last.
+    /// The broker epoch of each follower's last fetch.
     pub(crate) fetched_in: BTreeMap<BrokerId, BrokerEpoch>,
-    /// And in which each of those that it asked for had done so, when it did.
+    /// The broker epoch of each proposed member at the time of the proposal.
     pub(crate) proposed_in: BTreeMap<BrokerId, BrokerEpoch>,
 }
 
 impl Leading {
-    /// Whether the replica counts for it, decided or proposed (KIP-497).
+    /// Whether a broker is in the maximal ISR: committed or proposed (KIP-497).
     pub(crate) fn counts_on(&self, broker: BrokerId) -> bool {
         self.isr.contains(&broker) || self.proposed.contains(&broker)
     }
 
-    /// It asks for these, each as whom it has seen fetch last.
+    /// Records a proposal, with the broker epoch of each member's last fetch.
     pub(crate) fn propose(&mut self, isr: &BTreeSet<BrokerId>) {
         self.proposed.extend(isr);
         let seen = isr.iter().filter_map(|broker| Some((*broker, *self.fetched_in.get(broker)?)));
@@ -91,7 +91,7 @@ impl Replica {
     }
 
     pub(crate) fn opened(&mut self, log: Log, high_watermark: Offset) {
-        // What was read back after a power loss is on the device.
+        // Data that survived a power loss is durable.
         let synced_end = if self.power_lost { log.end() } else { self.synced_end };
         *self = Self {
             synced_end: synced_end.min(log.end()),
@@ -135,8 +135,8 @@ impl Replica {
         };
     }
 
-    /// On the word of which epoch's leader a high watermark rests that is shown in this epoch. One that doesn't
-    /// rise is what is left of an older one.
+    /// The epoch that a reported high watermark derives from: `reported_in` if it rises, otherwise
+    /// the epoch in which it last rose.
     pub(crate) fn epoch_of(&self, high_watermark: Offset, shown_in: LeaderEpoch) -> LeaderEpoch {
         if high_watermark > self.high_watermark { shown_in } else { self.high_watermark_epoch }
     }
@@ -153,7 +153,7 @@ impl Replica {
         }
     }
 
-    /// What is behind an offset may be cut off from now on, and need not survive anything.
+    /// Drops the durability guarantee from `from` on, because a truncation may follow.
     pub(crate) fn unsync(&mut self, from: Offset) {
         self.synced_end = self.synced_end.min(from);
         self.recovered_end = self.recovered_end.min(from);
@@ -176,7 +176,8 @@ impl Replica {
         self.high_watermark = self.high_watermark.max(start);
     }
 
-    /// Forgets what was deleted, as far as the log doesn't go on from it: it may have begun anew, on either side.
+    /// Trims `deleted` so that it ends where the log starts. The log may have restarted at a lower
+    /// or a higher offset.
     fn join_deleted_to_log(&mut self) {
         let first = self.log.marks().next();
         self.deleted.truncate(first.map_or_else(|| self.log.end(), |first| first.base));
@@ -193,7 +194,7 @@ mod tests {
     use super::*;
     use crate::observer::log::header;
 
-    /// It had batches 0..2 of epoch 0 and 2..5 of epoch 1.
+    /// A replica that has deleted its batches 0..2 of epoch 0 and 2..5 of epoch 1.
     fn emptied() -> Replica {
         let mut replica = Replica::default();
         replica.append(Mark::from(&header(0, 2, 0)));
@@ -207,14 +208,14 @@ mod tests {
     }
 
     #[test]
-    fn what_was_deleted_is_known_after_a_restart() {
+    fn deleted_batches_are_remembered_after_a_restart() {
         let mut replica = emptied();
         replica.opened(Log::empty_at(Offset(5)), Offset(5));
         assert_eq!(deleted_epochs(&replica), [0, 1]);
     }
 
     #[test]
-    fn what_was_deleted_is_forgotten_as_far_as_the_log_does_not_go_on_from_it() {
+    fn deleted_batches_are_dropped_unless_they_precede_the_log() {
         let [mut cut, mut ahead, mut wiped] = [emptied(), emptied(), emptied()];
         cut.truncate(Offset(2));
         ahead.move_start(Offset(9));

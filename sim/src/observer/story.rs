@@ -1,5 +1,6 @@
-//! Stories for the tests of properties: events by hand, in a model without a world. One topic with
-//! one partition on brokers 1, 2 and 3, of which two must be in sync; broker 1 leads epoch 0.
+//! A test fixture that feeds scripted events to the model, without a simulation. It has one
+//! partition on brokers 1, 2 and 3, by default with `min.insync.replicas=2`. Broker 1 leads
+//! epoch 0.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +29,7 @@ use super::{
     replica::{Replica, Role},
 };
 
-/// A story, and what came of it.
+/// A model under test, and the first violation that it reported.
 pub(crate) struct Story {
     model: Model,
     image: ClusterImage,
@@ -37,7 +38,7 @@ pub(crate) struct Story {
     index: u64,
     last_broker_epoch: i64,
     headers: BTreeMap<(Offset, LeaderEpoch), BatchHeader>,
-    /// What is on disks that lost something.
+    /// The logs on the disks that have lost data.
     disks: BTreeMap<i32, Log>,
     violated: Option<&'static str>,
 }
@@ -87,7 +88,7 @@ impl Story {
         for broker in 1..=3 {
             story.opens(broker).assign(broker);
         }
-        assert_eq!(story.violated, None, "a story begins well");
+        assert_eq!(story.violated, None, "the setup violates no property");
         story
     }
 
@@ -127,7 +128,7 @@ impl Story {
         }
     }
 
-    // What the controllers do.
+    // Controller events.
 
     fn commit(&mut self, records: Vec<MetadataRecord>) -> &mut Self {
         records.iter().for_each(|record| self.image.replay(record));
@@ -138,7 +139,7 @@ impl Story {
         self.apply_with(&VOTERS, node, term, records)
     }
 
-    /// A controller applies the next entry, which these have by then.
+    /// Applies the next entry on a controller, after `holders` have stored it.
     fn apply_with(
         &mut self,
         have_it: &[i32],
@@ -167,18 +168,18 @@ impl Story {
         }
     }
 
-    /// The controllers decide who is in sync, and may name a leader.
+    /// Commits a new ISR, and optionally a new leader.
     pub(crate) fn decide(&mut self, isr: &[i32], leader: Option<i32>) -> &mut Self {
         let leader = leader.map(BrokerId);
         self.commit(vec![PartitionChangeRecord { leader, ..self.change(isr) }.into()])
     }
 
-    /// Nobody is in sync any more, and that broker led last.
+    /// Commits an empty ISR, with `last` as the last known leader.
     pub(crate) fn decide_last_known(&mut self, last: i32) -> &mut Self {
         self.decide_eligible(&[], last)
     }
 
-    /// Nobody is in sync any more, those are eligible, and that broker led last.
+    /// Commits an empty ISR, with this ELR and `last` as the last known leader.
     pub(crate) fn decide_eligible(&mut self, eligible: &[i32], last: i32) -> &mut Self {
         let change = PartitionChangeRecord {
             leader: Some(BrokerId(-1)),
@@ -204,13 +205,13 @@ impl Story {
         self.commit(vec![registration(broker, epoch)])
     }
 
-    /// The same process asks again, and one entry answers both.
+    /// Commits a registration and its retry in one entry.
     pub(crate) fn register_twice(&mut self, broker: i32) -> &mut Self {
         self.last_broker_epoch += 1;
         self.commit(vec![registration(broker, self.last_broker_epoch); 2])
     }
 
-    /// Both in one entry.
+    /// Commits an ISR change and a registration in one entry.
     pub(crate) fn decide_and_register(&mut self, isr: &[i32], broker: i32) -> &mut Self {
         self.last_broker_epoch += 1;
         let registration = registration(broker, self.last_broker_epoch);
@@ -263,13 +264,13 @@ impl Story {
         self.note(judged)
     }
 
-    /// A controller says that a change is made which it decided after that entry.
+    /// A controller acknowledges a change that it decided after entry `after`.
     pub(crate) fn acknowledges_change(&mut self, node: i32, after: u64) -> &mut Self {
         let judged = self.model.acknowledged(BrokerId(node), after.cast_signed());
         self.note(judged)
     }
 
-    /// An entry without records, which these have when the first of them applies it.
+    /// The first of `holders` applies an empty entry that only they have stored.
     pub(crate) fn commit_on(&mut self, have_it: &[i32]) -> &mut Self {
         self.apply_with(have_it, have_it[0], TERM, Vec::new())
     }
@@ -288,7 +289,7 @@ impl Story {
         self.note(judged)
     }
 
-    /// A controller starts, and has this in its store.
+    /// A controller starts and recovers this state from its store.
     pub(crate) fn remembers(&mut self, node: i32, vows: &[Vow]) -> &mut Self {
         let judged = self.model.remembered(BrokerId(node), vows);
         self.note(judged)
@@ -326,7 +327,7 @@ impl Story {
         self.restore(node)
     }
 
-    // What brokers show.
+    // Images that brokers publish.
 
     fn publish_at(&mut self, broker: i32, index: u64, image: &ClusterImage) -> &mut Self {
         let index = i64::try_from(index).unwrap();
@@ -353,20 +354,20 @@ impl Story {
         self.publish_at(broker, self.index, &ClusterImage::default())
     }
 
-    // What machines go through.
+    // Machine faults.
 
     pub(crate) fn kill(&mut self, broker: i32) -> &mut Self {
         self.model.process_ended(BrokerId(broker), Ending::Killed);
         self
     }
 
-    /// The power goes, and the log up to an offset is left.
+    /// A power loss that keeps the log up to offset `left`.
     pub(crate) fn lose_power(&mut self, broker: i32, left: i64) -> &mut Self {
         self.model.process_ended(BrokerId(broker), Ending::PowerLost);
         self.forget(broker, left)
     }
 
-    /// The disk loses what is behind an offset, for no reason at all.
+    /// The disk silently loses the log from offset `left` on.
     pub(crate) fn forget(&mut self, broker: i32, left: i64) -> &mut Self {
         let mut log = self.replica(broker).log.clone();
         log.truncate(Offset(left));
@@ -374,7 +375,7 @@ impl Story {
         self
     }
 
-    /// The same with what is before an offset.
+    /// The disk silently loses the log before `offset`.
     pub(crate) fn forget_before(&mut self, broker: i32, offset: i64) -> &mut Self {
         let mut log = self.on_disk(broker);
         log.move_start(Offset(offset));
@@ -382,7 +383,7 @@ impl Story {
         self
     }
 
-    /// Compaction takes the batch at that place.
+    /// Compaction removes the batch with this index.
     pub(crate) fn compact(&mut self, broker: i32, place: usize) -> &mut Self {
         let log = &self.replica(broker).log;
         let mut left = Log::empty_at(log.start());
@@ -404,7 +405,7 @@ impl Story {
         self
     }
 
-    // What replicas do.
+    // Replica events.
 
     fn saw(&mut self, broker: i32, event: &Event<'_>) -> &mut Self {
         self.saw_and_found(broker, event, None)
@@ -433,14 +434,14 @@ impl Story {
         left.or_else(|| known.map(|replica| replica.log.clone())).unwrap_or_default()
     }
 
-    /// A process starts, and finds what is there.
+    /// A process starts and opens the log on its disk.
     pub(crate) fn opens(&mut self, broker: i32) -> &mut Self {
         let log = self.on_disk(broker);
         let end = log.end();
         self.opens_and_finds(broker, end, Found::of(Some(self.topic), Ok(log)))
     }
 
-    /// A process starts, and believes in an end that need not be there.
+    /// A process starts and reports `end` as its log end offset, regardless of the disk.
     pub(crate) fn opens_with(&mut self, broker: i32, end: i64) -> &mut Self {
         let log = self.on_disk(broker);
         self.opens_and_finds(broker, Offset(end), Found::of(None, Ok(log)))
@@ -457,7 +458,7 @@ impl Story {
         self.opens_and_finds(broker, end, Found::of(Some(Uuid([9; 16])), Ok(log)))
     }
 
-    /// A replica learns what was decided last.
+    /// A replica receives the latest committed assignment.
     pub(crate) fn assign(&mut self, broker: i32) -> &mut Self {
         let decided = self.partition().decided.clone().unwrap();
         let assignment = Assignment {
@@ -471,7 +472,7 @@ impl Story {
         self.saw(broker, &Event::Assigned(&assignment))
     }
 
-    /// A replica learns what nobody decided.
+    /// A replica receives an arbitrary assignment, which need not be committed.
     pub(crate) fn assign_as(&mut self, broker: i32, leader: i32, epoch: i32) -> &mut Self {
         let assignment = Assignment {
             partition_epoch: PartitionEpoch(9),
@@ -492,7 +493,7 @@ impl Story {
         self.saw(broker, &Event::Appended { header, as_leader, leader_epoch })
     }
 
-    /// A leader appends a batch of so many records.
+    /// A leader appends a batch with this number of records.
     pub(crate) fn append(&mut self, leader: i32, records: i64) -> &mut Self {
         let base = self.replica(leader).log.end().0;
         let header = header(base, base + records, self.epoch(leader).0);
@@ -538,14 +539,14 @@ impl Story {
         self.appends(broker, &BatchHeader { crc, ..header(base, end, epoch) }, false)
     }
 
-    /// A follower appends the batch that has that place in another one's log.
+    /// A follower appends the batch with this index in another replica's log.
     pub(crate) fn copies(&mut self, follower: i32, from: i32, place: usize) -> &mut Self {
         let mark = *self.replica(from).log.marks().nth(place).unwrap();
         let header = self.headers[&(mark.base, mark.epoch)];
         self.appends(follower, &header, false)
     }
 
-    /// A follower appends what the leader has and it hasn't.
+    /// A follower appends the leader's batches that it lacks.
     pub(crate) fn replicate(&mut self, follower: i32) -> &mut Self {
         let leader = self.partition().decided.as_ref().unwrap().leader.unwrap();
         let end = self.replica(follower).log.end();
@@ -557,7 +558,7 @@ impl Story {
         self
     }
 
-    /// All followers append what the leader has, the leader hears of it and commits.
+    /// All followers catch up and fetch, and the leader advances its high watermark.
     pub(crate) fn replicate_to_all(&mut self) -> &mut Self {
         let leader = self.partition().decided.as_ref().unwrap().leader.unwrap().0;
         for follower in (1..=3).filter(|broker| *broker != leader) {
@@ -567,7 +568,7 @@ impl Story {
         self.claim_high_watermark(leader, end)
     }
 
-    /// The leader hears that a follower fetches from its end.
+    /// The leader receives a fetch at the follower's log end offset.
     pub(crate) fn fetched(&mut self, leader: i32, follower: i32) -> &mut Self {
         let fetch_offset = self.replica(follower).log.end();
         let follower = BrokerId(follower);
@@ -618,17 +619,17 @@ impl Story {
         self.saw(broker, &Event::Served { from, up_to, leader_epoch })
     }
 
-    /// The beginning of a log is deleted.
+    /// A replica advances its log start offset.
     pub(crate) fn delete_before(&mut self, broker: i32, offset: i64) -> &mut Self {
         self.saw(broker, &Event::LogStartMoved { log_start_offset: Offset(offset) })
     }
 
-    /// A log is compacted up to there.
+    /// A replica compacts its log up to `end`.
     pub(crate) fn compact_log(&mut self, broker: i32, end: i64) -> &mut Self {
         self.saw(broker, &Event::Compacted { end_offset: Offset(end) })
     }
 
-    /// A replica is about to cut its log, and may not live to say that it has.
+    /// A replica starts a truncation, and may die before it reports the result.
     pub(crate) fn begin_truncation(&mut self, broker: i32, from: i64) -> &mut Self {
         self.saw(broker, &Event::Truncating { from: Offset(from) })
     }
@@ -641,7 +642,7 @@ impl Story {
         self.saw(broker, &Event::Synced { synced_end: Offset(end) })
     }
 
-    /// It says that it has synced so far, and its device has the log up to there.
+    /// A replica reports a sync up to `end`, while the durable log ends at `on_device`.
     pub(crate) fn sync_with(&mut self, broker: i32, end: i64, on_device: i64) -> &mut Self {
         let mut log = self.replica(broker).log.clone();
         log.truncate(Offset(on_device));
@@ -649,7 +650,7 @@ impl Story {
         self.saw_and_found(broker, &event, Some(Found::of(Some(self.topic), Ok(log))))
     }
 
-    /// The same, and the index of a segment is wrong.
+    /// A replica reports a sync, while a segment's index is wrong.
     pub(crate) fn sync_misled(&mut self, broker: i32, end: i64) -> &mut Self {
         let log = self.replica(broker).log.clone();
         let misleading = Some("an index is wrong".to_owned());

@@ -22,7 +22,7 @@ fn observer() -> Observer {
     Observer::new(&Trace::default(), Overrides::new(), 3)
 }
 
-/// A new replica that isn't empty: somebody else's log.
+/// Opens a new replica that is not empty, which violates `topic-identity`.
 const OPENED: Event<'_> = Event::Opened {
     log_start_offset: Offset(0),
     log_end_offset: Offset(5),
@@ -34,7 +34,7 @@ fn replica() -> ReplicaId {
 }
 
 #[test]
-fn the_first_violation_is_kept_and_wakes_whoever_waits() {
+fn first_violation_is_kept_and_wakes_the_waiter() {
     Runtime::new().block_on(async {
         let observer = observer();
         let seat = observer.process_started(BrokerId(1), Arc::new(NoFiles));
@@ -53,7 +53,7 @@ fn the_first_violation_is_kept_and_wakes_whoever_waits() {
 }
 
 #[test]
-fn dead_processes_arent_listened_to() {
+fn events_of_dead_processes_are_ignored() {
     Runtime::new().block_on(async {
         let observer = observer();
         let seat = observer.process_started(BrokerId(1), Arc::new(NoFiles));
@@ -66,9 +66,9 @@ fn dead_processes_arent_listened_to() {
 }
 
 #[test]
-fn others_may_tell_of_places_too() {
+fn external_coverage_points_are_counted() {
     let observer = observer();
-    observer.reach("a client was told to wait");
-    observer.reach("a client was told to wait");
-    assert_eq!(observer.reached(), BTreeMap::from([("a client was told to wait", 2)]));
+    observer.reach("a client was throttled");
+    observer.reach("a client was throttled");
+    assert_eq!(observer.reached(), BTreeMap::from([("a client was throttled", 2)]));
 }

@@ -1,4 +1,4 @@
-//! The definition of a scenario: a name, a cluster shape and the function to run.
+//! The definition of a scenario: a name, a cluster spec and the function to run.
 
 use anyhow::Result;
 use futures_util::future::LocalBoxFuture;
@@ -17,13 +17,13 @@ pub struct Scenario {
 type Play = fn(World) -> LocalBoxFuture<'static, Result<()>>;
 
 impl Scenario {
-    /// Creates a scenario that runs `play` on a cluster of the given shape.
+    /// Creates a scenario that runs `run` on the cluster that `spec` returns.
     #[must_use]
     pub const fn new(name: &'static str, shape: fn() -> Shape, play: Play) -> Self {
         Self { name, shape, play }
     }
 
-    /// The shape of the cluster. It may depend on the seed.
+    /// The spec of the cluster. It may depend on the seed.
     #[must_use]
     pub fn shape(&self) -> Shape {
         (self.shape)()

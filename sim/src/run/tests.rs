@@ -11,20 +11,20 @@ fn playing(play: Play) -> Result<Outcome> {
 }
 
 #[test]
-fn what_did_not_hold_fails_the_run() {
-    let failed = playing(|_| Box::pin(async { anyhow::bail!("it did not hold") })).unwrap_err();
-    assert_eq!(failed.to_string(), "it did not hold");
+fn scenario_error_fails_the_run() {
+    let failed = playing(|_| Box::pin(async { anyhow::bail!("check failed") })).unwrap_err();
+    assert_eq!(failed.to_string(), "check failed");
 }
 
 #[test]
 fn a_panic_of_any_task_fails_the_run() {
     let failed = playing(|_| {
         Box::pin(async {
-            let task = tokio::spawn(async { panic!("a bug, it seems") });
+            let task = tokio::spawn(async { panic!("task failed") });
             task.await?
         })
     });
-    assert_eq!(failed.unwrap_err().to_string(), "panic: a bug, it seems");
+    assert_eq!(failed.unwrap_err().to_string(), "panic: task failed");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Damage to the real files of a closed RocksDB store, which lose it data that was synced.
+//! Damages the real files of a closed RocksDB store, so that it loses synced data.
 
 use std::{fs, io, path::Path};
 

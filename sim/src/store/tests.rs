@@ -15,12 +15,12 @@ fn conforms(inner: Arc<dyn Stores>) {
 }
 
 #[test]
-fn it_conforms_above_rocksdb() {
+fn conforms_on_top_of_rocksdb() {
     conforms(Arc::new(RocksStores::strict()));
 }
 
 #[test]
-fn it_conforms_above_memory() {
+fn conforms_on_top_of_memory() {
     conforms(Arc::new(MemoryStores::default()));
 }
 
@@ -45,7 +45,7 @@ fn keys(store: &dyn Store) -> Vec<String> {
     entries.into_iter().map(|(key, _)| String::from_utf8(key).unwrap()).collect()
 }
 
-/// What is left of `a` (synced), then `b`, `c` and `d` (not synced).
+/// The keys that survive a crash after writing `a` (synced) and `b`, `c` and `d` (unsynced).
 fn left_after(crash: impl Fn(&SimStores), seed: u64) -> Vec<String> {
     let stores = stores(seed);
     let store = open(&stores);
@@ -58,7 +58,7 @@ fn left_after(crash: impl Fn(&SimStores), seed: u64) -> Vec<String> {
 }
 
 #[test]
-fn a_power_loss_keeps_what_is_synced_and_a_prefix_of_the_rest() {
+fn power_loss_keeps_synced_batches_and_a_prefix_of_the_rest() {
     let mut seen = BTreeSet::new();
     for seed in 0..100 {
         let left = left_after(
@@ -99,7 +99,7 @@ fn closing_syncs_nothing() {
 }
 
 #[test]
-fn a_handle_from_before_a_crash_refuses_everything() {
+fn handle_from_before_a_crash_rejects_all_operations() {
     let stores = stores(1);
     let dead = open(&stores);
     put(&*dead, "a", Durability::Synced);
@@ -113,5 +113,5 @@ fn a_handle_from_before_a_crash_refuses_everything() {
     let living = open(&stores);
     check();
     drop(dead);
-    assert_eq!(keys(&*living), ["a"], "the end of a dead handle closed the living one");
+    assert_eq!(keys(&*living), ["a"], "dropping the stale handle closed the new one");
 }

@@ -1,4 +1,5 @@
-//! What stories do to a world, in their own words.
+//! The operations that scenarios use: find nodes by role, partition the network, and wait for
+//! conditions.
 
 use std::time::Duration;
 
@@ -10,27 +11,26 @@ use tokio::time::{sleep, timeout};
 use super::World;
 use crate::{machine::Machine, net::NetworkPartition};
 
-/// How often something that is waited for is looked at.
 const GLANCE: Duration = Duration::from_millis(5);
 
-/// How long a cluster may take to do what it has to, where most of it is well.
+/// The time limit of every wait. It suffices for a mostly healthy cluster.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 impl World {
-    /// Who leads a partition, once anybody does.
+    /// Waits until a partition has a leader, and returns it.
     ///
     /// # Errors
-    /// Nobody does, for long.
+    /// The wait timed out.
     pub async fn leader(&self, of: &TopicPartition) -> Result<Machine> {
         self.until("a leader", || self.cast.leader_of(of).is_some()).await?;
-        let leader = self.cast.leader_of(of).context("it had a leader just now")?;
+        let leader = self.cast.leader_of(of).context("the partition lost its leader")?;
         Ok(self.machine(leader).clone())
     }
 
-    /// Who holds a partition and doesn't lead it, in the order of their ids.
+    /// The followers of a partition, ordered by id.
     ///
     /// # Errors
-    /// There is no leader, for long.
+    /// The partition does not exist, or the wait for a leader timed out.
     pub async fn followers(&self, of: &TopicPartition) -> Result<Vec<Machine>> {
         let leader = self.leader(of).await?;
         let image = self.cast.image();
@@ -42,35 +42,34 @@ impl World {
         Ok(replicas.into_iter().map(|replica| self.machine(replica).clone()).collect())
     }
 
-    /// Some broker.
+    /// A random broker.
     #[must_use]
     pub fn any_broker(&self) -> Machine {
         let brokers: Vec<_> = self.brokers().collect();
         brokers[thread_rng().gen_range(0..brokers.len())].clone()
     }
 
-    /// Who the active controller is.
+    /// The machine of the active controller.
     ///
     /// # Errors
-    /// Nobody became it.
+    /// No controller is active.
     pub fn active_controller(&self) -> Result<&Machine> {
         Ok(self.machine(self.cast.active_controller().context("no controller is active")?))
     }
 
-    /// Cuts a machine off from everybody, until what this returns is dropped.
+    /// Isolates a machine from all nodes and clients, until the result is dropped.
     #[must_use]
     pub fn isolate(&self, machine: &Machine) -> NetworkPartition {
         self.cut_off(machine, true)
     }
 
-    /// Cuts a machine off from all other nodes: clients reach it, until what this returns is
-    /// dropped.
+    /// Isolates a machine from all other nodes, but not from clients, until the result is dropped.
     #[must_use]
     pub fn isolate_from_nodes(&self, machine: &Machine) -> NetworkPartition {
         self.cut_off(machine, false)
     }
 
-    /// Cuts a machine off from some others, until what this returns is dropped.
+    /// Blocks the links between a machine and `others`, until the result is dropped.
     #[must_use]
     pub fn cut<'a>(
         &self,
@@ -85,8 +84,8 @@ impl World {
         NetworkPartition::of_links(&self.network, others.into_iter().flat_map(both_ways).collect())
     }
 
-    /// Lets nothing that a machine sends reach any controller, until what this returns is dropped:
-    /// then it arrives.
+    /// Holds back all data from a machine to the controllers. It arrives when the result is
+    /// dropped.
     #[must_use]
     pub fn mute_towards_controllers(&self, machine: &Machine) -> NetworkPartition {
         let links = self.controllers().map(|other| (machine.address(), other.address()));
@@ -94,14 +93,14 @@ impl World {
         NetworkPartition::of_links(&self.network, links.collect())
     }
 
-    /// Lets nothing that a machine sends reach any client, until what this returns is dropped.
+    /// Holds back all data from a machine to the clients, until the result is dropped.
     #[must_use]
     pub fn mute_towards_clients(&self, machine: &Machine) -> NetworkPartition {
         self.trace.note(format_args!("no client hears node {}", machine.id()));
         NetworkPartition::of_links(&self.network, vec![(machine.address(), self.clients())])
     }
 
-    /// The power fails everywhere, in the same moment.
+    /// Cuts the power of all machines at the same instant.
     pub fn lose_power(&self) {
         for machine in self.machines() {
             machine.lose_power();
@@ -117,10 +116,10 @@ impl World {
         NetworkPartition::of_links(&self.network, links)
     }
 
-    /// Waits until somebody else leads a partition.
+    /// Waits until a partition has a leader other than `previous`.
     ///
     /// # Errors
-    /// Nobody else does, for long.
+    /// The wait timed out.
     pub async fn until_led_by_another(
         &self,
         of: &TopicPartition,
@@ -131,57 +130,59 @@ impl World {
         self.leader(of).await
     }
 
-    /// Waits until a partition has so many in-sync replicas.
+    /// Waits until a partition's ISR has `count` members.
     ///
     /// # Errors
-    /// It hasn't, for long.
+    /// The wait timed out.
     pub async fn until_in_sync(&self, of: &TopicPartition, count: usize) -> Result<()> {
-        self.until("the in-sync replicas", || self.cast.isr_of(of).len() == count).await
+        self.until("the expected ISR size", || self.cast.isr_of(of).len() == count).await
     }
 
-    /// Waits until a broker knows that all that it has of a partition is committed. Left alone it
-    /// shows that much, and nothing that it would have to commit itself: too few are in sync.
+    /// Waits until a broker's high watermark reaches its log end offset. If it then becomes the
+    /// only ISR member, it can serve its whole log, although it cannot advance the high watermark
+    /// below `min.insync.replicas`.
     ///
     /// # Errors
-    /// It doesn't, for long.
+    /// The wait timed out.
     pub async fn until_all_is_committed_on(
         &self,
         broker: &Machine,
         of: &TopicPartition,
     ) -> Result<()> {
         let knows = || self.cast.is_committed_on(of, broker.id());
-        self.until("a replica to know what is committed", knows).await
+        self.until("the high watermark to reach the log end", knows).await
     }
 
-    /// Waits until some machine leads a partition.
+    /// Waits until `machine` leads a partition.
     ///
     /// # Errors
-    /// It doesn't, for long.
+    /// The wait timed out.
     pub async fn until_leads(&self, of: &TopicPartition, machine: &Machine) -> Result<()> {
-        self.until("it to lead", || self.cast.leader_of(of) == Some(machine.id())).await
+        self.until("the expected leader", || self.cast.leader_of(of) == Some(machine.id())).await
     }
 
-    /// Waits until all brokers that run show what any controller has applied by now.
+    /// Waits until all serving brokers have published the metadata that any controller has applied
+    /// so far.
     ///
     /// # Errors
-    /// One of them doesn't, for long.
+    /// The wait timed out.
     pub async fn until_everybody_knows(&self) -> Result<()> {
         let index = self.cast.applied();
         let knows =
             |machine: &Machine| self.cast.has_published(machine.id(), index) || !machine.serves();
-        self.until("all brokers to know", || self.brokers().all(knows)).await
+        self.until("metadata propagation", || self.brokers().all(knows)).await
     }
 
-    /// Waits until something is so.
+    /// Waits until `condition` holds. `what` describes it in the error.
     ///
     /// # Errors
-    /// It isn't, for long.
+    /// The wait timed out.
     pub async fn until(&self, what: &str, is_so: impl Fn() -> bool) -> Result<()> {
         let waiting = async {
             while !is_so() {
                 sleep(GLANCE).await;
             }
         };
-        timeout(PATIENCE, waiting).await.with_context(|| format!("waited too long for {what}"))
+        timeout(PATIENCE, waiting).await.with_context(|| format!("timed out waiting for {what}"))
     }
 }

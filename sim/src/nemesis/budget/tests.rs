@@ -11,29 +11,29 @@ use crate::{
 fn three(play: fn(World) -> LocalBoxFuture<'static, Result<()>>) {
     let three_nodes = || Shape::combined(3);
     let scenario = Box::leak(Box::new(Scenario::new("a_test", three_nodes, play)));
-    run(Plan::new(scenario, 1)).expect("the story goes well");
+    run(Plan::new(scenario, 1)).expect("the scenario succeeds");
 }
 
 async fn replicated(world: &World) -> Result<()> {
     world.start().await?;
     create(&world.client().await?, small_topic("t", 1, Flush::Sometime)).await?;
-    world.until("all in sync", || world.cast.is_fully_replicated()).await
+    world.until("full replication", || world.cast.is_fully_replicated()).await
 }
 
-/// Asks as a storm does.
+/// Queries the budget like a fault schedule does.
 fn may(world: &World, chaos: Chaos, on: i32) -> bool {
     let on = world.machine(BrokerId(on));
-    let hold = on.take_hold().expect("nobody holds it");
+    let hold = on.take_hold().expect("the machine is not reserved");
     allows(world, chaos, on, Some(&hold), Flush::Sometime)
 }
 
 #[test]
-fn nothing_is_lost_while_a_dead_process_still_counts_as_in_sync() {
+fn no_loss_is_allowed_while_a_dead_broker_is_in_the_isr() {
     three(|world| {
         Box::pin(async move {
             replicated(&world).await?;
             world.machine(BrokerId(1)).kill();
-            assert!(world.cast.is_fully_replicated(), "no controller has noticed");
+            assert!(world.cast.is_fully_replicated(), "the controller has not noticed the kill");
             assert!(!may(&world, Chaos::Wipe, 2));
             Ok(())
         })
@@ -41,7 +41,7 @@ fn nothing_is_lost_while_a_dead_process_still_counts_as_in_sync() {
 }
 
 #[test]
-fn nothing_is_lost_while_something_else_is_under_way_elsewhere() {
+fn no_loss_is_allowed_during_a_fault_on_another_broker() {
     three(|world| {
         Box::pin(async move {
             replicated(&world).await?;
@@ -55,7 +55,7 @@ fn nothing_is_lost_while_something_else_is_under_way_elsewhere() {
 }
 
 #[test]
-fn no_other_process_ends_uncleanly_until_a_loss_is_made_good() {
+fn no_unclean_shutdown_elsewhere_until_a_loss_is_repaired() {
     three(|world| {
         Box::pin(async move {
             replicated(&world).await?;
@@ -65,7 +65,7 @@ fn no_other_process_ends_uncleanly_until_a_loss_is_made_good() {
             assert!(may(&world, Chaos::Kill, 2) && may(&world, Chaos::Restart, 1));
             world.machine(BrokerId(2)).start();
             world.until_all_serve().await?;
-            world.until("all in sync", || world.cast.is_fully_replicated()).await?;
+            world.until("full replication", || world.cast.is_fully_replicated()).await?;
             assert!(may(&world, Chaos::FullDisk, 1));
             Ok(())
         })

@@ -1,8 +1,8 @@
-//! `acked-change-durable`: a controller says that a change is made only when it has applied it, and
-//! so only when a quorum has it (`metadata-log-durable`).
+//! `acked-change-durable`: a controller acknowledges a change only after applying it, and therefore
+//! only after a quorum has stored it (`metadata-log-durable`).
 //!
-//! Clients notice an answer that came too early only if the entry is lost afterwards, which
-//! `topics` judges. Planted bug `PublishUncommittedMetadata`.
+//! Clients notice an early acknowledgement only if the entry is then lost, which
+//! `invariant::topics` checks. Planted bug `PublishUncommittedMetadata`.
 
 use protocol::BrokerId;
 
@@ -11,13 +11,14 @@ use crate::{
     property::{ACKED_CHANGE_DURABLE, Verdict, demand},
 };
 
-/// Judges the answer to a change that was decided after that entry.
+/// Checks the acknowledgement of a change that was decided on the state after entry `after`.
 pub(crate) fn check(quorum: &Quorum, node: BrokerId, after: i64) -> Verdict {
     let applied = quorum.progress_of(node).applied;
     demand!(
         applied > u64::try_from(after).ok(),
         ACKED_CHANGE_DURABLE,
-        "controller {node} acknowledges a change that it decided after entry {after}, and has applied nothing since"
+        "controller {node} acknowledges a change decided after entry {after}, but has applied \
+         no later entry"
     );
     Ok(())
 }
@@ -28,7 +29,7 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn a_change_that_is_acknowledged_when_it_is_applied_is_fine() {
+    fn acknowledgement_after_apply_passes() {
         let mut story = Story::new();
         let after = story.last_entry();
         story.decide(&[1, 2], None).acknowledges_change(1, after);
@@ -36,7 +37,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_is_acknowledged_before_is_caught() {
+    fn acknowledgement_before_apply_is_detected() {
         let mut story = Story::new();
         let after = story.last_entry();
         story.acknowledges_change(1, after);

@@ -12,7 +12,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     demand!(
         end_offset <= replica.high_watermark,
         COMPACTION_KEEPS_LATEST,
-        "broker {broker} compacts up to {end_offset}, and its high watermark is {}",
+        "broker {broker} compacts up to {end_offset}, but its high watermark is {}",
         replica.high_watermark
     );
     Ok(())
@@ -24,14 +24,14 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn what_is_committed_may_be_compacted() {
+    fn compaction_below_the_high_watermark_passes() {
         let mut story = Story::new();
         story.append(1, 5).replicate_to_all().append(1, 2).compact_log(1, 5);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn compaction_of_what_may_yet_be_truncated_is_caught() {
+    fn compaction_above_the_high_watermark_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).replicate_to_all().append(1, 2).compact_log(1, 7);
         assert_eq!(story.violated(), Some(COMPACTION_KEEPS_LATEST));

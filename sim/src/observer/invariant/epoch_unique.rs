@@ -1,9 +1,9 @@
-//! `one-leader-per-epoch`: at most one life of one broker ever appends in a leader epoch, the one
-//! that the controller elected for it; and the epochs in a log never go down.
+//! `one-leader-per-epoch`: only one process of the elected broker appends in a leader epoch, and
+//! the epochs in a log never decrease.
 //!
-//! A broker that is started again is another leader: it may have lost what it had. Planted bugs
-//! `PublishUncommittedMetadata` (an epoch that wasn't committed) and
-//! `RestartedBrokerKeepsRegistration` (a reboot that nobody noticed).
+//! A restarted broker counts as a different leader, since it may have lost data. Planted bugs
+//! `PublishUncommittedMetadata` (an uncommitted epoch) and `RestartedBrokerKeepsRegistration` (an
+//! undetected restart).
 
 use broker::witness::Event;
 
@@ -13,7 +13,7 @@ use crate::{
     property::{ONE_LEADER_PER_EPOCH, Verdict, demand},
 };
 
-/// Judges what is appended, and who takes itself for the leader.
+/// Checks an append, and a broker that becomes leader.
 pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     let Scene { broker, partition, replica, .. } = scene;
     match scene.event {
@@ -23,7 +23,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
             demand!(
                 last.is_none_or(|last| last <= epoch),
                 ONE_LEADER_PER_EPOCH,
-                "broker {broker} appends a batch of epoch {epoch} behind one of {last:?}"
+                "broker {broker} appends a batch of epoch {epoch} after one of {last:?}"
             );
             if !as_leader {
                 return Ok(());
@@ -48,8 +48,8 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
             demand!(
                 elected == Some(&Some(*broker)),
                 ONE_LEADER_PER_EPOCH,
-                "broker {broker} takes itself for the leader of epoch {epoch}, for which the \
-                 controllers have elected {elected:?}"
+                "broker {broker} becomes leader of epoch {epoch}, but the controller elected \
+                 {elected:?}"
             );
             Ok(())
         }
@@ -63,7 +63,7 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn one_leader_after_another_is_fine() {
+    fn successive_leaders_pass() {
         let mut story = Story::new();
         story.append(1, 5).replicate_to_all();
         story.decide(&[1, 2, 3], Some(2)).assign(2).append(2, 1);
@@ -71,28 +71,28 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_nobody_elected_is_caught() {
+    fn unelected_leader_is_detected() {
         let mut story = Story::new();
         story.assign_as(2, 2, 1);
         assert_eq!(story.violated(), Some(ONE_LEADER_PER_EPOCH));
     }
 
     #[test]
-    fn two_leaders_of_one_epoch_are_caught() {
+    fn two_leaders_in_one_epoch_are_detected() {
         let mut story = Story::new();
         story.append(1, 5).appends_as_leader(2, 0, 1, 0);
         assert_eq!(story.violated(), Some(ONE_LEADER_PER_EPOCH));
     }
 
     #[test]
-    fn a_leader_that_goes_on_after_it_was_started_again_is_caught() {
+    fn restarted_leader_in_the_same_epoch_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).kill(1).opens(1).assign(1).append(1, 1);
         assert_eq!(story.violated(), Some(ONE_LEADER_PER_EPOCH));
     }
 
     #[test]
-    fn an_epoch_before_the_last_one_is_caught() {
+    fn decreasing_epoch_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).decide(&[1, 2, 3], Some(2)).assign(2).append(2, 5);
         story.assign(3).copies(3, 2, 0).appends_as_follower(3, 5, 6, 0, 0);

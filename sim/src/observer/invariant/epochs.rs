@@ -1,8 +1,8 @@
-//! `epochs-increase`: every change of a partition raises its partition epoch by one, and every
-//! naming of a leader its leader epoch by one; broker epochs only go up and no two registrations
-//! share one; blocks of producer ids don't overlap.
+//! `epochs-increase`: every change of a partition increments its partition epoch, and every leader
+//! change its leader epoch. Broker epochs increase and are unique per registration. Producer id
+//! blocks do not overlap.
 //!
-//! The observer counts by its own reading of the records. Planted bugs
+//! The observer computes the expected values from the records itself. Planted bugs
 //! `AppliedIndexWrittenSeparately` and `RestartedBrokerKeepsRegistration`.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use crate::{
     property::{EPOCHS_INCREASE, Finding, Verdict, demand},
 };
 
-/// Judges an entry, and the image that it leads to.
+/// Checks an entry and the resulting image.
 pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionId>)> {
     of_brokers(entry).and_then(|()| of_producers(entry)).map_err(|finding| (finding, None))?;
     for step in entry.steps {
@@ -27,7 +27,7 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
             demand!(
                 there == expected,
                 EPOCHS_INCREASE,
-                "by the records it should be {expected:?}, and it is {there:?}"
+                "the records yield {expected:?}, but the image has {there:?}"
             );
             Ok(())
         };
@@ -36,15 +36,15 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
     Ok(())
 }
 
-/// Judges a process of a broker that has come into service: it has registered, so that nobody takes
-/// it for the one before. Planted bug `RestartedBrokerKeepsRegistration`.
+/// Checks that a broker that starts serving has a newer broker epoch than its previous process.
+/// Planted bug `RestartedBrokerKeepsRegistration`.
 pub(crate) fn check_serving(model: &Model, broker: BrokerId) -> Verdict {
     let epoch = model.quorum.image.brokers().get(broker).map(|registered| registered.epoch);
     let before = model.machines.get(&broker).map(|machine| machine.epoch_at_end);
     demand!(
         epoch > before,
         EPOCHS_INCREASE,
-        "broker {broker} serves under the epoch {}, which a process had that is gone",
+        "broker {broker} serves with broker epoch {}, which belongs to a previous process",
         epoch.unwrap_or_default()
     );
     Ok(())
@@ -58,12 +58,12 @@ fn of_brokers(entry: &Entry<'_>) -> Verdict {
     for record in entry.records {
         let MetadataRecord::RegisterBroker(record) = record else { continue };
         let registration = (record.broker_epoch, record.incarnation_id);
-        // A process that asks again is the same, also where one entry answers both.
+        // A retried registration keeps its epoch, even within one entry.
         let asks_again = known.insert(record.broker_id, registration) == Some(registration);
         demand!(
             record.broker_epoch > last || asks_again,
             EPOCHS_INCREASE,
-            "broker {} is given the epoch {}, and {last} was given before",
+            "broker {} gets broker epoch {}, but {last} was already assigned",
             record.broker_id,
             record.broker_epoch
         );
@@ -79,7 +79,8 @@ fn of_producers(entry: &Entry<'_>) -> Verdict {
         demand!(
             record.next_producer_id > next,
             EPOCHS_INCREASE,
-            "broker {} takes producer ids before {}, and those before {next} are taken",
+            "broker {} gets a producer id block that ends at {}, but ids below {next} are \
+             allocated",
             record.broker_id,
             record.next_producer_id
         );
@@ -89,7 +90,7 @@ fn of_producers(entry: &Entry<'_>) -> Verdict {
     demand!(
         there == next,
         EPOCHS_INCREASE,
-        "by the records producer ids before {next} are taken, and the image says {there}"
+        "the records yield next producer id {next}, but the image has {there}"
     );
     Ok(())
 }
@@ -100,42 +101,42 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn changes_that_raise_their_epochs_by_one_are_fine() {
+    fn changes_that_increment_their_epochs_pass() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).decide(&[1, 2], Some(2)).register(3).take_producer_ids(1_000);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn a_change_that_is_applied_twice_is_caught() {
+    fn change_applied_twice_is_detected() {
         let mut story = Story::new();
         story.decide_twice(&[1, 2]);
         assert_eq!(story.violated(), Some(EPOCHS_INCREASE));
     }
 
     #[test]
-    fn a_broker_epoch_that_is_given_twice_is_caught() {
+    fn reused_broker_epoch_is_detected() {
         let mut story = Story::new();
         story.register_with(4, 3);
         assert_eq!(story.violated(), Some(EPOCHS_INCREASE));
     }
 
     #[test]
-    fn a_broker_that_asks_for_its_epoch_twice_in_one_entry_is_fine() {
+    fn retried_registration_in_one_entry_passes() {
         let mut story = Story::new();
         story.register_twice(3);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn a_block_of_producer_ids_that_is_taken_twice_is_caught() {
+    fn reused_producer_id_block_is_detected() {
         let mut story = Story::new();
         story.take_producer_ids(1_000).take_producer_ids(1_000);
         assert_eq!(story.violated(), Some(EPOCHS_INCREASE));
     }
 
     #[test]
-    fn a_process_that_serves_as_the_one_before_it_is_caught() {
+    fn restart_without_a_new_broker_epoch_is_detected() {
         let mut story = Story::new();
         story.serves(1).kill(1).opens(1).register(1).serves(1);
         assert_eq!(story.violated(), None);

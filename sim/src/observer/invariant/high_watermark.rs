@@ -1,7 +1,7 @@
-//! `high-watermark-bounds`: it is within the log; a leader's never goes down in one epoch, nor
-//! beyond what one of the in-sync replicas that the leader knows has fetched in this epoch; it
-//! stands still while too few are in sync (KIP-966); and nothing above it is acknowledged to
-//! somebody who asked for all.
+//! `high-watermark-bounds`: the high watermark lies within the log. A leader never lowers it within
+//! an epoch, never advances it beyond the fetch offset of a member of its ISR, and does not advance
+//! it while the ISR is below `min.insync.replicas` (KIP-966). No offset above it is acknowledged
+//! with acks=all.
 //!
 //! Planted bugs `AckBeforeReplication`, `MinIsrCheckedOnlyOnAppend`, `LastReplicaCommitsAlone`.
 
@@ -12,7 +12,7 @@ use replica::Acks;
 use super::Scene;
 use crate::property::{HIGH_WATERMARK_BOUNDS, Verdict, demand};
 
-/// Judges what depends on the high watermark.
+/// Checks a change of the high watermark, and an acks=all acknowledgement.
 pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     let Scene { broker, replica, .. } = scene;
     match *scene.event {
@@ -21,7 +21,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
             demand!(
                 start <= high_watermark && high_watermark <= end,
                 HIGH_WATERMARK_BOUNDS,
-                "broker {broker} has its high watermark at {high_watermark}, and its log is \
+                "broker {broker} has high watermark {high_watermark} outside its log \
                  {start}..{end}"
             );
             if as_leader { leads_to(scene, high_watermark, leader_epoch) } else { Ok(()) }
@@ -30,8 +30,8 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
             demand!(
                 end <= replica.high_watermark,
                 HIGH_WATERMARK_BOUNDS,
-                "broker {broker} acknowledges offsets before {end} for all, and its high watermark \
-                 is {}",
+                "broker {broker} acknowledges offsets before {end} with acks=all, but its high \
+                 watermark is {}",
                 replica.high_watermark
             );
             Ok(())
@@ -40,7 +40,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     }
 }
 
-/// A leader has moved it.
+/// Checks a leader's new high watermark.
 fn leads_to(scene: &Scene<'_>, high_watermark: Offset, leader_epoch: LeaderEpoch) -> Verdict {
     let Scene { model, of, broker, replica, .. } = scene;
     demand!(
@@ -54,7 +54,7 @@ fn leads_to(scene: &Scene<'_>, high_watermark: Offset, leader_epoch: LeaderEpoch
         demand!(
             false,
             HIGH_WATERMARK_BOUNDS,
-            "broker {broker} moves its high watermark as a leader, and isn't one"
+            "broker {broker} moves its high watermark as leader, but is not the leader"
         );
         return Ok(());
     };
@@ -65,8 +65,8 @@ fn leads_to(scene: &Scene<'_>, high_watermark: Offset, leader_epoch: LeaderEpoch
     demand!(
         leading.isr.len() >= least,
         HIGH_WATERMARK_BOUNDS,
-        "broker {broker} moves its high watermark to {high_watermark}, and only {:?} are in sync, \
-         not {least}",
+        "broker {broker} advances its high watermark to {high_watermark} with ISR {:?}, below \
+         the minimum of {least}",
         leading.isr
     );
     for member in leading.isr.iter().filter(|member| *member != broker) {
@@ -74,8 +74,8 @@ fn leads_to(scene: &Scene<'_>, high_watermark: Offset, leader_epoch: LeaderEpoch
         demand!(
             fetched.is_some_and(|end| *end >= high_watermark),
             HIGH_WATERMARK_BOUNDS,
-            "broker {broker} moves its high watermark to {high_watermark}, and broker {member}, \
-             which it takes for in sync, has fetched up to {fetched:?} in this epoch"
+            "broker {broker} advances its high watermark to {high_watermark}, but broker \
+             {member} in its ISR has fetched only up to {fetched:?} in this epoch"
         );
     }
     Ok(())
@@ -87,45 +87,45 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn a_high_watermark_behind_all_of_the_isr_is_fine() {
+    fn high_watermark_at_the_fetch_offsets_of_the_isr_passes() {
         let mut story = Story::new();
         story.append(1, 5).append(1, 2).replicate_to_all().acknowledge(1, 7);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn an_acknowledgement_above_it_is_caught() {
+    fn acknowledgement_above_the_high_watermark_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).acknowledge(1, 5);
         assert_eq!(story.violated(), Some(HIGH_WATERMARK_BOUNDS));
     }
 
     #[test]
-    fn a_leader_that_takes_it_back_is_caught() {
+    fn decreasing_high_watermark_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).append(1, 2).replicate_to_all().claim_high_watermark(1, 5);
         assert_eq!(story.violated(), Some(HIGH_WATERMARK_BOUNDS));
     }
 
     #[test]
-    fn a_leader_that_commits_alone_below_the_minimum_is_caught() {
+    fn commit_below_min_isr_is_detected() {
         let mut story = Story::new();
         story.decide(&[1], None).assign(1).append(1, 5).claim_high_watermark(1, 5);
         assert_eq!(story.violated(), Some(HIGH_WATERMARK_BOUNDS));
     }
 
     #[test]
-    fn one_beyond_the_log_is_caught() {
+    fn high_watermark_beyond_the_log_end_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).follower_high_watermark(2, 5);
         assert_eq!(story.violated(), Some(HIGH_WATERMARK_BOUNDS));
     }
 
     #[test]
-    fn a_deposed_leader_that_drops_its_followers_by_itself_is_caught() {
+    fn deposed_leader_that_ignores_its_followers_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).decide(&[2, 3], Some(2));
-        // The controller has nothing to compare with, but it knew of three.
+        // The controller is in a later epoch, but the leader's own ISR still has three members.
         story.claim_high_watermark(1, 5);
         assert_eq!(story.violated(), Some(HIGH_WATERMARK_BOUNDS));
     }

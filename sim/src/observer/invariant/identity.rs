@@ -1,15 +1,16 @@
-//! `topic-identity`: what is served under a topic's id was produced to that topic. A directory that
-//! says whose it is says the same as its replica; a replica that a broker never had begins empty.
+//! `topic-identity`: data served under a topic id was produced to that topic. A directory's
+//! `partition.metadata` matches the replica's topic id, and a replica that is new to a broker
+//! starts empty.
 //!
-//! KIP-516; planted bug `LogOpenedByTopicName`: a topic was deleted and created again while a
-//! broker was away, which brings back what it had.
+//! KIP-516. With the planted bug `LogOpenedByTopicName`, a broker that was down while a topic was
+//! deleted and recreated brings back the old records.
 
 use broker::witness::Event;
 
 use super::Scene;
 use crate::property::{TOPIC_IDENTITY, Verdict, demand};
 
-/// Judges a replica that is opened.
+/// Checks a replica as it is opened.
 pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     let Scene { of, broker, partition, .. } = scene;
     let Event::Opened { log_start_offset, log_end_offset, .. } = *scene.event else {
@@ -27,8 +28,8 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     demand!(
         !is_new || log_start_offset == log_end_offset,
         TOPIC_IDENTITY,
-        "broker {broker} never had this replica, and opens it with {log_start_offset}..\
-         {log_end_offset}"
+        "broker {broker} opens a new replica that already holds offsets \
+         {log_start_offset}..{log_end_offset}"
     );
     Ok(())
 }
@@ -39,21 +40,21 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn a_new_replica_that_is_empty_is_fine_and_so_is_an_old_one_that_isnt() {
+    fn empty_new_replica_and_non_empty_old_replica_pass() {
         let mut story = Story::new();
         story.append(1, 5).kill(1).opens(1).wipe(2).opens(2);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn a_new_replica_that_has_something_is_caught() {
+    fn non_empty_new_replica_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).wipe(2).opens_with(2, 5);
         assert_eq!(story.violated(), Some(TOPIC_IDENTITY));
     }
 
     #[test]
-    fn a_directory_of_another_topic_is_caught() {
+    fn directory_of_another_topic_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).kill(1).opens_as_another_topics(1);
         assert_eq!(story.violated(), Some(TOPIC_IDENTITY));

@@ -1,8 +1,10 @@
-//! `isr-rules`: in-sync replicas and eligible ones are replicas, named once; the leader is one of
-//! the in-sync ones, or there is none; a broker that is fenced or shuts down isn't in sync, unless
-//! it is the only one. Whoever becomes in sync had fetched from the leader, when that one asked for
-//! it, in the registration that it is known by: what an earlier one had may be gone, and that it
-//! has come back and fetched since makes the question no better.
+//! `isr-rules`: the ISR and the ELR are disjoint subsets of the replicas, without duplicates. The
+//! leader, if any, is in the ISR. A broker that is fenced or in controlled shutdown is in the ISR
+//! only as its sole member.
+//!
+//! A broker joins the ISR only with the broker epoch in which it had fetched when the leader
+//! proposed it. Data fetched by an earlier process may be lost, and later fetches do not make a
+//! stale proposal valid.
 //!
 //! KAFKA-13916; planted bug `StaleBrokerEpochJoinsIsr` (KIP-903).
 
@@ -17,7 +19,7 @@ use crate::{
     property::{Finding, ISR_RULES, Verdict, demand},
 };
 
-/// Judges the partitions of the image that an entry leads to.
+/// Checks all partitions of the image after an entry.
 pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionId>)> {
     if entry.records.is_empty() {
         return Ok(());
@@ -34,8 +36,8 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
     Ok(())
 }
 
-/// Whether those that join the in-sync replicas of a leader are whom it has asked for. How far they
-/// were is for others to judge.
+/// Checks that each new ISR member has the broker epoch that the leader proposed. Other invariants
+/// check its log.
 fn joins(entry: &Entry<'_>, step: &Step) -> Verdict {
     let (Some(before), Some(after)) = (&step.before, &step.after) else { return Ok(()) };
     let partition = entry.model.partitions.get(&step.of);
@@ -57,8 +59,8 @@ fn joins(entry: &Entry<'_>, step: &Step) -> Verdict {
         demand!(
             proposed_in.is_none() || proposed_in == registered,
             ISR_RULES,
-            "broker {member} joins the ISR in registration {registered:?}, and its leader has \
-             asked for the one that fetched in {proposed_in:?}"
+            "broker {member} joins the ISR with broker epoch {registered:?}, but the leader \
+             proposed it with {proposed_in:?}"
         );
     }
     Ok(())
@@ -71,13 +73,13 @@ fn judge(decided: &Partition, image: &ClusterImage) -> Verdict {
         demand!(
             distinct.len() == some.len(),
             ISR_RULES,
-            "a broker is twice in the {name}: {decided:?}"
+            "duplicate broker in the {name}: {decided:?}"
         );
         let stranger = some.iter().find(|broker| !replicas.contains(broker));
         demand!(
             stranger.is_none(),
             ISR_RULES,
-            "{stranger:?} in the {name} is no replica: {decided:?}"
+            "{stranger:?} in the {name} is not a replica: {decided:?}"
         );
     }
     let stranger = replicas.iter().find(|broker| image.brokers().get(**broker).is_none());
@@ -94,7 +96,7 @@ fn judge(decided: &Partition, image: &ClusterImage) -> Verdict {
         demand!(
             out.is_none(),
             ISR_RULES,
-            "{out:?} is fenced or shuts down, and is in the ISR: {decided:?}"
+            "{out:?} is in the ISR but fenced or in controlled shutdown: {decided:?}"
         );
     }
     Ok(())
@@ -106,14 +108,14 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn a_broker_that_leaves_the_isr_when_it_is_fenced_is_fine() {
+    fn fenced_broker_outside_the_isr_passes() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).fence(3);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn a_broker_that_joins_as_another_one_than_its_leader_has_seen_is_caught() {
+    fn joining_with_a_stale_broker_epoch_is_detected() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
         story.propose(1, &[1, 2, 3]).register(3).decide(&[1, 2, 3], None);
@@ -127,11 +129,11 @@ mod tests {
         let mut story = Story::new();
         story.decide(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
         story.propose(1, &[1, 2, 3]).decide_and_register(&[1, 2, 3], 3);
-        assert_eq!(story.violated(), None, "it was still the one that its leader had seen");
+        assert_eq!(story.violated(), None, "the broker registered again only after it joined");
     }
 
     #[test]
-    fn a_broker_that_is_asked_for_as_it_was_before_is_caught_though_it_has_fetched_since() {
+    fn stale_proposal_is_detected_despite_a_later_fetch() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
         story.propose(1, &[1, 2, 3]).register(3).fetched(1, 3).decide(&[1, 2, 3], None);
@@ -139,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fenced_broker_in_the_isr_is_caught() {
+    fn fenced_broker_in_the_isr_is_detected() {
         let mut story = Story::new();
         story.fence(3);
         assert_eq!(story.violated(), Some(ISR_RULES));

@@ -1,9 +1,9 @@
-//! `leader-completeness`: whoever leads has everything that was ever committed, and so has everyone
-//! who may come to lead: the brokers in the ISR and the ELR (KIP-966) that run.
+//! `leader-completeness`: the leader has every record that was ever committed, and so has every
+//! running broker in the ISR or the ELR (KIP-966).
 //!
-//! Committed is what a leader has counted as replicated: everything below the true high watermark,
-//! acknowledged to a producer or not. Raft's leader completeness (Ongaro 2014, 3.4); planted bugs
-//! `TruncateToHighWatermark`, `LastReplicaCommitsAlone`, `StaleBrokerEpochJoinsIsr`,
+//! A record is committed once any leader's high watermark has passed it, whether or not it was
+//! acknowledged. This is Raft's leader completeness (Ongaro 2014, 3.4). Planted bugs
+//! `TruncateToHighWatermark`, `LastReplicaCommitsAlone`, `StaleBrokerEpochJoinsIsr` and
 //! `ExpandIsrBeforeEpochStart`.
 
 use broker::witness::Event;
@@ -17,7 +17,7 @@ use crate::{
     property::{LEADER_COMPLETENESS, Verdict, demand},
 };
 
-/// Judges a leader when it begins to lead, and when it commits.
+/// Checks a leader when it takes over, and when it advances the high watermark.
 pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     let Scene { model, of, broker, partition, replica, .. } = scene;
     let end = partition.true_high_watermark();
@@ -29,8 +29,8 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
             demand!(
                 is_permitted || has_everything(),
                 LEADER_COMPLETENESS,
-                "broker {broker} leads epoch {epoch}, and its log, which ends at {}, lacks some of \
-                 what was committed before offset {end}",
+                "broker {broker} leads epoch {epoch}, but its log, which ends at {}, lacks \
+                 committed records before offset {end}",
                 replica.log.end()
             );
         }
@@ -40,7 +40,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
                 !commits || partition.losses.is_open() || has_everything(),
                 LEADER_COMPLETENESS,
                 "broker {broker}, leading epoch {leader_epoch}, commits offsets before \
-                 {high_watermark} on a log that lacks some of what was committed before {end}"
+                 {high_watermark} but lacks committed records before {end}"
             );
         }
         _ => {}
@@ -48,15 +48,15 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     Ok(())
 }
 
-/// Judges all that may come to lead.
+/// Checks every replica that may become leader.
 pub(crate) fn check_candidates(model: &Model, _: PartitionId, partition: &Partition) -> Verdict {
     let end = partition.true_high_watermark();
     for (broker, replica) in model.candidates(partition) {
         demand!(
             replica.log.has_prefix(&partition.committed, end),
             LEADER_COMPLETENESS,
-            "broker {broker} may come to lead, and its log, which ends at {}, lacks some of what \
-             was committed before offset {end}",
+            "broker {broker} may become leader, but its log, which ends at {}, lacks committed \
+             records before offset {end}",
             replica.log.end()
         );
     }
@@ -69,7 +69,7 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn a_replica_that_lags_and_isnt_in_sync_is_fine() {
+    fn lagging_replica_outside_the_isr_passes() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).assign(1);
         story.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);
@@ -77,17 +77,17 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_lacks_what_was_committed_is_caught() {
+    fn isr_member_without_committed_records_is_detected() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).assign(1);
         story.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);
-        // KAFKA-7128: the controller believes that broker 3 is in sync.
+        // KAFKA-7128: the controller adds broker 3 to the ISR although it lags.
         story.decide(&[1, 2, 3], None);
         assert_eq!(story.violated(), Some(LEADER_COMPLETENESS));
     }
 
     #[test]
-    fn an_unclean_election_may_lose_what_was_committed_and_the_new_leader_has_the_truth() {
+    fn unclean_election_may_lose_committed_records() {
         let mut story = Story::unclean_allowed();
         story.decide(&[1, 2], None).assign(1);
         story.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);

@@ -1,14 +1,14 @@
-//! `log-matching`: where two replicas have a batch of the same offset and leader epoch, it is the
-//! same batch, and so is everything before it. What is below the high watermark of both is the
-//! same.
+//! `log-matching`: if two replicas have a batch with the same offset and leader epoch, their logs
+//! are identical up to that batch. They also agree below the lower of their high watermarks.
 //!
-//! A batch comes into the world when a leader appends it, behind another one. Whoever appends it
-//! later must have got the same batch, and must have the same one before it: by induction the logs
-//! agree up to there. So each event needs one look at one table; only compaction may leave nothing
-//! of what came before. And whoever follows a leader appends what that one has: an answer that was
-//! asked of an earlier one is void (KAFKA-13266; planted bug `AppendStaleFetchResponse`).
+//! The model records each batch, with its predecessor, when a leader appends it. Every follower
+//! must append the same batch after the same predecessor, so the logs agree by induction and each
+//! event needs one lookup. Only compaction may remove the predecessor. A follower may also append
+//! only batches that its current leader has: a fetch response from an earlier leader must be
+//! discarded (KAFKA-13266; planted bug `AppendStaleFetchResponse`).
 //!
-//! Raft's log matching (Ongaro 2014, 3.5), which KIP-101, KIP-279 and KIP-320 brought to Kafka.
+//! This is Raft's log matching (Ongaro 2014, 3.5), which KIP-101, KIP-279 and KIP-320 brought to
+//! Kafka.
 
 use broker::witness::Event;
 use protocol::Offset;
@@ -19,14 +19,14 @@ use crate::{
     property::{LOG_MATCHING, Verdict, demand},
 };
 
-/// Judges what is appended, and what is called committed.
+/// Checks an append, a new high watermark, and a recovered log.
 pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     match scene.event {
         Event::Appended { header, as_leader, .. } => {
             appended(scene, &scene.mark(header), *as_leader)
         }
-        // Whoever an unclean election has passed over may have to cut its log several times (KIP-279). Until the
-        // last time, what is left of its high watermark covers records that are lost.
+        // After an unclean election, another replica may have to truncate several times (KIP-279).
+        // Until the last truncation, its old high watermark covers lost records.
         Event::HighWatermark { high_watermark, leader_epoch, .. }
             if scene.partition.counts(scene.replica.epoch_of(*high_watermark, *leader_epoch)) =>
         {
@@ -44,8 +44,8 @@ fn appended(scene: &Scene<'_>, mark: &Mark, as_leader: bool) -> Verdict {
         demand!(
             known.is_none(),
             LOG_MATCHING,
-            "broker {broker} appends {mark} as leader, and there is one already of that offset \
-             and epoch"
+            "broker {broker} appends {mark} as leader, but a batch with that offset and epoch \
+             already exists"
         );
         return Ok(());
     }
@@ -60,7 +60,7 @@ fn appended(scene: &Scene<'_>, mark: &Mark, as_leader: bool) -> Verdict {
     demand!(
         known.mark == *mark,
         LOG_MATCHING,
-        "broker {broker} replicates {mark}, and the leader has appended {}",
+        "broker {broker} replicates {mark}, but the leader appended {}",
         known.mark
     );
     let before = replica.log.last().map(|last| (last.base, last.epoch));
@@ -70,21 +70,22 @@ fn appended(scene: &Scene<'_>, mark: &Mark, as_leader: bool) -> Verdict {
             || before == known.previous
             || scene.is_compacted(),
         LOG_MATCHING,
-        "broker {broker} appends {mark} behind {}, and elsewhere it comes behind the batch at {:?}",
+        "broker {broker} appends {mark} after {}, but its predecessor elsewhere is the batch at \
+         {:?}",
         replica.log.last().map(ToString::to_string).unwrap_or_default(),
         known.previous
     );
-    // A leader cuts off nothing but its log's beginning.
+    // A leader only ever deletes a prefix of its log.
     let leader = scene.leader().filter(|leader| mark.end > leader.start());
     demand!(
         leader.is_none_or(|leader| leader.has(mark)),
         LOG_MATCHING,
-        "broker {broker} replicates {mark}, and the leader that it follows doesn't have it"
+        "broker {broker} replicates {mark}, which its current leader does not have"
     );
     Ok(())
 }
 
-/// What a replica takes for committed is what is committed.
+/// Checks that the log below a replica's high watermark matches the committed log.
 fn below_both(scene: &Scene<'_>, high_watermark: Offset) -> Verdict {
     let Scene { broker, partition, replica, .. } = scene;
     let end = high_watermark.min(partition.true_high_watermark());
@@ -94,13 +95,14 @@ fn below_both(scene: &Scene<'_>, high_watermark: Offset) -> Verdict {
         demand!(
             ours == committed,
             LOG_MATCHING,
-            "broker {broker} takes {ours} for committed, and committed is {committed}"
+            "broker {broker} has {ours} below its high watermark, but {committed} is committed"
         );
     }
     Ok(())
 }
 
-/// What is on a disk is what was appended to it, and at most one batch that nobody was told of.
+/// Checks that the recovered batches equal those that were appended. An unknown batch is allowed,
+/// since a process may die before it reports an append.
 fn read_back(scene: &Scene<'_>) -> Verdict {
     let Some(Ok(log)) = scene.found.map(|found| &found.log) else { return Ok(()) };
     for mark in log.marks() {
@@ -108,7 +110,7 @@ fn read_back(scene: &Scene<'_>) -> Verdict {
             demand!(
                 known.mark == *mark,
                 LOG_MATCHING,
-                "on the disk of broker {} there is {mark}, and it was {}",
+                "broker {} recovered {mark}, but {} was appended",
                 scene.broker,
                 known.mark
             );
@@ -123,40 +125,40 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn followers_that_have_what_the_leader_has_are_fine() {
+    fn followers_with_the_leaders_batches_pass() {
         let mut story = Story::new();
         story.append(1, 5).append(1, 2).replicate_to_all();
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn a_batch_that_changes_on_its_way_is_caught() {
+    fn batch_altered_in_replication_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).appends_as_follower(2, 0, 5, 0, 4711);
         assert_eq!(story.violated(), Some(LOG_MATCHING));
     }
 
     #[test]
-    fn a_follower_may_copy_what_compaction_has_left() {
+    fn follower_may_replicate_a_compacted_log() {
         let mut story = Story::compacted();
         story.append(1, 5).append(1, 2).append(1, 1);
         story.appends_as_follower(2, 0, 5, 0, 4711).copies(2, 1, 2);
         assert_eq!(story.violated(), None);
         story.appends_as_follower(2, 8, 9, 0, 0);
-        assert_eq!(story.violated(), Some(LOG_MATCHING), "nobody has written that");
+        assert_eq!(story.violated(), Some(LOG_MATCHING), "no leader appended that batch");
     }
 
     #[test]
-    fn a_batch_out_of_nowhere_is_caught() {
+    fn batch_that_no_leader_appended_is_detected() {
         let mut story = Story::new();
         story.appends_as_follower(2, 0, 5, 0, 0);
         assert_eq!(story.violated(), Some(LOG_MATCHING));
     }
 
     #[test]
-    fn a_batch_behind_another_one_than_elsewhere_is_caught() {
+    fn batch_after_a_different_predecessor_is_detected() {
         let mut story = Story::new();
-        // Broker 2 keeps what broker 1 wrote in epoch 0, and goes on with what 3 wrote in epoch 1.
+        // Broker 2 keeps broker 1's batch of epoch 0, and then appends broker 3's of epoch 1.
         story.append(1, 5).replicate(2);
         story.kill(1).decide(&[2, 3], Some(3)).assign(3).assign(2);
         story.append(3, 5).append(3, 1).copies(2, 3, 1);
@@ -164,16 +166,16 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_the_leader_of_now_doesnt_have_is_caught() {
+    fn batch_that_the_current_leader_lacks_is_detected() {
         let mut story = Story::new();
-        // What broker 3 asked broker 1 for is still under way when broker 2 leads.
+        // Broker 3's fetch from broker 1 completes after broker 2 has become leader.
         story.append(1, 5).replicate_to_all().append(1, 2);
         story.decide(&[2, 3], Some(2)).assign(2).assign(3).copies(3, 1, 1);
         assert_eq!(story.violated(), Some(LOG_MATCHING));
     }
 
     #[test]
-    fn a_follower_that_takes_something_else_for_committed_is_caught() {
+    fn divergent_batch_below_the_high_watermark_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).replicate(2);
         story.decide(&[1, 3], Some(3)).assign(3).append(3, 5);
@@ -183,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_passed_over_may_lower_its_high_watermark_within_what_is_lost_but_not_raise_it() {
+    fn high_watermark_may_fall_but_not_rise_within_records_lost_by_an_unclean_election() {
         let mut story = Story::unclean_allowed();
         story.decide(&[1], None).assign(1);
         story.append(1, 2).append(1, 2).append(1, 2).claim_high_watermark(1, 6);

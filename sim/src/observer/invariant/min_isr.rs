@@ -1,7 +1,7 @@
-//! `min-isr`: when a batch is acknowledged to somebody who asked for all, at least
-//! `min.insync.replicas` are in sync at that moment, as the leader knows them.
+//! `min-isr`: when a batch is acknowledged with acks=all, the leader's ISR has at least
+//! `min.insync.replicas` members.
 //!
-//! Asked when the batch is appended *and* when it is acknowledged; planted bug
+//! The leader must check this both at the append and at the acknowledgement. Planted bug
 //! `MinIsrCheckedOnlyOnAppend`.
 
 use broker::witness::Event;
@@ -10,26 +10,27 @@ use replica::Acks;
 use super::Scene;
 use crate::property::{MIN_ISR, Verdict, demand};
 
-/// Judges an acknowledgement.
+/// Checks an acknowledgement.
 pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     let Scene { model, of, broker, replica, .. } = scene;
     let Event::Acknowledged { end, acks: Acks::All, isr, min_insync_replicas, .. } = *scene.event
     else {
         return Ok(());
     };
-    // What the broker goes by may be behind what was configured, but not below what ever was.
+    // The broker's setting may be stale, but not lower than any value ever configured.
     let least = min_insync_replicas.max(model.min_insync_replicas(*of));
     demand!(
         isr.len() >= least,
         MIN_ISR,
-        "broker {broker} acknowledges offsets before {end} with {isr:?} in sync, not {least}"
+        "broker {broker} acknowledges offsets before {end} with ISR {isr:?}, below the minimum \
+         of {least}"
     );
     let known = replica.leading().map(|leading| &leading.isr);
     demand!(
         known.is_none_or(|known| known == isr),
         MIN_ISR,
-        "broker {broker} acknowledges offsets before {end} as if {isr:?} were in sync, and was \
-         told {known:?}"
+        "broker {broker} acknowledges offsets before {end} with ISR {isr:?}, but its assignment \
+         has {known:?}"
     );
     Ok(())
 }
@@ -40,21 +41,21 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn two_of_three_are_enough() {
+    fn two_of_three_replicas_suffice() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).assign(1).append(1, 5).replicate_to_all().acknowledge(1, 5);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn an_isr_that_shrank_while_the_batch_waited_is_caught() {
+    fn isr_shrink_before_the_acknowledgement_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).replicate_to_all().decide(&[1], None).assign(1).acknowledge(1, 5);
         assert_eq!(story.violated(), Some(MIN_ISR));
     }
 
     #[test]
-    fn a_leader_that_shrinks_it_by_itself_is_caught() {
+    fn isr_shrink_without_the_controller_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).replicate_to_all().acknowledge_with(1, 5, &[1, 2]);
         assert_eq!(story.violated(), Some(MIN_ISR));

@@ -1,15 +1,15 @@
-//! `no-uncommitted-read`: a consumer is given only what is committed, and an offset never changes
-//! what it holds.
+//! `no-uncommitted-read`: consumers receive only committed records, so the record at an offset
+//! never changes.
 //!
-//! The bound of a read is at most the reader's own high watermark and at most the true one, and
-//! what is read is what is committed there.
+//! A read must end at or below both the replica's high watermark and the true one, and must match
+//! the committed log.
 
 use broker::witness::Event;
 
 use super::Scene;
 use crate::property::{NO_UNCOMMITTED_READ, Verdict, demand};
 
-/// Judges what a consumer is given.
+/// Checks a read by a consumer.
 pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     let Scene { broker, partition, replica, .. } = scene;
     let Event::Served { from, up_to, leader_epoch } = *scene.event else { return Ok(()) };
@@ -19,10 +19,10 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     demand!(
         up_to <= replica.high_watermark,
         NO_UNCOMMITTED_READ,
-        "broker {broker} lets a consumer read up to {up_to}, and its high watermark is {}",
+        "broker {broker} serves a consumer up to offset {up_to}, but its high watermark is {}",
         replica.high_watermark
     );
-    // A leader that an unclean election passed over can't know it.
+    // A leader deposed by an unclean election cannot know that its records are lost.
     if !partition.counts(leader_epoch) || partition.losses.is_open() {
         return Ok(());
     }
@@ -30,8 +30,8 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     demand!(
         up_to <= end,
         NO_UNCOMMITTED_READ,
-        "broker {broker} lets a consumer read up to {up_to}, and only what is before {end} is \
-         committed"
+        "broker {broker} serves a consumer up to offset {up_to}, but only offsets before {end} \
+         are committed"
     );
     if let (Some(read), Some(committed)) =
         (replica.log.before(up_to), partition.committed.before(up_to))
@@ -39,7 +39,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
         demand!(
             read == committed,
             NO_UNCOMMITTED_READ,
-            "broker {broker} lets a consumer read {read}, and committed is {committed}"
+            "broker {broker} serves {read} to a consumer, but {committed} is committed"
         );
     }
     Ok(())
@@ -51,23 +51,23 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn what_is_committed_may_be_read() {
+    fn read_of_committed_records_passes() {
         let mut story = Story::new();
         story.append(1, 5).replicate_to_all().serve(1, 0, 5).append(1, 1).serve(1, 5, 5);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn a_read_beyond_the_high_watermark_is_caught() {
+    fn read_beyond_the_high_watermark_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).replicate_to_all().append(1, 1).serve(1, 0, 6);
         assert_eq!(story.violated(), Some(NO_UNCOMMITTED_READ));
     }
 
     #[test]
-    fn a_follower_whose_high_watermark_is_ahead_of_the_truth_is_caught() {
+    fn read_beyond_the_true_high_watermark_is_detected() {
         let mut story = Story::new();
-        // KAFKA-14704: it believes the leader's before it has truncated.
+        // KAFKA-14704: the follower adopts the leader's high watermark before it has truncated.
         story.append(1, 5).replicate(2).follower_high_watermark(2, 5).serve(2, 0, 5);
         assert_eq!(story.violated(), Some(NO_UNCOMMITTED_READ));
     }

@@ -1,18 +1,18 @@
-//! `synced-data-durable` and `index-matches-log`, what is called synced: read from the device
-//! itself, at the moment when it's said.
+//! `synced-data-durable` and `index-matches-log`, checked on the device whenever a replica reports
+//! a sync.
 //!
-//! `synced-data-durable`: every batch before that offset is there, and would be if the power failed
-//! now. `index-matches-log`: the index of a closed segment leads to batches, to the ones that it
-//! names. Neither waits for a power loss, or a reader, to be harmed. What isn't whole on a sound
-//! device wasn't synced, or came damaged from a leader (planted bug `FollowerSkipsCrcCheck`).
-//! Planted bugs `RecoveryPointAheadOfSync` (KAFKA-10101) and `IndexNotTruncated`.
+//! Every batch before the synced offset must survive a power loss at that instant, and the index
+//! entries of closed segments must point to the right batches. This finds a defect before a power
+//! loss or a read exposes it. An invalid batch on an undamaged device was either not synced or
+//! replicated corrupt (planted bug `FollowerSkipsCrcCheck`). Planted bugs
+//! `RecoveryPointAheadOfSync` (KAFKA-10101) and `IndexNotTruncated`.
 
 use broker::witness::Event;
 
 use super::Scene;
 use crate::property::{INDEX_MATCHES_LOG, SYNCED_DATA_DURABLE, Verdict, demand};
 
-/// Judges what is on the device when something is called synced.
+/// Checks the device's contents at a `Synced` event.
 pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     let Scene { model, broker, replica, .. } = scene;
     let (Event::Synced { synced_end }, Some(found)) = (scene.event, scene.found) else {
@@ -27,7 +27,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
             demand!(
                 false,
                 SYNCED_DATA_DURABLE,
-                "broker {broker} says it has synced, and on the device: {fault}"
+                "broker {broker} reports a sync, but the durable log is invalid: {fault}"
             );
             return Ok(());
         }
@@ -37,7 +37,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
         demand!(
             log.has(mark),
             SYNCED_DATA_DURABLE,
-            "broker {broker} has synced up to {synced_end}, and {mark} isn't on the device"
+            "broker {broker} reports a sync up to {synced_end}, but {mark} is not durable"
         );
     }
     demand!(
@@ -55,28 +55,28 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn what_is_on_the_device_may_be_called_synced() {
+    fn sync_of_durable_batches_passes() {
         let mut story = Story::new();
         story.append(1, 5).append(1, 2).sync_with(1, 5, 5).sync_with(1, 5, 7);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn what_is_not_on_the_device_is_not_synced() {
+    fn reported_sync_of_non_durable_batches_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).append(1, 2).sync_with(1, 7, 5);
         assert_eq!(story.violated(), Some(SYNCED_DATA_DURABLE));
     }
 
     #[test]
-    fn a_device_that_is_damaged_is_not_judged() {
+    fn damaged_device_is_not_checked() {
         let mut story = Story::new();
         story.append(1, 5).append(1, 2).damage(1).sync_with(1, 7, 5);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn an_index_that_leads_astray_is_caught() {
+    fn wrong_index_entry_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).sync_misled(1, 5);
         assert_eq!(story.violated(), Some(INDEX_MATCHES_LOG));

@@ -1,6 +1,5 @@
-//! `log-order`: the offsets of a log follow each other without gaps, but for what compaction took;
-//! and in every log the batches of an idempotent producer stand in the order of their sequences,
-//! each once.
+//! `log-order`: a log's offsets have no gaps, except those of compaction, and the batches of an
+//! idempotent producer appear once and in sequence order.
 //!
 //! Planted bugs `OnlyLastProducerBatchCached` and `ProducerStateNotRebuilt`.
 
@@ -12,14 +11,14 @@ use crate::{
     property::{LOG_ORDER, Verdict, demand},
 };
 
-/// Judges a batch that is appended.
+/// Checks an appended batch.
 pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     let Scene { broker, replica, .. } = scene;
     let Event::Appended { header, as_leader, .. } = *scene.event else { return Ok(()) };
     let mark = scene.mark(header);
     let end = replica.log.end();
     let is_dense = mark.base == end || (mark.base > end && scene.is_compacted() && !as_leader);
-    // A follower of a leader that deleted what is before begins where the leader does.
+    // An empty follower starts at the leader's log start offset.
     let begins = replica.log.last().is_none() && mark.base >= end && !as_leader;
     demand!(
         is_dense || begins,
@@ -33,7 +32,8 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     demand!(
         mark.producer_epoch >= last.producer_epoch,
         LOG_ORDER,
-        "broker {broker} appends {mark} of producer {} in its epoch {} behind {last} of its epoch {}",
+        "broker {broker} appends {mark} of producer {} with producer epoch {} after {last} with \
+         producer epoch {}",
         mark.producer,
         mark.producer_epoch,
         last.producer_epoch
@@ -41,8 +41,8 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     demand!(
         mark.producer_epoch > last.producer_epoch || mark.sequence == last.next_sequence(),
         LOG_ORDER,
-        "broker {broker} appends {mark} with sequence {} of producer {} behind {last}, after which \
-         sequence {} comes",
+        "broker {broker} appends {mark} with sequence {} of producer {} after {last}; expected \
+         sequence {}",
         mark.sequence,
         mark.producer,
         last.next_sequence()
@@ -63,7 +63,7 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn batches_one_after_another_are_fine() {
+    fn consecutive_batches_pass() {
         let mut story = Story::new();
         story.append_of_producer(1, 7, 0, 0, 5).append(1, 2).append_of_producer(1, 7, 0, 5, 1);
         story.append_of_producer(1, 7, 1, 0, 1);
@@ -71,28 +71,28 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_is_appended_twice_is_caught() {
+    fn duplicate_batch_is_detected() {
         let mut story = Story::new();
         story.append_of_producer(1, 7, 0, 0, 5).append(1, 2).append_of_producer(1, 7, 0, 0, 5);
         assert_eq!(story.violated(), Some(LOG_ORDER));
     }
 
     #[test]
-    fn a_batch_that_was_overtaken_is_caught() {
+    fn sequence_gap_is_detected() {
         let mut story = Story::new();
         story.append_of_producer(1, 7, 0, 0, 5).append_of_producer(1, 7, 0, 6, 1);
         assert_eq!(story.violated(), Some(LOG_ORDER));
     }
 
     #[test]
-    fn a_producer_that_was_fenced_and_writes_is_caught() {
+    fn append_by_a_fenced_producer_is_detected() {
         let mut story = Story::new();
         story.append_of_producer(1, 7, 1, 0, 5).append_of_producer(1, 7, 0, 0, 1);
         assert_eq!(story.violated(), Some(LOG_ORDER));
     }
 
     #[test]
-    fn a_gap_in_the_offsets_is_caught() {
+    fn offset_gap_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).appends_as_leader(1, 6, 7, 0);
         assert_eq!(story.violated(), Some(LOG_ORDER));

@@ -1,8 +1,7 @@
-//! `published-prefix`: the image that a broker shows to its clients is the one that the metadata
-//! log leads to at its index, and within the life of a process the index doesn't go down.
+//! `published-prefix`: the image that a broker publishes is the result of the metadata log up to
+//! its index, and the index never decreases within a process.
 //!
-//! A broker's image may be old; it must not be another one. Planted bug
-//! `PublishUncommittedMetadata`.
+//! An image may be stale, but not divergent. Planted bug `PublishUncommittedMetadata`.
 
 use protocol::BrokerId;
 
@@ -11,7 +10,7 @@ use crate::{
     property::{PUBLISHED_PREFIX, Verdict, demand},
 };
 
-/// Judges an image that a broker shows, given the index of the one before it.
+/// Checks a published image. `before` is the index of the previous one.
 pub(crate) fn check(
     quorum: &Quorum,
     broker: BrokerId,
@@ -22,20 +21,20 @@ pub(crate) fn check(
     demand!(
         before.is_none_or(|before| before <= index),
         PUBLISHED_PREFIX,
-        "broker {broker} shows the image of entry {index} after that of {}",
+        "broker {broker} publishes the image of entry {index} after that of entry {}",
         before.unwrap_or_default()
     );
     let Ok(index) = u64::try_from(index) else { return Ok(()) };
     demand!(
         quorum.reaches(index),
         PUBLISHED_PREFIX,
-        "broker {broker} shows the image of entry {index}, which isn't committed"
+        "broker {broker} publishes the image of entry {index}, which is not committed"
     );
     if let Some((_, known)) = quorum.at(index) {
         demand!(
             known.digest == digest,
             PUBLISHED_PREFIX,
-            "broker {broker} shows image {digest:016x} as that of entry {index}, which is {:016x}",
+            "broker {broker} publishes image {digest:016x} for entry {index}; expected {:016x}",
             known.digest
         );
     }
@@ -48,28 +47,28 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn an_old_image_is_fine() {
+    fn stale_image_passes() {
         let mut story = Story::new();
         story.publish(1).decide(&[1, 2], None).publish(1).decide(&[1], None);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn an_image_that_isnt_committed_is_caught() {
+    fn uncommitted_image_is_detected() {
         let mut story = Story::new();
         story.publish_ahead(1);
         assert_eq!(story.violated(), Some(PUBLISHED_PREFIX));
     }
 
     #[test]
-    fn an_image_that_is_another_one_is_caught() {
+    fn divergent_image_is_detected() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).publish_an_empty_image(1);
         assert_eq!(story.violated(), Some(PUBLISHED_PREFIX));
     }
 
     #[test]
-    fn an_image_that_goes_back_is_caught() {
+    fn decreasing_image_index_is_detected() {
         let mut story = Story::new();
         story.publish(1).decide(&[1, 2], None).publish(1).publish_the_first(1);
         assert_eq!(story.violated(), Some(PUBLISHED_PREFIX));

@@ -1,11 +1,11 @@
-//! `replication-quorum-superset`: as long as a leader isn't deposed, it waits for every replica
-//! that the controller counts as in sync.
+//! `replication-quorum-superset`: the current leader waits for every replica in the controller's
+//! ISR.
 //!
-//! Its maximal ISR (decided and proposed, KIP-497) contains the controller's, its high watermark
-//! isn't beyond what one of these has fetched in this epoch, and it proposes none that hasn't
-//! reached the high watermark and the start of the epoch. Vanlightly's TLA+ of KIP-966
-//! (`ReplicationQuorumSuperset`); planted bugs `ShrinkIsrBeforeCommit`,
-//! `HighWatermarkIgnoresPendingIsr`, `ExpandIsrBeforeEpochStart`.
+//! Its maximal ISR (committed plus proposed, KIP-497) contains the controller's ISR, and its high
+//! watermark does not pass the fetch offset of any of those members in this epoch. It proposes only
+//! replicas that have reached both the high watermark and the start of the epoch. This is
+//! `ReplicationQuorumSuperset` in Vanlightly's TLA+ specification of KIP-966. Planted bugs
+//! `ShrinkIsrBeforeCommit`, `HighWatermarkIgnoresPendingIsr` and `ExpandIsrBeforeEpochStart`.
 
 use broker::witness::Event;
 use protocol::{BrokerId, Offset};
@@ -20,7 +20,7 @@ use crate::{
     property::{REPLICATION_QUORUM_SUPERSET, Verdict, demand},
 };
 
-/// Judges a high watermark that moves, and a proposal.
+/// Checks a leader's new high watermark, and its ISR proposals.
 pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     let Scene { broker, partition, replica, .. } = scene;
     let Some(leading) = replica.leading() else { return Ok(()) };
@@ -33,8 +33,8 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
                 demand!(
                     member == broker || fetched.is_some_and(|end| end >= *high_watermark),
                     REPLICATION_QUORUM_SUPERSET,
-                    "broker {broker} moves its high watermark to {high_watermark}, and broker \
-                     {member}, which is in sync, has fetched up to {fetched:?}"
+                    "broker {broker} advances its high watermark to {high_watermark}, but \
+                     broker {member} in the controller's ISR has fetched only up to {fetched:?}"
                 );
             }
         }
@@ -64,7 +64,7 @@ fn fetched(leading: &Leading, leader: BrokerId, member: BrokerId) -> Option<Offs
     leading.fetched.get(&member).copied()
 }
 
-/// Judges the leader when the controller has decided.
+/// Checks that the leader's maximal ISR contains the controller's ISR.
 pub(crate) fn check_leader(model: &Model, _: PartitionId, partition: &Partition) -> Verdict {
     let Some(decided) = &partition.decided else { return Ok(()) };
     let Some(leader) = decided.leader.filter(|leader| model.is_itself(*leader)) else {
@@ -79,8 +79,8 @@ pub(crate) fn check_leader(model: &Model, _: PartitionId, partition: &Partition)
         demand!(
             leading.counts_on(*member),
             REPLICATION_QUORUM_SUPERSET,
-            "the controller counts broker {member} as in sync, and broker {leader}, which leads, \
-             has only {:?}, and has proposed {:?}",
+            "broker {member} is in the controller's ISR, but leader {leader} has ISR {:?} and \
+             has proposed {:?}",
             leading.isr,
             leading.proposed
         );
@@ -94,7 +94,7 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn a_leader_that_proposes_and_waits_is_fine() {
+    fn leader_that_waits_for_proposed_replicas_passes() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).assign(1);
         story.append(1, 5).replicate_to_all().propose(1, &[1, 2, 3]).decide(&[1, 2, 3], None);
@@ -103,17 +103,17 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_doesnt_wait_for_a_replica_in_sync_is_caught() {
+    fn leader_that_ignores_an_isr_member_is_detected() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).assign(1).append(1, 5).replicate_to_all();
-        // It forgets that it proposed broker 3, and the controller has accepted.
+        // The leader ignores its proposal of broker 3, which the controller has accepted.
         story.propose(1, &[1, 2, 3]).decide(&[1, 2, 3], None);
         story.append(1, 1).replicate(2).fetched(1, 2).claim_high_watermark(1, 6);
         assert_eq!(story.violated(), Some(REPLICATION_QUORUM_SUPERSET));
     }
 
     #[test]
-    fn a_replica_in_sync_that_its_leader_hasnt_proposed_is_caught() {
+    fn isr_member_that_was_never_proposed_is_detected() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).assign(1).append(1, 5).replicate_to_all();
         story.decide(&[1, 2, 3], None);
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_of_a_replica_that_hasnt_reached_the_start_of_the_epoch_is_caught() {
+    fn proposal_of_a_replica_below_the_epoch_start_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).replicate_to_all().append(1, 1).replicate(2);
         story.decide(&[2], Some(2)).assign(2).fetched(2, 3).propose(2, &[2, 3]);

@@ -1,5 +1,4 @@
-//! `safe-retention`: a leader deletes nothing that isn't committed, and what is deleted doesn't
-//! come back.
+//! `safe-retention`: a leader deletes only committed records, and deleted records never return.
 //!
 //! Planted bug `RetentionAboveHighWatermark`.
 
@@ -8,15 +7,15 @@ use broker::witness::Event;
 use super::Scene;
 use crate::property::{SAFE_RETENTION, Verdict, demand};
 
-/// Judges what is deleted at a log's beginning. A follower deletes what its leader has deleted, and may
-/// have heard nothing else of it.
+/// Checks a new log start offset. A follower adopts its leader's, which may be above its own high
+/// watermark.
 pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     let Scene { broker, replica, .. } = scene;
     let Event::LogStartMoved { log_start_offset } = *scene.event else { return Ok(()) };
     demand!(
         log_start_offset >= replica.log.start(),
         SAFE_RETENTION,
-        "broker {broker} begins at {log_start_offset}, and began at {}",
+        "broker {broker} moves its log start offset back to {log_start_offset} from {}",
         replica.log.start()
     );
     let bound = match replica.leading() {
@@ -26,7 +25,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     demand!(
         log_start_offset <= bound,
         SAFE_RETENTION,
-        "broker {broker} deletes what is before {log_start_offset}, and its high watermark is {}",
+        "broker {broker} deletes offsets before {log_start_offset}, but its high watermark is {}",
         replica.high_watermark
     );
     Ok(())
@@ -38,21 +37,21 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn what_is_committed_may_be_deleted() {
+    fn deletion_of_committed_records_passes() {
         let mut story = Story::new();
         story.append(1, 5).replicate_to_all().delete_before(1, 5);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn a_log_whose_beginning_comes_back_is_caught() {
+    fn decreasing_log_start_offset_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).append(1, 5).replicate_to_all().delete_before(1, 10).delete_before(1, 5);
         assert_eq!(story.violated(), Some(SAFE_RETENTION));
     }
 
     #[test]
-    fn a_leader_that_deletes_what_its_followers_lack_is_caught() {
+    fn deletion_above_the_high_watermark_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).append(1, 2).delete_before(1, 5);
         assert_eq!(story.violated(), Some(SAFE_RETENTION));

@@ -1,10 +1,10 @@
-//! `metadata-log-durable` and `state-machine-safety`, same applied: whatever controller applies the
-//! entry of an index, it is the same entry, and it leads to the same image; so does a snapshot, and
-//! what a store holds. A controller applies each entry once, in order.
+//! `metadata-log-durable` and `state-machine-safety`: all controllers apply the same entry at an
+//! index, and reach the same image, also through a snapshot or their store. Each applies every
+//! entry once, in order.
 //!
-//! What is committed is never lost and never changes (Raft's state machine safety); planted bug
-//! `AppendAckBeforeSync`, an entry that is acknowledged before it is durable, and
-//! `AppliedIndexWrittenSeparately`, one that is applied twice.
+//! This is Raft's state machine safety: a committed entry is never lost or changed. Planted bugs
+//! `AppendAckBeforeSync` (an entry is acknowledged before it is durable) and
+//! `AppliedIndexWrittenSeparately` (an entry is applied twice).
 
 use protocol::BrokerId;
 
@@ -13,8 +13,8 @@ use crate::{
     property::{METADATA_LOG_DURABLE, STATE_MACHINE_SAFETY, Verdict, demand},
 };
 
-/// Judges the image that a controller has at an index; the term is that of the entry, if there is
-/// one.
+/// Checks a controller's image at an index. `term` is that of the applied entry, or `None` for a
+/// restored image.
 pub(crate) fn check(
     quorum: &Quorum,
     node: BrokerId,
@@ -22,7 +22,7 @@ pub(crate) fn check(
     index: u64,
     digest: u64,
 ) -> Verdict {
-    // Beyond what anybody applied there is nothing to compare with.
+    // The first controller to reach an index has no reference to compare with.
     let Some((known_index, known)) = quorum.at(index).filter(|_| quorum.reaches(index)) else {
         return Ok(());
     };
@@ -32,20 +32,20 @@ pub(crate) fn check(
         demand!(
             term == known_term,
             METADATA_LOG_DURABLE,
-            "controller {node} applies entry {index} of term {term}, and another one of term \
-             {known_term} was applied"
+            "controller {node} applies entry {index} of term {term}, but an entry of term \
+             {known_term} was applied at that index"
         );
     }
     demand!(
         known.digest == digest,
         STATE_MACHINE_SAFETY,
-        "controller {node} has image {digest:016x} at entry {index}, and another has {:016x}",
+        "controller {node} has image {digest:016x} at entry {index}, but another has {:016x}",
         known.digest
     );
     Ok(())
 }
 
-/// Judges the order in which a controller applies entries.
+/// Checks that a controller applies entries in order.
 pub(crate) fn check_order(quorum: &Quorum, node: BrokerId, index: u64) -> Verdict {
     let before = quorum.progress_of(node).applied;
     demand!(
@@ -63,35 +63,35 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn the_same_entries_lead_to_the_same_images() {
+    fn equal_entries_and_images_pass() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).follow(2).decide(&[1], None).follow(2).restore(3);
         assert_eq!(story.violated(), None);
     }
 
     #[test]
-    fn another_entry_at_the_same_index_is_caught() {
+    fn different_entry_at_the_same_index_is_detected() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).follow_in_another_term(2);
         assert_eq!(story.violated(), Some(METADATA_LOG_DURABLE));
     }
 
     #[test]
-    fn another_image_at_the_same_index_is_caught() {
+    fn different_image_at_the_same_index_is_detected() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).follow_with_an_empty_image(2);
         assert_eq!(story.violated(), Some(STATE_MACHINE_SAFETY));
     }
 
     #[test]
-    fn an_entry_that_is_applied_twice_is_caught() {
+    fn entry_applied_twice_is_detected() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).follow(2).follow(2);
         assert_eq!(story.violated(), Some(STATE_MACHINE_SAFETY));
     }
 
     #[test]
-    fn a_store_that_has_another_image_than_its_index_says_is_caught() {
+    fn restored_image_that_differs_from_its_index_is_detected() {
         let mut story = Story::new();
         story.decide(&[1, 2], None).restore_an_empty_image(2);
         assert_eq!(story.violated(), Some(STATE_MACHINE_SAFETY));

@@ -1,6 +1,5 @@
-//! `metadata-log-durable`: what a controller has purged is in its snapshot, what is in that it has
-//! applied, what it has applied is committed, and what is committed is in its log. And before
-//! anybody applies an entry, a quorum has it on its disks.
+//! `metadata-log-durable`: on each controller, the indexes satisfy purged <= snapshot <= applied <=
+//! committed <= last in the log. An entry is durable on a quorum before any controller applies it.
 //!
 //! Planted bug `AppendAckBeforeSync`.
 
@@ -12,25 +11,25 @@ use crate::{
     property::{METADATA_LOG_DURABLE, Verdict, demand},
 };
 
-/// Judges an entry that a controller applies.
+/// Checks an entry as a controller applies it.
 pub(crate) fn check_applied(quorum: &Quorum, node: BrokerId, term: u64, index: u64) -> Verdict {
     let committed = quorum.progress_of(node).committed;
     demand!(
         committed >= Some(index),
         METADATA_LOG_DURABLE,
-        "controller {node} applies entry {index}, and knows {committed:?} to be committed"
+        "controller {node} applies entry {index}, but its commit index is {committed:?}"
     );
     let have_it = quorum.vows.values().filter(|vowed| vowed.may_have(term, index)).count();
     demand!(
         quorum.reaches(index) || have_it > quorum.voters / 2,
         METADATA_LOG_DURABLE,
-        "controller {node} applies entry {index}, which {have_it} of {} have",
+        "controller {node} applies entry {index}, which only {have_it} of {} voters have",
         quorum.voters
     );
     Ok(())
 }
 
-/// Judges how far something has come.
+/// Checks a new commit, snapshot or purge index.
 pub(crate) fn check_milestone(
     quorum: &Quorum,
     node: BrokerId,
@@ -41,19 +40,19 @@ pub(crate) fn check_milestone(
     let last = quorum.vows.get(&node).and_then(|vowed| vowed.end().checked_sub(1));
     let (limit, before) = match milestone {
         Milestone::Committed => (last.max(progress.in_snapshot), progress.committed),
-        // One may be built while a later one arrives from the leader.
+        // A local snapshot may complete after a later one has arrived from the leader.
         Milestone::InSnapshot => (progress.applied, None),
         Milestone::Purged => (progress.in_snapshot, progress.purged),
     };
     demand!(
         Some(index) <= limit,
         METADATA_LOG_DURABLE,
-        "controller {node}: {milestone:?} is entry {index}, beyond {limit:?}: {progress:?}"
+        "controller {node}: the {milestone:?} index {index} exceeds {limit:?}: {progress:?}"
     );
     demand!(
         Some(index) >= before,
         METADATA_LOG_DURABLE,
-        "controller {node}: {milestone:?} is entry {index}, and was {before:?}"
+        "controller {node}: the {milestone:?} index falls to {index} from {before:?}"
     );
     Ok(())
 }
@@ -66,7 +65,7 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn one_after_the_other_is_fine() {
+    fn ordered_indexes_pass() {
         let mut story = Story::new();
         let last = story.last_entry();
         story.reaches(1, InSnapshot, last - 1).reaches(1, Purged, last - 2);
@@ -75,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_before_its_time_is_caught() {
+    fn index_beyond_its_limit_is_detected() {
         for (milestone, beyond) in [(Committed, 1), (InSnapshot, 1), (Purged, 0)] {
             let mut story = Story::new();
             let last = story.last_entry();
@@ -85,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_back_is_caught() {
+    fn decreasing_index_is_detected() {
         let mut story = Story::new();
         let last = story.last_entry();
         story.reaches(1, Committed, last - 1);
@@ -93,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_is_applied_before_a_quorum_has_it_is_caught() {
+    fn entry_applied_without_a_quorum_is_detected() {
         let mut story = Story::new();
         story.commit_on(&[1, 2]);
         assert_eq!(story.violated(), None);

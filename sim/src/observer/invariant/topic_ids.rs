@@ -1,7 +1,6 @@
-//! `unique-topic-ids`: no topic ever has an id that another one had, whether that still exists or
-//! not.
+//! `unique-topic-ids`: a topic id is never reused, even after the topic is deleted.
 //!
-//! KIP-516: an id tells a topic from an earlier one of its name.
+//! KIP-516: the id distinguishes a topic from an earlier one with the same name.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +12,7 @@ use crate::{
     property::{Finding, UNIQUE_TOPIC_IDS, demand},
 };
 
-/// Judges the topics that an entry creates.
+/// Checks the topics that an entry creates.
 pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionId>)> {
     let mut now = BTreeSet::new();
     for record in entry.records {
@@ -24,7 +23,7 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
             demand!(
                 is_new,
                 UNIQUE_TOPIC_IDS,
-                "topic {} gets the id {id}, which a topic had",
+                "topic {} gets the id {id}, which was already used",
                 record.name
             );
             Ok(())
@@ -40,7 +39,7 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn another_id_for_another_topic_of_the_same_name_is_fine() {
+    fn recreated_topic_with_a_new_id_passes() {
         let mut story = Story::new();
         story.delete_topic().create_topic(2);
         assert_eq!(story.violated(), None);
@@ -48,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_that_a_deleted_topic_had_is_caught() {
+    fn reused_id_of_a_deleted_topic_is_detected() {
         let mut story = Story::new();
         story.delete_topic().create_topic(1);
         assert_eq!(story.violated(), Some(UNIQUE_TOPIC_IDS));

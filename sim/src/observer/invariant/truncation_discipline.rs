@@ -1,11 +1,11 @@
-//! `safe-truncation`: a leader never truncates. A follower never cuts off what is committed, nor
-//! what its log and its leader's have in common: what is lost is a suffix, from an epoch's boundary
-//! on.
+//! `safe-truncation`: a leader never truncates. A follower never truncates committed records, or
+//! records that it shares with its leader: it loses only a suffix, from an epoch boundary on.
 //!
-//! KIP-101, KIP-279; planted bugs `TruncateToHighWatermark`, `UnknownEpochEndsAtLaterEpoch` and
-//! `CompactionDropsEpoch`. A follower may cut in several steps and stop above the common end in
-//! between: `log-matching` catches one that goes on from there. After an unclean election the new
-//! leader's log is what is committed, and a compacted one that is cut begins anew.
+//! KIP-101 and KIP-279; planted bugs `TruncateToHighWatermark`, `UnknownEpochEndsAtLaterEpoch` and
+//! `CompactionDropsEpoch`. A follower may truncate in several steps, and `log-matching` detects an
+//! append before the last step. After an unclean election, the new leader's log defines the
+//! committed records. A replica of a compacted topic outside the ISR and the ELR may discard its
+//! whole log.
 
 use broker::witness::Event;
 use protocol::Offset;
@@ -16,20 +16,20 @@ use crate::{
     property::{SAFE_TRUNCATION, Verdict, demand},
 };
 
-/// Judges a truncation.
+/// Checks a truncation.
 pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     let Scene { broker, partition, replica, .. } = scene;
     let Event::Truncated { log_end_offset: end } = *scene.event else { return Ok(()) };
     demand!(
         replica.leading().is_none(),
         SAFE_TRUNCATION,
-        "broker {broker} leads, and truncates its log to {end}"
+        "broker {broker} truncates its log to {end} as leader"
     );
     if scene.is_compacted() && end <= replica.log.start() && !partition.may_elect(*broker) {
         return Ok(());
     }
     let leader = scene.leader();
-    // What a leader has deleted isn't replicated any more.
+    // Batches that the leader has deleted are exempt.
     let deleted = leader.map_or(Offset(0), Log::start);
     let mut cut = replica.log.beyond(end).filter(|mark| mark.end > deleted);
     if !partition.losses.is_open() {
@@ -37,19 +37,19 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
         demand!(
             committed.is_none(),
             SAFE_TRUNCATION,
-            "broker {broker} truncates its log to {end}, and cuts off what is committed: {}",
+            "broker {broker} truncates its log to {end}, which removes the committed {}",
             committed.map(ToString::to_string).unwrap_or_default()
         );
     }
     let Some(leader) = leader.filter(|leader| leader.start() <= replica.log.end()) else {
         return Ok(());
     };
-    // Where the leader's log ends before the follower's begins, the follower begins anew.
+    // If the leader's log ends before the follower's starts, the follower discards its log.
     let common = replica.log.common_end(leader);
     demand!(
         end >= common || common <= replica.log.start() || replica.log.beyond(end).next().is_none(),
         SAFE_TRUNCATION,
-        "broker {broker} truncates its log to {end}, and its leader's is the same up to {common}"
+        "broker {broker} truncates its log to {end}, but it matches the leader's up to {common}"
     );
     Ok(())
 }
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
     use crate::observer::story::Story;
 
-    /// Broker 1 has one batch more than the others, and broker 2 leads.
+    /// Broker 1 has one batch more than the others, and broker 2 is the new leader.
     fn deposed() -> Story {
         let mut story = Story::new();
         story.append(1, 5).replicate_to_all().append(1, 2);
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_truncates_to_where_it_diverges_is_fine() {
+    fn truncation_to_the_divergence_point_passes() {
         let mut story = deposed();
         story.truncate(1, 5);
         assert_eq!(story.violated(), None);
@@ -76,23 +76,23 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_truncates_what_is_committed_is_caught() {
+    fn truncation_of_committed_records_is_detected() {
         let mut story = deposed();
         story.truncate(1, 0);
         assert_eq!(story.violated(), Some(SAFE_TRUNCATION));
     }
 
     #[test]
-    fn a_follower_that_truncates_what_its_leader_has_is_caught() {
+    fn truncation_of_records_that_the_leader_has_is_detected() {
         let mut story = Story::new();
-        // KIP-101: nothing of it is known to be committed, and yet it must not go.
+        // KIP-101: the batch is above the high watermark, but must still be kept.
         story.append(1, 5).replicate(2);
         story.decide(&[1, 2, 3], Some(2)).assign(2).assign(1).truncate(1, 0);
         assert_eq!(story.violated(), Some(SAFE_TRUNCATION));
     }
 
     #[test]
-    fn a_follower_that_has_deleted_all_that_its_leader_has_begins_anew() {
+    fn follower_whose_log_starts_after_the_leaders_end_may_discard_it() {
         let mut story = Story::unclean_allowed();
         story.append(1, 5).replicate_to_all().decide(&[1], None).assign(1);
         story.append(1, 3).claim_high_watermark(1, 8).delete_before(1, 8).append(1, 2);
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_truncates_is_caught() {
+    fn truncation_by_a_leader_is_detected() {
         let mut story = Story::new();
         story.append(1, 5).truncate(1, 0);
         assert_eq!(story.violated(), Some(SAFE_TRUNCATION));

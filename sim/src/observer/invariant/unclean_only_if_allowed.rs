@@ -1,6 +1,6 @@
-//! `unclean-only-if-allowed`: the controller elects nobody but brokers in the ISR or the ELR, or
-//! who led last when both are empty (KIP-966), unless the topic allows unclean election at that
-//! moment or an operator asked for it.
+//! `unclean-only-if-allowed`: the controller elects only members of the ISR or the ELR, or the last
+//! known leader if both are empty (KIP-966), unless the topic currently allows unclean elections or
+//! an operator requested one.
 //!
 //! Planted bug `UncleanElectionWhileDisabled`.
 
@@ -10,7 +10,7 @@ use crate::{
     property::{Finding, UNCLEAN_ONLY_IF_ALLOWED, demand},
 };
 
-/// Judges every election of an entry.
+/// Checks the elections in an entry.
 pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionId>)> {
     for step in entry.steps {
         if step.election() != Some(Election::Unclean) {
@@ -22,7 +22,7 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
             demand!(
                 is_allowed,
                 UNCLEAN_ONLY_IF_ALLOWED,
-                "an unclean election, which isn't allowed: {:?} becomes {:?}",
+                "unclean election that is not allowed: {:?} becomes {:?}",
                 step.before,
                 step.after
             );
@@ -39,7 +39,7 @@ mod tests {
     use crate::observer::story::Story;
 
     #[test]
-    fn a_clean_election_and_an_allowed_one_are_fine() {
+    fn clean_and_allowed_unclean_elections_pass() {
         let mut story = Story::new();
         story.kill(1).decide(&[2, 3], Some(2));
         assert_eq!(story.violated(), None);
@@ -51,14 +51,14 @@ mod tests {
     }
 
     #[test]
-    fn an_unclean_election_that_nobody_allowed_is_caught() {
+    fn disallowed_unclean_election_is_detected() {
         let mut story = Story::new();
         story.decide(&[1], None).kill(1).decide(&[2], Some(2));
         assert_eq!(story.violated(), Some(UNCLEAN_ONLY_IF_ALLOWED));
     }
 
     #[test]
-    fn who_led_last_is_no_heir_while_one_who_is_eligible_is_only_away() {
+    fn electing_the_last_known_leader_is_unclean_while_an_elr_member_is_offline() {
         let mut story = Story::new();
         story.kill(2).decide(&[1, 3], None).fence(2);
         story.decide_eligible(&[2], 1).decide(&[1], Some(1));
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn who_led_before_another_one_did_not_lead_last() {
+    fn electing_an_earlier_leader_is_unclean() {
         let mut story = Story::unclean_allowed();
         story.decide_last_known(1).decide(&[2], Some(2)).kill(2).decide(&[1], Some(1));
         assert_eq!(story.violated(), None);
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operator_may_ask_for_one() {
+    fn requested_unclean_election_passes() {
         let mut story = Story::new();
         story.decide(&[1], None).kill(1).request_unclean().decide(&[2], Some(2));
         assert_eq!(story.violated(), None);

@@ -1,10 +1,9 @@
-//! `election-safety` and `metadata-log-durable`, what a voter answers for: it votes once in a term,
-//! and never in an earlier one; when it comes back, it remembers whom it has voted for, and has all
-//! entries that it has acknowledged.
+//! `election-safety` and `metadata-log-durable`, for a voter's persistent state: it votes once per
+//! term and never in an earlier term, and after a restart it still has its vote and all entries
+//! that it acknowledged.
 //!
-//! That no two win a term (`election-safety`), and that what is committed stays
-//! (`metadata-log-durable`), rests on it: what is seen here would lead to that one day. Planted
-//! bugs `VoteBeforeSync` and `AppendAckBeforeSync`.
+//! Both properties depend on this, so a violation here is reported before it causes two leaders or
+//! a lost entry. Planted bugs `VoteBeforeSync` and `AppendAckBeforeSync`.
 
 use controller::Vow;
 use protocol::BrokerId;
@@ -14,7 +13,7 @@ use crate::{
     property::{ELECTION_SAFETY, METADATA_LOG_DURABLE, Verdict, demand},
 };
 
-/// Judges what a voter remembers when it starts.
+/// Checks the state that a voter recovers at startup.
 pub(crate) fn check(quorum: &Quorum, node: BrokerId, remembered: &[Vow]) -> Verdict {
     let Some(vowed) = quorum.vows.get(&node) else { return Ok(()) };
     let mut now = Vows::default();
@@ -22,34 +21,35 @@ pub(crate) fn check(quorum: &Quorum, node: BrokerId, remembered: &[Vow]) -> Verd
     demand!(
         now.vote == vowed.vote || is_next(vowed.vote, now.vote),
         ELECTION_SAFETY,
-        "controller {node} had answered for {:?}, and remembers {:?}",
+        "controller {node} had voted {:?}, but recovered {:?}",
         vowed.vote,
         now.vote
     );
-    // A purge that is forgotten, or a snapshot, may leave more.
+    // A lost purge or a snapshot may leave the log longer.
     let (had, has) = (vowed.end(), now.end());
     demand!(
         has >= had,
         METADATA_LOG_DURABLE,
-        "controller {node} had acknowledged what is before entry {had}, and has what is before {has}"
+        "controller {node} had acknowledged entries before {had}, but its recovered log ends at \
+         {has}"
     );
     Ok(())
 }
 
-/// Judges what a voter does next.
+/// Checks a new vote against the previous one.
 pub(crate) fn check_vow(quorum: &Quorum, node: BrokerId, next: Vow) -> Verdict {
     let Vow::Vote { .. } = next else { return Ok(()) };
     let last = quorum.vows.get(&node).and_then(|vowed| vowed.vote);
     demand!(
         is_next(last, Some(next)),
         ELECTION_SAFETY,
-        "controller {node} has answered for {last:?}, and now for {next:?}"
+        "controller {node} voted {last:?}, and then {next:?}"
     );
     Ok(())
 }
 
-/// Whether a voter may vote so when it has voted so before. Whoever the others elect in a term leads it,
-/// whomever this one voted for.
+/// Whether vote `next` may follow vote `last`. A voter accepts the winner of a term even if it
+/// voted for another candidate.
 fn is_next(last: Option<Vow>, next: Option<Vow>) -> bool {
     let Some(Vow::Vote { term, candidate, is_elected }) = last else { return true };
     let Some(Vow::Vote { term: next_term, candidate: heir, is_elected: wins }) = next else {
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_remembers_all_is_fine() {
+    fn fully_recovered_state_passes() {
         let mut story = Story::new();
         story.vow(1, vote(1, 2)).vow(1, vote(2, 3)).vow(1, log_end(7));
         story.remembers(1, &[vote(2, 3), log_end(7)]).remembers(4, &[]);
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn one_vote_in_a_term_and_then_the_winner_is_fine() {
+    fn vote_may_change_only_to_the_winner_of_the_term() {
         let mut story = Story::new();
         let won =
             |term, candidate| Vow::Vote { term, candidate: BrokerId(candidate), is_elected: true };
@@ -96,11 +96,11 @@ mod tests {
         story.vow(1, vote(2, 2)).vow(1, won(2, 2)).vow(1, won(4, 1));
         assert_eq!(story.violated(), None);
         story.vow(1, won(4, 2));
-        assert_eq!(story.violated(), Some(ELECTION_SAFETY), "nobody else won it");
+        assert_eq!(story.violated(), Some(ELECTION_SAFETY), "a term has only one winner");
     }
 
     #[test]
-    fn a_second_vote_in_a_term_and_one_in_an_earlier_term_are_caught() {
+    fn second_vote_in_a_term_and_vote_in_an_earlier_term_are_detected() {
         for second in [vote(2, 3), vote(1, 2)] {
             let mut story = Story::new();
             story.vow(1, vote(2, 2)).vow(1, second);
@@ -109,14 +109,14 @@ mod tests {
     }
 
     #[test]
-    fn a_forgotten_vote_is_caught() {
+    fn lost_vote_is_detected() {
         let mut story = Story::new();
         story.vow(1, vote(1, 2)).vow(1, vote(2, 3)).remembers(1, &[vote(1, 2)]);
         assert_eq!(story.violated(), Some(ELECTION_SAFETY));
     }
 
     #[test]
-    fn a_forgotten_entry_is_caught_unless_another_leader_took_it() {
+    fn lost_entry_is_detected_unless_it_was_truncated() {
         let mut story = Story::new();
         story.vow(1, log_end(7)).vow(1, log_end(5)).remembers(1, &[log_end(5)]);
         assert_eq!(story.violated(), None);
