@@ -1,4 +1,4 @@
-//! The scenarios: what is done, what goes wrong, what must hold.
+//! The scenarios, grouped by cluster shape. Each combines workloads, faults and checks.
 
 mod client_library;
 mod cluster;
@@ -40,7 +40,7 @@ use crate::{deprecated, shape::Shape};
 macro_rules! scenarios {
     ($($group:ident on ($shape:expr) { $($module:ident::$name:ident,)+ })+) => {
         $(
-            /// A group of them.
+            /// A group of scenarios that run on the same cluster shape.
             pub const $group: &[Scenario] = &[$(
                 Scenario::new(stringify!($name), $shape, |world| Box::pin($module::$name(world))),
             )+];
@@ -181,13 +181,13 @@ scenarios! {
     }
 }
 
-/// Small, and quick to notice who has fallen behind.
+/// Three combined nodes that shrink the ISR quickly.
 fn three_nodes() -> Shape {
     Shape::combined(3).with("replica.lag.time.max.ms=2000")
 }
 
-/// The same with controllers elsewhere, who are there when the brokers aren't. Leaders stay where
-/// they are while nothing happens to them.
+/// Three brokers that shrink the ISR quickly, and three separate controllers that stay up when
+/// brokers fail. Automatic leader rebalancing is off.
 fn three_brokers() -> Shape {
     Shape::separate(3, 3)
         .with("replica.lag.time.max.ms=2000")
@@ -195,16 +195,16 @@ fn three_brokers() -> Shape {
         .with("auto.leader.rebalance.enable=false")
 }
 
-/// All of them.
+/// All scenarios.
 pub fn all() -> impl Iterator<Item = &'static Scenario> {
     GROUPS.iter().copied().flatten()
 }
 
-/// The scenario of that name; without a name, the one that the seed picks: of ten seeds six play
-/// the cluster's swarm.
+/// Returns the named scenario. Without a name the seed picks one, and six of ten seeds pick
+/// `cluster_swarm_all_faults`.
 ///
 /// # Errors
-/// There is none of that name.
+/// No scenario has that name.
 pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
     let Some(name) = name else {
         let (round, turn) = (seed / 10, seed % 10);
@@ -232,11 +232,11 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
         let round = usize::try_from(round).unwrap_or(usize::MAX);
         let mut endlessly = groups.iter().copied().flatten().cycle();
         let count: usize = groups.iter().map(|group| group.len()).sum();
-        return endlessly.nth(round % count).context("a group of none");
+        return endlessly.nth(round % count).context("empty scenario group");
     };
     let name = deprecated::current_scenario_name(name);
     match all().find(|scenario| scenario.name == name) {
         Some(scenario) => Ok(scenario),
-        None => bail!("there is no scenario {name}: `sim list` names them"),
+        None => bail!("unknown scenario {name}; `sim list` prints the scenarios"),
     }
 }

@@ -1,4 +1,4 @@
-//! Our own client library, with all that it offers, against a node that dies again and again.
+//! The client library's features, exercised against a single node that keeps crashing.
 
 use std::time::Duration;
 
@@ -20,19 +20,18 @@ use crate::{
     world::World,
 };
 
-/// How long things go wrong.
+/// How long faults are injected.
 const CHAOS_TIME: Duration = Duration::from_secs(40);
 
-/// How long everybody works on when nothing goes wrong any more.
+/// How long workloads keep running after the faults end.
 const PEACE_TIME: Duration = Duration::from_secs(1);
 
-/// The node may be away for all of the time in which things go wrong, and then for as long as it
-/// takes to start and to be found again.
+/// The longest possible outage: the whole fault phase, plus the time to restart and reconnect.
 const OUTAGE_MAX: Duration = Duration::from_secs(100);
 
 const PARTITIONS: i32 = 4;
 
-/// Every way to address, batches small and large, every codec; and one that gives up soon.
+/// Every addressing mode and codec, small and large batches, and one short delivery timeout.
 const WRITERS: &[Writer] = &[
     Writer { number: 1, compression: Compression::Lz4, ..Writer::SAFE },
     Writer {
@@ -58,9 +57,8 @@ const WRITERS: &[Writer] = &[
     },
 ];
 
-/// Whatever happens to the node and the network: what was acknowledged is there once and in order,
-/// what was given up is there once at most, nothing is given up before its time, and a reader sees
-/// exactly what is there.
+/// Under any node or network fault, acknowledged records are in the log once and in order, failed
+/// records at most once, no send fails before its timeout, and consumers read exactly the log.
 pub(super) async fn client_survives_kills_and_power_loss(world: World) -> Result<()> {
     world.start().await?;
     let cluster = world.client().await?;
@@ -71,7 +69,7 @@ pub(super) async fn client_survives_kills_and_power_loss(world: World) -> Result
     let options = ConsumerOptions::default();
     let following =
         Consuming::start(&world, &partitions, Manner::Straight, options.clone(), &curtain);
-    // Answers that are cut off in the middle of a partition, and of a batch.
+    // Small limits truncate Fetch responses within a partition and within a batch.
     let options = ConsumerOptions {
         max_bytes: 10_000,
         partition_max_bytes: 3_000,
@@ -98,7 +96,10 @@ pub(super) async fn client_survives_kills_and_power_loss(world: World) -> Result
 
     let acknowledged = sends.values().filter(|sent| sent.acknowledged.is_some()).count();
     let there: usize = logs.values().map(Vec::len).sum();
-    world.trace.note(format_args!("{acknowledged} of {} acknowledged, {there} there", sends.len()));
+    world.trace.note(format_args!(
+        "{acknowledged} of {} records acknowledged, {there} in the logs",
+        sends.len()
+    ));
     invariant::records::check(&sends, &logs, &Promise::Kept)?;
     invariant::records::patient_writers_gave_up_nothing(&sends, OUTAGE_MAX)?;
     invariant::reads::check(&followed, &logs)?;

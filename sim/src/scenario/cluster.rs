@@ -1,5 +1,5 @@
-//! Swarms over a cluster: everybody works, anything goes wrong anywhere, then everything is mended,
-//! and the cluster has to come to rest in time and to have kept its word.
+//! Swarm tests of a cluster. Random workloads run under random faults. Then the faults are healed,
+//! and the cluster must converge in time with all its guarantees intact.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -33,13 +33,13 @@ use crate::{
     world::World,
 };
 
-/// How long things go wrong.
+/// How long faults are injected.
 const CHAOS_TIME: Duration = Duration::from_secs(60);
 
-/// How long everybody works on when nothing goes wrong any more.
+/// How long workloads keep running after the faults end.
 const PEACE_TIME: Duration = Duration::from_secs(2);
 
-/// Every acks, idempotent or not; all of them, or some.
+/// Every `acks` setting, with and without idempotence. Each seed picks a subset.
 const WRITERS: &[Writer] = &[
     PATIENT,
     Writer { number: 2, addressing: Addressing::Keyed, ..PATIENT },
@@ -48,13 +48,13 @@ const WRITERS: &[Writer] = &[
     Writer { number: 5, acks: Acks::None, is_idempotent: false, ..Writer::SAFE },
 ];
 
-/// Nothing takes that long, with the time that a cluster may take to come to rest.
+/// An upper bound on any outage, including the time to converge.
 const LONGEST_OUTAGE: Duration = Duration::from_secs(300);
 
-/// It outlasts everything, and has no reason to give up anything.
+/// A writer whose delivery timeout outlasts any outage, so none of its sends may fail.
 const PATIENT: Writer = Writer { patience: Duration::from_secs(600), ..Writer::SAFE };
 
-/// What all in-sync replicas had stays, whatever happens to fewer of them than there must be.
+/// Committed records survive any faults that affect fewer than `min.insync.replicas` replicas.
 pub(super) async fn cluster_swarm_all_faults(world: World) -> Result<()> {
     let flush =
         if thread_rng().gen_bool(0.3) { Flush::BeforeAcknowledging } else { Flush::Sometime };
@@ -62,7 +62,7 @@ pub(super) async fn cluster_swarm_all_faults(world: World) -> Result<()> {
     swarm(world, &storm).await
 }
 
-/// The same without anything that goes wrong: a cluster that is well must not lose anything either.
+/// The same workloads and checks without faults.
 pub(super) async fn cluster_swarm_no_faults(world: World) -> Result<()> {
     let storm = Storm::of_the_seed(OF_A_CLUSTER, Flush::Sometime);
     swarm(world, &Storm { repertoire: Vec::new(), ..storm }).await
@@ -145,7 +145,10 @@ async fn swarm(world: World, storm: &Storm) -> Result<()> {
 
     let acknowledged = sends.values().filter(|sent| sent.acknowledged.is_some()).count();
     let there: usize = logs.values().map(Vec::len).sum();
-    world.trace.note(format_args!("{acknowledged} of {} acknowledged, {there} there", sends.len()));
+    world.trace.note(format_args!(
+        "{acknowledged} of {} records acknowledged, {there} in the logs",
+        sends.len()
+    ));
     if let Some(ashes) = ashes {
         named(RECREATED_TOPIC_IS_CLEAN, ashes.check())?;
     }
@@ -154,7 +157,7 @@ async fn swarm(world: World, storm: &Storm) -> Result<()> {
     let gave_up = invariant::records::patient_writers_gave_up_nothing(&sends, LONGEST_OUTAGE);
     named(RETRIES_SUCCEED, gave_up)?;
     if storm.repertoire.contains(&Chaos::BitRot) {
-        // That a damaged record isn't given out is how it should be.
+        // A corrupt record must not be delivered, so these errors are expected.
         let is_of_damage = |error: &client::Error| {
             let is_told = error.code() == Some(ErrorCode::CorruptMessage);
             is_told || matches!(error, client::Error::Corrupt { .. })
@@ -167,14 +170,14 @@ async fn swarm(world: World, storm: &Storm) -> Result<()> {
     Ok(())
 }
 
-/// What clients alone can tell has names too.
+/// Turns the failure of a check on workload results into a violation of `property`.
 pub(super) fn named(property: &'static str, judged: Result<()>) -> Result<()> {
     judged.map_err(|error| {
         Violation { property, partition: None, details: format!("{error:#}") }.into()
     })
 }
 
-/// An acknowledgement of less than all in-sync replicas promises nothing.
+/// Clears the acknowledgements of writers without acks=all, which guarantee no durability.
 fn only_safe(sends: Sends) -> Sends {
     let weaken = |(id, mut sent): (_, Sent)| {
         if sent.writer.acks != Acks::All {

@@ -1,4 +1,4 @@
-//! Stories of a log of which compaction has left little.
+//! Scenarios of replication with heavily compacted logs.
 
 use std::time::Duration;
 
@@ -17,18 +17,19 @@ use crate::{
     world::World,
 };
 
-/// A key that is written once.
+/// A key that the filler records do not overwrite.
 const KEPT: &str = "kept";
 
-/// A key whose value is always another one.
+/// A key that is overwritten many times.
 const REPLACED: &str = "replaced";
 
-/// How long others have to hear that a key is deleted.
+/// The topic's `delete.retention.ms`.
 const DELETE_RETENTION: Duration = Duration::from_secs(2);
 
-/// A replica whose disk was replaced copies what compaction has left, and leads. Another one was away
-/// since an epoch of which no record is left, and asks where that one ended. If nobody knew of the epoch any
-/// more, it would cut off what everybody has committed (found by seed 15641 of the groups' swarm).
+/// A replica with a new disk copies the compacted log and becomes leader. Another replica has been
+/// offline since an epoch of which no record is left, and requests that epoch's end offset. If
+/// compaction had dropped the epoch, it would truncate committed records (found by seed 15641 of
+/// the group swarm).
 pub(super) async fn compaction_keeps_leader_epoch_boundaries(world: World) -> Result<()> {
     let story = begin(&world).await?;
     write(&story, KEPT, 1).await?;
@@ -42,7 +43,7 @@ pub(super) async fn compaction_keeps_leader_epoch_boundaries(world: World) -> Re
     first.until_it_serves().await?;
     world.until_in_sync(&story.partition, 3).await?;
     let followers = world.followers(&story.partition).await?;
-    let [heir, away] = &followers[..] else { bail!("there are three replicas") };
+    let [heir, away] = &followers[..] else { bail!("expected three replicas") };
     away.kill();
     world.until_in_sync(&story.partition, 2).await?;
     second.kill();
@@ -63,16 +64,16 @@ pub(super) async fn compaction_keeps_leader_epoch_boundaries(world: World) -> Re
     expect_the_kept(&story).await
 }
 
-/// A record is replaced, and compaction drops it. The one that has replaced it is lost by an unclean election,
-/// and the new leader still has the first one. Whoever has dropped it must get it back, though it's long before
-/// where the two logs part.
+/// A record is overwritten and compaction drops it. An unclean election then loses the newer
+/// record, and the new leader still has the older one. Replicas that dropped it must fetch it
+/// again, although it lies far below the offset where the logs diverge.
 pub(super) async fn compacted_record_returns_after_unclean_election(world: World) -> Result<()> {
     let story = begin(&world).await?;
     write(&story, KEPT, 1).await?;
     write(&story, REPLACED, 4).await?;
     let leader = world.leader(&story.partition).await?;
     let followers = world.followers(&story.partition).await?;
-    let [behind, other] = &followers[..] else { bail!("there are three replicas") };
+    let [behind, other] = &followers[..] else { bail!("expected three replicas") };
     behind.kill();
     world.until_in_sync(&story.partition, 2).await?;
     write(&story, KEPT, 1).await?;
@@ -95,15 +96,16 @@ pub(super) async fn compacted_record_returns_after_unclean_election(world: World
     expect_the_kept(&story).await
 }
 
-/// A replica is away while a key is deleted, for much longer than anybody has to hear of that. Others have compacted
-/// their logs since. It comes back, and leads: were the tombstone gone, it would have the key for ever.
+/// A replica is offline while a key is deleted, for much longer than `delete.retention.ms`, and the
+/// other replicas compact their logs. It returns and becomes leader. Without the tombstone it would
+/// keep the key forever.
 pub(super) async fn tombstone_outlives_offline_replica(world: World) -> Result<()> {
     let story = begin(&world).await?;
     write(&story, KEPT, 1).await?;
     write(&story, REPLACED, 4).await?;
     let leader = world.leader(&story.partition).await?;
     let followers = world.followers(&story.partition).await?;
-    let [away, other] = &followers[..] else { bail!("there are three replicas") };
+    let [away, other] = &followers[..] else { bail!("expected three replicas") };
     away.kill();
     world.until_in_sync(&story.partition, 2).await?;
     delete(&story, KEPT).await?;
@@ -120,7 +122,7 @@ pub(super) async fn tombstone_outlives_offline_replica(world: World) -> Result<(
     world.until_leads(&story.partition, away).await?;
     let log = read_unnoted(&story.cluster, &story.partition).await?;
     let last = log.iter().rfind(|record| record.key.as_deref() == Some(KEPT.as_bytes()));
-    ensure!(last.is_none_or(|last| last.value.is_none()), "a deleted key has come back");
+    ensure!(last.is_none_or(|last| last.value.is_none()), "a deleted key has reappeared");
     Ok(())
 }
 
@@ -138,7 +140,7 @@ async fn begin(world: &World) -> Result<Story> {
 async fn expect_the_kept(story: &Story) -> Result<()> {
     let log = read_unnoted(&story.cluster, &story.partition).await?;
     let is_kept = log.iter().any(|record| record.key.as_deref() == Some(KEPT.as_bytes()));
-    ensure!(is_kept, "a key is gone whose value was never deleted");
+    ensure!(is_kept, "a key that was never deleted is missing");
     Ok(())
 }
 
@@ -149,13 +151,13 @@ async fn delete(story: &Story, key: &'static str) -> Result<()> {
 }
 
 fn producer(story: &Story) -> Producer {
-    // Of a producer with an id compaction would leave the last batch.
+    // Compaction would retain the last batch of an idempotent producer.
     let options =
         ProducerOptions { acks: Acks::All, idempotence: false, ..ProducerOptions::default() };
     Producer::new(story.cluster.clone(), options)
 }
 
-/// Writes a key so many times, each time with a batch of its own.
+/// Writes a key `times` times, one batch each.
 async fn write(story: &Story, key: &'static str, times: usize) -> Result<()> {
     let producer = producer(story);
     for time in 0..times {
@@ -166,7 +168,7 @@ async fn write(story: &Story, key: &'static str, times: usize) -> Result<()> {
     Ok(())
 }
 
-/// Waits until nothing is left of what was written before the last segments.
+/// Waits until compaction has reduced the log to fewer than 100 records.
 async fn until_compacted(story: &Story) -> Result<()> {
     for _ in 0..60 {
         let log = read_unnoted(&story.cluster, &story.partition).await?;
@@ -175,5 +177,5 @@ async fn until_compacted(story: &Story) -> Result<()> {
         }
         sleep(Duration::from_secs(1)).await;
     }
-    bail!("the log isn't compacted")
+    bail!("timed out waiting for compaction")
 }

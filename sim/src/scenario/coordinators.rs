@@ -1,5 +1,5 @@
-//! Stories of those who coordinate groups: what was committed outlives them, and none of them tells
-//! what it doesn't know, or no longer knows.
+//! Scenarios of group coordinator failover: committed offsets survive it, and no coordinator serves
+//! offsets that are stale or not yet loaded.
 
 use std::{slice, time::Duration};
 
@@ -18,10 +18,10 @@ use crate::{
     world::World,
 };
 
-/// How long a request may take that somebody answers.
+/// The time limit for a request that is expected to succeed.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The coordinator dies with the answer still on its lips, with its process or with its power.
+/// The coordinator crashes or loses power right after it acknowledges a commit.
 pub(super) async fn committed_offset_survives_coordinator_crash(world: World) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     for round in 1..=4 {
@@ -30,10 +30,10 @@ pub(super) async fn committed_offset_survives_coordinator_crash(world: World) ->
         }
         let coordinator = world.leader(&ledger.kept_in).await?;
         let followers = world.followers(&ledger.kept_in).await?;
-        // An answer that doesn't wait for them is far ahead of them.
+        // With slow links, a response that does not wait for replication is far ahead of it.
         slow_down(&world, &coordinator, &followers);
         ledger.commit(Offset(round * 10 + 5)).await?;
-        // What is still on its way to them is lost too.
+        // Data still in flight to the followers is lost too.
         let cut = world.cut(&coordinator, &followers);
         if thread_rng().gen_bool(0.5) {
             coordinator.kill();
@@ -51,21 +51,21 @@ pub(super) async fn committed_offset_survives_coordinator_crash(world: World) ->
     Ok(())
 }
 
-/// Its followers have the last commit and haven't heard that it's committed: whoever leads next has to
-/// find that out before it says anything.
+/// The followers have the last commit, but their high watermarks are below it. The next leader must
+/// commit and load it before serving offsets.
 pub(super) async fn new_coordinator_loads_before_serving(world: World) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     for round in 1..=4 {
         let coordinator = world.leader(&ledger.kept_in).await?;
         let followers = world.followers(&ledger.kept_in).await?;
-        // Whoever leads next is asked from its first moment on.
+        // Connect now, so that the next leader is queried from its first moment.
         let mut pools = Vec::new();
         for follower in &followers {
             pools.push((follower.id(), ledger.pool(follower.id()).await?));
         }
         ledger.commit(Offset(round * 10)).await?;
         slow_down(&world, &coordinator, &followers);
-        // And it takes long to hear what the other one has.
+        // Delay the next leader's high watermark by slowing the link to its follower.
         slow_down(&world, &followers[0], &followers[1..]);
         ledger.commit(Offset(round * 10 + 1)).await?;
         coordinator.kill();
@@ -80,25 +80,28 @@ pub(super) async fn new_coordinator_loads_before_serving(world: World) -> Result
                 sleep(Duration::from_millis(1)).await;
             }
         });
-        let found = answered.await.context("the new coordinator doesn't answer")?;
+        let found = answered.await.context("timed out waiting for the new coordinator")?;
         speed_up(&world, &followers[0], &followers[1..]);
         let last = Some(Offset(round * 10 + 1));
         demand(
             found == last,
             COMMITTED_OFFSET_DURABLE,
-            &format!("{last:?} was committed, and {found:?} is told"),
+            &format!("committed {last:?}, but OffsetFetch returned {found:?}"),
         )?;
         coordinator.start();
         coordinator.until_it_serves().await?;
         world.until_in_sync(&ledger.kept_in, 3).await?;
     }
     let place = "a new leader's high watermark is below its epoch's start";
-    ensure!(world.observer.reached().contains_key(place), "no leader had anything to find out");
+    ensure!(
+        world.observer.reached().contains_key(place),
+        "no new leader started with an uncommitted tail"
+    );
     Ok(())
 }
 
-/// It has yet to find out what its predecessor committed when nobody hears from it any more. Back again, it
-/// sends clients on to the next one, instead of having them wait for ever.
+/// A new coordinator is isolated while it is still loading, and is deposed. After the network heals
+/// it must return NOT_COORDINATOR instead of COORDINATOR_LOAD_IN_PROGRESS forever.
 pub(super) async fn coordinator_deposed_while_loading_returns_not_coordinator(
     world: World,
 ) -> Result<()> {
@@ -116,20 +119,20 @@ pub(super) async fn coordinator_deposed_while_loading_returns_not_coordinator(
     let next = world.until_led_by_another(&ledger.kept_in, coordinator.id()).await?;
     let id = next.id();
     let place = followers.iter().position(|follower| follower.id() == id);
-    let pool = &pools[place.context("who leads next was a follower")?];
+    let pool = &pools[place.context("the next leader was not a follower")?];
     let reading = timeout(PATIENCE, async {
         while code(&ledger.told_by(pool, id).await) != Some(ErrorCode::CoordinatorLoadInProgress) {
             sleep(Duration::from_millis(1)).await;
         }
     });
-    reading.await.context("the next coordinator had nothing to find out")?;
+    reading.await.context("the next coordinator never returned COORDINATOR_LOAD_IN_PROGRESS")?;
 
     let isolation = world.isolate_from_nodes(&next);
     speed_up(&world, &coordinator, &followers);
     speed_up(&world, &followers[0], &followers[1..]);
     coordinator.start();
     world.until_led_by_another(&ledger.kept_in, id).await?;
-    ensure!(ledger.told_by(pool, id).await.is_err(), "nobody could tell it");
+    ensure!(ledger.told_by(pool, id).await.is_err(), "the isolated coordinator served offsets");
     drop(isolation);
     world.until_in_sync(&ledger.kept_in, 3).await?;
     world.until_everybody_knows().await?;
@@ -140,7 +143,7 @@ pub(super) async fn coordinator_deposed_while_loading_returns_not_coordinator(
     ledger.expect(Offset(10)).await
 }
 
-/// Nobody coordinates the group while the topic is deleted, and so nobody forgets its offsets.
+/// The topic is deleted while the group has no coordinator to remove its offsets.
 pub(super) async fn recreated_topic_has_no_committed_offsets(world: World) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     ledger.commit(Offset(10)).await?;
@@ -148,9 +151,9 @@ pub(super) async fn recreated_topic_has_no_committed_offsets(world: World) -> Re
     coordinator.kill();
     let (admin, topic) = (Admin::new(ledger.cluster.clone()), &ledger.partition.topic);
     let deleted = admin.delete_topics(slice::from_ref(topic)).await?;
-    ensure!(deleted.values().all(Result::is_ok), "not deleted: {deleted:?}");
+    ensure!(deleted.values().all(Result::is_ok), "topic deletion failed: {deleted:?}");
     let is_gone = || world.cast.leader_epoch_of(&ledger.partition).is_none();
-    world.until("the topic to be gone", is_gone).await?;
+    world.until("the topic to be deleted", is_gone).await?;
     world.until_led_by_another(&ledger.kept_in, coordinator.id()).await?;
     let again = small_topic(topic.as_str(), 1, Flush::Sometime).replication_factor(2);
     create(&ledger.cluster, again).await?;
@@ -158,18 +161,22 @@ pub(super) async fn recreated_topic_has_no_committed_offsets(world: World) -> Re
     demand(
         found.is_none(),
         TOPIC_IDENTITY,
-        &format!("{found:?} is told, which was committed of another topic"),
+        &format!("OffsetFetch returned {found:?}, which was committed for the deleted topic"),
     )
 }
 
-/// Clients reach it, and no other node does. It can't commit anything, and it doesn't tell for ever how
-/// far the groups were when it was their coordinator. When it hears of the other one, it says so.
+/// The coordinator is reachable by clients but isolated from all other nodes. It cannot commit,
+/// stops serving its stale offsets after a session timeout, and returns NOT_COORDINATOR once
+/// deposed.
 pub(super) async fn deposed_coordinator_stops_serving_offsets(world: World) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     ledger.commit(Offset(10)).await?;
     let deposed = world.leader(&ledger.kept_in).await?;
     let (id, pool) = (deposed.id(), ledger.pool(deposed.id()).await?);
-    ensure!(ledger.told_by(&pool, id).await? == Some(Offset(10)), "it was the coordinator");
+    ensure!(
+        ledger.told_by(&pool, id).await? == Some(Offset(10)),
+        "the coordinator did not return the offset"
+    );
 
     let isolation = world.isolate_from_nodes(&deposed);
     let isolated = Instant::now();
@@ -177,19 +184,19 @@ pub(super) async fn deposed_coordinator_stops_serving_offsets(world: World) -> R
     demand(
         taken.is_err(),
         COMMITTED_OFFSET_DURABLE,
-        "a coordinator without followers has committed an offset",
+        "an isolated coordinator acknowledged a commit",
     )?;
     let next = world.until_led_by_another(&ledger.kept_in, id).await?;
     let taken = ledger.commit_at(&pool, id, Offset(12)).await;
-    demand(taken.is_err(), ONE_COORDINATOR, "two coordinators commit offsets of one group")?;
+    demand(taken.is_err(), ONE_COORDINATOR, "a deposed coordinator acknowledged a commit")?;
     let elsewhere = ledger.pool(next.id()).await?;
     let committing = timeout(PATIENCE, async {
         while ledger.commit_at(&elsewhere, next.id(), Offset(20)).await.is_err() {
             sleep(Duration::from_millis(50)).await;
         }
     });
-    committing.await.context("the new coordinator commits nothing")?;
-    // What it has heard last was under way for a moment.
+    committing.await.context("timed out committing at the new coordinator")?;
+    // The extra second covers messages that were in flight when the isolation began.
     sleep_until(isolated + SESSION + Duration::from_secs(1)).await;
     for _ in 0..20 {
         expect_nothing(&ledger.told_by(&pool, id).await)?;
@@ -209,15 +216,15 @@ pub(super) async fn deposed_coordinator_stops_serving_offsets(world: World) -> R
     ledger.expect(Offset(20)).await
 }
 
-/// To itself it was the coordinator a moment ago. Another broker is by now, and it speaks with the controller
-/// and with its followers of old before it hears of that.
+/// The coordinator is paused and replaced. On resuming it still considers itself the coordinator,
+/// and talks to the controller and its former followers before it receives the new metadata.
 pub(super) async fn paused_coordinator_serves_no_stale_offsets(world: World) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     for round in 1..=4 {
         ledger.commit(Offset(round * 10)).await?;
         let paused = world.leader(&ledger.kept_in).await?;
         let (id, pool) = (paused.id(), ledger.pool(paused.id()).await?);
-        ensure!(ledger.told_by(&pool, id).await?.is_some(), "it was the coordinator");
+        ensure!(ledger.told_by(&pool, id).await?.is_some(), "the coordinator returned no offset");
         paused.pause();
         let paused_at = Instant::now();
         world.until_led_by_another(&ledger.kept_in, id).await?;
@@ -227,7 +234,7 @@ pub(super) async fn paused_coordinator_serves_no_stale_offsets(world: World) -> 
         paused.go_on();
         for _ in 0..300 {
             if let Ok(told) = ledger.told_by(&pool, id).await {
-                let details = format!("{last} was committed while it slept, and it tells {told:?}");
+                let details = format!("{last} was committed during the pause, but got {told:?}");
                 demand(told == Some(last), COMMITTED_OFFSET_DURABLE, &details)?;
             }
             sleep(Duration::from_millis(1)).await;
@@ -237,7 +244,7 @@ pub(super) async fn paused_coordinator_serves_no_stale_offsets(world: World) -> 
     Ok(())
 }
 
-/// Makes everything slow between a machine and some others.
+/// Slows the links between `machine` and `others` in both directions.
 fn slow_down(world: &World, machine: &Machine, others: &[Machine]) {
     for other in others {
         world.network.slow_down(machine.address(), other.address(), SLOWNESS_MAX);
@@ -252,13 +259,13 @@ fn speed_up(world: &World, machine: &Machine, others: &[Machine]) {
     }
 }
 
-/// Demands that somebody who isn't the coordinator says so.
+/// Requires that a former coordinator returned NOT_COORDINATOR.
 fn expect_nothing(told: &Result<Option<Offset>, Error>) -> Result<()> {
-    let details = format!("whoever was the coordinator once says {told:?}");
+    let details = format!("expected NOT_COORDINATOR from the former coordinator, got {told:?}");
     demand(code(told) == Some(ErrorCode::NotCoordinator), ONE_COORDINATOR, &details)
 }
 
-/// The error that a broker answers with.
+/// The error code of a response.
 fn code(told: &Result<Option<Offset>, Error>) -> Option<ErrorCode> {
     told.as_ref().err().and_then(Error::code)
 }

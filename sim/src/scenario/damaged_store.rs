@@ -11,8 +11,8 @@ use crate::{machine::Machine, world::World};
 /// Many election timeouts.
 const LONG_ENOUGH_TO_ELECT: Duration = Duration::from_secs(10);
 
-/// Only the leader and the damaged voter have a topic. With the leader gone, the other two must not elect a controller
-/// that lacks it.
+/// Only the leader and the damaged voter have a topic. With the leader gone, the other two must not
+/// elect a controller that lacks it.
 pub(super) async fn damaged_voter_neither_votes_nor_leads_until_refilled(
     world: World,
 ) -> Result<()> {
@@ -40,7 +40,7 @@ pub(super) async fn damaged_voter_neither_votes_nor_leads_until_refilled(
     let is_refilled = || damaged.serves() && world.cast.applied_by(damaged.id()) > committed;
     world.until("the damaged voter to be refilled", is_refilled).await?;
     sleep(LONG_ENOUGH_TO_ELECT).await;
-    // The next quorum needs its vote.
+    // The next election needs the refilled voter's vote.
     let last = world.active_controller()?.clone();
     last.kill();
     let is_replaced = || world.cast.active_controller().is_some_and(|id| id != last.id());

@@ -1,4 +1,4 @@
-//! Stories of records that somebody deletes.
+//! Scenarios of DeleteRecords.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,12 +13,13 @@ use tokio::time::Instant;
 use super::story::{SHORTLY, Story, patiently, topic};
 use crate::{convergence, history::Pledge, workload::Flush, world::World};
 
-/// How long reading what is left may take.
+/// The time limit for reading the remaining records.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// An answer says that all replicas have deleted them: whoever leads next begins no sooner. And nothing else is gone.
+/// A DeleteRecords response means that all replicas have advanced their log start offset, so no
+/// later leader serves the deleted records. All other records remain.
 pub(super) async fn delete_records_survives_failover(world: World) -> Result<()> {
-    // Logs that begin at different offsets are compared from where all of them do.
+    // With `retention.bytes` set, the convergence check compares logs from a common start.
     let topic = topic(Flush::Sometime).config("retention.bytes", "1000000000");
     let mut story = Story::begin_with(world.clone(), topic).await?;
     world.history.pledge(&story.partition.topic, Pledge::Nothing);
@@ -29,12 +30,12 @@ pub(super) async fn delete_records_survives_failover(world: World) -> Result<()>
         begins_at = Offset(thread_rng().gen_range(begins_at.0..=story.end().0));
         let before = BTreeMap::from([(story.partition.clone(), begins_at)]);
         let deleted = admin.delete_records(&before).await?.remove(&story.partition);
-        let low_watermark = deleted.context("an answer about the partition")??;
-        ensure!(low_watermark >= begins_at, "it begins at {low_watermark}, not at {begins_at}");
+        let low_watermark = deleted.context("no result for the partition")??;
+        ensure!(low_watermark >= begins_at, "low watermark {low_watermark} is below {begins_at}");
         story.forget_before(begins_at);
 
         let leader = world.leader(&story.partition).await?;
-        // With a new disk it begins anew, perhaps within a batch.
+        // With a new disk the replica restarts its log, possibly in the middle of a batch.
         match thread_rng().gen_bool(0.5) {
             true => leader.wipe()?,
             false => leader.kill(),
@@ -45,15 +46,16 @@ pub(super) async fn delete_records_survives_failover(world: World) -> Result<()>
         leader.until_it_serves().await?;
         world.until_in_sync(&story.partition, 3).await?;
         let log = read_what_is_left(&story).await?;
-        let first = log.first().context("something was written since")?.offset;
-        ensure!(first >= begins_at, "{first} is there again, as if {begins_at} weren't the first");
+        let first = log.first().context("the log is empty")?.offset;
+        ensure!(first >= begins_at, "offset {first} reappeared below log start offset {begins_at}");
         story.expect_it_in(&log)?;
     }
     Ok(())
 }
 
-/// A leader dies with records that nobody else has. The next one gives their offsets to others, in one batch, and clients
-/// delete exactly so many of those: nothing is left to tell where the two logs part.
+/// A leader crashes with unreplicated records. The next leader reuses their offsets in one batch,
+/// and a client deletes records exactly up to the old leader's log end offset. No record is left to
+/// show where the two logs diverge.
 pub(super) async fn follower_ending_at_log_start_offset_rejoins(world: World) -> Result<()> {
     let topic = topic(Flush::Sometime).config("retention.bytes", "1000000000");
     let mut story = Story::begin_with(world.clone(), topic).await?;
@@ -64,7 +66,7 @@ pub(super) async fn follower_ending_at_log_start_offset_rejoins(world: World) ->
     let apart = world.cut(&leader, &followers);
     let alone = story.write_to_the_leader_alone(5).await;
     let last = alone.iter().filter_map(|alone| alone.offset).max();
-    let its_end = last.context("the leader takes some")?.plus(1);
+    let its_end = last.context("the leader acknowledged no record")?.plus(1);
     leader.kill();
     drop(apart);
     world.until_led_by_another(&story.partition, leader.id()).await?;
@@ -74,13 +76,13 @@ pub(super) async fn follower_ending_at_log_start_offset_rejoins(world: World) ->
         ..patiently()
     };
     for (_, answer) in story.send(20, in_one_batch).await {
-        answer.context("a record wasn't acknowledged")?;
+        answer.context("a record was not acknowledged")?;
     }
     let admin = Admin::new(story.cluster.clone());
     let before = BTreeMap::from([(story.partition.clone(), its_end)]);
     let deleted = admin.delete_records(&before).await?.remove(&story.partition);
-    let low_watermark = deleted.context("an answer about the partition")??;
-    ensure!(low_watermark == its_end, "it begins at {low_watermark}, not at {its_end}");
+    let low_watermark = deleted.context("no result for the partition")??;
+    ensure!(low_watermark == its_end, "low watermark is {low_watermark}, expected {its_end}");
     story.forget_before(its_end);
 
     leader.start();
@@ -90,7 +92,7 @@ pub(super) async fn follower_ending_at_log_start_offset_rejoins(world: World) ->
     story.expect_it_in(&read_what_is_left(&story).await?)
 }
 
-/// The whole partition, wherever it begins, once the cluster has come to rest.
+/// Waits for quiescence, then reads the partition from its log start offset.
 async fn read_what_is_left(story: &Story) -> Result<Vec<ConsumerRecord>> {
     convergence::until_at_rest(&story.world).await?;
     let options = ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::default() };
@@ -100,7 +102,7 @@ async fn read_what_is_left(story: &Story) -> Result<Vec<ConsumerRecord>> {
     let mut records: Vec<ConsumerRecord> = Vec::new();
     let deadline = Instant::now() + PATIENCE;
     while records.last().map(|last| last.offset.plus(1)) < Some(story.end()) {
-        ensure!(Instant::now() < deadline, "no end after {} records", records.len());
+        ensure!(Instant::now() < deadline, "timed out after reading {} records", records.len());
         records.extend(consumer.poll(SHORTLY).await?);
     }
     Ok(records)

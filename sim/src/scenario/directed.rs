@@ -1,4 +1,4 @@
-//! Stories with a plot: one thing goes wrong, at the worst moment.
+//! Directed scenarios on a single node: one storage fault, at the worst moment.
 
 use std::{
     path::{Path, PathBuf},
@@ -20,13 +20,13 @@ use crate::{
     world::World,
 };
 
-/// How long a record may wait that the node can't take.
+/// The delivery timeout, which ends a send that the node rejects.
 const DELIVERY_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// What was acknowledged of one partition, first to last.
+/// The acknowledged values of one partition, in order.
 type Written = Vec<Bytes>;
 
-/// Dying while recovering from having died, at any change to the disk, changes nothing.
+/// A crash at any disk operation during recovery loses nothing.
 pub(super) async fn crash_during_recovery_loses_nothing(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::BeforeAcknowledging).await?;
@@ -48,7 +48,7 @@ pub(super) async fn crash_during_recovery_loses_nothing(world: World) -> Result<
     expect(&world, &cluster, &partition, &written).await
 }
 
-/// A first start that dies anywhere leaves nothing that keeps the next one from working.
+/// A crash at any point of the first start does not prevent the next start.
 pub(super) async fn crash_during_format_is_recoverable(world: World) -> Result<()> {
     for _ in 0..5 {
         world.lone().start();
@@ -65,8 +65,8 @@ pub(super) async fn crash_during_format_is_recoverable(world: World) -> Result<(
     expect(&world, &cluster, &partition, &written).await
 }
 
-/// An operator has made it, or a first start that was killed in the next moment. Its name is in memory alone, and all
-/// that is synced in it hangs on that.
+/// The log directory already exists, created by an operator or by a first start that was killed.
+/// Its directory entry is not synced yet, and every synced file inside depends on that entry.
 pub(super) async fn existing_log_dir_survives_power_loss(world: World) -> Result<()> {
     world.lone().files().create_dir_all(Path::new("/data"))?;
     world.start().await?;
@@ -77,15 +77,15 @@ pub(super) async fn existing_log_dir_survives_power_loss(world: World) -> Result
     expect(&world, &cluster, &partition, &written).await
 }
 
-/// Space comes back, and nothing that was acknowledged went meanwhile.
+/// Produce works again once space is freed, and no acknowledged record is lost.
 pub(super) async fn full_disk_rejects_produce_and_serves_fetch(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::Sometime).await?;
     let mut written = write(&world, &cluster, &partition, 0..50).await?;
 
     let disk = world.lone().disk();
-    // Below what a node keeps free; or so little that the next writes don't fit, and it hasn't
-    // looked yet.
+    // Free space is below the node's reserve, or so low that writes hit ENOSPC before the node's
+    // next free-space check.
     disk.leave_room(thread_rng().gen_range(0..20_000));
     world.trace.note("the disk is full");
     if thread_rng().gen_bool(0.5) {
@@ -95,25 +95,28 @@ pub(super) async fn full_disk_rejects_produce_and_serves_fetch(world: World) -> 
     while let Ok(some) = write(&world, &cluster, &partition, 50 + taken..51 + taken).await {
         written.extend(some);
         taken += 1;
-        ensure!(taken < 1_000, "a full disk takes everything");
+        ensure!(taken < 1_000, "a full disk never rejects a produce");
     }
-    world.trace.note(format_args!("refused after {taken} more"));
+    world.trace.note(format_args!("produce rejected after {taken} more records"));
     let log = read_log(&world.history, &cluster, &partition).await?;
-    ensure!(log.len() >= written.len(), "a full disk doesn't serve what it holds");
+    ensure!(log.len() >= written.len(), "a full disk does not serve all its records");
 
     disk.make_room();
     sleep(Duration::from_secs(3)).await;
-    let after =
-        write(&world, &cluster, &partition, 2_000..2_010).await.context("there is space again")?;
+    let after = write(&world, &cluster, &partition, 2_000..2_010)
+        .await
+        .context("producing after space was freed")?;
     let log = read_log(&world.history, &cluster, &partition).await?;
     let values: Vec<_> = log.into_iter().filter_map(|record| record.value).collect();
-    ensure!(values.starts_with(&written), "what was acknowledged before isn't there");
-    ensure!(values.ends_with(&after), "what was acknowledged afterwards isn't there");
+    ensure!(
+        values.starts_with(&written),
+        "records acknowledged before the disk filled are missing"
+    );
+    ensure!(values.ends_with(&after), "records acknowledged after space was freed are missing");
     Ok(())
 }
 
-/// A sync that failed is never tried again: what it was to sync may be gone, and the next one
-/// would succeed.
+/// A failed sync is never retried: the dirty pages may be gone, and a second sync would succeed.
 pub(super) async fn failed_fsync_stops_acknowledgements(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::BeforeAcknowledging).await?;
@@ -129,18 +132,25 @@ pub(super) async fn failed_fsync_stops_acknowledgements(world: World) -> Result<
             break;
         }
     }
-    let last_words = last_words.context("the node goes on without a log directory")?;
-    ensure!(last_words.contains("/data"), "the operator isn't told where: {last_words}");
+    let last_words = last_words.context("the node keeps running without a log directory")?;
+    ensure!(
+        last_words.contains("/data"),
+        "the exit error does not name the directory: {last_words}"
+    );
     world.lone().lose_power();
     world.start().await?;
     let log = read_log(&world.history, &cluster, &partition).await?;
     let values: Vec<_> = log.into_iter().filter_map(|record| record.value).collect();
-    ensure!(values.starts_with(&written), "what was acknowledged before isn't there");
+    ensure!(
+        values.starts_with(&written),
+        "records acknowledged before the failed sync are missing"
+    );
     Ok(())
 }
 
-/// Memory goes on showing what a failed sync was to write, and no later sync writes it. A process that is started
-/// on the running machine mustn't take that for its log: what it appends would stand behind a hole.
+/// After a failed sync the page cache still shows the data, but no later sync writes it. A process
+/// restarted without a reboot must not treat that data as part of its log, or its appends would
+/// follow a hole.
 pub(super) async fn restart_after_failed_fsync_ignores_page_cache(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::BeforeAcknowledging).await?;
@@ -155,11 +165,11 @@ pub(super) async fn restart_after_failed_fsync_ignores_page_cache(world: World) 
     world.start().await?;
     let log = read_log(&world.history, &cluster, &partition).await?;
     let is_there = |value: &Bytes| log.iter().any(|record| record.value.as_ref() == Some(value));
-    ensure!(written.iter().all(is_there), "what was acknowledged isn't there");
+    ensure!(written.iter().all(is_there), "acknowledged records are missing");
     Ok(())
 }
 
-/// Whatever bit of a log the device damages: the records around it are either right or missing.
+/// After any single bit flip in a segment, every record is either correct or missing.
 pub(super) async fn corrupt_batch_is_never_served(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::Sometime).await?;
@@ -175,13 +185,13 @@ pub(super) async fn corrupt_batch_is_never_served(world: World) -> Result<()> {
         }
     }
     let count = expect_nothing_false(&world, &cluster, &partition, &written).await?;
-    // Recovery cuts a log that was never synced where the damage is: maybe at its beginning.
-    ensure!(is_recovered || count > 0, "one bit, and nothing is left");
+    // Recovery truncates an unsynced log at the corruption, which may be in the first batch.
+    ensure!(is_recovered || count > 0, "one flipped bit made the whole log unreadable");
     Ok(())
 }
 
-/// No checksum covers a batch's offset. One that has grown looks like what compaction leaves, and whoever opens the log
-/// takes the log's end from it.
+/// The CRC does not cover a batch's base offset. A base offset that has increased looks like a gap
+/// left by compaction, and opening the log derives the log end offset from it.
 pub(super) async fn corrupt_base_offset_is_not_served_after_restart(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::Sometime).await?;
@@ -192,7 +202,7 @@ pub(super) async fn corrupt_base_offset_is_not_served_after_restart(world: World
         world.lone().stop().await?;
     }
     let log = any_segment(&world, &partition)?;
-    let bytes = read_file(&world.lone().files(), &log)?.context("it was listed")?;
+    let bytes = read_file(&world.lone().files(), &log)?.context("the segment file is missing")?;
     let (_, last) = Batches::new(&bytes).last().context("a segment without a batch")??;
     let base_offset = (bytes.len() - last.len()) * 8;
     flip(&world, &log, base_offset + thread_rng().gen_range(0..64))?;
@@ -216,29 +226,30 @@ fn flip(world: &World, file: &Path, bit: usize) -> Result<()> {
     Ok(world.lone().disk().flip_bit(file, bit)?)
 }
 
-/// Whether the node serves again: on a damaged disk it needn't.
+/// Restarts the node and returns whether it serves. With a corrupt disk it may refuse to start.
 async fn starts_again(world: &World) -> bool {
     sleep(Duration::from_millis(10)).await;
     world.lone().start();
     let served = world.lone().until_it_serves().await;
-    served.inspect_err(|error| world.trace.note(format_args!("not started: {error}"))).is_ok()
+    served.inspect_err(|error| world.trace.note(format_args!("restart failed: {error}"))).is_ok()
 }
 
-/// Whatever can be read is what was sent, and where it was put. Returns how many records were read.
+/// Checks that every readable record has the value sent for its offset. Returns the number of
+/// records read.
 async fn expect_nothing_false(
     world: &World,
     cluster: &Cluster,
     partition: &TopicPartition,
     written: &Written,
 ) -> Result<usize> {
-    // From the beginning, and from every offset: the index may lead past the damage.
+    // Read from many offsets, because the index may lead past the corruption.
     let mut count = 0;
     for from in (0..written.len()).step_by(7) {
         let read = read_some(cluster, partition, from).await;
         count += read.len();
         for (offset, value) in read {
             let sent = usize::try_from(offset.0).ok().and_then(|index| written.get(index));
-            ensure!(sent == Some(&value), "offset {offset} isn't what was sent");
+            ensure!(sent == Some(&value), "the value at offset {offset} differs from the one sent");
         }
     }
     world.trace.note(format_args!("{count} records were read"));
@@ -274,7 +285,7 @@ async fn write(
     Ok(written)
 }
 
-/// The partition holds exactly this.
+/// Checks that the partition holds exactly `written`.
 async fn expect(
     world: &World,
     cluster: &Cluster,
@@ -283,11 +294,11 @@ async fn expect(
 ) -> Result<()> {
     let log = read_log(&world.history, cluster, partition).await?;
     let values = log.iter().filter_map(|record| record.value.as_ref());
-    ensure!(values.eq(written), "{} records are there, not what was sent", log.len());
+    ensure!(values.eq(written), "the log's {} records differ from those sent", log.len());
     Ok(())
 }
 
-/// What a reader gets from an offset on before anything is wrong.
+/// Reads from an offset until the first error or empty poll.
 async fn read_some(
     cluster: &Cluster,
     partition: &TopicPartition,
@@ -298,8 +309,8 @@ async fn read_some(
     let options = ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::default() };
     let mut consumer = Consumer::new(cluster.clone(), options);
     consumer.assign([partition.clone()]);
-    let from = Offset(i64::try_from(from).expect("a small number"));
-    consumer.seek(partition, Place::At(from)).expect("assigned above");
+    let from = Offset(i64::try_from(from).expect("the offset fits in an i64"));
+    consumer.seek(partition, Place::At(from)).expect("the partition was assigned above");
     let mut read = Vec::new();
     while let Ok(records) = consumer.poll(Duration::from_secs(1)).await
         && !records.is_empty()

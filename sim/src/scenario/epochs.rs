@@ -1,5 +1,5 @@
-//! Stories of epochs: those of leaders say what of a log is shared, those of brokers which of their
-//! lives is meant.
+//! Scenarios of leader epochs, which locate log divergence, and of broker epochs, which distinguish
+//! a broker's registrations.
 
 use std::time::Duration;
 
@@ -15,11 +15,12 @@ use crate::{
     world::World,
 };
 
-/// After so much silence a broker is still in service, and after its session of nine seconds isn't.
+/// A large part of the nine-second broker session: a broker silent for this long is not yet fenced.
 const MOST_OF_A_SESSION: Duration = Duration::from_millis(5_500);
 
-/// Followers hear late of what is committed. One that is elected the moment after has all of it, and
-/// would have lost it had it gone by its own high watermark meanwhile (KIP-101).
+/// A follower's high watermark lags behind the leader's. A follower elected right after a commit
+/// has the committed records, and would have lost them by truncating to its high watermark
+/// (KIP-101).
 pub(super) async fn follower_keeps_records_above_its_high_watermark(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..3 {
@@ -34,7 +35,7 @@ pub(super) async fn follower_keeps_records_above_its_high_watermark(world: World
         world.until_in_sync(&story.partition, 3).await?;
 
         story.write(20).await?;
-        // It's acknowledged, and no follower has been told.
+        // The records are acknowledged, but the followers' high watermarks do not cover them yet.
         leader.kill();
         let next = world.until_led_by_another(&story.partition, leader.id()).await?;
         moments(50).await;
@@ -48,8 +49,9 @@ pub(super) async fn follower_keeps_records_above_its_high_watermark(world: World
     story.expect_what_was_promised().await
 }
 
-/// It's elected, has nothing to write, and is cut off. Whoever leads next has more of the epoch before
-/// than it has, and all of that is still of that epoch (found by seed 14 of the swarm).
+/// A replica is elected, appends nothing and is isolated. The next leader has more records of the
+/// previous epoch, and they must stay in that epoch when the replica fetches them (found by seed 14
+/// of the swarm).
 pub(super) async fn empty_leader_epoch_does_not_claim_earlier_records(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
@@ -62,7 +64,7 @@ pub(super) async fn empty_leader_epoch_does_not_claim_earlier_records(world: Wor
     world.until_in_sync(&story.partition, 3).await?;
     let leader = world.leader(&story.partition).await?;
     let followers = world.followers(&story.partition).await?;
-    let [heir, other] = &followers[..] else { bail!("there are three replicas") };
+    let [heir, other] = &followers[..] else { bail!("expected three replicas") };
 
     let apart = world.cut(heir, [&leader, other]);
     story.write_to_the_leader_alone(20).await;
@@ -79,19 +81,22 @@ pub(super) async fn empty_leader_epoch_does_not_claim_earlier_records(world: Wor
     world.until_in_sync(&story.partition, 3).await?;
     world.until_all_is_committed_on(heir, &story.partition).await?;
 
-    // What it has made of that is seen when it's the only one left.
+    // Make that replica the only one left, so that consumers read its log.
     leader.kill();
     other.kill();
     world.until_leads(&story.partition, heir).await?;
-    read_log(&world.history, &story.cluster, &story.partition).await.context("of its log")?;
+    read_log(&world.history, &story.cluster, &story.partition)
+        .await
+        .context("reading the last replica's log")?;
     leader.start();
     other.start();
     world.until_all_serve().await?;
     story.expect_what_was_promised().await
 }
 
-/// A leader asks to count a follower that has caught up; by the time that the controller hears of
-/// it, that one has lost its memory and come back as another (KIP-903).
+/// A leader proposes to add a caught-up follower to the ISR. Before the request reaches the
+/// controller, the follower loses its unsynced data and registers with a new broker epoch
+/// (KIP-903).
 pub(super) async fn stale_broker_epoch_cannot_join_isr(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
@@ -99,9 +104,9 @@ pub(super) async fn stale_broker_epoch_cannot_join_isr(world: World) -> Result<(
     let followers = world.followers(&story.partition).await?;
     let follower = &followers[thread_rng().gen_range(0..followers.len())];
     let registration = || world.cast.registration_in_service(follower.id());
-    let first_life = registration().context("it is in service")?;
+    let first_life = registration().context("the follower is not active")?;
 
-    // It falls out, and comes back. Nobody hears the leader say so.
+    // The follower leaves the ISR and catches up again. The leader's AlterPartition is held back.
     let cut = world.cut(&leader, [follower]);
     story.write(50).await?;
     world.until_in_sync(&story.partition, 2).await?;
@@ -109,25 +114,25 @@ pub(super) async fn stale_broker_epoch_cannot_join_isr(world: World) -> Result<(
     drop(cut);
     until_proposed(&world, follower, &leader, &story.partition).await?;
 
-    // Its process dies, which is noticed at once, and then its machine loses what wasn't synced.
+    // Kill the process first, which fences the broker at once. Then drop its unsynced data.
     follower.kill();
-    world.until("its death to be noticed", || registration().is_none()).await?;
+    world.until("the follower to be fenced", || registration().is_none()).await?;
     follower.lose_power();
     let cut = world.cut(&leader, [follower]);
     moments(10).await;
     follower.start();
     let is_back = || registration().is_some_and(|epoch| epoch > first_life);
-    world.until("it to be back", is_back).await?;
+    world.until("the follower to register again", is_back).await?;
     ensure!(
         world.cast.leader_of(&story.partition) == Some(leader.id()),
-        "the leader was given up meanwhile"
+        "the leader changed unexpectedly"
     );
 
-    // Now the controller hears what was so in the follower's first life.
+    // The controller now receives the proposal with the follower's old broker epoch.
     drop(muteness);
     sleep(Duration::from_secs(1)).await;
     let isr = world.cast.isr_of(&story.partition);
-    ensure!(!isr.contains(&follower.id()), "{isr:?} are in sync, and one of them was told nothing");
+    ensure!(!isr.contains(&follower.id()), "ISR {isr:?} includes a follower that lacks records");
     drop(cut);
     world.until_in_sync(&story.partition, 3).await?;
     leader.kill();
@@ -138,8 +143,9 @@ pub(super) async fn stale_broker_epoch_cannot_join_isr(world: World) -> Result<(
     story.expect_what_was_promised().await
 }
 
-/// A leader asks to count a follower that has caught up, and is refused: the follower's broker is out just then. So
-/// it goes on without that one, which comes back. A request that comes once more changes nothing by now.
+/// A leader proposes to add a caught-up follower to the ISR, and the controller rejects it because
+/// the follower is fenced. The leader commits more records, and the follower is unfenced. A late
+/// duplicate of the request must not expand the ISR.
 pub(super) async fn replayed_alter_partition_does_not_expand_isr(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
@@ -147,12 +153,12 @@ pub(super) async fn replayed_alter_partition_does_not_expand_isr(world: World) -
     let followers = world.followers(&story.partition).await?;
     let follower = &followers[thread_rng().gen_range(0..followers.len())];
     let registration = || world.cast.registration_in_service(follower.id());
-    let life = registration().context("it is in service")?;
+    let life = registration().context("the follower is not active")?;
 
     let cut = world.cut(&leader, [follower]);
     story.write(10).await?;
     world.until_in_sync(&story.partition, 2).await?;
-    // Its session is almost over when it catches up, and over when the controllers hear of that.
+    // The follower catches up just before its session expires. The proposal arrives just after.
     let silence = world.mute_towards_controllers(follower);
     sleep(MOST_OF_A_SESSION).await;
     let request = || world.network.last_request(leader.address(), ApiKey::AlterPartition);
@@ -160,26 +166,30 @@ pub(super) async fn replayed_alter_partition_does_not_expand_isr(world: World) -
     let muteness = world.mute_towards_controllers(&leader);
     drop(cut);
     until_proposed(&world, follower, &leader, &story.partition).await?;
-    world.until("its session to be over", || registration().is_none()).await?;
+    world.until("the follower's session to expire", || registration().is_none()).await?;
     drop(muteness);
-    world.until("its request to arrive", || request().is_some() && request() != earlier).await?;
-    let request = request().context("the leader has asked")?;
+    world
+        .until("the AlterPartition request to arrive", || {
+            request().is_some() && request() != earlier
+        })
+        .await?;
+    let request = request().context("the leader sent no AlterPartition request")?;
 
     let cut = world.cut(&leader, [follower]);
     drop(silence);
-    world.until("it to be back", || registration().is_some()).await?;
-    ensure!(registration() == Some(life), "it has registered anew");
+    world.until("the follower to be unfenced", || registration().is_some()).await?;
+    ensure!(registration() == Some(life), "the follower's broker epoch changed");
     story.write(20).await?;
     world.network.send(request).await;
     let isr = world.cast.isr_of(&story.partition);
-    ensure!(!isr.contains(&follower.id()), "{isr:?} are in sync, and one of them was told nothing");
+    ensure!(!isr.contains(&follower.id()), "ISR {isr:?} includes a follower that lacks records");
     drop(cut);
     world.until_in_sync(&story.partition, 3).await?;
     story.write(20).await?;
     story.expect_what_was_promised().await
 }
 
-/// Waits until a leader has asked to count a follower as in sync.
+/// Waits until a leader has proposed to add `follower` to the ISR.
 async fn until_proposed(
     world: &World,
     follower: &Machine,

@@ -1,5 +1,5 @@
-//! Stories of a cluster of three: somebody is lost at the worst moment, and nothing that was
-//! promised is.
+//! Failover scenarios on three nodes: a node fails at the worst moment, and no acknowledged record
+//! is lost.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -24,10 +24,10 @@ use crate::{
     world::World,
 };
 
-/// How often it's looked whether a controller is in the middle of something.
+/// How often to check whether the controller has an unapplied entry.
 const GLANCE: Duration = Duration::from_micros(50);
 
-/// Whoever leads next has all that was acknowledged.
+/// The next leader has every acknowledged record.
 pub(super) async fn acked_records_survive_leader_crash(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..3 {
@@ -43,7 +43,7 @@ pub(super) async fn acked_records_survive_leader_crash(world: World) -> Result<(
     story.expect_what_was_promised().await
 }
 
-/// A leader that nobody reaches is replaced, and comes back as a follower.
+/// An isolated leader is replaced, and rejoins as a follower.
 pub(super) async fn acked_records_survive_leader_isolation(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(50).await?;
@@ -57,7 +57,8 @@ pub(super) async fn acked_records_survive_leader_isolation(world: World) -> Resu
     story.expect_what_was_promised().await
 }
 
-/// What one machine hadn't synced, the others have: whichever it is, also if it's back at once.
+/// The other replicas have the records that one node had not synced. This holds for a leader or a
+/// follower, even if it restarts at once.
 pub(super) async fn acked_records_survive_one_power_loss(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..4 {
@@ -83,17 +84,18 @@ pub(super) async fn acked_records_survive_one_power_loss(world: World) -> Result
     story.expect_what_was_promised().await
 }
 
-/// Its clients reach it, and it reaches nobody else: it has to let them wait.
+/// A leader that is reachable by clients but isolated from all other nodes acknowledges nothing.
 pub(super) async fn deposed_leader_cannot_acknowledge(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
     let leader = world.leader(&story.partition).await?;
     let isolation = world.isolate_from_nodes(&leader);
-    // Its clients hear nobody else, or they would find its successor: whatever is acknowledged, is by it.
+    // Mute the other brokers, so that clients cannot find the successor and any acknowledgement
+    // comes from the old leader.
     let others = world.brokers().filter(|other| other.id() != leader.id());
     let muteness: Vec<_> = others.map(|other| world.mute_towards_clients(other)).collect();
     let lonely = world.client_of(&leader).await?;
-    // It may have no producer ids to give.
+    // The isolated leader may have no producer ids to allocate.
     let once = ProducerOptions { idempotence: false, retries: 0, ..patiently() };
     let sent = story.send_through(lonely.clone(), 10, once.clone()).await;
     let taken = acknowledged(sent).count();
@@ -101,15 +103,15 @@ pub(super) async fn deposed_leader_cannot_acknowledge(world: World) -> Result<()
     world.until_led_by_another(&story.partition, leader.id()).await?;
     for (_, answer) in story.send_through(lonely, 10, once).await {
         let is_refused = answer.as_ref().is_err_and(|error| error.code().is_some());
-        ensure!(is_refused, "a deposed leader answered {answer:?}");
+        ensure!(is_refused, "expected an error code from the deposed leader, got {answer:?}");
     }
     drop((isolation, muteness));
     story.write(20).await?;
     story.expect_what_was_promised().await
 }
 
-/// Its clients reach it, and it reaches nobody else. What its successor has, it can't know: whoever reads on there
-/// has to wait, and mustn't be sent to begin anew.
+/// A deposed leader that only clients can reach does not know its successor's log end offset. A
+/// consumer that fetches beyond its log must wait, not get OFFSET_OUT_OF_RANGE and reset.
 pub(super) async fn deposed_leader_does_not_report_out_of_range(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
@@ -117,20 +119,20 @@ pub(super) async fn deposed_leader_does_not_report_out_of_range(world: World) ->
     let lonely = world.client_of(&leader).await?;
     let isolation = world.isolate_from_nodes(&leader);
     world.until_led_by_another(&story.partition, leader.id()).await?;
-    // Others are told of the successor.
+    // Write through a client that has current metadata.
     story.cluster = world.client_of(&world.leader(&story.partition).await?).await?;
     story.write(20).await?;
     let end = story.end();
 
     let latest = find(&story.cluster, &story.partition, Place::LatestTime).await?;
-    let latest = latest.timestamp.context("the last record has a time")?;
+    let latest = latest.timestamp.context("the last record has no timestamp")?;
     let asking = find(&lonely, &story.partition, Place::Time(latest));
     let told = timeout(SHORTLY, asking).await;
     let is_denied = matches!(&told, Ok(Ok(found)) if found.offset.is_none());
     demand(
         !is_denied,
         COMMITTED_OFFSET_DURABLE,
-        &format!("who asks for the records since {latest} is told: {told:?}"),
+        &format!("ListOffsets for timestamp {latest} returned {told:?}"),
     )?;
 
     let options = ConsumerOptions { offset_reset: OffsetReset::None, ..Default::default() };
@@ -142,49 +144,53 @@ pub(super) async fn deposed_leader_does_not_report_out_of_range(world: World) ->
     demand(
         is_kept_waiting,
         COMMITTED_OFFSET_DURABLE,
-        &format!("who reads on at {end} is told: {told:?}"),
+        &format!("a poll at offset {end} returned {told:?}"),
     )?;
     drop(isolation);
     story.write(1).await?;
     let read = consumer.poll(patiently().delivery_timeout).await?;
-    ensure!(read.first().is_some_and(|first| first.offset == end), "not read on at {end}");
+    ensure!(
+        read.first().is_some_and(|first| first.offset == end),
+        "did not resume at offset {end}"
+    );
     story.expect_what_was_promised().await
 }
 
-/// Its clients reach it, and it reaches nobody else: it never says that it doesn't lead, only that its followers
-/// didn't answer in time. Nothing else sends a producer to look for its successor. Found by seed 2768.
+/// A leader that only clients can reach never returns NOT_LEADER_OR_FOLLOWER, only
+/// REQUEST_TIMED_OUT. That error alone must make the producer look for the successor (found by seed
+/// 2768).
 pub(super) async fn producer_leaves_isolated_leader(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let leader = world.leader(&story.partition).await?;
     story.cluster = world.client_of(&leader).await?;
     let sender = Sender::new(&world.history, story.cluster.clone(), patiently());
-    // It has its id and knows the leader: it has nothing left to ask.
+    // After one send the producer has its id and the leader, and needs no more metadata.
     story.begin_to_send(&sender).await?.delivery().await?;
     let isolation = world.isolate_from_nodes(&leader);
     let delivery = story.begin_to_send(&sender).await?.delivery().await;
-    delivery.context("the successor wasn't found")?;
+    delivery.context("the producer did not find the new leader")?;
     drop(isolation);
     story.write(1).await?;
     story.expect_what_was_promised().await
 }
 
-/// Where a place is, as the leader says that a client knows.
+/// Sends ListOffsets to the leader in this client's metadata.
 async fn find(cluster: &Cluster, of: &TopicPartition, place: Place) -> Result<Found> {
     let places = BTreeMap::from([(of.clone(), place)]);
     let found = Admin::new(cluster.clone()).list_offsets(&places, Isolation::default()).await;
-    found?.remove(of).context("an answer about another partition")
+    found?.remove(of).context("no result for the partition")
 }
 
-/// A leader passes on what it's sent, and dies before it says so. Its successor has those records when
-/// their producer sends them again, and knows them again however much it was sent meanwhile.
+/// A leader replicates some batches and crashes before acknowledging them. Its successor must
+/// recognise the retries as duplicates, however many batches the producer has queued since.
 pub(super) async fn in_flight_batches_are_deduplicated_after_failover(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(10).await?;
     let leader = world.leader(&story.partition).await?;
-    // It waits for longer than it takes to hear of the next leader.
+    // The request timeout is longer than the failover.
     let options = ProducerOptions { ack_timeout: Duration::from_secs(20), ..patiently() };
     let sender = Sender::new(&world.history, story.cluster.clone(), options);
-    // It's known to the leader, and to whoever follows it.
+    // One acknowledged batch puts the producer's state on the leader and its followers.
     story.begin_to_send(&sender).await?.delivery().await?;
     let muteness = world.mute_towards_clients(&leader);
     let mut under_way = Vec::new();
@@ -203,21 +209,21 @@ pub(super) async fn in_flight_batches_are_deduplicated_after_failover(world: Wor
         moments(50).await;
     }
     for sending in under_way {
-        sending.delivery().await.context("a record was given up")?;
+        sending.delivery().await.context("a record was not acknowledged")?;
     }
     leader.start();
     leader.until_it_serves().await?;
     story.expect_what_was_promised().await
 }
 
-/// Two leaders in turn, each with records that nobody else has (KIP-279).
+/// Two successive leaders each have unreplicated records (KIP-279).
 pub(super) async fn double_failover_leaves_equal_logs(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..3 {
         story.write(20).await?;
         let first = world.leader(&story.partition).await?;
         let isolation = world.isolate_from_nodes(&first);
-        // Its followers don't reach it, and clients do.
+        // Clients can reach the leader, but its followers cannot.
         let _taken = story.write_to_the_leader_alone(5).await;
         let second = world.until_led_by_another(&story.partition, first.id()).await?;
         story.try_to_write(5, SHORTLY).await;
@@ -232,7 +238,7 @@ pub(super) async fn double_failover_leaves_equal_logs(world: World) -> Result<()
     story.expect_what_was_promised().await
 }
 
-/// One after the other, and always enough are there.
+/// Nodes restart one at a time, so the ISR never falls below its minimum.
 pub(super) async fn rolling_restart_loses_nothing(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for machine in world.machines() {
@@ -247,7 +253,7 @@ pub(super) async fn rolling_restart_loses_nothing(world: World) -> Result<()> {
     story.expect_what_was_promised().await
 }
 
-/// Whatever was answered is so, and whatever wasn't is so for everybody or for nobody.
+/// An acknowledged change survives. An unacknowledged one takes effect on all nodes or on none.
 pub(super) async fn controller_failover_during_metadata_change(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let mut created = Vec::new();
@@ -259,7 +265,7 @@ pub(super) async fn controller_failover_during_metadata_change(world: World) -> 
         if thread_rng().gen_bool(0.5) {
             moments(40).await;
         } else {
-            // It has written the change down, and nobody has done it.
+            // Wait until the change is in the controller's log but not yet applied.
             while !world.cast.is_undecided(active.id()) && !asking.is_finished() {
                 sleep(GLANCE).await;
             }
@@ -276,7 +282,7 @@ pub(super) async fn controller_failover_during_metadata_change(world: World) -> 
     let topics = Admin::new(story.cluster.clone()).list_topics().await?;
     for name in created {
         let is_there = topics.iter().any(|topic| topic.name == name);
-        ensure!(is_there, "topic {name} was created, and isn't there");
+        ensure!(is_there, "topic {name} was created but is missing");
     }
     story.expect_what_was_promised().await
 }

@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 use super::story::{Story, moments};
 use crate::{machine::Machine, shape::Shape, workload::Flush, world::World};
 
-/// Whatever it was about to write, it goes on when there is room, and needs no restart for it.
+/// Whichever write hits the full disk, the follower resumes without a restart once space is freed.
 pub(super) async fn follower_recovers_from_full_disk(world: World) -> Result<()> {
     let mut story = start_with_random_flush(&world).await?;
     for _ in 0..4 {
@@ -38,7 +38,8 @@ pub(super) fn three_brokers_with_endless_lag() -> Shape {
         .with(format!("ottla.log.dir.free.bytes.min={reserve}"))
 }
 
-/// The follower hits the reserve, or ENOSPC in an append or a sync. Writes with acks=all go on without it.
+/// The follower hits the reserve, or ENOSPC in an append or a sync. Writes with acks=all go on
+/// without it.
 pub(super) async fn full_follower_leaves_the_isr_until_it_has_space(world: World) -> Result<()> {
     let mut story = start_with_random_flush(&world).await?;
     for _ in 0..4 {
@@ -65,7 +66,8 @@ async fn start_with_random_flush(world: &World) -> Result<Story> {
     Story::begin(world.clone(), flush.context("no flush policy to choose from")?).await
 }
 
-/// Kills and restarts the leader, so that a follower's next sync must also write a new leader epoch.
+/// Kills and restarts the leader, so that a follower's next sync must also write a new leader
+/// epoch.
 async fn bump_leader_epoch(world: &World, partition: &TopicPartition) -> Result<()> {
     let leader = world.leader(partition).await?;
     leader.kill();
@@ -79,7 +81,7 @@ async fn bump_leader_epoch(world: &World, partition: &TopicPartition) -> Result<
 async fn fill_follower_disk(world: &World, partition: &TopicPartition) -> Result<Machine> {
     let follower = world.followers(partition).await?.remove(0);
     let free = thread_rng().gen_range(0..1 << thread_rng().gen_range(6..12));
-    world.trace.note(format_args!("node {} has room for {free} bytes", follower.id()));
+    world.trace.note(format_args!("node {} has {free} bytes free", follower.id()));
     follower.disk().leave_room(free);
     Ok(follower)
 }

@@ -1,4 +1,5 @@
-//! Stories of members that were given up and don't know, and of one with nothing to do.
+//! Scenarios of zombie group members, which have been removed without noticing, and of an idle
+//! member.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -17,26 +18,27 @@ use tokio::time::{sleep, timeout};
 use super::ledger::{Ledger, demand, three_nodes_with_groups};
 use crate::{property::COMMIT_FENCING, shape::Shape, workload::members::Sharing, world::World};
 
-/// After so long a member's partitions go to others.
+/// The members' session timeout.
 const SESSION: Duration = Duration::from_secs(2);
 
-/// How long a group may take to share out its partitions.
+/// The time limit for a rebalance.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Offsets of groups that nobody is in are kept for a minute.
+/// Offsets of empty groups expire after one minute.
 pub(super) fn with_short_memory_for_offsets() -> Shape {
     three_nodes_with_groups()
         .with("offsets.retention.minutes=1")
         .with("offsets.retention.check.interval.ms=1000")
 }
 
-/// One way for all members of a story.
+/// Picks the rebalance protocol for all members of a scenario.
 fn any_sharing() -> Sharing {
     let ways = [Sharing::Eager, Sharing::Cooperative, Sharing::Assigned];
-    *ways.choose(&mut thread_rng()).expect("there are some")
+    *ways.choose(&mut thread_rng()).expect("the array is not empty")
 }
 
-/// It's frozen, another one takes over and gets ahead, and it goes on as if nothing had happened.
+/// A member is paused. Another takes over its partition and commits. The first resumes and commits
+/// an older offset.
 pub(super) async fn expired_member_cannot_commit(world: World) -> Result<()> {
     let ledger = Ledger::begin(world).await?;
     let sharing = any_sharing();
@@ -45,14 +47,15 @@ pub(super) async fn expired_member_cannot_commit(world: World) -> Result<()> {
     zombie.freeze();
     let heir = Member::start(&ledger, None, sharing);
     heir.until_it_reads().await?;
-    heir.commit(Offset(10)).await?.context("the new owner commits")?;
+    heir.commit(Offset(10)).await?.context("the new owner's commit failed")?;
     zombie.goes_on_and_commits(Offset(5));
     let taken = zombie.answer().await?;
-    demand(taken.is_err(), COMMIT_FENCING, "a member that was given up has committed an offset")?;
+    demand(taken.is_err(), COMMIT_FENCING, "an expired member committed an offset")?;
     ledger.expect(Offset(10)).await
 }
 
-/// It's frozen, and another process is started in its place: from then on there is one of them.
+/// A static member is paused, and a new process starts with its instance id. The old process is
+/// fenced.
 pub(super) async fn static_member_restart_fences_old_process(world: World) -> Result<()> {
     let ledger = Ledger::begin(world).await?;
     let sharing = any_sharing();
@@ -61,7 +64,7 @@ pub(super) async fn static_member_restart_fences_old_process(world: World) -> Re
     old.freeze();
     let new = Member::start(&ledger, Some("reader-1"), sharing);
     new.until_it_reads().await?;
-    new.commit(Offset(10)).await?.context("the new process commits")?;
+    new.commit(Offset(10)).await?.context("the new process's commit failed")?;
     old.goes_on_and_commits(Offset(5));
     let taken = old.answer().await?;
     demand(
@@ -70,20 +73,20 @@ pub(super) async fn static_member_restart_fences_old_process(world: World) -> Re
         "a static member's old process has committed an offset",
     )?;
     let code = taken.err().and_then(|error| error.code());
-    ensure!(code == Some(ErrorCode::FencedInstanceId), "the old process is told {code:?}");
+    ensure!(code == Some(ErrorCode::FencedInstanceId), "expected FENCED_INSTANCE_ID, got {code:?}");
     ledger.expect(Offset(10)).await
 }
 
-/// A partition in which nothing happens has nothing to commit, for longer than offsets are kept.
+/// A member of an idle partition commits nothing for longer than `offsets.retention.minutes`.
 pub(super) async fn offsets_of_active_group_do_not_expire(world: World) -> Result<()> {
     let ledger = Ledger::begin(world).await?;
     let sharing = any_sharing();
     let member = Member::start(&ledger, None, sharing);
     member.until_it_reads().await?;
-    member.commit(Offset(7)).await?.context("its only commit")?;
+    member.commit(Offset(7)).await?.context("the member's commit failed")?;
     for _ in 0..3 {
         sleep(Duration::from_secs(90)).await;
-        // Others come and go, and at times the group is in the middle of it.
+        // Other members join and crash, so the group is sometimes rebalancing.
         let guest = Member::start(&ledger, None, sharing);
         sleep(Duration::from_millis(thread_rng().gen_range(0..2_000))).await;
         guest.kill();
@@ -92,13 +95,13 @@ pub(super) async fn offsets_of_active_group_do_not_expire(world: World) -> Resul
     Ok(())
 }
 
-/// A consumer in a process of its own.
+/// A group consumer in its own process.
 pub(super) struct Member {
     node: NodeHandle,
     desk: Arc<Mutex<Desk>>,
 }
 
-/// What it's told and what it tells.
+/// Commands for the member's process, and their results.
 #[derive(Debug, Default)]
 struct Desk {
     reads: bool,
@@ -108,7 +111,7 @@ struct Desk {
 }
 
 impl Member {
-    /// Starts one, which commits when it's told to.
+    /// Starts a member that commits only on command.
     pub(super) fn start(ledger: &Ledger, instance: Option<&str>, sharing: Sharing) -> Self {
         let desk = Arc::<Mutex<Desk>>::default();
         let options = sharing.options(GroupOptions {
@@ -132,14 +135,14 @@ impl Member {
             let mut member = GroupConsumer::new(cluster, options);
             member.subscribe([at.topic.clone()]);
             loop {
-                // It may have been told something while it was frozen.
+                // A commit may have been requested while the process was paused.
                 let to_commit = desk().to_commit.take();
                 if let Some(offset) = to_commit {
                     let offsets = Offsets::from([(at.clone(), offset.into())]);
                     let committed = member.commit_offsets(&offsets).await;
                     desk().committed = Some(committed);
                 }
-                // What keeps it from its group is told by its commits.
+                // Membership errors show up in the results of commits.
                 let _records = member.poll(Duration::from_millis(50)).await;
                 let reads = member.assignment().any(|assigned| *assigned == at);
                 desk().reads = reads;
@@ -158,28 +161,28 @@ impl Member {
         self.desk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until the partition is its own.
+    /// Waits until the member owns the partition.
     pub(super) async fn until_it_reads(&self) -> Result<()> {
         let reading = timeout(PATIENCE, async {
             while !self.reads() {
                 sleep(Duration::from_millis(20)).await;
             }
         });
-        reading.await.context("a member isn't given the partition")
+        reading.await.context("timed out waiting for the member to own the partition")
     }
 
-    /// Whether the partition is its own, as far as it knows.
+    /// Whether the partition is in the member's own view of its assignment.
     pub(super) fn reads(&self) -> bool {
         self.desk().reads
     }
 
-    /// Has it commit an offset. Returns what came of it.
+    /// Makes the member commit an offset, and returns the result.
     pub(super) async fn commit(&self, offset: Offset) -> Result<Result<(), Error>> {
         self.desk().to_commit = Some(offset);
         self.answer().await
     }
 
-    /// What came of the last commit.
+    /// Waits for the result of the last commit.
     async fn answer(&self) -> Result<Result<(), Error>> {
         let committing = timeout(PATIENCE, async {
             loop {
@@ -189,10 +192,10 @@ impl Member {
                 sleep(Duration::from_millis(20)).await;
             }
         });
-        committing.await.context("a commit isn't answered")
+        committing.await.context("timed out waiting for the commit's result")
     }
 
-    /// Has it leave its group.
+    /// Makes the member leave its group.
     pub(super) fn leave(&self) {
         self.desk().is_to_leave = true;
     }
@@ -205,7 +208,7 @@ impl Member {
         Handle::current().resume(self.node.id());
     }
 
-    /// Lets it go on, and it commits before it can have heard anything.
+    /// Resumes the process, which commits before it can notice that it was removed.
     fn goes_on_and_commits(&self, offset: Offset) {
         self.desk().to_commit = Some(offset);
         self.go_on();

@@ -1,6 +1,6 @@
-//! Consumer groups over a cluster: members come, go, crash and rise from the dead, others keep offsets
-//! without being members, and anything goes wrong anywhere. Then everything is mended, and every group
-//! has to have read everything.
+//! Swarm tests of consumer groups. Members join, leave, crash and return as zombies, and standalone
+//! clients commit offsets, all under random faults. After healing, every group must consume its
+//! partitions to the end.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -29,10 +29,10 @@ use crate::{
     world::World,
 };
 
-/// How long things go wrong.
+/// How long faults are injected.
 const CHAOS_TIME: Duration = Duration::from_secs(60);
 
-/// How long everybody works on when nothing goes wrong any more.
+/// How long workloads keep running after the faults end.
 const PEACE_TIME: Duration = Duration::from_secs(2);
 
 /// The requests of group members, whose responses half of the seeds lose.
@@ -50,10 +50,10 @@ const RESPONSE_LOSS: f64 = 0.05;
 const WRITERS: &[Writer] =
     &[PATIENT, Writer { number: 2, addressing: Addressing::Keyed, ..PATIENT }];
 
-/// It outlasts everything.
+/// A writer whose delivery timeout outlasts any outage.
 const PATIENT: Writer = Writer { patience: Duration::from_secs(600), ..Writer::SAFE };
 
-/// Two of them read at a time.
+/// Each seed runs two of these groups.
 const GROUPS: [Group; 4] = [
     Group { name: "billing", sharing: Sharing::Eager, seats: 3 },
     Group { name: "shipping", sharing: Sharing::Cooperative, seats: 3 },
@@ -61,19 +61,19 @@ const GROUPS: [Group; 4] = [
     Group { name: "packing", sharing: Sharing::Changing, seats: 3 },
 ];
 
-/// A broker answers for groups that another one has by now for no longer than its session with the
-/// controller, which no cluster here has longer than that.
+/// How long a deposed coordinator may serve stale offsets: the longest broker session timeout of
+/// any simulated cluster.
 const STALE_MAX: Duration = Duration::from_secs(9);
 
-/// The same while everybody hears of everything: leaders change then too, back to whom they belong.
+/// The same limit without faults. Coordinators still move, through preferred leader elections.
 const STALE_MAX_IN_CALM_WEATHER: Duration = Duration::from_millis(500);
 
-/// A cluster of the seed's, in which groups take seconds where they usually take minutes.
+/// A cluster shape picked by the seed, with short group timeouts.
 pub(super) fn with_groups() -> Shape {
     with_short_sessions(Shape::of_the_seed())
 }
 
-/// The same of any cluster.
+/// Shortens the group timeouts of a shape from minutes to seconds.
 pub(super) fn with_short_sessions(shape: Shape) -> Shape {
     shape
         .with("offsets.topic.replication.factor=3")
@@ -86,13 +86,13 @@ pub(super) fn with_short_sessions(shape: Shape) -> Shape {
         .with("group.consumer.heartbeat.interval.ms=500")
 }
 
-/// What a group has committed stays, nobody skips anything, and no two members have the same at once.
+/// Committed offsets are durable, no record is skipped, and no partition has two owners at once.
 pub(super) async fn group_swarm_all_faults(world: World) -> Result<()> {
     let storm = Storm::of_the_seed(OF_A_CLUSTER, Flush::Sometime);
     swarm(world, &storm).await
 }
 
-/// The same without anything that goes wrong but for the members.
+/// The same workloads without cluster faults. Members still crash and pause.
 pub(super) async fn group_swarm_no_faults(world: World) -> Result<()> {
     let storm = Storm::of_the_seed(OF_A_CLUSTER, Flush::Sometime);
     swarm(world, &Storm { repertoire: Vec::new(), ..storm }).await
@@ -145,7 +145,7 @@ async fn swarm(world: World, storm: &Storm) -> Result<()> {
     Ok(())
 }
 
-/// Has what groups have committed compacted again and again, as it is after months.
+/// Configures `__consumer_offsets` to be compacted often, as in a cluster that has run for months.
 async fn compact_offsets(cluster: &Cluster) -> Result<()> {
     let topic = ConfigResource::Topic("__consumer_offsets".into());
     let changes = [

@@ -1,4 +1,4 @@
-//! A story of two replicas that lead in turn, each with records that the other one never had.
+//! A scenario in which two replicas lead in turn, each with records that the other never had.
 
 use std::time::Duration;
 
@@ -14,11 +14,12 @@ use crate::{
     world::World,
 };
 
-/// How long a record may take.
+/// The delivery timeout.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Whoever led in between asks whoever led before and leads again where its epoch ends: that one has
-/// never heard of it, and where its own next epoch starts is no answer (KIP-279).
+/// The interim leader requests the end offset of its epoch from the original leader, which leads
+/// again and has never seen that epoch. The start of the leader's next epoch would be the wrong
+/// truncation point (KIP-279).
 pub(super) async fn interim_leader_truncates_unreplicated_records(world: World) -> Result<()> {
     world.start().await?;
     let cluster = world.client().await?;
@@ -37,7 +38,7 @@ pub(super) async fn interim_leader_truncates_unreplicated_records(world: World) 
         scribe.write(&world.client_of(&second).await?, 3).await?;
         second.kill();
         drop(isolation);
-        // It was eligible all the time: nothing was committed without it.
+        // The first leader stayed eligible, because nothing was committed without it.
         world.until_led_by_another(&crown, second.id()).await?;
         scribe.write(&world.client_of(&first).await?, 1).await?;
         second.start();
@@ -48,7 +49,7 @@ pub(super) async fn interim_leader_truncates_unreplicated_records(world: World) 
     Ok(())
 }
 
-/// Writes numbered records one by one, each acknowledged by the leader alone.
+/// Writes numbered records one at a time with acks=1.
 struct Scribe {
     history: History,
     crown: TopicPartition,
@@ -72,7 +73,7 @@ impl Scribe {
             self.next += 1;
             let record = ProducerRecord::new(topic.clone(), value).with_partition(partition);
             let sending = sender.queue(record, Some(self.crown.clone())).await?;
-            sending.delivery().await.context("the leader takes it")?;
+            sending.delivery().await.context("the leader did not acknowledge a record")?;
         }
         Ok(())
     }

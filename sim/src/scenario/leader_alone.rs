@@ -1,4 +1,4 @@
-//! The story of what a leader alone has acknowledged (acks=1).
+//! A scenario that bounds the loss of records acknowledged with acks=1.
 
 use anyhow::{Context, Result, ensure};
 use madsim::rand::{Rng, thread_rng};
@@ -7,14 +7,14 @@ use protocol::{LeaderEpoch, Offset};
 use super::story::{Promised, Story, by_offset, moments};
 use crate::{machine::Machine, net::SLOWNESS_MAX, workload::Flush, world::World};
 
-/// What one leader alone has acknowledged, in one epoch.
+/// The records that one leader acknowledged with acks=1 in one epoch.
 struct Era {
     leader_epoch: LeaderEpoch,
     records: Vec<Promised>,
 }
 
-/// It may be lost with its leader: from where the next leader's epoch starts, all of it, and before
-/// that nothing. That it does happen, a test of its own shows, with many seeds.
+/// After a failover, exactly the acks=1 records at or above the next epoch's start offset are lost.
+/// A separate test runs several seeds to show that such loss does occur.
 pub(super) async fn acks_1_loss_begins_at_next_leader_epoch(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let mut eras = Vec::new();
@@ -31,7 +31,7 @@ pub(super) async fn acks_1_loss_begins_at_next_leader_epoch(world: World) -> Res
         }
         let records = story.write_to_the_leader_alone(20).await;
         let is_still_the_same = world.cast.leader_epoch_of(&story.partition) == Some(leader_epoch);
-        ensure!(is_still_the_same, "another leader was elected, and the first was well");
+        ensure!(is_still_the_same, "the leader changed before the fault");
         eras.push(Era { leader_epoch, records });
         match thread_rng().gen_range(0..2) {
             _ if is_isolated => {}
@@ -60,18 +60,18 @@ pub(super) async fn acks_1_loss_begins_at_next_leader_epoch(world: World) -> Res
             ensure!(
                 there.is_some() == (offset < end)
                     && there.is_none_or(|record| record.leader_epoch == leader_epoch),
-                "epoch {leader_epoch} ends at {end}; of what its leader acknowledged at {offset}, \
-                 {there:?} is there"
+                "epoch {leader_epoch} ends at {end}, but acknowledged offset {offset} holds \
+                 {there:?}"
             );
             count += 1;
             lost += usize::from(there.is_none());
         }
     }
-    world.trace.note(format_args!("lost: {lost} of {count} that a leader alone acknowledged"));
+    world.trace.note(format_args!("lost: {lost} of {count} records acknowledged with acks=1"));
     story.expect_what_was_promised().await
 }
 
-/// Its followers hear late of what it has.
+/// Delays replication from the leader to its followers.
 fn slow_down(world: &World, leader: &Machine, followers: &[Machine]) {
     for follower in followers {
         world.network.slow_down(leader.address(), follower.address(), SLOWNESS_MAX);

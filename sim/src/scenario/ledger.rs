@@ -1,5 +1,5 @@
-//! The protagonists of stories about groups: a topic, a group that reads it, and the partition that its
-//! offsets are kept in, the only one of `__consumer_offsets`.
+//! The fixture of group scenarios: a topic, a group that consumes it, and the only partition of
+//! `__consumer_offsets`.
 
 use std::time::Duration;
 
@@ -23,31 +23,32 @@ use crate::{
     world::World,
 };
 
-/// After so long without a word of the controller, a broker no longer speaks for groups.
+/// `broker.session.timeout.ms`. A broker that is out of contact for this long stops serving its
+/// groups.
 pub(super) const SESSION: Duration = Duration::from_secs(3);
 
-/// The last versions that name topics.
+/// A version of OffsetCommit and OffsetFetch that identifies topics by name.
 const BY_NAME: i16 = 8;
 
-/// What is told of.
+/// A running cluster with one group and one partition to consume.
 #[derive(Clone, Debug)]
 pub(super) struct Ledger {
     pub(super) world: World,
     pub(super) cluster: Cluster,
-    /// Who reads.
     pub(super) group: GroupId,
-    /// What is read.
+    /// The partition that the group consumes.
     pub(super) partition: TopicPartition,
-    /// Where is written down how far.
+    /// The partition of `__consumer_offsets` that stores the group's offsets.
     pub(super) kept_in: TopicPartition,
 }
 
-/// A cluster of three whose groups have one coordinator.
+/// Three combined nodes, with one coordinator for all groups.
 pub(super) fn three_nodes_with_groups() -> Shape {
     with_groups(three_nodes())
 }
 
-/// The same with controllers elsewhere, who are quick when the brokers aren't.
+/// Three brokers with one coordinator for all groups, and separate controllers that broker faults
+/// do not affect.
 pub(super) fn three_brokers_with_groups() -> Shape {
     with_groups(three_brokers())
 }
@@ -66,7 +67,7 @@ fn with_groups(shape: Shape) -> Shape {
 }
 
 impl Ledger {
-    /// A cluster that works, with a group that has read nothing yet, and has said so.
+    /// Starts the cluster, creates the topic and commits offset 0 for the group.
     pub(super) async fn begin(world: World) -> Result<Self> {
         world.start().await?;
         let cluster = world.client().await?;
@@ -81,7 +82,7 @@ impl Ledger {
         Ok(ledger)
     }
 
-    /// The same of another group.
+    /// The same fixture for another group.
     pub(super) fn of(&self, group: &str) -> Self {
         Self { group: group.into(), ..self.clone() }
     }
@@ -93,27 +94,27 @@ impl Ledger {
         admin.alter_consumer_group_offsets(&self.group, &offsets).await.context("committing")
     }
 
-    /// How far the group has read, as its coordinator says.
+    /// Fetches the group's committed offset from its coordinator.
     pub(super) async fn committed(&self) -> Result<Option<Offset>> {
         let admin = Admin::new(self.cluster.clone());
         let offsets = admin.list_consumer_group_offsets(&self.group).await?;
         Ok(offsets.get(&self.partition).map(|committed| committed.offset))
     }
 
-    /// Demands that the group has read so far.
+    /// Requires that the group's committed offset is `offset`.
     pub(super) async fn expect(&self, offset: Offset) -> Result<()> {
         let found = self.committed().await?;
         let is_so = found == Some(offset);
-        let details = format!("{offset} was committed last, and {found:?} is told");
+        let details = format!("last committed {offset}, but OffsetFetch returned {found:?}");
         if is_so { Ok(()) } else { Err(violation(COMMITTED_OFFSET_DURABLE, details)) }
     }
 
-    /// A way to each broker, for questions to whoever isn't known to be the coordinator.
+    /// A connection pool bootstrapped from one broker, for requests that bypass coordinator lookup.
     pub(super) async fn pool(&self, to: BrokerId) -> Result<Pool> {
         Ok(Pool::new(self.world.client_of(self.world.machine(to)).await?))
     }
 
-    /// How far the group has read, as one broker says.
+    /// Sends OffsetFetch to a specific broker.
     pub(super) async fn told_by(
         &self,
         pool: &Pool,
@@ -128,7 +129,7 @@ impl Ledger {
         Ok(partitions.map(|committed| committed.committed_offset).next())
     }
 
-    /// Has one broker commit an offset.
+    /// Sends OffsetCommit to a specific broker.
     pub(super) async fn commit_at(
         &self,
         pool: &Pool,
@@ -162,12 +163,12 @@ fn check(code: ErrorCode) -> Result<(), Error> {
     }
 }
 
-/// A promise that a story has seen broken.
+/// A violation of `property`, as an error.
 pub(super) fn violation(property: &'static str, details: String) -> anyhow::Error {
     Violation { property, partition: None, details }.into()
 }
 
-/// The same where something doesn't hold.
+/// Returns a violation of `property` unless the condition holds.
 pub(super) fn demand(holds: bool, property: &'static str, details: &str) -> Result<()> {
     if holds { Ok(()) } else { Err(violation(property, details.to_owned())) }
 }

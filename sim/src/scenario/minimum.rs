@@ -1,4 +1,4 @@
-//! Stories of fewer in-sync replicas than there must be.
+//! Scenarios in which the ISR falls below `min.insync.replicas`.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -20,28 +20,29 @@ use crate::{
     world::World,
 };
 
-/// Enough for an answer, a fetch and its answer where each is as late as it can be, and less than
-/// `replica.fetch.wait.max.ms`.
+/// The time for a new high watermark to reach the followers: a response, a fetch and its response
+/// at maximum latency. It is less than `replica.fetch.wait.max.ms`.
 const WORD_OF_A_COMMIT: Duration = Duration::from_millis(350);
 
-/// Who left when too few were in sync has all that was ever committed: nothing was, since then. So
-/// it leads when the last one has lost its memory, and not the one that left before (KIP-966).
+/// A replica whose removal takes the ISR below the minimum has every committed record, because
+/// nothing commits afterwards. When the last ISR member loses its unsynced data, that replica is
+/// elected, not the one that left earlier (KIP-966).
 pub(super) async fn elr_replica_leads_after_last_isr_member_loses_data(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(30).await?;
     let leader = world.leader(&story.partition).await?;
     let mut followers = world.followers(&story.partition).await?;
     followers.shuffle(&mut thread_rng());
-    let [first, second] = &followers[..] else { unreachable!("three replicas") };
+    let [first, second] = &followers[..] else { unreachable!("there are three replicas") };
     let cut_from_first = world.cut(&leader, [first]);
     story.write(20).await?;
     world.until_in_sync(&story.partition, 2).await?;
     let cut_from_second = world.cut(&leader, [second]);
-    // What it takes for itself is committed nowhere.
+    // These records reach only the leader and are never committed.
     let _taken = story.write_to_the_leader_alone(20).await;
     world.until_in_sync(&story.partition, 1).await?;
     let taken = story.try_to_write(5, SHORTLY).await;
-    ensure!(taken == 0, "the last one in sync took {taken} records for all of them");
+    ensure!(taken == 0, "the only ISR member acknowledged {taken} records with acks=all");
 
     leader.lose_power();
     let is_back_at_once = thread_rng().gen_bool(0.5);
@@ -52,7 +53,7 @@ pub(super) async fn elr_replica_leads_after_last_isr_member_loses_data(world: Wo
     let next = world.until_led_by_another(&story.partition, leader.id()).await?;
     ensure!(
         next.id() == second.id(),
-        "node {} leads, and node {} is eligible",
+        "node {} was elected, expected ELR member {}",
         next.id(),
         second.id()
     );
@@ -66,8 +67,9 @@ pub(super) async fn elr_replica_leads_after_last_isr_member_loses_data(world: Wo
     story.expect_what_was_promised().await
 }
 
-/// Followers hear that the last records are committed though no more come, and long before their fetches have waited
-/// enough. One that is left alone commits nothing itself: it shows consumers what it has heard of by then.
+/// Followers receive the final high watermark without further appends, well before their fetches
+/// time out. A follower left alone cannot advance the high watermark, so consumers see only the
+/// records below the one that it last received.
 pub(super) async fn last_follower_serves_recently_acked_records(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let followers = world.followers(&story.partition).await?;
@@ -82,8 +84,8 @@ pub(super) async fn last_follower_serves_recently_acked_records(world: World) ->
     story.expect_it_in(&read_log(&world.history, &story.cluster, &story.partition).await?)
 }
 
-/// A producer waits for all in-sync replicas, and too few of them are left: it isn't told that its
-/// record is safe, nobody is shown it, and who asks now is refused.
+/// The ISR falls below the minimum while an acks=all produce is pending. That produce is not
+/// acknowledged, consumers do not see its record, and new produces are rejected.
 pub(super) async fn pending_produce_is_not_acked_below_min_isr(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
@@ -91,7 +93,7 @@ pub(super) async fn pending_produce_is_not_acked_below_min_isr(world: World) -> 
     let followers = world.followers(&story.partition).await?;
     let end = ends(&story.cluster, std::slice::from_ref(&story.partition)).await?;
     let cut = world.cut(&leader, &followers);
-    // It's asked once, and waits for longer than a follower may lag.
+    // One attempt, with a timeout above `replica.lag.time.max.ms`.
     let once = ProducerOptions {
         idempotence: false,
         retries: 0,
@@ -104,30 +106,31 @@ pub(super) async fn pending_produce_is_not_acked_below_min_isr(world: World) -> 
             code,
             Some(ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicasAfterAppend)
         );
-        ensure!(is_left_open, "a record that waited was answered with {answer:?}");
+        ensure!(is_left_open, "unexpected result of the pending produce: {answer:?}");
     }
     world.until_in_sync(&story.partition, 1).await?;
     for (_, answer) in story.send(5, once).await {
         let code = answer.as_ref().err().and_then(client::Error::code);
         let is_refused = code == Some(ErrorCode::NotEnoughReplicas);
-        ensure!(is_refused, "too few are in sync, and a record was answered with {answer:?}");
+        ensure!(is_refused, "expected NOT_ENOUGH_REPLICAS, got {answer:?}");
     }
     let end_now = ends(&story.cluster, std::slice::from_ref(&story.partition)).await?;
-    ensure!(end_now == end, "consumers are shown {end_now:?}, and {end:?} is safe");
+    ensure!(end_now == end, "the high watermark moved from {end:?} to {end_now:?}");
     drop(cut);
     world.until_in_sync(&story.partition, 3).await?;
     story.write(20).await?;
     story.expect_what_was_promised().await
 }
 
-/// A leader waits until a second replica has a record. When it hears anything again, another one leads without that
-/// record, and one in-sync replica is enough by now. That is no word for what it has.
+/// A leader waits for a second replica to fetch a record, and is isolated. When it reconnects,
+/// another broker leads without that record and `min.insync.replicas` is 1. The lower minimum must
+/// not complete the pending produce.
 pub(super) async fn lowered_min_isr_acks_nothing_on_deposed_leader(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
     let leader = world.leader(&story.partition).await?;
     let followers = world.followers(&story.partition).await?;
-    let [first, second] = &followers[..] else { unreachable!("three replicas") };
+    let [first, second] = &followers[..] else { unreachable!("there are three replicas") };
     second.kill();
     world.until_in_sync(&story.partition, 2).await?;
     let cut = world.cut(&leader, [first]);
@@ -151,10 +154,10 @@ pub(super) async fn lowered_min_isr_acks_nothing_on_deposed_leader(world: World)
     altered.into_values().collect::<Result<(), _>>()?;
     drop(isolation);
     let answer = waiting.delivery().await;
-    world.trace.note(format_args!("the record that waited: {answer:?}"));
+    world.trace.note(format_args!("result of the pending produce: {answer:?}"));
     second.start();
     world.until_in_sync(&story.partition, 3).await?;
-    // Whoever judges the history finds what was acknowledged and isn't there.
+    // If the record was acknowledged, the history checker reports it as lost.
     story.write(20).await?;
     story.expect_what_was_promised().await
 }

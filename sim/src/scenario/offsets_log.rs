@@ -1,5 +1,5 @@
-//! The story of a partition of `__consumer_offsets` that isn't what it was: no broker tells anything
-//! that isn't in it, and none leaves anything out.
+//! Scenarios in which the history of a `__consumer_offsets` partition changes. Afterwards every
+//! broker, as coordinator, must serve exactly the state in the log.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,34 +29,35 @@ use crate::{
     world::World,
 };
 
-/// Groups with members: one whose coordinator assigns the partitions, one whose members do.
+/// Groups with members: one with the consumer protocol and one with the classic protocol.
 const CREWS: [(&str, Sharing); 2] = [("crew", Sharing::Assigned), ("guard", Sharing::Eager)];
 
 const GROUPS: [&str; 6] = ["billing", "shipping", "auditing", "packing", "cleaning", "tasting"];
 
-/// Every broker can coordinate alone.
+/// With `min.insync.replicas=1`, any broker can be the coordinator alone.
 pub(super) fn three_brokers_of_which_one_is_enough() -> Shape {
     three_brokers_with_groups().with("min.insync.replicas=1")
 }
 
-/// A deposed coordinator has read more than there is in the end.
+/// A deposed coordinator has replayed records that are later truncated.
 pub(super) async fn coordinator_matches_offsets_log_after_truncation(world: World) -> Result<()> {
     tell_what_is_there_after(world, cut_off_the_end).await
 }
 
-/// Much of what was committed is gone.
+/// An unclean election loses many committed offsets.
 pub(super) async fn coordinator_matches_offsets_log_after_unclean_election(
     world: World,
 ) -> Result<()> {
     tell_what_is_there_after(world, elect_who_is_behind).await
 }
 
-/// It's another log from then on.
+/// The offsets topic is deleted and created again.
 pub(super) async fn coordinator_matches_offsets_log_after_recreation(world: World) -> Result<()> {
     tell_what_is_there_after(world, create_the_topic_again).await
 }
 
-/// Whatever a broker has read of the log before the change belongs to the log as it was, and it has to know.
+/// Applies `change`, then makes each broker the coordinator and compares it with the log. A broker
+/// must notice that the state it built before the change is obsolete.
 async fn tell_what_is_there_after(
     world: World,
     change: impl AsyncFnOnce(&Ledger) -> Result<()>,
@@ -67,7 +68,7 @@ async fn tell_what_is_there_after(
         [None, Some("steward")].map(|instance| Member::start(&crew, instance, sharing))
     });
     let reads = |crew: &[Member; 2]| crew.iter().any(Member::reads);
-    world.until("a member of each group to read", || crews.iter().all(reads)).await?;
+    world.until("a member of each group to own the partition", || crews.iter().all(reads)).await?;
     commit_some(&ledger).await?;
     change(&ledger).await?;
     commit_some(&ledger).await?;
@@ -86,13 +87,13 @@ async fn tell_what_is_there_after(
     Ok(())
 }
 
-/// Some groups get further, or go back, and some are forgotten.
+/// Commits random offsets for some groups, and deletes some groups.
 async fn commit_some(ledger: &Ledger) -> Result<()> {
     let admin = Admin::new(ledger.cluster.clone());
     for _ in 0..20 {
         let group = ledger.of(GROUPS[thread_rng().gen_range(0..GROUPS.len())]);
         if thread_rng().gen_bool(0.2) {
-            // Whether it exists doesn't matter.
+            // The group may not exist.
             let _deleted = admin.delete_consumer_groups(slice::from_ref(&group.group)).await;
         } else {
             group.commit(Offset(thread_rng().gen_range(0..1_000))).await?;
@@ -101,7 +102,7 @@ async fn commit_some(ledger: &Ledger) -> Result<()> {
     Ok(())
 }
 
-/// The coordinator appends what its followers never hear of.
+/// The coordinator appends records that are never replicated, and is deposed.
 async fn cut_off_the_end(ledger: &Ledger) -> Result<()> {
     let world = &ledger.world;
     let coordinator = world.leader(&ledger.kept_in).await?;
@@ -109,7 +110,7 @@ async fn cut_off_the_end(ledger: &Ledger) -> Result<()> {
     let isolation = world.isolate_from_nodes(&coordinator);
     for group in GROUPS {
         let taken = ledger.of(group).commit_at(&pool, coordinator.id(), Offset(2_000)).await;
-        ensure!(taken.is_err(), "a coordinator without followers has committed an offset");
+        ensure!(taken.is_err(), "an isolated coordinator acknowledged a commit");
     }
     world.until_led_by_another(&ledger.kept_in, coordinator.id()).await?;
     commit_some(ledger).await?;
@@ -117,7 +118,7 @@ async fn cut_off_the_end(ledger: &Ledger) -> Result<()> {
     world.until_in_sync(&ledger.kept_in, 3).await
 }
 
-/// Two brokers know of commits that the third one, which leads in the end, has never heard of.
+/// Elects a replica that lacks commits that the other two have.
 async fn elect_who_is_behind(ledger: &Ledger) -> Result<()> {
     let world = &ledger.world;
     let mut followers = world.followers(&ledger.kept_in).await?;
@@ -139,7 +140,7 @@ async fn elect_who_is_behind(ledger: &Ledger) -> Result<()> {
     world.until_in_sync(&ledger.kept_in, 3).await
 }
 
-/// One broker doesn't hear of it until it's back.
+/// Recreates the offsets topic. One broker is offline during the deletion.
 async fn create_the_topic_again(ledger: &Ledger) -> Result<()> {
     let world = &ledger.world;
     let away = world.followers(&ledger.kept_in).await?.remove(0);
@@ -148,19 +149,19 @@ async fn create_the_topic_again(ledger: &Ledger) -> Result<()> {
     let before = id(world);
     let admin = Admin::new(ledger.cluster.clone());
     let deleted = admin.delete_topics(slice::from_ref(&ledger.kept_in.topic)).await?;
-    ensure!(deleted.values().all(Result::is_ok), "not deleted: {deleted:?}");
-    world.until("the topic to be gone", || id(world) != before).await?;
+    ensure!(deleted.values().all(Result::is_ok), "topic deletion failed: {deleted:?}");
+    world.until("the topic to be deleted", || id(world) != before).await?;
     away.start();
     world.until_all_serve().await?;
-    // Whoever asks for a coordinator creates the next one.
+    // FindCoordinator creates the topic again.
     ledger.commit(Offset(1)).await?;
     world.until_in_sync(&ledger.kept_in, 3).await
 }
 
-/// How far groups have read, by group and partition.
+/// Committed offsets by group and partition.
 type Read = BTreeMap<GroupId, BTreeMap<TopicPartition, Offset>>;
 
-/// Demands that a coordinator tells what somebody finds who reads its log from the beginning.
+/// Requires that the coordinator's offsets equal those from replaying its log.
 async fn expect_the_log(ledger: &Ledger, coordinator: &Machine) -> Result<()> {
     let mut expected = Read::new();
     for record in read_unnoted(&ledger.cluster, &ledger.kept_in).await? {
@@ -175,7 +176,8 @@ async fn expect_the_log(ledger: &Ledger, coordinator: &Machine) -> Result<()> {
     }
     told.retain(|_, offsets| !offsets.is_empty());
     expected.retain(|_, offsets| !offsets.is_empty());
-    let details = format!("{} tells {told:?}, and its log {expected:?}", coordinator.id());
+    let details =
+        format!("node {} serves {told:?}, but its log has {expected:?}", coordinator.id());
     demand(told == expected, COMMITTED_OFFSET_DURABLE, &details)
 }
 
@@ -191,11 +193,12 @@ fn take(read: &mut Read, key: Bytes, value: Option<Bytes>) -> Result<()> {
     Ok(())
 }
 
-/// What each member reads, by its topics' partitions.
+/// The partitions assigned to each member.
 type Crew = BTreeMap<MemberId, BTreeSet<PartitionIndex>>;
 
-/// Demands that a coordinator describes the group that somebody finds who reads its log from the beginning. Members are
-/// at work meanwhile: it's compared when nothing was written.
+/// Requires that the coordinator's description of a group equals the state from replaying its log.
+/// The members are still running, so the comparison is retried until the log is unchanged across
+/// it.
 async fn expect_the_crew(ledger: &Ledger, coordinator: &Machine, group: &GroupId) -> Result<()> {
     let admin = Admin::new(ledger.cluster.clone());
     let comparing = timeout(PATIENCE, async {
@@ -206,8 +209,8 @@ async fn expect_the_crew(ledger: &Ledger, coordinator: &Machine, group: &GroupId
             if log != after {
                 continue;
             }
-            let told = match described.into_values().next().context("an answer")? {
-                // Who joins a classic group is written down with what everybody is given.
+            let told = match described.into_values().next().context("no result for the group")? {
+                // A classic group's new members are persisted only with the next assignment.
                 Ok(described) if described.state.ends_with("Rebalance") => continue,
                 Ok(described) => described.members,
                 Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
@@ -220,9 +223,11 @@ async fn expect_the_crew(ledger: &Ledger, coordinator: &Machine, group: &GroupId
             return anyhow::Ok((told, crew_of(group, log)?));
         }
     });
-    let (told, expected) = comparing.await.context("the log goes on growing")??;
+    let (told, expected) =
+        comparing.await.context("timed out waiting for the log to stop growing")??;
     let coordinator = coordinator.id();
-    let details = format!("{coordinator} has in {group} {told:?}, and its log {expected:?}");
+    let details =
+        format!("node {coordinator} describes {group} as {told:?}, but its log has {expected:?}");
     demand(told == expected, COMMITTED_OFFSET_DURABLE, &details)
 }
 
@@ -253,7 +258,7 @@ fn crew_of(group: &GroupId, log: Vec<ConsumerRecord>) -> Result<Crew> {
     Ok(crew)
 }
 
-/// What a member of a classic group is to read.
+/// Decodes the assignment of a classic group's member.
 fn partitions_of(assignment: Bytes) -> Result<BTreeSet<PartitionIndex>> {
     if assignment.is_empty() {
         return Ok(BTreeSet::new());

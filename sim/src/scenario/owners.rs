@@ -25,10 +25,10 @@ use crate::{
 /// The probability with which a ConsumerGroupHeartbeat response is lost.
 const RESPONSE_LOSS: f64 = 0.3;
 
-/// How long members come and go.
+/// How long members keep joining and leaving.
 const COMING_AND_GOING: Duration = Duration::from_secs(40);
 
-/// How long the last of them may take to leave.
+/// The time limit for the last members to leave.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 const POLL_TIME_MAX: Duration = Duration::from_millis(100);
@@ -52,10 +52,10 @@ pub(super) fn with_long_sessions() -> Shape {
         .with("group.consumer.heartbeat.interval.ms=400")
 }
 
-/// They come and leave as applications do that are started and stopped.
+/// Members join and leave cleanly, like applications that start and stop.
 pub(super) async fn partition_has_one_owner_across_rebalances(world: World) -> Result<()> {
     let ways = [Sharing::Eager, Sharing::Cooperative, Sharing::Assigned, Sharing::Changing];
-    let sharing = *ways.choose(&mut thread_rng()).expect("there are some");
+    let sharing = *ways.choose(&mut thread_rng()).expect("the array is not empty");
     let revocation_time_max = Duration::ZERO;
     run(&world, Workload { sharing, partitions: 6, seats: 4, revocation_time_max }).await
 }
@@ -91,7 +91,10 @@ async fn run(world: &World, workload: Workload) -> Result<()> {
     sleep(COMING_AND_GOING).await;
     curtain.fall();
     for seat in seats {
-        timeout(PATIENCE, seat).await.context("a member doesn't leave")?.context("cancelled")??;
+        timeout(PATIENCE, seat)
+            .await
+            .context("timed out waiting for a member to leave")?
+            .context("cancelled")??;
     }
     let register = owners.open();
     let fenced = format!("{sharing:?}: members lost {:?}", register.lost);
@@ -101,7 +104,7 @@ async fn run(world: &World, workload: Workload) -> Result<()> {
         ONE_PARTITION_OWNER,
         &format!("{sharing:?}: {:?}", register.twins),
     )?;
-    ensure!(register.handovers > 20, "only {} partitions were given out", register.handovers);
+    ensure!(register.handovers > 20, "only {} partitions were assigned", register.handovers);
     Ok(())
 }
 
@@ -127,7 +130,7 @@ async fn come_and_go(
         let mut member = GroupConsumer::new(world.client().await?, options);
         member.subscribe([topic.clone()]);
         for _ in 0..thread_rng().gen_range(10..150) {
-            // There is nothing to read, and what keeps it from its group passes.
+            // The topic is empty, and membership errors are transient.
             let _records = member.poll(POLL_TIME_MAX).await;
         }
         member.close().await?;
@@ -136,10 +139,10 @@ async fn come_and_go(
     Ok(())
 }
 
-/// A member: its seat, and the how-manieth that has it.
+/// Identifies a member by its slot and its incarnation in that slot.
 type MemberName = (u32, u32);
 
-/// Who has what, by what members were told.
+/// Partition ownership, as reported to the rebalance listeners.
 #[derive(Debug, Default)]
 struct Owners(Mutex<Register>);
 
@@ -147,9 +150,9 @@ struct Owners(Mutex<Register>);
 struct Register {
     owners: BTreeMap<TopicPartition, MemberName>,
     handovers: usize,
-    /// Partitions that were given to a member while another one had them.
+    /// Partitions that were assigned to a member while another member owned them.
     twins: Vec<(TopicPartition, MemberName, MemberName)>,
-    /// Partitions that were taken from a member without a word before: nobody here is ever given up.
+    /// Partitions that a member lost without a revocation. No member should be fenced here.
     lost: Vec<(TopicPartition, MemberName)>,
 }
 

@@ -1,4 +1,4 @@
-//! Stories of lost power: of some machines at once, of all of them.
+//! Scenarios in which several or all machines lose power at once.
 
 use std::time::Duration;
 
@@ -10,18 +10,18 @@ use tokio::time::sleep;
 use super::story::{SHORTLY, Story, moments, topic};
 use crate::{history::Pledge, machine::Machine, shape::Shape, workload::Flush, world::World};
 
-/// How many must be in sync, of five.
+/// `min.insync.replicas` for five replicas.
 const MIN_INSYNC_REPLICAS: usize = 3;
 
-/// Five brokers, three of which must be in sync, and controllers elsewhere.
+/// Five brokers with a minimum ISR of three, and separate controllers.
 pub(super) fn five_brokers() -> Shape {
     Shape::separate(3, 5)
         .with("replica.lag.time.max.ms=2000")
         .with(format!("min.insync.replicas={MIN_INSYNC_REPLICAS}"))
 }
 
-/// One machine less than must be in sync loses all that it hadn't synced, each in the same moment:
-/// somebody still has everything, whoever else is away.
+/// `min.insync.replicas - 1` machines lose their unsynced data at the same moment. One ISR member
+/// still has every acknowledged record, even if the other replicas are offline.
 pub(super) async fn acked_records_survive_power_loss_of_fewer_than_min_isr(
     world: World,
 ) -> Result<()> {
@@ -34,7 +34,7 @@ pub(super) async fn acked_records_survive_power_loss_of_fewer_than_min_isr(
         others.shuffle(&mut thread_rng());
         let mut away = Vec::new();
         if thread_rng().gen_bool(0.5) {
-            // No more are in sync than must be.
+            // Shrink the ISR to its minimum.
             away = others.split_off(MIN_INSYNC_REPLICAS - 1);
             away.iter().for_each(Machine::kill);
             world.until_in_sync(&story.partition, MIN_INSYNC_REPLICAS).await?;
@@ -55,39 +55,42 @@ pub(super) async fn acked_records_survive_power_loss_of_fewer_than_min_isr(
     story.expect_what_was_promised().await
 }
 
-/// Where everything is synced first, nobody's memory is needed.
+/// With `flush.messages=1`, no acknowledged record depends on a page cache.
 pub(super) async fn synced_records_survive_cluster_power_loss(world: World) -> Result<()> {
     let mut story = Story::begin(world, Flush::BeforeAcknowledging).await?;
     for _ in 0..3 {
         let (lost, _) = lose_everything_that_is_not_synced(&mut story).await?;
-        ensure!(lost.is_empty(), "of what was synced first, {lost:?} are gone");
+        ensure!(lost.is_empty(), "synced records were lost: {lost:?}");
     }
     story.expect_what_was_promised().await
 }
 
-/// Otherwise as much as wasn't synced may be gone, from some offset on. What was there before is,
-/// and what is written afterwards stays.
+/// Without `flush.messages=1`, an unsynced suffix of the log may be lost. Records before it, and
+/// records written afterwards, remain.
 pub(super) async fn cluster_power_loss_loses_only_unsynced_tail(world: World) -> Result<()> {
     let mut story = Story::begin(world, Flush::Sometime).await?;
     story.world.history.pledge(&story.partition.topic, Pledge::Nothing);
     for _ in 0..3 {
         let (lost, synced_end) = lose_everything_that_is_not_synced(&mut story).await?;
         let first = lost.first().copied();
-        ensure!(first >= Some(synced_end) || lost.is_empty(), "{first:?} was synced, and is lost");
+        ensure!(first >= Some(synced_end) || lost.is_empty(), "{first:?} was synced but is lost");
         let last_kept = story.last_promised();
-        ensure!(first.is_none() || last_kept < first, "{first:?} is lost, {last_kept:?} isn't");
+        ensure!(
+            first.is_none() || last_kept < first,
+            "{first:?} is lost but the later {last_kept:?} is not"
+        );
         story.world.trace.note(format_args!("lost: {}", lost.len()));
     }
     story.expect_what_was_promised().await
 }
 
-/// The power fails everywhere while somebody writes. Returns what is lost of what was promised,
-/// and up to where everybody in sync had synced it.
+/// Cuts the power of all machines during a write. Returns the offsets of the acknowledged records
+/// that were lost, and the offset up to which all ISR members had synced.
 async fn lose_everything_that_is_not_synced(story: &mut Story) -> Result<(Vec<Offset>, Offset)> {
     let world = story.world.clone();
     story.write(40).await?;
     if thread_rng().gen_bool(0.3) {
-        // Some of it is synced by now: closed segments are.
+        // Give closed segments time to be synced.
         sleep(Duration::from_secs(thread_rng().gen_range(1..5))).await;
     }
     let partition = story.partition.clone();

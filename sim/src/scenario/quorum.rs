@@ -1,4 +1,4 @@
-//! Stories of controllers: one that nobody follows any more, or too few, and one that was away for long.
+//! Scenarios of the controller quorum: isolated leaders, failed and wiped stores, and snapshots.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -21,10 +21,10 @@ use crate::{
     world::World,
 };
 
-/// After so many entries of the metadata log a controller makes a snapshot, in the stories of them.
+/// The number of metadata log entries between snapshots in the snapshot scenario.
 const SNAPSHOT_ENTRIES: u64 = 20;
 
-/// A few changes, and a controller forgets how they came about.
+/// Controllers take snapshots often and keep few log entries.
 pub(super) fn with_short_memory() -> Shape {
     Shape::combined(3)
         .with("replica.lag.time.max.ms=2000")
@@ -32,7 +32,8 @@ pub(super) fn with_short_memory() -> Shape {
         .with("ottla.metadata.log.entries.kept=5")
 }
 
-/// One broker after the other hears late what the controllers say, and is asked at once.
+/// Each broker in turn receives metadata late, and gets a DescribeConfigs request right after a
+/// change.
 pub(super) async fn config_change_is_visible_on_all_brokers(world: World) -> Result<()> {
     const KEY: &str = "log.retention.ms";
     const LATENESS: Duration = Duration::from_millis(200);
@@ -51,7 +52,7 @@ pub(super) async fn config_change_is_visible_on_all_brokers(world: World) -> Res
         let told = admin.describe_configs(&ConfigResource::Broker(late.id())).await?;
         let told =
             told.iter().find(|entry| entry.name == KEY).and_then(|entry| entry.value.as_ref());
-        let details = format!("{KEY} is {value}, and node {} tells {told:?}", late.id());
+        let details = format!("{KEY} was set to {value}, but node {} returned {told:?}", late.id());
         demand(told == Some(&value), METADATA_LINEARIZABLE, &details)?;
         for controller in world.controllers() {
             world.network.speed_up(controller.address(), late.address());
@@ -60,15 +61,15 @@ pub(super) async fn config_change_is_visible_on_all_brokers(world: World) -> Res
     Ok(())
 }
 
-/// Brokers reach it, and it reaches no other controller: it decides nothing any more, and they
-/// don't stay with it.
+/// The active controller is reachable by brokers but isolated from the other controllers. It
+/// commits nothing more, and the brokers move to its successor.
 pub(super) async fn controller_without_quorum_loses_its_brokers(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
     let zombie = world.active_controller()?.clone();
     let others = world.controllers().filter(|other| other.id() != zombie.id());
     let isolation = world.cut(&zombie, others);
-    // It's asked before it can have noticed.
+    // Send a request before the controller can notice that it has lost its quorum.
     moments(300).await;
     let asking = tokio::spawn(create_topic(world.clone(), TopicName::from("asked-at-once")));
     let is_replaced = || world.cast.active_controller() != Some(zombie.id());
@@ -80,19 +81,19 @@ pub(super) async fn controller_without_quorum_loses_its_brokers(world: World) ->
     world.until_led_by_another(&story.partition, leader.id()).await?;
     story.write(30).await?;
     let late = TopicName::from("asked-late");
-    ensure!(create_topic(world.clone(), late.clone()).await?, "no topic is created any more");
+    ensure!(create_topic(world.clone(), late.clone()).await?, "topic creation failed");
     world.until_everybody_knows().await?;
     moments(2_000).await;
     leader.start();
     leader.until_it_serves().await?;
     world.until_in_sync(&story.partition, 3).await?;
     let now = world.cast.applied_by(zombie.id());
-    ensure!(now == committed, "who is cut off has applied {now}, and {committed} before");
+    ensure!(now == committed, "the isolated controller advanced from index {committed} to {now}");
 
     drop(isolation);
     let index = world.cast.applied();
     let has_caught_up = || world.cast.applied_by(zombie.id()) >= index;
-    world.until("it to catch up", has_caught_up).await?;
+    world.until("the isolated controller to catch up", has_caught_up).await?;
     nemesis::heal(&world).await?;
     let mut created = vec![late];
     created.extend(asking.await??.then(|| TopicName::from("asked-at-once")));
@@ -102,14 +103,14 @@ pub(super) async fn controller_without_quorum_loses_its_brokers(world: World) ->
         demand(
             is_there,
             ACKED_CHANGE_DURABLE,
-            &format!("topic {name} was created, and isn't there"),
+            &format!("topic {name} was created but is missing"),
         )?;
     }
     story.expect_what_was_promised().await
 }
 
-/// Somebody has closed the ports of its machine. It reaches everybody, so that the other controllers are content with it,
-/// and no broker's heartbeat comes.
+/// The active controller's inbound ports are blocked. Its outbound connections work, so it keeps
+/// its quorum, but it receives no broker heartbeats.
 pub(super) async fn unreachable_controller_resigns(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..3 {
@@ -132,8 +133,8 @@ pub(super) async fn unreachable_controller_resigns(world: World) -> Result<()> {
     story.expect_what_was_promised().await
 }
 
-/// The device fails that it keeps its log and its vote on. It can keep no promise any more: it ends, so that whoever
-/// started it hears of it, and the others go on.
+/// The device that holds a controller's log and vote fails. The controller can persist nothing, so
+/// it exits and its supervisor notices. The other controllers continue.
 pub(super) async fn controller_exits_on_store_failure(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for round in 0..4 {
@@ -141,12 +142,12 @@ pub(super) async fn controller_exits_on_store_failure(world: World) -> Result<()
         let controllers: Vec<_> = world.controllers().collect();
         let unlucky = controllers[thread_rng().gen_range(0..controllers.len())];
         unlucky.stores().fail_after(thread_rng().gen_range(0..4));
-        // None of them gets by without writing, but who catches up writes many entries at once.
+        // Every controller must write, but one that is catching up writes many entries at once.
         let mut names = (0..50).map(|topic| format!("made-{round}-{topic}"));
         while unlucky.is_running() && !unlucky.stores().has_failed() {
-            let name = names.next().context("a controller writes nothing down")?;
+            let name = names.next().context("the controller never hit the store failure")?;
             let is_created = create_topic(world.clone(), name.as_str().into()).await?;
-            ensure!(is_created, "no topic is created any more");
+            ensure!(is_created, "topic creation failed");
         }
         unlucky.until_it_gives_up().await?;
         unlucky.start();
@@ -156,21 +157,22 @@ pub(super) async fn controller_exits_on_store_failure(world: World) -> Result<()
     story.expect_what_was_promised().await
 }
 
-/// Everything is mended just before the controllers' devices would have failed. They don't do so afterwards, when
-/// nobody starts a process any more (found by seed 73, and by seed 100704 of the groups' swarm).
+/// Healing happens just before the controllers' stores would fail. They must not fail afterwards,
+/// when nothing restarts a process any more (found by seed 73, and by seed 100704 of the group
+/// swarm).
 pub(super) async fn healing_cancels_pending_store_failure(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     world.controllers().for_each(|controller| controller.stores().fail_after(0));
     nemesis::heal(&world).await?;
-    ensure!(create_topic(world.clone(), "later".into()).await?, "no topic is created any more");
+    ensure!(create_topic(world.clone(), "later".into()).await?, "topic creation failed");
     story.write(5).await?;
-    ensure!(world.controllers().all(Machine::serves), "a controller has ended");
+    ensure!(world.controllers().all(Machine::serves), "a controller has exited");
     story.expect_what_was_promised().await
 }
 
-/// One of the controllers is cut off from the active one, and asks for votes again and again. The other one
-/// refuses as long as it hears from that. When it comes back it hasn't heard from anybody yet, and yet the
-/// active one relies on it for a moment.
+/// One controller is partitioned from the leader and keeps requesting votes. The third refuses
+/// while it has contact with the leader, and is then restarted. It must not vote at once, because
+/// the leader's lease still counts on it.
 pub(super) async fn restarted_voter_respects_leader_lease(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..6 {
@@ -179,7 +181,7 @@ pub(super) async fn restarted_voter_respects_leader_lease(world: World) -> Resul
         let mut others: Vec<_> =
             world.controllers().filter(|other| other.id() != active.id()).collect();
         others.shuffle(&mut thread_rng());
-        let [voter, rival] = others[..] else { unreachable!("there are three") };
+        let [voter, rival] = others[..] else { unreachable!("there are three controllers") };
         let _rivalry = world.cut(&active, [rival]);
         moments(2_000).await;
         voter.kill();
@@ -197,19 +199,21 @@ pub(super) fn five_controllers() -> Shape {
     Shape::separate(5, 3)
 }
 
-/// One controller is down, and the active one reaches only one other. The rest are a quorum with that one, which
-/// mustn't stay with a leader that can't decide anything.
+/// One of five controllers is down, and the leader reaches only one other. That one forms a quorum
+/// with the remaining two, so it must not stay with a leader that cannot commit.
 pub(super) async fn minority_controller_yields_to_quorum(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(10).await?;
     let active = world.active_controller()?.clone();
     let others: Vec<_> = world.controllers().filter(|other| other.id() != active.id()).collect();
-    let [down, out_of_reach @ .., _in_reach] = &others[..] else { unreachable!("there are five") };
+    let [down, out_of_reach @ .., _in_reach] = &others[..] else {
+        unreachable!("there are five controllers")
+    };
     down.kill();
     let isolation = world.cut(&active, out_of_reach.iter().copied());
     let is_replaced = || world.cast.active_controller() != Some(active.id());
     world.until("another active controller", is_replaced).await?;
-    ensure!(create_topic(world.clone(), "late".into()).await?, "no topic is created any more");
+    ensure!(create_topic(world.clone(), "late".into()).await?, "topic creation failed");
     story.write(10).await?;
     drop(isolation);
     down.start();
@@ -218,12 +222,14 @@ pub(super) async fn minority_controller_yields_to_quorum(world: World) -> Result
     story.expect_what_was_promised().await
 }
 
+/// Controllers are formatted with each other's directory ids, so one that loses its disk can be
+/// replaced.
 pub(super) fn three_introduced_controllers() -> Shape {
     Shape::separate(3, 3).introducing_controllers()
 }
 
-/// Two of three know of a topic. One of them goes, and the other one loses its disk: what the third would have to
-/// hear from them it hears from nobody, and mustn't decide anything before the first is back.
+/// Two of three controllers have a topic. One of them stops, and the other loses its disk. The
+/// third lacks the topic and must not be elected before the first returns.
 pub(super) async fn wiped_voter_does_not_elect_stale_controller(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let mut created = Vec::new();
@@ -233,10 +239,10 @@ pub(super) async fn wiped_voter_does_not_elect_stale_controller(world: World) ->
         let mut others: Vec<_> =
             world.controllers().filter(|other| other.id() != active.id()).collect();
         others.shuffle(&mut thread_rng());
-        let [replaced, behind] = others[..] else { unreachable!("there are three") };
+        let [replaced, behind] = others[..] else { unreachable!("there are three controllers") };
         behind.kill();
         let name = TopicName::from(format!("known-to-two-{round}").as_str());
-        ensure!(create_topic(world.clone(), name.clone()).await?, "no topic is created");
+        ensure!(create_topic(world.clone(), name.clone()).await?, "topic creation failed");
         created.push(name);
         active.kill();
         replaced.replace()?;
@@ -248,17 +254,18 @@ pub(super) async fn wiped_voter_does_not_elect_stale_controller(world: World) ->
         let known = world.cast.applied();
         active.start();
         world.until_all_serve().await?;
-        // The others have elected somebody, who has filled it.
+        // The other two elect a leader, which replicates its log to the new disk.
         let is_filled = || world.cast.applied_by(replaced.id()) > known;
-        world.until("the new disk to be filled", is_filled).await?;
-        // It votes a moment later.
+        world.until("the wiped controller to catch up", is_filled).await?;
+        // It becomes a voter shortly afterwards.
         sleep(Duration::from_secs(1)).await;
     }
     expect_topics(&world, &world.machines()[0], &created).await?;
     story.expect_what_was_promised().await
 }
 
-/// The entries that it lacks are gone: it's given what they led to, while everybody goes on.
+/// The log entries that a node lacks have been purged, so it receives a snapshot while the cluster
+/// keeps serving.
 pub(super) async fn lagging_node_catches_up_from_snapshot(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let admin = Admin::new(story.cluster.clone());
@@ -273,7 +280,7 @@ pub(super) async fn lagging_node_catches_up_from_snapshot(world: World) -> Resul
         away.kill();
         let known = world.cast.applied_by(away.id());
         let name = TopicName::from(format!("made-meanwhile-{round}").as_str());
-        ensure!(create_topic(world.clone(), name.clone()).await?, "no topic is created");
+        ensure!(create_topic(world.clone(), name.clone()).await?, "topic creation failed");
         created.push(name);
         while world.cast.applied() < known + 3 * SNAPSHOT_ENTRIES {
             story.write(2).await?;
@@ -293,14 +300,14 @@ pub(super) async fn lagging_node_catches_up_from_snapshot(world: World) -> Resul
         served?;
         given?;
         world.until_in_sync(&story.partition, 3).await?;
-        // It knows all that was made meanwhile.
+        // The node must have every topic that was created while it was offline.
         world.until_everybody_knows().await?;
         expect_topics(&world, &away, &created).await?;
     }
     story.expect_what_was_promised().await
 }
 
-/// Whether it was created for certain.
+/// Creates a topic. Returns whether it definitely exists.
 pub(super) async fn create_topic(world: World, name: TopicName) -> Result<bool> {
     let topic = NewTopic::new(name).partitions(3).replication_factor(3);
     let results = Admin::new(world.client().await?).create_topics(&[topic], false).await;
@@ -322,12 +329,12 @@ async fn configure(admin: &Admin, topic: &TopicName, segment_bytes: u32) -> Resu
     Ok(())
 }
 
-/// A node shows these topics to its clients.
+/// Checks that a node's metadata lists these topics.
 async fn expect_topics(world: &World, machine: &Machine, names: &[TopicName]) -> Result<()> {
     let topics = Admin::new(world.client_of(machine).await?).list_topics().await?;
     for name in names {
         let is_there = topics.iter().any(|topic| topic.name == *name);
-        ensure!(is_there, "node {} doesn't know of topic {name}", machine.id());
+        ensure!(is_there, "topic {name} is missing on node {}", machine.id());
     }
     Ok(())
 }

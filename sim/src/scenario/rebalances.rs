@@ -1,5 +1,5 @@
-//! Stories of groups in the middle of things: whatever state a group is in, it goes on with its next
-//! coordinator, and it comes to rest when its members do.
+//! Scenarios of rebalances: a group in any state survives a coordinator failover, and stabilises
+//! once its membership does.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -25,14 +25,14 @@ use crate::{
 
 const GLANCE: Duration = Duration::from_millis(20);
 
-/// What the first member of each group has committed.
+/// The offset that each group commits first.
 const FIRST: Offset = Offset(5);
 
-/// The coordinator of six groups dies, and each is in another state.
+/// The coordinator fails while six groups are each in a different state.
 pub(super) async fn groups_in_every_state_survive_coordinator_failover(world: World) -> Result<()> {
     let ledger = Ledger::begin(world.clone()).await?;
     let classic = [Sharing::Eager, Sharing::Cooperative];
-    let classic = *classic.choose(&mut thread_rng()).expect("there are some");
+    let classic = *classic.choose(&mut thread_rng()).expect("the array is not empty");
     let stable = Troupe::begin(&ledger, "stable", classic).await?;
     let mut preparing = Troupe::begin(&ledger, "preparing", classic).await?;
     let mut reconciling = Troupe::begin(&ledger, "reconciling", Sharing::Assigned).await?;
@@ -42,18 +42,18 @@ pub(super) async fn groups_in_every_state_survive_coordinator_failover(world: Wo
     let empty = Troupe { group: ledger.of("empty"), sharing: classic, members: Vec::new() };
     empty.group.commit(FIRST).await?;
 
-    // Whoever shares out the partitions is silent as soon as it has asked to join.
+    // The group leader is paused after JoinGroup, so it never sends SyncGroup.
     let mut completing =
         Troupe { group: ledger.of("completing"), sharing: classic, members: Vec::new() };
     completing.join();
     completing.until_it_is("PreparingRebalance").await?;
     completing.members[0].freeze();
-    // The others wait for somebody who doesn't hear of them.
+    // The new member waits for a paused member, which does not notice the rebalance.
     for troupe in [&mut preparing, &mut reconciling] {
         troupe.members[0].freeze();
         troupe.join();
     }
-    // What one of them leaves is shared out when the other one is heard of.
+    // The assignment is recomputed only at the remaining member's next heartbeat.
     assigning.members[0].freeze();
     assigning.members[1].leave();
     let mut troupes = [
@@ -69,7 +69,11 @@ pub(super) async fn groups_in_every_state_survive_coordinator_failover(world: Wo
     }
     for (troupe, state) in &troupes {
         let found = troupe.state().await;
-        ensure!(found.as_deref() == Some(state), "{} is {found:?}", troupe.group.group);
+        ensure!(
+            found.as_deref() == Some(state),
+            "group {} is in unexpected state {found:?}",
+            troupe.group.group
+        );
     }
 
     let coordinator = world.leader(&ledger.kept_in).await?;
@@ -94,14 +98,16 @@ pub(super) async fn groups_in_every_state_survive_coordinator_failover(world: Wo
         }
         troupe.join();
         let worked = timeout(PATIENCE, troupe.until_somebody_commits(Offset(20)));
-        let worked = worked.await.with_context(|| format!("a group that was {state} is stuck"))?;
+        let worked = worked
+            .await
+            .with_context(|| format!("the group that was in state {state} is stuck"))?;
         worked?;
     }
     drop(isolation);
     Ok(())
 }
 
-/// A group and who is in it.
+/// A group and its members.
 struct Troupe {
     group: Ledger,
     sharing: Sharing,
@@ -109,16 +115,16 @@ struct Troupe {
 }
 
 impl Troupe {
-    /// A group with a member that reads, and has committed something.
+    /// Starts a group with one member that owns the partition and has committed an offset.
     async fn begin(ledger: &Ledger, name: &str, sharing: Sharing) -> Result<Self> {
         let mut troupe = Self { group: ledger.of(name), sharing, members: Vec::new() };
         troupe.join();
         troupe.members[0].until_it_reads().await?;
-        troupe.members[0].commit(FIRST).await?.context("a group's first commit")?;
+        troupe.members[0].commit(FIRST).await?.context("the group's first commit failed")?;
         Ok(troupe)
     }
 
-    /// One more comes.
+    /// Starts another member.
     fn join(&mut self) {
         self.members.push(Member::start(&self.group, None, self.sharing));
     }
@@ -140,7 +146,9 @@ impl Troupe {
                 sleep(GLANCE).await;
             }
         });
-        waiting.await.with_context(|| format!("some don't come into {}", self.group.group))
+        waiting.await.with_context(|| {
+            format!("timed out waiting for all members to join {}", self.group.group)
+        })
     }
 
     async fn until_it_is(&self, state: &str) -> Result<()> {
@@ -149,14 +157,16 @@ impl Troupe {
                 sleep(GLANCE / 10).await;
             }
         });
-        waiting.await.with_context(|| format!("{} is never {state}", self.group.group))
+        waiting
+            .await
+            .with_context(|| format!("group {} never reached state {state}", self.group.group))
     }
 
-    /// Waits until a member has the partition and may commit.
+    /// Waits until a member owns the partition and commits `offset`.
     async fn until_somebody_commits(&self, offset: Offset) -> Result<()> {
         loop {
             for member in self.members.iter().filter(|member| member.reads()) {
-                // It may have lost the partition, and not know yet.
+                // The member may have lost the partition without noticing yet.
                 if member.commit(offset).await?.is_ok() {
                     return self.group.expect(offset).await;
                 }
@@ -172,22 +182,22 @@ fn slice_of(group: &GroupId) -> &[GroupId] {
 
 const SEATS: u32 = 15;
 
-/// How long members come and go.
+/// How long members keep joining and leaving.
 const STORM_TIME: Duration = Duration::from_secs(40);
 
-/// Whoever was frozen and replaced leaves within this time. Then the last rebalances begin.
+/// The time limit for replaced members to leave and for the last rebalances to finish.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// How long nothing may change after that.
+/// How long the group must then stay unchanged.
 const CALM: Duration = Duration::from_secs(20);
 
-/// So many members come, leave, crash and freeze that each rebalance is disturbed by the next one.
+/// So many members join, leave, crash and pause that each rebalance is interrupted by the next.
 pub(super) async fn group_stabilizes_after_member_churn(world: World) -> Result<()> {
     world.start().await?;
     let cluster = world.client().await?;
     let partitions = create(&cluster, small_topic("orders", 6, Flush::Sometime)).await?;
     let ways = [Sharing::Eager, Sharing::Cooperative, Sharing::Assigned, Sharing::Changing];
-    let sharing = *ways.choose(&mut thread_rng()).expect("there are some");
+    let sharing = *ways.choose(&mut thread_rng()).expect("the array is not empty");
     let group = Group { name: "storm", sharing, seats: SEATS };
     let members = Members::start(&world, &cluster, &partitions, &[group]).await?;
     sleep(STORM_TIME).await;
@@ -198,11 +208,11 @@ pub(super) async fn group_stabilizes_after_member_churn(world: World) -> Result<
     let (mut last, mut since) = (None, Instant::now());
     while since.elapsed() < CALM {
         let described = admin.describe_consumer_groups(slice_of(&name)).await.remove(&name);
-        let described = described.context("an answer about the group")?.ok();
+        let described = described.context("no result for the group")?.ok();
         let is_at_rest = described.as_ref().is_some_and(|group| is_shared_out(group, &partitions));
         if !is_at_rest || described != last {
             since = Instant::now();
-            ensure!(since < deadline, "the group doesn't come to rest: {described:?}");
+            ensure!(since < deadline, "the group does not stabilise: {described:?}");
         }
         last = described;
         sleep(GLANCE * 5).await;
@@ -213,8 +223,8 @@ pub(super) async fn group_stabilizes_after_member_churn(world: World) -> Result<
     Ok(())
 }
 
-/// Whether each partition is one member's. How many members there are isn't known: of two processes of a static
-/// one, either may have thrown out the other.
+/// Whether the group is stable and each partition has exactly one owner. The member count is not
+/// checked, because either process of a static member may have fenced the other.
 fn is_shared_out(group: &GroupDescription, partitions: &[TopicPartition]) -> bool {
     let mut owners: BTreeMap<&TopicPartition, usize> = BTreeMap::new();
     for partition in group.members.values().flat_map(|member| &member.assignment) {

@@ -1,4 +1,4 @@
-//! Stories of a topic that is created again under its name.
+//! Scenarios of a topic that is deleted and created again with the same name.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ use crate::{
     world::World,
 };
 
-/// A broker was away meanwhile, and comes back with what it had of the first topic: nobody ever
-/// sees any of it, not even when it leads (KIP-516).
+/// A broker misses the recreation and returns with the old topic's log. It never serves those
+/// records, even as leader (KIP-516).
 pub(super) async fn recreated_topic_has_no_old_records(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(30).await?;
@@ -38,7 +38,7 @@ pub(super) async fn recreated_topic_has_no_old_records(world: World) -> Result<(
     story.write(10).await?;
     world.until_all_is_committed_on(&away, &story.partition).await?;
 
-    // It alone is left, and leads.
+    // Stop the other brokers, so that this one leads.
     let others: Vec<_> = world.brokers().filter(|other| other.id() != away.id()).collect();
     for other in &others {
         other.kill();
@@ -57,8 +57,8 @@ pub(super) async fn recreated_topic_has_no_old_records(world: World) -> Result<(
     story.expect_what_was_promised().await
 }
 
-/// A member has read the first topic to its end, and says so as it gives it up. That's no place to begin in the second
-/// one, which has as many records and more.
+/// A member consumes the old topic to its end and commits that offset on revocation. The offset
+/// must not apply to the new topic, which has at least as many records.
 pub(super) async fn member_reads_recreated_topic_from_start(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     let options = Sharing::Assigned.options(GroupOptions {
@@ -79,32 +79,32 @@ pub(super) async fn member_reads_recreated_topic_from_start(world: World) -> Res
             while next < first + 20 {
                 let records = member.poll(Duration::from_millis(100)).await?;
                 for number in records.iter().filter_map(number_of).filter(|it| *it >= first) {
-                    // What wasn't committed is given out again.
-                    ensure!(number <= next, "record {next} is left out");
+                    // Records after the committed offset may be delivered again.
+                    ensure!(number <= next, "record {next} was skipped");
                     next = next.max(number + 1);
                 }
             }
             anyhow::Ok(())
         });
-        reading.await.context("the last record isn't given out")??;
+        reading.await.context("timed out waiting for the last record")??;
 
         let polls_until = Instant::now() + Duration::from_millis(thread_rng().gen_range(0..2_000));
         let polling = async {
             while Instant::now() < polls_until {
-                // What is gone is an error now and then.
+                // Polling a deleted topic may fail.
                 let _records = member.poll(Duration::from_millis(100)).await;
             }
         };
         first = tokio::join!(story.recreate(Flush::Sometime), polling).0?;
         world.until_in_sync(&story.partition, 3).await?;
     }
-    // It can't say how far it has read of what is gone.
+    // The final commit may fail, because the topic was deleted.
     let _closed = member.close().await;
     Ok(())
 }
 
 fn expect_none_before(first: usize, log: &[ConsumerRecord]) -> Result<()> {
     let resurrected = log.iter().find(|record| number_of(record).is_none_or(|it| it < first));
-    ensure!(resurrected.is_none(), "the topic that was deleted had {resurrected:?}");
+    ensure!(resurrected.is_none(), "found a record of the deleted topic: {resurrected:?}");
     Ok(())
 }

@@ -18,5 +18,9 @@ pub(super) async fn created_topic_is_visible_at_once_on_a_slow_disk(world: World
     let error = created[&name].as_ref().err().map(client::Error::code);
     // The client retries a request that takes long.
     ensure!(error.is_none_or(|code| code == Some(ErrorCode::TopicAlreadyExists)), "{created:?}");
-    admin.describe_topic(&name).await.map(drop).context("the topic that was just created")
+    admin
+        .describe_topic(&name)
+        .await
+        .map(drop)
+        .context("describing the topic that was just created")
 }

@@ -1,4 +1,5 @@
-//! Scenarios of a quorum on slow machines. With default settings it elects a leader, keeps it, and commits.
+//! Scenarios of a quorum on slow machines. With default settings it elects a leader, keeps it, and
+//! commits.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use crate::{machine::Machine, shape::Shape, world::World};
 const SLOW_SYNC: Duration = Duration::from_secs(2);
 const SLOW_LOOKUP: Duration = Duration::from_secs(2);
 const SLOW_ONE_WAY: Duration = Duration::from_millis(150);
-/// Longer than any latency that the quorum remembers, so that each write finds it unprepared.
+/// Long enough for the quorum's adaptive timeouts to forget earlier latencies before each write.
 const IDLE_TIME: Duration = Duration::from_secs(20);
 
 pub(super) fn three_controllers() -> Shape {
@@ -41,7 +42,7 @@ pub(super) async fn quorum_elects_and_keeps_a_leader_with_slow_links(world: Worl
     fail_over_and_commit(&world).await
 }
 
-/// It applies nothing that it has not synced, so its heartbeats must not keep it in office.
+/// The leader applies only synced entries, so its heartbeats alone must not keep it the leader.
 pub(super) async fn leader_with_a_hung_disk_is_replaced(world: World) -> Result<()> {
     world.start().await?;
     let hung = world.active_controller()?.clone();

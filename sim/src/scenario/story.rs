@@ -1,4 +1,4 @@
-//! A story's protagonists: a cluster, one partition, and what was promised of it.
+//! The fixture of directed scenarios: a cluster, one partition and its acknowledged records.
 
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
@@ -24,43 +24,43 @@ use crate::{
     world::World,
 };
 
-/// How long a record may take, at most, where somebody can take it.
+/// The delivery timeout of sends that are expected to succeed.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How long somebody tries who isn't expected to get through.
+/// The timeout of operations that are expected to fail.
 pub(super) const SHORTLY: Duration = Duration::from_secs(3);
 
 const TOPIC: &str = "story";
 
-/// What is told of.
+/// A running cluster with one partition under test.
 #[derive(Debug)]
 pub(super) struct Story {
     pub(super) world: World,
     pub(super) cluster: Cluster,
     pub(super) partition: TopicPartition,
-    /// What was acknowledged, in that order.
+    /// The records that must be in the log, in the order of their acknowledgement.
     promised: Vec<Promised>,
     next: usize,
 }
 
-/// A record that was acknowledged.
+/// An acknowledged record.
 #[derive(Clone, Debug)]
 pub(super) struct Promised {
     pub(super) value: Bytes,
-    /// Where it is; none if the leader didn't know, because it had it already.
+    /// `None` if the batch was a duplicate whose offset the leader no longer had.
     pub(super) offset: Option<Offset>,
 }
 
-/// A record that was sent, and what came of it.
+/// The value of a sent record, and the result of the send.
 pub(super) type Sent = (Bytes, Result<Option<Offset>, Error>);
 
 impl Story {
-    /// A cluster that works, with a partition that is there three times.
+    /// Starts the cluster and creates one partition with three replicas.
     pub(super) async fn begin(world: World, flush: Flush) -> Result<Self> {
         Self::begin_with(world, topic(flush)).await
     }
 
-    /// A cluster that works, with the only partition of a topic, all of whose replicas are in sync.
+    /// Starts the cluster, creates a single-partition topic and waits for a full ISR.
     pub(super) async fn begin_with(world: World, topic: NewTopic) -> Result<Self> {
         world.start().await?;
         let cluster = world.client().await?;
@@ -70,17 +70,17 @@ impl Story {
         Ok(Self { world, cluster, partition, promised: Vec::new(), next: 0 })
     }
 
-    /// Writes numbered records, all of which must be acknowledged by all in-sync replicas.
+    /// Writes numbered records with acks=all. All must be acknowledged.
     pub(super) async fn write(&mut self, count: usize) -> Result<()> {
         for (value, answer) in self.send(count, patiently()).await {
-            let offset = answer.context("a record wasn't acknowledged")?;
+            let offset = answer.context("a record was not acknowledged")?;
             self.promised.push(Promised { value, offset });
         }
         Ok(())
     }
 
-    /// Writes numbered records for a short time. Those that are acknowledged were promised, the
-    /// others may be there. Returns how many were acknowledged.
+    /// Writes numbered records with a short timeout, and returns how many were acknowledged. Those
+    /// must be in the log; the others may be.
     pub(super) async fn try_to_write(&mut self, count: usize, patience: Duration) -> usize {
         let options =
             ProducerOptions { delivery_timeout: patience, block_max: patience, ..patiently() };
@@ -90,8 +90,8 @@ impl Story {
         self.promised.len() - before
     }
 
-    /// Writes numbered records that their leader alone acknowledges, for a short time: nothing is
-    /// promised of them. Returns those that were acknowledged.
+    /// Writes numbered records with acks=1 and a short timeout. Returns the acknowledged ones,
+    /// which are not required to be in the log.
     pub(super) async fn write_to_the_leader_alone(&mut self, count: usize) -> Vec<Promised> {
         let options = ProducerOptions {
             acks: Acks::Leader,
@@ -103,26 +103,26 @@ impl Story {
         acknowledged(self.send(count, options).await).collect()
     }
 
-    /// Sends so many numbered records. Returns each with what came of it.
+    /// Sends `count` numbered records, and returns the result of each.
     pub(super) async fn send(&mut self, count: usize, options: ProducerOptions) -> Vec<Sent> {
         let cluster = self.cluster.clone();
         self.send_through(cluster, count, options).await
     }
 
-    /// Behind the last record that was acknowledged.
+    /// The offset after the last acknowledged record.
     pub(super) fn end(&self) -> Offset {
         let last = self.promised.iter().filter_map(|promised| promised.offset).max();
         last.map_or(Offset(0), |last| last.plus(1))
     }
 
-    /// Sends one numbered record, and doesn't wait for what becomes of it.
+    /// Queues one numbered record without waiting for its result.
     pub(super) async fn begin_to_send(&mut self, sender: &Sender) -> Result<Sending> {
         let (_, record) = numbered(&self.partition, self.next);
         self.next += 1;
         Ok(sender.queue(record, Some(self.partition.clone())).await?)
     }
 
-    /// The same through another client's eyes.
+    /// Like [`Self::send`], through another client.
     pub(super) async fn send_through(
         &mut self,
         cluster: Cluster,
@@ -134,31 +134,31 @@ impl Story {
         send(&self.world.history, cluster, &self.partition, numbers, options).await
     }
 
-    /// Deletes the topic, and creates another one of its name. Nothing of the first is promised any
-    /// more. Returns the number of the first record that it may hold.
+    /// Deletes the topic, creates it again and forgets the acknowledged records. Returns the number
+    /// of the first record that the new topic may hold.
     pub(super) async fn recreate(&mut self, flush: Flush) -> Result<usize> {
         let admin = Admin::new(self.cluster.clone());
         let id = self.world.cast.image().topics().get(TOPIC).context("no such topic")?.id;
-        // By its id: a broker that was cut off may pass the request on much later, and a name would
-        // come to mean the next topic by then.
+        // Delete by id: an isolated broker may forward the request much later, when the name refers
+        // to the new topic.
         let deleted = admin.delete_topics_by_id(&[id]).await?.remove(&id);
-        let deleted = deleted.context("an answer about the topic")?;
+        let deleted = deleted.context("no result for the topic")?;
         let is_gone = |error: &Error| error.code() == Some(ErrorCode::UnknownTopicId);
-        ensure!(deleted.as_ref().err().is_none_or(is_gone), "not deleted: {deleted:?}");
+        ensure!(deleted.as_ref().err().is_none_or(is_gone), "topic deletion failed: {deleted:?}");
         self.promised.clear();
         let is_unknown = || self.world.cast.leader_epoch_of(&self.partition).is_none();
-        self.world.until("the topic to be gone", is_unknown).await?;
+        self.world.until("the topic to be deleted", is_unknown).await?;
         self.world.history.recreated(&self.partition.topic);
         create(&self.cluster, topic(flush)).await?;
         Ok(self.next)
     }
 
-    /// All that was promised is there, once and in its order; whatever else is there was sent.
+    /// Waits for quiescence, then checks that the log has all acknowledged records in order.
     pub(super) async fn expect_what_was_promised(&self) -> Result<()> {
         self.expect_it_in(&self.settled_log().await?)
     }
 
-    /// The same of what somebody has read.
+    /// Checks that `log` has all acknowledged records in order.
     pub(super) fn expect_it_in(&self, log: &[ConsumerRecord]) -> Result<()> {
         let mut promised = self.promised.iter().map(|promised| &promised.value).peekable();
         for record in log {
@@ -168,7 +168,8 @@ impl Story {
         }
         ensure!(
             promised.peek().is_none(),
-            "{} of {} records are gone, or in another order: of {} the first is {:?}",
+            "{} of {} acknowledged records are missing or out of order in a log of {}; the \
+             first is {:?}",
             promised.len(),
             self.promised.len(),
             log.len(),
@@ -177,7 +178,8 @@ impl Story {
         Ok(())
     }
 
-    /// What isn't there of what was promised, none of which is promised any more.
+    /// Returns the offsets of acknowledged records that are missing from the log, and stops
+    /// expecting them.
     pub(super) async fn take_what_is_lost(&mut self) -> Result<Vec<Offset>> {
         let log = by_offset(self.settled_log().await?);
         let is_there = |promised: &Promised| {
@@ -190,24 +192,24 @@ impl Story {
         Ok(lost.into_iter().filter_map(|promised| promised.offset).collect())
     }
 
-    /// Nothing is promised any more of what is before an offset.
+    /// Stops expecting the records below `offset`.
     pub(super) fn forget_before(&mut self, offset: Offset) {
         self.promised.retain(|promised| promised.offset.is_some_and(|at| at >= offset));
     }
 
-    /// Where the last promised record is.
+    /// The offset of the last acknowledged record.
     pub(super) fn last_promised(&self) -> Option<Offset> {
         self.promised.last()?.offset
     }
 
-    /// The whole partition, once the cluster has come to rest.
+    /// Waits for quiescence, then reads the whole partition.
     pub(super) async fn settled_log(&self) -> Result<Vec<ConsumerRecord>> {
         convergence::until_at_rest(&self.world).await?;
         read_log(&self.world.history, &self.cluster, &self.partition).await
     }
 }
 
-/// The topic of a story: one partition, three times.
+/// The fixture's topic: one partition with three replicas.
 pub(super) fn topic(flush: Flush) -> NewTopic {
     small_topic(TOPIC, 1, flush).replication_factor(3)
 }
@@ -218,24 +220,24 @@ fn numbered(of: &TopicPartition, number: usize) -> (Bytes, ProducerRecord) {
     (value, record)
 }
 
-/// The number that a record was given.
+/// Parses the number from a record's value.
 pub(super) fn number_of(record: &ConsumerRecord) -> Option<usize> {
     let value = std::str::from_utf8(record.value.as_deref()?).ok()?;
     value.strip_prefix("record ")?.split(' ').next()?.parse().ok()
 }
 
-/// A partition's records by where they are.
+/// Indexes a partition's records by offset.
 pub(super) fn by_offset(log: Vec<ConsumerRecord>) -> BTreeMap<Offset, ConsumerRecord> {
     log.into_iter().map(|record| (record.offset, record)).collect()
 }
 
-/// Those that were acknowledged.
+/// Keeps the records that were acknowledged.
 pub(super) fn acknowledged(sent: Vec<Sent>) -> impl Iterator<Item = Promised> {
     let promised = |(value, answer): Sent| Some(Promised { value, offset: answer.ok()? });
     sent.into_iter().filter_map(promised)
 }
 
-/// How to write so that it's acknowledged by all in-sync replicas, however long it takes.
+/// Options for an idempotent acks=all producer with a long delivery timeout.
 pub(super) fn patiently() -> ProducerOptions {
     ProducerOptions {
         acks: Acks::All,
@@ -248,7 +250,7 @@ pub(super) fn patiently() -> ProducerOptions {
     }
 }
 
-/// Sends numbered records. Returns each with what came of it.
+/// Sends numbered records, and returns the result of each.
 pub(super) async fn send(
     history: &History,
     cluster: Cluster,
@@ -273,9 +275,9 @@ pub(super) async fn send(
     sent
 }
 
-/// A pause of some milliseconds, at most so many.
+/// Sleeps for a random time of up to `max_ms` milliseconds.
 pub(super) async fn moments(at_most: u64) {
-    // A process is dead at once, and buried a little later.
+    // A killed process stops at once, but is cleaned up slightly later.
     let burial = 2;
     sleep(Duration::from_millis(thread_rng().gen_range(burial..=at_most.max(burial)))).await;
 }

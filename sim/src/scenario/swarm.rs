@@ -1,4 +1,5 @@
-//! Swarms: everybody works, anything goes wrong at any moment, and at the end everything is judged.
+//! Swarm tests of a single node: all workloads run under random faults, and their results are
+//! checked at the end.
 
 use std::time::Duration;
 
@@ -21,10 +22,10 @@ use crate::{
     world::World,
 };
 
-/// How long things go wrong.
+/// How long faults are injected.
 const CHAOS_TIME: Duration = Duration::from_secs(30);
 
-/// How long everybody works on when nothing goes wrong any more.
+/// How long workloads keep running after the faults end.
 const PEACE_TIME: Duration = Duration::from_secs(2);
 
 const WRITERS: &[Writer] = &[
@@ -34,17 +35,17 @@ const WRITERS: &[Writer] = &[
     Writer { number: 4, acks: Acks::None, is_idempotent: false, ..Writer::SAFE },
 ];
 
-/// With `flush.messages=1` an acknowledgement means: it's on the disk.
+/// With `flush.messages=1`, an acknowledged record is on disk.
 pub(super) async fn single_node_swarm_synced(world: World) -> Result<()> {
     swarm(world, EVERYTHING, Flush::BeforeAcknowledging).await
 }
 
-/// What a process wrote is the system's, synced or not.
+/// Written data survives a process kill in the page cache, even if unsynced.
 pub(super) async fn single_node_swarm_unsynced_kills(world: World) -> Result<()> {
     swarm(world, WITHOUT_POWER_LOSS, Flush::Sometime).await
 }
 
-/// Without replicas and without syncs a power loss costs records, but never ones in the middle.
+/// Without replicas or syncs, a power loss may lose the tail of a log but leaves no gaps.
 pub(super) async fn single_node_swarm_unsynced_power_loss(world: World) -> Result<()> {
     swarm(world, EVERYTHING, Flush::Sometime).await
 }
@@ -79,7 +80,10 @@ async fn swarm(world: World, repertoire: &[Chaos], flush: Flush) -> Result<()> {
 
     let acknowledged = sends.values().filter(|sent| sent.acknowledged.is_some()).count();
     let there: usize = logs.values().map(Vec::len).sum();
-    world.trace.note(format_args!("{acknowledged} of {} acknowledged, {there} there", sends.len()));
+    world.trace.note(format_args!(
+        "{acknowledged} of {} records acknowledged, {there} in the logs",
+        sends.len()
+    ));
     if may_lose_power {
         let promise = Promise::KeptWhilePowered(clean_stops);
         invariant::records::check(&sends, &logs, &promise)?;
@@ -89,8 +93,11 @@ async fn swarm(world: World, repertoire: &[Chaos], flush: Flush) -> Result<()> {
     }
     invariant::topics::check(&fates, &topics)?;
     invariant::producer_ids::check(&ids)?;
-    // A swarm in which nobody got anything done has shown nothing.
+    // A run in which the workloads made no progress proves nothing.
     ensure!(acknowledged > 100, "only {acknowledged} records were acknowledged");
-    ensure!(!reads.records.is_empty() && !ids.is_empty() && !fates.is_empty(), "somebody idled");
+    ensure!(
+        !reads.records.is_empty() && !ids.is_empty() && !fates.is_empty(),
+        "a workload made no progress"
+    );
     Ok(())
 }

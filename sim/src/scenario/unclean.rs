@@ -1,5 +1,5 @@
-//! Stories of a replica that isn't in sync, when all that are have gone: whether it may lead, and
-//! what that costs.
+//! Scenarios of unclean leader election: when an out-of-sync replica may lead, and which records
+//! are lost.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,10 +15,10 @@ use tokio::time::{Instant, sleep};
 use super::story::{Story, moments, topic};
 use crate::{history::Pledge, logs, machine::Machine, workload::Flush, world::World};
 
-/// How long an operator asks for an election.
+/// The time limit for an election or for retention to take effect.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// It isn't asked to: the partition waits for somebody who has everything.
+/// Without an unclean election, the partition waits for a replica that has all committed records.
 pub(super) async fn partition_stays_offline_without_unclean_election(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     story.write(20).await?;
@@ -29,10 +29,10 @@ pub(super) async fn partition_stays_offline_without_unclean_election(world: Worl
     behind.start();
     behind.until_it_serves().await?;
     let taken = story.try_to_write(5, Duration::from_secs(10)).await;
-    ensure!(taken == 0, "whoever was left took {taken} records");
+    ensure!(taken == 0, "an offline partition acknowledged {taken} records");
     ensure!(
         world.cast.leader_of(&story.partition) != Some(behind.id()),
-        "a replica leads that isn't in sync"
+        "an out-of-sync replica was elected"
     );
     leader.start();
     other.start();
@@ -41,8 +41,9 @@ pub(super) async fn partition_stays_offline_without_unclean_election(world: Worl
     story.expect_what_was_promised().await
 }
 
-/// The topic's configuration lets it lead, or an operator does: the partition is available. What it lacks is
-/// lost, and each of the others logs which records those were.
+/// The topic's configuration or an operator allows an unclean election, and the partition becomes
+/// available. The records that the new leader lacks are lost, and both other replicas log their
+/// offsets.
 pub(super) async fn unclean_election_logs_lost_records(world: World) -> Result<()> {
     let is_asked_for = thread_rng().gen_bool(0.5);
     let mut topic = topic(Flush::Sometime);
@@ -50,9 +51,9 @@ pub(super) async fn unclean_election_logs_lost_records(world: World) -> Result<(
         topic = topic.config("unclean.leader.election.enable", "true");
     }
     let mut story = begin_unpledged(&world, topic).await?;
-    let end = story.last_promised().context("something was promised")?.plus(1);
+    let end = story.last_promised().context("no record was acknowledged")?.plus(1);
     let [behind, leader, other] = leave_one_behind(&mut story).await?;
-    let lost_end = story.last_promised().context("something was promised")?.plus(1);
+    let lost_end = story.last_promised().context("no record was acknowledged")?.plus(1);
     leader.kill();
     other.kill();
     moments(10).await;
@@ -70,27 +71,31 @@ pub(super) async fn unclean_election_logs_lost_records(world: World) -> Result<(
     world.until_in_sync(&story.partition, 3).await?;
     let lost = story.take_what_is_lost().await?;
     let expected: Vec<_> = (end.0..lost_end.0).map(Offset).collect();
-    ensure!(lost == expected, "{end}..{lost_end} should be lost, and {lost:?} are");
+    ensure!(lost == expected, "expected to lose {end}..{lost_end}, but lost {lost:?}");
     let mut told: Vec<Offset> = Vec::new();
     for truncation in logs::truncations_of(&story.partition) {
         told.extend((truncation.start.0..truncation.end.0).map(Offset));
     }
     told.sort();
     let by_both: Vec<_> = expected.iter().flat_map(|offset| [*offset; 2]).collect();
-    ensure!(told == by_both, "{end}..{lost_end} are lost, and by the logs {told:?}");
-    ensure!(logs::warn_of_losses(&story.partition), "nobody warns that records are lost");
+    ensure!(told == by_both, "lost {end}..{lost_end}, but the brokers logged {told:?}");
+    ensure!(
+        logs::warn_of_losses(&story.partition),
+        "no broker logged a warning about the lost records"
+    );
     story.expect_what_was_promised().await
 }
 
-/// An unclean election passes over all other replicas, whatever they have. Until they are in sync again, the power loss
-/// of one machine is enough to lose what was committed before: that machine leads again, as the last known leader.
+/// An unclean election resets the ISR to the new leader, whatever the other replicas have. Until
+/// the ISR expands, a power loss on that one machine can lose committed records, because it is
+/// elected again as the last known leader.
 pub(super) async fn unclean_leader_holds_only_copy_until_isr_expands(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     world.history.pledge(&story.partition.topic, Pledge::Nothing);
     story.write(50).await?;
     let heir = world.followers(&story.partition).await?.remove(0);
     let others: Vec<_> = world.brokers().filter(|other| other.id() != heir.id()).collect();
-    // Its process lives on, and the end of its log stays unsynced.
+    // Its process keeps running, and the tail of its log stays unsynced.
     let isolation = world.cut(&heir, others.iter().copied());
     story.write(1).await?;
     for other in &others {
@@ -114,9 +119,9 @@ pub(super) async fn unclean_leader_holds_only_copy_until_isr_expands(world: Worl
     story.expect_what_was_promised().await
 }
 
-/// Two replicas lead by turns, each without what the other wrote. The last leader has never heard of its follower's
-/// last epoch, so that one cuts its log twice (KIP-279). In between, its high watermark still covers records that are
-/// lost: that is how it knows to tell of them.
+/// Two replicas lead alternately, each without the other's records. The last leader has never seen
+/// its follower's last epoch, so the follower truncates twice (KIP-279). Between the truncations
+/// its high watermark still covers lost records, which is how it knows to log their loss.
 pub(super) async fn alternating_unclean_leaders_truncate_twice(world: World) -> Result<()> {
     let mut story = begin_unpledged(&world, topic(Flush::Sometime)).await?;
     let parting = story.end();
@@ -130,8 +135,8 @@ pub(super) async fn alternating_unclean_leaders_truncate_twice(world: World) -> 
     winner.kill();
     let_lead_uncleanly(&story, &loser).await?;
     story.write(10).await?;
-    let second_end = story.last_promised().context("something was promised")?.plus(1);
-    // Its process lives on, and so does its high watermark.
+    let second_end = story.last_promised().context("no record was acknowledged")?.plus(1);
+    // Isolate instead of killing, so that the replica keeps its high watermark.
     let isolation = world.isolate(&loser);
     let_lead_uncleanly(&story, &winner).await?;
     story.write(10).await?;
@@ -140,31 +145,32 @@ pub(super) async fn alternating_unclean_leaders_truncate_twice(world: World) -> 
     world.until_in_sync(&story.partition, 2).await?;
     let told = logs::truncations_of(&story.partition);
     let expected = [first_end..second_end, parting..first_end];
-    ensure!(told == expected, "{expected:?} should be cut off, and by the logs {told:?} is");
+    ensure!(told == expected, "expected truncations {expected:?}, but the brokers logged {told:?}");
     other.start();
     let lost = story.take_what_is_lost().await?;
     let expected: Vec<_> = (parting.0..second_end.0).map(Offset).collect();
-    ensure!(lost == expected, "{parting}..{second_end} should be lost, and {lost:?} are");
+    ensure!(lost == expected, "expected to lose {parting}..{second_end}, but lost {lost:?}");
     story.expect_what_was_promised().await
 }
 
-/// A leader is passed over and elected again, and has deleted the offsets that its rival used in between. Its log
-/// doesn't show that the rival's records are lost; a follower that still has the older ones is right to take those for
-/// committed. Found by seed 4394.
+/// A leader is replaced uncleanly and then elected again. It has deleted the offsets that the
+/// interim leader reused, so its log does not show that those records are lost. A follower that
+/// still has the older records correctly treats them as committed (found by seed 4394).
 pub(super) async fn reelected_unclean_leader_with_deleted_prefix(world: World) -> Result<()> {
     let mut story = begin_unpledged(&world, topic(Flush::Sometime)).await?;
     let [rival, leader, follower] = leave_one_behind(&mut story).await?;
     let before = BTreeMap::from([(story.partition.clone(), story.end())]);
     follower.kill();
     world.until_in_sync(&story.partition, 1).await?;
-    // What it has left: records that follow the deleted ones, records that began an empty log, or none.
+    // The leader is left with records written before the deletion, records written after it, or an
+    // empty log.
     let (earlier, later) = [(20, 0), (0, 20), (0, 0)][thread_rng().gen_range(0..3)];
     story.write(earlier).await?;
     let deleted = Admin::new(story.cluster.clone()).delete_records(&before).await?;
     deleted.into_values().try_for_each(|answer| answer.map(drop))?;
     story.write(later).await?;
 
-    // Its process lives on, so its high watermark won't have to move when it leads again.
+    // Isolate instead of killing, so that its high watermark need not move when it leads again.
     let isolation = world.isolate(&leader);
     let_lead_uncleanly(&story, &rival).await?;
     story.write(10).await?;
@@ -180,23 +186,23 @@ pub(super) async fn reelected_unclean_leader_with_deleted_prefix(world: World) -
     story.write(10).await
 }
 
-/// Retention has deleted all that the others had. What they know of their last leader has to outlive that: who
-/// leads next ends before them, and gives their offsets to other records.
+/// Retention empties the logs of two replicas. They must still remember their last leader epoch,
+/// because the next leader's log is shorter and it reuses their offsets.
 pub(super) async fn follower_emptied_by_retention_truncates_after_unclean_election(
     world: World,
 ) -> Result<()> {
     expect_an_heir_without_gaps(world, false).await
 }
 
-/// The same with a new disk: what begins anew behind all that was deleted knows no leader, and whoever leads next
-/// has other records before there.
+/// The same with a new disk. A log that restarts at the log start offset has no leader epoch, and
+/// the next leader has different records below that offset.
 pub(super) async fn wiped_follower_restarts_log_after_unclean_election(world: World) -> Result<()> {
     expect_an_heir_without_gaps(world, true).await
 }
 
 async fn expect_an_heir_without_gaps(world: World, has_a_new_disk: bool) -> Result<()> {
     let mut story = begin_unpledged(&world, topic(Flush::Sometime)).await?;
-    let end = story.last_promised().context("something was promised")?.plus(1);
+    let end = story.last_promised().context("no record was acknowledged")?.plus(1);
     let [behind, heir, other] = leave_one_behind(&mut story).await?;
     delete(&story, "retention.ms", |[first, end]| first == end).await?;
     if has_a_new_disk {
@@ -208,7 +214,7 @@ async fn expect_an_heir_without_gaps(world: World, has_a_new_disk: bool) -> Resu
     heir.kill();
     other.kill();
     let_lead_uncleanly(&story, &behind).await?;
-    // Each in a batch of its own, so that one begins wherever the others ended.
+    // One batch per record, so that a batch starts exactly at the other replicas' log end offset.
     for _ in 0..80 {
         story.write(1).await?;
     }
@@ -221,12 +227,12 @@ async fn expect_an_heir_without_gaps(world: World, has_a_new_disk: bool) -> Resu
     other.kill();
     world.until_leads(&story.partition, &heir).await?;
     let [first, _] = bounds(&story).await?;
-    ensure!(first <= Some(end), "all from {end} on was written anew, and {first:?} is the first");
+    ensure!(first <= Some(end), "the log starts at {first:?} and lacks the new records from {end}");
     Ok(())
 }
 
-/// Whoever was elected without having everything has deleted where the logs part. What the others have from
-/// there on can't be told from what was written since, so they keep nothing of it.
+/// An uncleanly elected leader has deleted the offset where the logs diverge. The followers cannot
+/// tell their records from those written since, so they discard their logs.
 pub(super) async fn follower_discards_log_if_divergence_point_is_deleted(
     world: World,
 ) -> Result<()> {
@@ -249,7 +255,8 @@ pub(super) async fn follower_discards_log_if_divergence_point_is_deleted(
     story.write(10).await
 }
 
-/// Begins with a few records in a topic that one replica may write alone, and that so may lose any of them.
+/// Starts a fixture with a few records and `min.insync.replicas=1`, so no record is guaranteed to
+/// survive.
 async fn begin_unpledged(world: &World, topic: NewTopic) -> Result<Story> {
     let topic = topic.config("min.insync.replicas", "1");
     let mut story = Story::begin_with(world.clone(), topic).await?;
@@ -258,7 +265,7 @@ async fn begin_unpledged(world: &World, topic: NewTopic) -> Result<Story> {
     Ok(story)
 }
 
-/// Has retention delete as much as it can by one of its keys, and then no more.
+/// Sets a retention key to 1 until the log's bounds satisfy `is_enough`, then removes the key.
 async fn delete(
     story: &Story,
     key: &str,
@@ -269,7 +276,7 @@ async fn delete(
     let configure = async |change| {
         let changes = BTreeMap::from([(topic.clone(), vec![change])]);
         let answered = admin.incremental_alter_configs(&changes, false).await?.remove(&topic);
-        answered.context("an answer about the topic")?.context("configuring it")
+        answered.context("no result for the topic")?.context("altering the topic's configuration")
     };
     configure(ConfigChange::set(key, "1")).await?;
     let deadline = Instant::now() + PATIENCE;
@@ -277,12 +284,12 @@ async fn delete(
         if is_enough(bounds(story).await?) {
             return configure(ConfigChange::delete(key)).await;
         }
-        ensure!(Instant::now() < deadline, "retention deletes nothing");
+        ensure!(Instant::now() < deadline, "timed out waiting for retention");
         sleep(Duration::from_millis(200)).await;
     }
 }
 
-/// Where the log begins and ends.
+/// The earliest and latest offsets of the partition.
 async fn bounds(story: &Story) -> Result<[Option<Offset>; 2]> {
     let admin = Admin::new(story.cluster.clone());
     let mut bounds = [None; 2];
@@ -294,7 +301,8 @@ async fn bounds(story: &Story) -> Result<[Option<Offset>; 2]> {
     Ok(bounds)
 }
 
-/// One replica falls behind, and more is written without it. Returns it, the leader, the other one.
+/// Kills a follower and writes more records. Returns that follower, the leader and the other
+/// follower.
 async fn leave_one_behind(story: &mut Story) -> Result<[Machine; 3]> {
     let world = story.world.clone();
     let leader = world.leader(&story.partition).await?;
@@ -306,7 +314,7 @@ async fn leave_one_behind(story: &mut Story) -> Result<[Machine; 3]> {
     Ok([behind, leader, followers.remove(0)])
 }
 
-/// Starts a replica that isn't in sync, and has it elected.
+/// Starts an out-of-sync replica and has it elected.
 async fn let_lead_uncleanly(story: &Story, heir: &Machine) -> Result<()> {
     heir.start();
     heir.until_it_serves().await?;
@@ -314,17 +322,17 @@ async fn let_lead_uncleanly(story: &Story, heir: &Machine) -> Result<()> {
     story.world.until_leads(&story.partition, heir).await
 }
 
-/// Asks for it until there is somebody to elect.
+/// Requests an unclean election, and retries until it succeeds.
 pub(super) async fn ask_for_an_unclean_election(world: &World, of: &TopicPartition) -> Result<()> {
     let admin = Admin::new(world.client().await?);
     let deadline = Instant::now() + PATIENCE;
     world.observer.unclean_election_requested(&of.topic);
     loop {
-        // As long as those who have gone aren't given up, there is nothing to elect.
+        // The election fails until the controller has fenced the stopped brokers.
         let answered =
             admin.elect_leaders(Election::Unclean, Some(std::slice::from_ref(of))).await?;
         let Some(Err(error)) = answered.get(of) else { return Ok(()) };
-        ensure!(Instant::now() < deadline, "no election: {error}");
+        ensure!(Instant::now() < deadline, "unclean election failed: {error}");
         sleep(Duration::from_millis(200)).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The story of a cluster that agrees on another `metadata.version`.
+//! A scenario that upgrades and downgrades `metadata.version`.
 
 use std::collections::BTreeMap;
 
@@ -14,16 +14,16 @@ use crate::{workload::Flush, world::World};
 const LOWER: MetadataVersion = MetadataVersion::MIN;
 const HIGHER: MetadataVersion = MetadataVersion::LATEST;
 
-/// Node by node is restarted at the lower level, then at the higher one, and at the lower one
-/// again. Records are served all the time; the metadata says what its level can say, and nothing
-/// that would be lost is given up without being asked to.
+/// Rolling restarts at the lower level, the higher level and the lower level again. The partition
+/// stays available, the metadata holds only fields that its level supports, and a safe downgrade
+/// that would lose metadata is rejected.
 pub(super) async fn metadata_version_upgrade_and_downgrade(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for level in [LOWER, HIGHER, LOWER] {
-        finalise(&story, level).await.context("all nodes are there")?;
+        finalise(&story, level).await.context("updating metadata.version")?;
         world.until_everybody_knows().await?;
         let is_finalised = world.cast.image().metadata_version() == level;
-        ensure!(is_finalised, "level {level} was answered, and isn't finalised");
+        ensure!(is_finalised, "the update to level {level} succeeded but is not finalised");
         restart_one_by_one(&mut story, level).await?;
     }
     story.expect_what_was_promised().await
@@ -39,17 +39,17 @@ async fn restart_one_by_one(story: &mut Story, level: MetadataVersion) -> Result
             machine.stop().await?;
         }
         let is_out = || world.cast.registration_in_service(machine.id()).is_none();
-        world.until("it to be fenced", is_out).await?;
+        world.until("the broker to be fenced", is_out).await?;
         world.until_in_sync(&story.partition, 2).await?;
         story.write(10).await?;
         let is_said = reason_of(&world, machine.id()) != FenceReason::default();
-        ensure!(is_said == (level == HIGHER), "at level {level} it's said why: {is_said}");
+        ensure!(is_said == (level == HIGHER), "at level {level}, fence reason recorded: {is_said}");
         if level == HIGHER {
-            // Why this one is out could not be said at the lower level.
+            // The lower level cannot represent this broker's fence reason.
             let refused = finalise(story, LOWER).await;
             let code = refused.as_ref().err().and_then(Error::code);
             let is_refused = code == Some(ErrorCode::InvalidUpdateVersion);
-            ensure!(is_refused, "what would be lost was given up: {refused:?}");
+            ensure!(is_refused, "expected a lossy downgrade to be rejected, got {refused:?}");
         }
         moments(500).await;
         machine.start();
@@ -59,7 +59,7 @@ async fn restart_one_by_one(story: &mut Story, level: MetadataVersion) -> Result
     Ok(())
 }
 
-/// As an operator does it: up, or down if nothing is lost by it.
+/// Sends UpdateFeatures with an upgrade or a safe downgrade.
 async fn finalise(story: &Story, level: MetadataVersion) -> Result<(), Error> {
     let number = level.level();
     let level = match level {

@@ -1,4 +1,4 @@
-//! Stories of topics that were created just now: of what can go wrong only once in a log's life.
+//! Scenarios of faults that can only affect a newly created log.
 
 use std::time::Duration;
 
@@ -15,14 +15,14 @@ use crate::{
     world::World,
 };
 
-/// What is left of a log that didn't fit keeps nobody from creating it when there is room (found by seed
-/// 1155).
+/// The remains of a log whose creation hit a full disk do not prevent a retry once space is freed
+/// (found by seed 1155).
 pub(super) async fn log_creation_is_retried_after_full_disk(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..8 {
         let broker = world.any_broker();
         let room = thread_rng().gen_range(0..200);
-        world.trace.note(format_args!("node {} has room for {room} bytes", broker.id()));
+        world.trace.note(format_args!("node {} has {room} bytes free", broker.id()));
         broker.disk().leave_room(room);
         story.recreate(Flush::Sometime).await?;
         moments(1_000).await;
@@ -33,13 +33,13 @@ pub(super) async fn log_creation_is_retried_after_full_disk(world: World) -> Res
     story.expect_what_was_promised().await
 }
 
-/// Of several segments that are all new, a power loss takes the last ones. A log without its first one
-/// would look as if that had been deleted, and its broker would have the others delete it too (found by
-/// seed 9956 of the groups).
+/// A power loss may drop the last of several new segments, but never the first alone. Such a log
+/// would look as if its start had been deleted, and its broker would make the other replicas delete
+/// it too (found by seed 9956 of the group swarm).
 pub(super) async fn new_log_keeps_first_segment_after_power_loss(world: World) -> Result<()> {
     let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
     for _ in 0..8 {
-        // Almost a segment; and the next begins with the next records.
+        // Almost fill a segment, so that the next write rolls it.
         story.write(27).await?;
         let broker = world.any_broker();
         let failing = async {
@@ -59,8 +59,9 @@ pub(super) async fn new_log_keeps_first_segment_after_power_loss(world: World) -
     Ok(())
 }
 
-/// A leader hears of its partition between two batches of a producer. If it took the second for that
-/// producer's first, the real first one would be out of order for ever (found by seed 1474).
+/// A leader receives its partition's metadata between two batches of a producer. If it accepted the
+/// second batch as the producer's first, the real first batch would be out of order forever (found
+/// by seed 1474).
 pub(super) async fn late_leader_keeps_first_batches_in_order(world: World) -> Result<()> {
     world.start().await?;
     let cluster = world.client().await?;
@@ -72,14 +73,14 @@ pub(super) async fn late_leader_keeps_first_batches_in_order(world: World) -> Re
         for controller in world.controllers() {
             world.network.slow_down(controller.address(), late.address(), news);
         }
-        // Before the first refusal arrives, others are on their way.
+        // Slow responses put more batches in flight before the first rejection arrives.
         world.network.slow_down(late.address(), world.clients(), Duration::from_millis(100));
         let topic =
             small_topic(&format!("young-{round}"), 3, Flush::Sometime).replication_factor(3);
         let partitions = create(&cluster, topic).await?;
         let is_led =
             |partition: &&TopicPartition| world.cast.leader_of(partition) == Some(late.id());
-        let partition = partitions.iter().find(is_led).context("everybody leads one")?;
+        let partition = partitions.iter().find(is_led).context("the broker leads no partition")?;
 
         let mut sent = Vec::new();
         for number in 0..10 {
@@ -89,7 +90,7 @@ pub(super) async fn late_leader_keeps_first_batches_in_order(world: World) -> Re
             moments(20).await;
         }
         for sending in sent {
-            sending.delivery().await.context("a record wasn't acknowledged")?;
+            sending.delivery().await.context("a record was not acknowledged")?;
         }
         world.network.mend();
     }

@@ -1,4 +1,4 @@
-//! The program, as `cargo xtask sim` runs it: one process for each seed.
+//! Tests of the `sim` binary, run as `cargo xtask sim` runs it: one process per seed.
 #![cfg(madsim)]
 
 mod history_checker;
@@ -7,14 +7,14 @@ use std::process::{Command, Output};
 
 fn sim(arguments: &[&str]) -> Output {
     let mut program = Command::new(env!("CARGO_BIN_EXE_sim"));
-    program.args(arguments).output().expect("the program runs")
+    program.args(arguments).output().expect("the sim binary starts")
 }
 
 fn printed(output: &Output) -> String {
-    String::from_utf8(output.stdout.clone()).expect("text")
+    String::from_utf8(output.stdout.clone()).expect("stdout is UTF-8")
 }
 
-/// Plays a scenario, which must go well, and returns the line with the hash of its trace.
+/// Runs a scenario, which must pass, and returns the line with its trace hash.
 fn plays(scenario: &str, seed: u64) -> String {
     let output = sim(&["--scenario", scenario, "--seed", &seed.to_string()]);
     let printed = printed(&output);
@@ -23,7 +23,7 @@ fn plays(scenario: &str, seed: u64) -> String {
 }
 
 #[test]
-fn the_same_seed_leaves_the_same_trace() {
+fn same_seed_gives_same_trace() {
     for scenario in
         ["single_node_swarm_synced", "corrupt_batch_is_never_served", "cluster_swarm_no_faults"]
     {
@@ -35,7 +35,7 @@ fn the_same_seed_leaves_the_same_trace() {
 }
 
 #[test]
-fn every_scenario_goes_well_with_a_few_seeds() {
+fn every_scenario_passes_with_three_seeds() {
     let names = printed(&sim(&["list"]));
     assert!(names.lines().count() > 5, "{names}");
     for name in names.lines() {
@@ -46,21 +46,21 @@ fn every_scenario_goes_well_with_a_few_seeds() {
 }
 
 #[test]
-fn what_a_leader_alone_acknowledged_is_lost_with_one_seed_of_ten_at_the_latest() {
+fn acks_1_records_are_lost_within_ten_seeds() {
     let scenario = "acks_1_loss_begins_at_next_leader_epoch";
     let loses = |seed: u64| {
         let mut program = Command::new(env!("CARGO_BIN_EXE_sim"));
         program.args(["--scenario", scenario, "--seed", &seed.to_string()]);
-        let output = program.env("RUST_LOG", "sim=info").output().expect("the program runs");
-        let told = String::from_utf8(output.stderr).expect("text");
-        let summary = told.lines().find(|line| line.contains("that a leader alone acknowledged"));
-        !summary.expect("what is lost is told").contains("lost: 0 of")
+        let output = program.env("RUST_LOG", "sim=info").output().expect("the sim binary starts");
+        let told = String::from_utf8(output.stderr).expect("stderr is UTF-8");
+        let summary = told.lines().find(|line| line.contains("records acknowledged with acks=1"));
+        !summary.expect("the trace reports the loss").contains("lost: 0 of")
     };
-    assert!((1..=10).any(loses), "a simulator in which nothing is ever lost has seen nothing");
+    assert!((1..=10).any(loses), "no seed lost an acks=1 record, so the faults are too weak");
 }
 
 #[test]
-fn without_a_scenario_the_seed_picks_one() {
+fn seed_picks_the_default_scenario() {
     for seed in 0..4 {
         let output = sim(&["--seed", &seed.to_string()]);
         assert!(output.status.success(), "{}", printed(&output));
@@ -68,7 +68,7 @@ fn without_a_scenario_the_seed_picks_one() {
 }
 
 #[test]
-fn a_planted_bug_is_found_and_its_property_named() {
+fn planted_bug_is_reported_with_its_property() {
     let output = sim(&["--seed", "1", "--bug", "AckBeforeReplication"]);
     let printed = printed(&output);
     assert!(!output.status.success(), "{printed}");
@@ -104,7 +104,7 @@ fn museum_lists_codes() {
 }
 
 #[test]
-fn what_is_no_request_is_refused() {
+fn invalid_arguments_exit_with_status_2() {
     let refused: [&[&str]; 5] = [
         &[],
         &["--seed"],
