@@ -1,7 +1,7 @@
-//! Who plays which role: who leads a partition, who is the active controller.
+//! A global view of the cluster: partition leaders, ISRs and the active controller.
 //!
-//! Told by what controllers apply, so it knows before any client does. It looks on, and hands what
-//! it hears on to the observer, who judges.
+//! The view follows the metadata that controllers apply, so it is ahead of every client. It only
+//! records events and forwards them to the observer, which checks them.
 
 mod progress;
 
@@ -17,13 +17,13 @@ use protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
 
 use progress::{Progress, Replica};
 
-/// The roles as they are. Clones share them.
+/// The current state of the cluster, for scenarios and faults that target a role. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Cast {
     roles: Arc<Mutex<Roles>>,
 }
 
-/// Hears of what one process does, and hands it on.
+/// Records the events of one process in the view, and forwards them to the observer.
 #[derive(Debug)]
 struct Usher {
     cast: Cast,
@@ -32,42 +32,42 @@ struct Usher {
 
 #[derive(Debug, Default)]
 struct Roles {
-    /// The newest state of the cluster that any controller has applied.
+    /// The latest image that any controller has applied.
     image: ClusterImage,
     applied: u64,
     /// The active controller of the highest term.
     active: Option<(u64, BrokerId)>,
     progress: Progress,
-    /// How often each controller has voted.
+    /// The number of votes that each controller has cast.
     votes: BTreeMap<BrokerId, u64>,
 }
 
 impl Cast {
-    /// A witness of one process, before the observer's own.
+    /// Wraps the observer of one process, so that its events update this view first.
     #[must_use]
     pub fn before(&self, observer: Arc<dyn Witness>) -> Arc<dyn Witness> {
         Arc::new(Usher { cast: self.clone(), observer })
     }
 
-    /// The newest state of the cluster that was applied anywhere.
+    /// The latest image that any controller has applied.
     #[must_use]
     pub fn image(&self) -> ClusterImage {
         self.roles().image.clone()
     }
 
-    /// Who became the active controller last.
+    /// The active controller of the highest term so far.
     #[must_use]
     pub fn active_controller(&self) -> Option<BrokerId> {
         self.roles().active.map(|(_, node)| node)
     }
 
-    /// How often a controller has voted so far.
+    /// The number of votes that a controller has cast.
     #[must_use]
     pub fn votes_of(&self, node: BrokerId) -> u64 {
         self.roles().votes.get(&node).copied().unwrap_or_default()
     }
 
-    /// Whether a controller has entries in its log that it hasn't applied.
+    /// Whether a controller's log has entries that it has not applied.
     #[must_use]
     pub fn is_undecided(&self, controller: BrokerId) -> bool {
         let progress = &self.roles().progress;
@@ -75,26 +75,26 @@ impl Cast {
         progress.applied.get(&controller).is_some_and(|applied| applied + 1 < end)
     }
 
-    /// Who leads a partition.
+    /// The leader of a partition.
     #[must_use]
     pub fn leader_of(&self, partition: &TopicPartition) -> Option<BrokerId> {
         self.partition(partition, |partition| partition.leader).flatten()
     }
 
-    /// How often a leader was named for a partition.
+    /// The leader epoch of a partition.
     #[must_use]
     pub fn leader_epoch_of(&self, partition: &TopicPartition) -> Option<LeaderEpoch> {
         self.partition(partition, |partition| partition.leader_epoch)
     }
 
-    /// The in-sync replicas of a partition.
+    /// The ISR of a partition.
     #[must_use]
     pub fn isr_of(&self, partition: &TopicPartition) -> BTreeSet<BrokerId> {
         let isr = self.partition(partition, |partition| partition.isr.iter().copied().collect());
         isr.unwrap_or_default()
     }
 
-    /// The leaders of all partitions, each as often as it leads.
+    /// The leader of every partition. A broker appears once for each partition that it leads.
     #[must_use]
     pub fn leaders(&self) -> Vec<BrokerId> {
         let image = self.image();
@@ -102,8 +102,8 @@ impl Cast {
         partitions.filter_map(|(_, partition)| partition.leader).collect()
     }
 
-    /// The leaders of all partitions that another replica could lead, each with the one that would: the
-    /// first that is in sync.
+    /// The leader and its successor for every partition that can fail over. The successor is the
+    /// first other replica that is in the ISR.
     #[must_use]
     pub fn successions(&self) -> Vec<(BrokerId, BrokerId)> {
         let succession = |partition: &metadata::Partition| {
@@ -117,7 +117,7 @@ impl Cast {
         partitions.filter_map(|(_, partition)| succession(partition)).collect()
     }
 
-    /// The replicas of all partitions that aren't in sync: they may be about to be.
+    /// The replicas that are outside their partition's ISR, and may be about to join it.
     #[must_use]
     pub fn stragglers(&self) -> Vec<BrokerId> {
         let image = self.image();
@@ -128,8 +128,8 @@ impl Cast {
         out_of_sync.copied().collect()
     }
 
-    /// Whether nobody would miss what a broker has: nowhere is it in sync or eligible, nor has it
-    /// led last where nobody else may lead.
+    /// Whether a broker can lose its data safely: it is in no ISR or ELR, and is not the last known
+    /// leader of any partition.
     #[must_use]
     pub fn is_dispensable(&self, broker: BrokerId) -> bool {
         let image = self.image();
@@ -141,7 +141,7 @@ impl Cast {
         })
     }
 
-    /// Whether every replica of every partition is in sync.
+    /// Whether no partition is under-replicated.
     #[must_use]
     pub fn is_fully_replicated(&self) -> bool {
         let image = self.image();
@@ -149,7 +149,7 @@ impl Cast {
         partitions.all(|(_, partition)| partition.isr.len() == partition.replicas.len())
     }
 
-    /// The registration of a broker that is in service.
+    /// The broker epoch of an active broker.
     #[must_use]
     pub fn registration_in_service(&self, broker: BrokerId) -> Option<BrokerEpoch> {
         let roles = self.roles();
@@ -157,33 +157,33 @@ impl Cast {
         registered.is_active().then_some(registered.epoch)
     }
 
-    /// The newest entry of the metadata log that was applied anywhere.
+    /// The highest index of the metadata log that any controller has applied.
     #[must_use]
     pub fn applied(&self) -> u64 {
         self.roles().applied
     }
 
-    /// The last entry that one controller has applied.
+    /// The last index that a controller has applied.
     #[must_use]
     pub fn applied_by(&self, controller: BrokerId) -> u64 {
         self.roles().progress.applied.get(&controller).copied().unwrap_or_default()
     }
 
-    /// Up to which entry one controller was last given an image, instead of entries: when it
-    /// started, or by another one.
+    /// The index of the last image that a controller restored, at startup or from the leader's
+    /// snapshot.
     #[must_use]
     pub fn restored_by(&self, controller: BrokerId) -> u64 {
         self.roles().progress.restored.get(&controller).copied().unwrap_or_default()
     }
 
-    /// Whether a broker shows its clients all that was applied up to an entry.
+    /// Whether a broker has published the metadata up to `index`.
     #[must_use]
     pub fn has_published(&self, broker: BrokerId, index: u64) -> bool {
         let published = self.roles().progress.published.get(&broker).copied();
         published.and_then(|published| u64::try_from(published).ok()) >= Some(index)
     }
 
-    /// Up to where every in-sync replica of a partition would survive a power loss.
+    /// The offset up to which every ISR member has synced a partition.
     #[must_use]
     pub fn synced_end_of(&self, partition: &TopicPartition) -> Offset {
         let synced = self.isr_of(partition).into_iter().map(|broker| {
@@ -192,13 +192,14 @@ impl Cast {
         synced.min().unwrap_or_default()
     }
 
-    /// Whether a broker knows all that it has of a partition to be committed.
+    /// Whether a replica's high watermark has reached its log end offset.
     #[must_use]
     pub fn is_committed_on(&self, partition: &TopicPartition, broker: BrokerId) -> bool {
         self.replica(partition, broker, Replica::is_committed).unwrap_or_default()
     }
 
-    /// The in-sync replicas that a leader asks for; none if it has been told of a decision since.
+    /// The ISR that a leader has proposed. Empty once the leader has received a new partition
+    /// state.
     #[must_use]
     pub fn isr_proposed_by(
         &self,
@@ -208,7 +209,7 @@ impl Cast {
         self.replica(partition, leader, |replica| replica.proposed_isr.clone()).unwrap_or_default()
     }
 
-    /// The leader who asks to count a broker as in sync, if one does and nobody has decided yet.
+    /// A leader with a pending proposal to add `broker` to the ISR, if there is one.
     #[must_use]
     pub fn proposer_of(&self, broker: BrokerId) -> Option<BrokerId> {
         let roles = self.roles();

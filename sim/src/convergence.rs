@@ -1,5 +1,6 @@
-//! What must come about when nothing goes wrong any more, each within a limited time: the liveness
-//! list. And, as all logs are looked at, that nobody has copied what was damaged
+//! Liveness checks: the state that a cluster must reach within a time limit once faults end.
+//!
+//! These checks read every log, so they also verify that no replica copied a corrupt batch
 //! (`no-corruption-replicated`, planted bug `FollowerSkipsCrcCheck`).
 
 use std::{
@@ -29,16 +30,17 @@ use crate::{
     world::World,
 };
 
-/// How long a cluster may take for all of it: to elect, to notice who is missing, to catch up.
+/// The time limit for elections, failure detection and catch-up together.
 const TIME_MAX: Duration = Duration::from_secs(90);
 
-/// What one batch may hold, decompressed.
+/// The maximum decompressed size of a batch.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
 const GLANCE: Duration = Duration::from_millis(100);
 
-/// Waits for the whole list, but for what clients are told, who know that themselves, and for what only
-/// [`until_at_rest`] can.
+/// Waits until the cluster has converged. Producers may still be running.
+///
+/// Workloads check the progress of clients, and [`wait_for_quiescence`] checks high watermarks.
 ///
 /// # Errors
 /// A [`Violation`].
@@ -46,7 +48,8 @@ pub async fn until_settled(world: &World) -> Result<()> {
     until(world, look).await
 }
 
-/// The same when nobody writes any more: then everything is committed, and every replica knows.
+/// Like [`wait_for_convergence`], and also waits until every replica's high watermark has reached
+/// its log end offset. Producers must have stopped.
 ///
 /// # Errors
 /// A [`Violation`].
@@ -58,7 +61,7 @@ async fn until(world: &World, look: impl Fn(&World) -> Result<(), Violation>) ->
     let deadline = Instant::now() + TIME_MAX;
     while let Err(unsettled) = look(world) {
         if Instant::now() >= deadline {
-            world.trace.note(format_args!("not settled: {unsettled}"));
+            world.trace.note(format_args!("not converged: {unsettled}"));
             return if world.is_blind { Ok(()) } else { Err(unsettled.into()) };
         }
         sleep(GLANCE).await;
@@ -66,18 +69,18 @@ async fn until(world: &World, look: impl Fn(&World) -> Result<(), Violation>) ->
     if !world.is_blind {
         a_controller_is_active(world).await?;
         if let Err(error) = world.until_everybody_knows().await {
-            let details = format!("a broker shows what was so long ago: {error:#}");
+            let details = format!("a broker still serves stale metadata: {error:#}");
             return Err(Violation { property: PUBLISHED_PREFIX, partition: None, details }.into());
         }
     }
-    world.trace.note("settled");
+    world.trace.note("converged");
     Ok(())
 }
 
 fn look(world: &World) -> Result<(), Violation> {
     every_partition_has_a_leader(&world.cast)?;
     every_replica_is_in_sync(&world.cast)?;
-    // What nobody minds needn't be read over and over.
+    // A blind run ignores the remaining checks, and reading the logs is expensive.
     if world.is_blind {
         return Ok(());
     }
@@ -85,7 +88,7 @@ fn look(world: &World) -> Result<(), Violation> {
     all_logs_are_equal(world)
 }
 
-/// One that has a quorum now: nobody else answers this.
+/// Only a controller that currently has a quorum responds to DescribeQuorum.
 async fn a_controller_is_active(world: &World) -> Result<(), Violation> {
     let asking = async { Ok(Admin::new(world.client().await?).describe_quorum().await?) };
     let answer: Result<_> = timeout(TIME_MAX, asking).await.unwrap_or_else(|late| Err(late.into()));
@@ -108,26 +111,27 @@ fn every_partition_has_a_leader(cast: &Cast) -> Result<(), Violation> {
 fn every_replica_is_in_sync(cast: &Cast) -> Result<(), Violation> {
     for (at, partition) in partitions(cast) {
         if partition.isr.len() != partition.replicas.len() {
-            let details = format!("not all are in sync: {partition:?}");
+            let details = format!("under-replicated: {partition:?}");
             return Err(Violation { property: REPLICAS_CONVERGE, partition: Some(at), details });
         }
     }
     Ok(())
 }
 
-/// Every replica knows all that it has to be committed.
+/// Checks that every replica's high watermark has reached its log end offset.
 pub(crate) fn everything_is_committed(cast: &Cast) -> Result<(), Violation> {
     for (at, partition) in partitions(cast) {
         let mut replicas = partition.replicas.iter();
         if let Some(behind) = replicas.find(|broker| !cast.is_committed_on(&at, **broker)) {
-            let details = format!("node {behind} takes some of its records for uncommitted");
+            let details =
+                format!("the high watermark of node {behind} is below its log end offset");
             return Err(Violation { property: REPLICAS_CONVERGE, partition: Some(at), details });
         }
     }
     Ok(())
 }
 
-/// A topic is deleted when its records are, also where a broker was away.
+/// Checks that the logs of deleted topics are gone, also on brokers that were offline at the time.
 fn no_log_is_left_of_what_is_deleted(world: &World) -> Result<(), Violation> {
     let partitions = partitions(&world.cast);
     for machine in world.brokers() {
@@ -139,7 +143,8 @@ fn no_log_is_left_of_what_is_deleted(world: &World) -> Result<(), Violation> {
             (index == "delete" || index.parse::<u32>().is_ok()).then_some(name)
         });
         if let Some(left) = logs.into_iter().find(|name| !own.contains(name)) {
-            let details = format!("node {} still has {left}, which isn't its own", machine.id());
+            let details =
+                format!("node {} still has log {left}, which is not assigned to it", machine.id());
             return Err(Violation { property: DELETION_COMPLETES, partition: None, details });
         }
     }
@@ -150,7 +155,7 @@ fn all_logs_are_equal(world: &World) -> Result<(), Violation> {
     let (image, in_files) = (world.cast.image(), Overrides::default());
     for (at, partition) in partitions(&world.cast) {
         let layers = image.configs().layers(at.topic.as_str(), &in_files);
-        // Each replica compacts its log when it likes.
+        // Replicas compact independently, so compacted logs are compared in a normal form.
         let config = TopicConfig::resolve(&layers);
         let is_compacted = config.cleanup_policy.compact;
         let read = |id: &BrokerId| {
@@ -172,7 +177,7 @@ fn all_logs_are_equal(world: &World) -> Result<(), Violation> {
                     Err(error) => format!("{error:#}"),
                 };
                 let details = format!(
-                    "node {first} has {}, node {other} {}, and they aren't equal",
+                    "logs differ: node {first} has {}, node {other} has {}",
                     size(&expected),
                     size(&log)
                 );
@@ -183,7 +188,7 @@ fn all_logs_are_equal(world: &World) -> Result<(), Violation> {
                 });
             }
         }
-        // What is compacted was looked at record by record.
+        // Compacted logs were already decoded record by record.
         let whole = expected.ok().filter(|_| !is_compacted);
         if let Some(details) = whole.and_then(|log| damage(&log)) {
             return Err(Violation {
@@ -196,7 +201,7 @@ fn all_logs_are_equal(world: &World) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Leaves out what not all have any more: each replica deletes its oldest segments when it looks.
+/// Trims the logs to the highest first offset, because replicas apply retention independently.
 fn begin_together(logs: &mut BTreeMap<BrokerId, Result<Vec<u8>>>) {
     let first = |log: &Vec<u8>| BatchHeader::parse(log).ok().map(|first| first.base_offset);
     let latest = logs.values().flatten().filter_map(first).max();
@@ -208,8 +213,8 @@ fn begin_together(logs: &mut BTreeMap<BrokerId, Result<Vec<u8>>>) {
     }
 }
 
-/// What is left of a log however often it's compacted: of every key the last record, unless that deletes
-/// it, and the last batch of all, which says where the log ends.
+/// The normal form of a compacted log: its end offset, and the latest record of every key unless
+/// that is a tombstone. Compaction does not change it.
 fn compacted(log: &[u8]) -> Result<Vec<u8>> {
     let (mut records, mut end) = (BTreeMap::new(), Offset(0));
     for batch in Batches::new(log) {
@@ -233,15 +238,18 @@ fn compacted(log: &[u8]) -> Result<Vec<u8>> {
     Ok(left)
 }
 
-/// What is wrong with a log that all replicas have. Only ever one of them was damaged, and that has a
-/// new disk by now: somebody has copied it.
+/// Describes any corruption in a log that all replicas share. Faults corrupt only one replica,
+/// whose disk has been replaced by now, so remaining corruption was replicated.
 fn damage(log: &[u8]) -> Option<String> {
     Batches::new(log).find_map(|batch| match batch {
         Ok((header, batch)) => {
             let error = validate(batch).err()?;
-            Some(format!("all have the damaged batch at offset {}: {error}", header.base_offset))
+            Some(format!(
+                "all replicas have a corrupt batch at offset {}: {error}",
+                header.base_offset
+            ))
         }
-        Err(error) => Some(format!("all have a damaged log: {error}")),
+        Err(error) => Some(format!("all replicas have a corrupt log: {error}")),
     })
 }
 
@@ -256,13 +264,13 @@ fn partitions(cast: &Cast) -> Vec<(TopicPartition, metadata::Partition)> {
     topics.collect()
 }
 
-/// All segments of a replica, one behind the other.
+/// Concatenates the segments of a replica.
 fn read_log(machine: &Machine, of: &TopicPartition) -> Result<Vec<u8>> {
     let (files, name) = (machine.files(), of.to_string());
     let mut logs = machine.logs().into_iter();
     let directory = logs.find(|log| log.file_name().is_some_and(|found| *found == *name));
-    let directory = directory.context("there is none")?;
-    let entries = files.list(&directory).context("its directory")?;
+    let directory = directory.context("no log directory for the partition")?;
+    let entries = files.list(&directory).context("listing the partition's directory")?;
     let segments = entries.into_iter().map(|entry| directory.join(entry.name));
     let is_segment = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
     let mut log = Vec::new();

@@ -1,5 +1,5 @@
-//! What clients do, and what they were told: the evidence that invariants judge. Nothing here
-//! knows what is done to the node meanwhile.
+//! Workloads: clients that run against the cluster and record their results for the invariant
+//! checks. They are independent of the faults that are injected.
 
 pub mod churn;
 pub mod consume;
@@ -30,17 +30,17 @@ use tokio::time::sleep;
 #[allow(deprecated)]
 pub use crate::deprecated::workload::*;
 
-/// Says whether workloads go on. Clones are the same one.
+/// Signals workloads to stop. Clones share the signal.
 #[derive(Clone, Debug, Default)]
 pub struct Curtain(Arc<AtomicBool>);
 
 impl Curtain {
-    /// Lets workloads end: none begins anything new.
+    /// Stops the workloads from starting new operations.
     pub fn fall(&self) {
         self.0.store(true, Ordering::SeqCst);
     }
 
-    /// Whether they are to end.
+    /// Whether [`Self::stop`] was called.
     #[must_use]
     pub fn has_fallen(&self) -> bool {
         self.0.load(Ordering::SeqCst)
@@ -50,16 +50,16 @@ impl Curtain {
 /// When a partition's log is synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flush {
-    /// Before anything is acknowledged (`flush.messages=1`).
+    /// Before every acknowledgement (`flush.messages=1`).
     BeforeAcknowledging,
-    /// When the node likes.
+    /// At the broker's discretion, which is the default.
     Sometime,
 }
 
-/// Creates a topic whose segments are so small that there will be many.
+/// Creates a topic with one replica and small segments.
 ///
 /// # Errors
-/// The node's.
+/// The topic could not be created.
 pub async fn create_topic(
     cluster: &Cluster,
     name: &str,
@@ -69,8 +69,8 @@ pub async fn create_topic(
     create(cluster, small_topic(name, partitions, flush).replication_factor(1)).await
 }
 
-/// A topic whose segments are so small that there will be many. How many replicas it has is the
-/// cluster's to say.
+/// A topic with small segments, so that logs roll often. It has the cluster's default replication
+/// factor.
 #[must_use]
 pub fn small_topic(name: &str, partitions: i32, flush: Flush) -> NewTopic {
     let topic = NewTopic::new(name)
@@ -83,29 +83,29 @@ pub fn small_topic(name: &str, partitions: i32, flush: Flush) -> NewTopic {
     }
 }
 
-/// Creates a topic. Returns its partitions.
+/// Creates a topic and returns its partitions.
 ///
 /// # Errors
-/// The cluster's.
+/// The topic could not be created.
 pub async fn create(cluster: &Cluster, topic: NewTopic) -> Result<Vec<TopicPartition>> {
     let (name, count) = (topic.name.clone(), topic.partitions.unwrap_or(1));
     let results = Admin::new(cluster.clone()).create_topics(&[topic], false).await?;
     for (name, result) in results {
-        // Nobody else creates it: an earlier attempt did.
+        // No other client creates this topic, so an earlier attempt succeeded.
         let exists =
             result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::TopicAlreadyExists));
-        ensure!(exists || result.is_ok(), "topic {name} is not created: {result:?}");
+        ensure!(exists || result.is_ok(), "creating topic {name} failed: {result:?}");
     }
     let partition =
         |index| TopicPartition { topic: name.clone(), partition: PartitionIndex(index) };
     Ok((0..count).map(partition).collect())
 }
 
-/// Commits a group's first offsets, of a topic that was created just now: their coordinator may hear of it
-/// a moment later.
+/// Commits a group's first offsets for a new topic. Retries until the topic is in the coordinator's
+/// metadata.
 ///
 /// # Errors
-/// The coordinator's.
+/// The commit fails with any error other than UNKNOWN_TOPIC_OR_PARTITION.
 pub async fn commit_first(cluster: &Cluster, group: &GroupId, offsets: &Offsets) -> Result<()> {
     let admin = Admin::new(cluster.clone());
     while let Err(error) = admin.alter_consumer_group_offsets(group, offsets).await {

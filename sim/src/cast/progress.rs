@@ -1,44 +1,45 @@
-//! How far everybody has come: what stories wait for, and what they judge a loss by.
+//! The progress of controllers, brokers and replicas. Scenarios wait on it and use it to bound data
+//! loss.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker::witness::{Event, ReplicaId};
 use protocol::{BrokerId, Offset};
 
-/// How far each node and each replica has come.
+/// The progress of every node and replica.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
-    /// The last entry of the metadata log that each controller has applied.
+    /// The last index of the metadata log that each controller has applied.
     pub(super) applied: BTreeMap<BrokerId, u64>,
-    /// Where the log of each controller ends.
+    /// The end of each controller's log.
     pub(super) log_ends: BTreeMap<BrokerId, u64>,
-    /// Up to which entry each controller was last given an image, instead of entries.
+    /// The index of the last image that each controller restored.
     pub(super) restored: BTreeMap<BrokerId, u64>,
-    /// The last entry whose image each broker shows its clients.
+    /// The index of the last image that each broker published.
     pub(super) published: BTreeMap<BrokerId, i64>,
     pub(super) replicas: BTreeMap<ReplicaId, Replica>,
 }
 
-/// How far one replica has come.
+/// The offsets of one replica.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Replica {
     end: Offset,
     high_watermark: Offset,
-    /// Up to where it would survive a power loss.
+    /// The offset up to which the log survives a power loss.
     pub(super) synced_end: Offset,
-    /// The in-sync replicas that it asks for, as the leader, until it is told of a decision.
+    /// The ISR that this leader has proposed, until it receives a new partition state.
     pub(super) proposed_isr: BTreeSet<BrokerId>,
 }
 
 impl Replica {
-    /// Whether all that it has is committed, as far as it knows.
+    /// Whether the high watermark has reached the log end offset.
     pub(super) fn is_committed(&self) -> bool {
         self.high_watermark >= self.end
     }
 }
 
 impl Progress {
-    /// Takes note of what happened to a replica.
+    /// Records an event of a replica.
     pub(super) fn saw(&mut self, id: ReplicaId, event: &Event<'_>) {
         let replica = self.replicas.entry(id).or_default();
         match event {

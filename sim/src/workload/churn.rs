@@ -1,6 +1,5 @@
-//! Somebody who deletes a topic and creates it again under its name, who changes how many replicas
-//! must be in sync, and writes to it meanwhile: each record says of which of those topics it was
-//! meant to be.
+//! A workload that repeatedly deletes and recreates one topic, changes its `min.insync.replicas`
+//! and writes to it. Each record names the generation of the topic that it was written to.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,49 +23,52 @@ use crate::{history::Pledge, world::World};
 
 const NAME: &str = "phoenix";
 
-/// How long it may take to end, once nothing disturbs it.
+/// The time limit for finishing once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(150);
 
-/// What is in the topic at the end, and of which topic of that name it was meant to be.
+/// The contents of the topic at the end of the run.
 #[derive(Debug)]
 pub struct Ashes {
-    /// Which topic of that name it is: they are counted.
+    /// The generation of the final topic, counted from 1.
     pub generation: u64,
-    /// Which ones its records were meant for.
+    /// The generation named by each of its records.
     pub found: Vec<u64>,
 }
 
-/// Somebody at work.
+/// The running workload.
 #[derive(Debug)]
 pub struct Churning(JoinHandle<Result<Ashes>>);
 
 impl Churning {
-    /// Starts, until the curtain falls.
+    /// Starts the workload, which runs until `stop` is signalled.
     #[must_use]
     pub fn start(world: &World, curtain: &Curtain) -> Self {
         Self(tokio::spawn(churn(world.clone(), curtain.clone())))
     }
 
-    /// Waits for the end, after the curtain has fallen.
+    /// Waits for the workload to end after the stop signal.
     ///
     /// # Errors
-    /// It doesn't come.
+    /// The workload fails or does not end in time.
     pub async fn finish(self) -> Result<Ashes> {
         let ended = timeout(SETTLE_TIME_MAX, self.0);
-        ended.await.context("whoever recreates a topic isn't answered")?.context("cancelled")?
+        ended
+            .await
+            .context("timed out waiting for the topic churn workload")?
+            .context("cancelled")?
     }
 }
 
 impl Ashes {
-    /// Judges what is in the topic: nothing that was meant for an earlier one.
+    /// Checks that the topic holds no record of an earlier generation.
     ///
     /// # Errors
-    /// A record that rose from the dead.
+    /// A record of a deleted topic has reappeared.
     pub fn check(&self) -> Result<()> {
         for meant_for in &self.found {
             ensure!(
                 *meant_for == self.generation,
-                "topic {NAME} number {} holds a record of number {meant_for}",
+                "generation {} of topic {NAME} holds a record of generation {meant_for}",
                 self.generation
             );
         }
@@ -82,7 +84,7 @@ async fn churn(world: World, curtain: Curtain) -> Result<Ashes> {
     let mut ids = BTreeSet::new();
     let mut present = None;
     while !curtain.has_fallen() || present.is_none() {
-        // A broker that lags may still show an earlier one.
+        // A broker with stale metadata may still return an earlier topic id.
         if present.is_none()
             && let Some(id) = create(&admin).await.filter(|id| ids.insert(*id))
         {
@@ -91,9 +93,9 @@ async fn churn(world: World, curtain: Curtain) -> Result<Ashes> {
             if generation > 1 {
                 world.history.recreated(&name);
             }
-            // At times one replica may commit alone.
+            // `min.insync.replicas` is sometimes 1, so no record is guaranteed to survive.
             world.history.pledge(&name, Pledge::Nothing);
-            world.trace.note(format_args!("topic {NAME} number {generation} is there"));
+            world.trace.note(format_args!("created generation {generation} of topic {NAME}"));
         }
         if let Some(id) = present {
             write_some(&world, &cluster, generation, &mut number).await;
@@ -115,13 +117,13 @@ fn only_partition() -> TopicPartition {
     TopicPartition { topic: TopicName::from(NAME), partition: PartitionIndex(0) }
 }
 
-/// Which topic of that name a record was meant for.
+/// Parses the topic generation from a record's value.
 fn generation_of(value: &[u8]) -> Option<u64> {
     let (generation, _) = std::str::from_utf8(value).ok()?.split_once('/')?;
     generation.parse().ok()
 }
 
-/// The id of the topic that is there now; none if that can't be told.
+/// Creates the topic and returns its id, or `None` if a request fails.
 async fn create(admin: &Admin) -> Option<TopicId> {
     let name = TopicName::from(NAME);
     let results =
@@ -134,10 +136,10 @@ async fn create(admin: &Admin) -> Option<TopicId> {
     admin.describe_topic(&name).await.ok()?.id
 }
 
-/// Deletes one topic of that name, and asks again until it's known to be gone.
+/// Deletes the topic, and retries until the deletion is confirmed.
 ///
-/// It's named by its id (KIP-516): a broker goes on passing on what its client has given up and
-/// asked of another one, and a name would come to mean the next topic by then.
+/// The request uses the topic id (KIP-516). A broker may still forward it after the client has
+/// retried elsewhere, and by then the name could refer to the next generation.
 async fn until_deleted(admin: &Admin, id: TopicId) {
     loop {
         let answered = admin.delete_topics_by_id(&[id]).await;
@@ -157,12 +159,12 @@ async fn change_minimum(admin: &Admin) {
     let minimum = thread_rng().gen_range(1..4).to_string();
     let change = ConfigChange::set("min.insync.replicas", minimum);
     let resource = ConfigResource::Topic(TopicName::from(NAME));
-    // What comes of it nobody relies on.
+    // No check depends on the result.
     let _answer =
         admin.incremental_alter_configs(&BTreeMap::from([(resource, vec![change])]), false).await;
 }
 
-/// Writes a few records, each of which says which topic it's meant for, and a number of its own.
+/// Writes a few records, each with the topic's generation and a unique number.
 async fn write_some(world: &World, cluster: &Cluster, generation: u64, number: &mut u64) {
     let options = ProducerOptions {
         acks: Acks::All,
@@ -180,9 +182,9 @@ async fn write_some(world: &World, cluster: &Cluster, generation: u64, number: &
         let record = ProducerRecord::new(NAME, value).with_partition(PartitionIndex(0));
         waiting.extend(sender.queue(record, Some(only_partition())).await);
     }
-    // All of them are answered before the topic is deleted: none comes late.
+    // Wait for every result before the topic is deleted, so that no record arrives late.
     for sending in waiting {
-        // The history has what came of it.
+        // The history records the result.
         let _answered = sending.delivery().await;
     }
 }

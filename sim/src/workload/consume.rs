@@ -1,4 +1,4 @@
-//! Readers: some that read along while things happen, and one that reads everything at the end.
+//! Consumer workloads that run during faults, and functions that read the final logs.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -20,49 +20,49 @@ use crate::{
     world::World,
 };
 
-/// How long one poll waits.
+/// The timeout of one poll.
 const POLL_TIME_MAX: Duration = Duration::from_millis(300);
 
-/// How long reading everything may take, once nothing disturbs it.
+/// The time limit for reading all logs once faults have ended.
 const READ_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// How long a reader may need to the end of what is there, once nothing disturbs it.
+/// The time limit for a consumer to reach the log ends once faults have ended.
 const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(20);
 
-/// What a reader was given, in the order in which it was.
+/// The results of one consumer.
 #[derive(Debug, Default)]
 pub struct Reads {
-    /// The records.
+    /// The records, in the order of delivery.
     pub records: Vec<ConsumerRecord>,
-    /// Records that were not next.
+    /// Records delivered at an unexpected offset.
     pub surprises: Vec<Surprise>,
-    /// Records of partitions that were paused.
+    /// Records delivered from paused partitions.
     pub while_paused: Vec<(TopicPartition, Offset)>,
-    /// What came first after a seek by time.
+    /// The first record after each seek by timestamp.
     pub found_by_time: Vec<(Timestamp, TopicPartition, Offset)>,
-    /// Errors that the library doesn't consider passing.
+    /// Errors that the client does not retry.
     pub errors: Vec<client::Error>,
 }
 
-/// A record that was not next.
+/// A record delivered at an unexpected offset.
 #[derive(Debug)]
 pub struct Surprise {
-    /// Where.
+    /// The record's partition.
     pub partition: TopicPartition,
-    /// Which.
+    /// The record's offset.
     pub offset: Offset,
-    /// What was due instead.
+    /// The position that was expected.
     pub expected: Expected,
 }
 
-/// What a reader must be given next of a partition.
+/// The next record that a consumer must receive from a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expected {
-    /// This one.
+    /// The record at this offset.
     Exactly(Offset),
-    /// Not one before this: it has seen that the log goes so far.
+    /// A record at or above this offset, up to which the consumer has already read.
     AtLeast(Offset),
-    /// The first one that isn't older.
+    /// The first record with at least this timestamp.
     Since(Timestamp),
 }
 
@@ -71,27 +71,27 @@ impl Expected {
         match self {
             Self::Exactly(next) => offset == next,
             Self::AtLeast(first) => offset >= first,
-            // Judged when the whole log is known.
+            // Checked later, against the final log.
             Self::Since(_) => true,
         }
     }
 }
 
-/// How a reader reads.
+/// A consumer's access pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manner {
-    /// From the beginning on, to the end.
+    /// Reads sequentially from the beginning.
     Straight,
-    /// Now and then from elsewhere.
+    /// Seeks to a random position now and then.
     Wandering,
 }
 
-/// A reader at work.
+/// A running consumer.
 #[derive(Debug)]
 pub struct Consuming(JoinHandle<Result<Reader>>);
 
 impl Consuming {
-    /// Starts a reader of all these partitions, which reads until the curtain falls.
+    /// Starts a consumer of these partitions, which runs until `stop` is signalled.
     #[must_use]
     pub fn start(
         world: &World,
@@ -116,18 +116,18 @@ impl Consuming {
         }))
     }
 
-    /// Waits for the reader, after the curtain has fallen.
+    /// Waits for the consumer to end after the stop signal.
     ///
     /// # Errors
-    /// It hangs.
+    /// The consumer fails or does not end in time.
     pub async fn finish(self) -> Result<Reads> {
         Ok(self.reader().await?.reads)
     }
 
-    /// The same, and has it read to the ends of the logs.
+    /// Like [`Self::finish`], and then reads up to `ends`.
     ///
     /// # Errors
-    /// It hangs, or doesn't get there.
+    /// The consumer fails, or does not reach `ends` in time.
     pub async fn finish_at_the_end(self, ends: &BTreeMap<TopicPartition, Offset>) -> Result<Reads> {
         let mut reader = self.reader().await?;
         reader.consumer.resume(&reader.partitions)?;
@@ -137,24 +137,25 @@ impl Consuming {
             }
         });
         let is_there = reading.await.is_ok();
-        ensure!(is_there, "a reader stands at {:?}, before {ends:?}", reader.expected);
+        ensure!(is_there, "a consumer is stuck at {:?}, before {ends:?}", reader.expected);
         Ok(reader.reads)
     }
 
     async fn reader(self) -> Result<Reader> {
-        let ended = timeout(READ_TIME_MAX, self.0).await.context("a reader isn't answered")?;
-        ended.context("a reader was cancelled")?
+        let ended =
+            timeout(READ_TIME_MAX, self.0).await.context("timed out waiting for a consumer")?;
+        ended.context("a consumer was cancelled")?
     }
 }
 
-/// A consumer, and what it was given.
+/// A consumer and its results.
 #[derive(Debug)]
 struct Reader {
     world: World,
     partitions: Vec<TopicPartition>,
     consumer: Consumer,
     expected: BTreeMap<TopicPartition, Expected>,
-    /// The ends of what it has seen.
+    /// The offset after the highest record received from each partition.
     seen: BTreeMap<TopicPartition, Offset>,
     reads: Reads,
     process: ProcessId,
@@ -178,7 +179,7 @@ impl Reader {
         Ok(reader)
     }
 
-    /// Whoever starts anew or goes elsewhere owes nothing to what it read before: another process.
+    /// Continues as a new process in the history, because order is not required across a seek.
     fn note_assignment(&mut self, from_the_beginning: bool) {
         let history = &self.world.history;
         self.process = history.new_process();
@@ -210,7 +211,7 @@ impl Reader {
         }
         let next = Expected::Exactly(offset.plus(1));
         let expected = self.expected.insert(partition.clone(), next);
-        let expected = expected.expect("every partition is expected to go on");
+        let expected = expected.expect("every partition has an expected position");
         if let Expected::Since(time) = expected {
             self.reads.found_by_time.push((time, partition.clone(), offset));
         }
@@ -273,13 +274,13 @@ impl Reader {
     }
 }
 
-/// What is in each partition.
+/// The records of each partition.
 pub type Logs = BTreeMap<TopicPartition, Vec<ConsumerRecord>>;
 
-/// Where each partition ends, as the node says.
+/// Fetches the latest offset of each partition.
 ///
 /// # Errors
-/// It doesn't.
+/// ListOffsets fails or returns no offset.
 pub async fn ends(
     cluster: &Cluster,
     partitions: &[TopicPartition],
@@ -287,16 +288,17 @@ pub async fn ends(
     let ends = partitions.iter().map(|partition| (partition.clone(), Place::End)).collect();
     let ends = Admin::new(cluster.clone()).list_offsets(&ends, Isolation::ReadUncommitted).await?;
     let end = |(partition, found): (TopicPartition, Found)| {
-        Ok((partition, found.offset.context("a partition without an end")?))
+        Ok((partition, found.offset.context("ListOffsets returned no offset")?))
     };
     ends.into_iter().map(end).collect()
 }
 
-/// Reads everything, from the beginning of each partition to the end that the node says it has. What
-/// was acknowledged before and isn't in there is missed, unless somebody sends again afterwards.
+/// Reads each partition from offset 0 to its latest offset, and records this as the final read in
+/// the history. An acknowledged record that it lacks counts as lost, unless more records are sent
+/// afterwards.
 ///
 /// # Errors
-/// It takes too long, or the node can't.
+/// A request fails, or reading takes too long.
 pub async fn read_everything(
     history: &History,
     cluster: &Cluster,
@@ -310,36 +312,36 @@ pub async fn read_everything(
     Ok(logs)
 }
 
-/// The same of one partition.
+/// Like [`read_everything`], for one partition.
 ///
 /// # Errors
-/// It takes too long, or the node can't.
+/// A request fails, or reading takes too long.
 pub async fn read_log(
     history: &History,
     cluster: &Cluster,
     partition: &TopicPartition,
 ) -> Result<Vec<ConsumerRecord>> {
     let mut logs = read_everything(history, cluster, std::slice::from_ref(partition)).await?;
-    logs.remove(partition).context("it was read")
+    logs.remove(partition).context("the partition was not read")
 }
 
-/// The same of a log that others write to, without a word of it in the history, which knows nothing of compaction: what
-/// was there when the reading began.
+/// Reads a partition up to its current latest offset, while producers may still be writing. The
+/// read is not recorded in the history, whose checker does not model compaction.
 ///
 /// # Errors
-/// It takes too long, or the node can't.
+/// A request fails, or reading takes too long.
 pub async fn read_unnoted(
     cluster: &Cluster,
     partition: &TopicPartition,
 ) -> Result<Vec<ConsumerRecord>> {
     let reading = async {
         let end = ends(cluster, std::slice::from_ref(partition)).await?;
-        let end = end.get(partition).copied().context("an answer about the partition")?;
+        let end = end.get(partition).copied().context("no result for the partition")?;
         let mut log = read_up_to(cluster, partition, end, &|_, _| {}).await?;
         log.retain(|record| record.offset < end);
         Ok(log)
     };
-    timeout(READ_TIME_MAX, reading).await.context("reading a log takes too long")?
+    timeout(READ_TIME_MAX, reading).await.context("timed out reading a log")?
 }
 
 async fn read_all(
@@ -358,10 +360,10 @@ async fn read_all(
         }
         Ok(logs)
     };
-    timeout(READ_TIME_MAX, reading).await.context("reading everything takes too long")?
+    timeout(READ_TIME_MAX, reading).await.context("timed out reading the logs")?
 }
 
-/// Reads one partition from its beginning to its end.
+/// Reads one partition from offset 0, and checks that it ends at `end`.
 async fn read_partition(
     cluster: &Cluster,
     partition: &TopicPartition,
@@ -371,13 +373,13 @@ async fn read_partition(
     let records = read_up_to(cluster, partition, end, note).await?;
     match records.last() {
         Some(last) if last.offset.plus(1) != end => {
-            bail!("{} is beyond the end {end}", last.offset)
+            bail!("offset {} is beyond the latest offset {end}", last.offset)
         }
         _ => Ok(records),
     }
 }
 
-/// Reads one partition from its beginning until it has what is before an offset.
+/// Reads one partition from offset 0 until it has all records below `end`.
 async fn read_up_to(
     cluster: &Cluster,
     partition: &TopicPartition,
@@ -391,7 +393,7 @@ async fn read_up_to(
     let mut records: Vec<ConsumerRecord> = Vec::new();
     let deadline = Instant::now() + READ_TIME_MAX;
     while records.last().map_or(Offset(0), |last| last.offset.plus(1)) < end {
-        ensure!(Instant::now() < deadline, "no end after {} records", records.len());
+        ensure!(Instant::now() < deadline, "timed out after reading {} records", records.len());
         note(Kind::Invoke, Act::Poll { records: Vec::new() });
         let given = consumer.poll(POLL_TIME_MAX).await?;
         note(Kind::Ok, polled(&given));
@@ -400,7 +402,7 @@ async fn read_up_to(
     Ok(records)
 }
 
-/// What a poll gave, as the history has it.
+/// Converts the records of a poll into an operation of the history.
 pub(super) fn polled(records: &[ConsumerRecord]) -> Act {
     let read = |record: &ConsumerRecord| {
         let value = record.value.clone().unwrap_or_default();

@@ -1,6 +1,6 @@
-//! Somebody who would rather go on than lose nothing: a topic that allows unclean elections, with
-//! two replicas or three, of which any number must be in sync, written to with acks=1. What gets lost
-//! is lost; that the replicas agree on what is left is the observer's to judge.
+//! A workload that prefers availability to durability: acks=1 writes to a topic that allows unclean
+//! elections, with two or three replicas and a random `min.insync.replicas`. Records may be lost.
+//! The observer checks that the replicas agree on the rest.
 
 use std::time::Duration;
 
@@ -18,21 +18,21 @@ use super::{Curtain, Flush, create, small_topic};
 
 const NAME: &str = "roulette";
 
-/// How long a record may wait: nobody insists on it.
+/// The delivery timeout, which is short because failed sends are acceptable.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// How long it may take to end, once nothing disturbs it.
+/// The time limit for finishing once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(20);
 
-/// Somebody at work.
+/// The running workload.
 #[derive(Debug)]
 pub struct Gambling(JoinHandle<()>);
 
 impl Gambling {
-    /// Creates the topic, and writes to it until the curtain falls.
+    /// Creates the topic, and writes to it until `stop` is signalled.
     ///
     /// # Errors
-    /// The cluster's.
+    /// The topic could not be created.
     pub async fn start(cluster: &Cluster, curtain: &Curtain) -> Result<Self> {
         let partitions = thread_rng().gen_range(1..4);
         let replicas: i16 = if thread_rng().gen_bool(0.7) { 2 } else { 3 };
@@ -41,19 +41,22 @@ impl Gambling {
             .replication_factor(replicas)
             .config("unclean.leader.election.enable", "true")
             .config("min.insync.replicas", minimum)
-            // What is older nobody asks for any more.
+            // Nothing reads old records, so retention may delete them.
             .config("retention.bytes", "12000");
         create(cluster, topic).await?;
         Ok(Self(tokio::spawn(gamble(cluster.clone(), partitions, curtain.clone()))))
     }
 
-    /// Waits for the end, after the curtain has fallen.
+    /// Waits for the workload to end after the stop signal.
     ///
     /// # Errors
-    /// It doesn't come.
+    /// The workload does not end in time.
     pub async fn finish(self) -> Result<()> {
         let ended = timeout(SETTLE_TIME_MAX, self.0);
-        ended.await.context("a gambler isn't answered")?.context("cancelled")
+        ended
+            .await
+            .context("timed out waiting for the unclean topic's writer")?
+            .context("cancelled")
     }
 }
 
@@ -71,7 +74,7 @@ async fn gamble(cluster: Cluster, partitions: i32, curtain: Curtain) {
     while !curtain.has_fallen() {
         let partition = PartitionIndex(thread_rng().gen_range(0..partitions));
         let stake = Bytes::from(number.to_string());
-        // Nobody asks what became of it.
+        // No check depends on the result.
         let _sent =
             producer.queue(ProducerRecord::new(NAME, stake).with_partition(partition)).await;
         number += 1;

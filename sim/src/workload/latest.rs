@@ -1,5 +1,5 @@
-//! Somebody who keeps the latest values of some keys in a compacted topic. What matters is acknowledged
-//! by all in-sync replicas; most values are replaced so soon that the leader's word is enough.
+//! A workload that overwrites keys in a compacted topic. Some values are written with acks=all and
+//! must survive; most are written with acks=1.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,37 +20,37 @@ use super::{Curtain, Flush, consume::read_unnoted, create, small_topic};
 
 const NAME: &str = "prices";
 
-/// So many that most of what is lost isn't written anew before anybody looks.
+/// Enough keys that a lost value is rarely overwritten before the final check.
 const KEYS: u32 = 500;
 
-/// How long a value may wait. What comes of it then nobody knows, and there are others.
+/// The delivery timeout. A value that times out is in doubt, and the workload moves on.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// How long it may take to end, once nothing disturbs it.
+/// The time limit for finishing once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(20);
 
-/// What is known of a key. No two of its values are the same.
+/// The writes to one key. All values are unique.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Latest {
-    /// The last value that all in-sync replicas had; none if there was none.
+    /// The last value acknowledged with acks=all, if any.
     pub acknowledged: Option<u64>,
-    /// Those that may be there or not, whatever was acknowledged since.
+    /// Values that may or may not be in the log, even after a later acknowledged value.
     pub in_doubt: BTreeSet<u64>,
 }
 
-/// Each key, by its number.
+/// The writes by key.
 pub type Values = BTreeMap<u32, Latest>;
 
-/// Somebody at work.
+/// The running workload.
 #[derive(Debug)]
 pub struct Keeping(JoinHandle<Values>);
 
 impl Keeping {
-    /// Creates the topic, and writes to it until the curtain falls. `flush` is what makes an
-    /// acknowledgement worth something under the storm's faults.
+    /// Creates the topic, and writes to it until `stop` is signalled. `flush` must be the policy
+    /// under which acknowledged records survive the injected faults.
     ///
     /// # Errors
-    /// The cluster's.
+    /// The topic could not be created.
     pub async fn start(cluster: &Cluster, flush: Flush, curtain: &Curtain) -> Result<Self> {
         let topic = small_topic(NAME, 1, flush)
             .config("cleanup.policy", "compact")
@@ -60,14 +60,17 @@ impl Keeping {
         Ok(Self(tokio::spawn(keep(cluster.clone(), curtain.clone()))))
     }
 
-    /// Waits for the end, after the curtain has fallen. Returns what was written, and what is there: each
-    /// key's values in the order of the log.
+    /// Waits for the workload to end after the stop signal. Returns the writes, and each key's
+    /// values in log order.
     ///
     /// # Errors
-    /// It doesn't come, or nobody lets the topic be read.
+    /// The workload does not end in time, or the topic cannot be read.
     pub async fn finish(self, cluster: &Cluster) -> Result<(Values, BTreeMap<u32, Vec<u64>>)> {
         let ended = timeout(SETTLE_TIME_MAX, self.0);
-        let values = ended.await.context("a value isn't answered")?.context("cancelled")?;
+        let values = ended
+            .await
+            .context("timed out waiting for the compacted topic's writer")?
+            .context("cancelled")?;
         let at = TopicPartition { topic: TopicName::from(NAME), partition: PartitionIndex(0) };
         let mut there = BTreeMap::<u32, Vec<u64>>::new();
         for record in read_unnoted(cluster, &at).await? {
@@ -75,8 +78,8 @@ impl Keeping {
                 std::str::from_utf8(&bytes.unwrap_or_default()).ok()?.parse::<u64>().ok()
             };
             let (key, value) = (number(record.key), number(record.value));
-            let key = key.and_then(|key| u32::try_from(key).ok()).context("a key of somebody's")?;
-            there.entry(key).or_default().push(value.context("a value of somebody's")?);
+            let key = key.and_then(|key| u32::try_from(key).ok()).context("malformed key")?;
+            there.entry(key).or_default().push(value.context("malformed value")?);
         }
         Ok((values, there))
     }
@@ -106,7 +109,7 @@ async fn keep(cluster: Cluster, curtain: Curtain) -> Values {
         if thread_rng().gen_bool(0.2) && careful.send(record.clone()).await.is_ok() {
             latest.acknowledged = Some(number);
         } else {
-            // The same once more, if it was to be safe: either may arrive late.
+            // After a failed acks=all send this is a second copy, and either may arrive late.
             latest.in_doubt.insert(number);
             let _answer = careless.send(record).await;
         }

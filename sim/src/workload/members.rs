@@ -1,6 +1,5 @@
-//! Consumer groups: members that come and go, crash, and are frozen until the group has given them
-//! up, each in a process of its own. Some are static, and then another process may have their place by
-//! the time they go on.
+//! A consumer group workload. Each member runs in its own process and joins, leaves, crashes or is
+//! paused beyond its session timeout. A paused static member may be replaced before it resumes.
 
 use std::{
     collections::BTreeMap,
@@ -28,52 +27,53 @@ use tokio::{
 use super::{Curtain, commit_first, witness::Witness};
 use crate::{trace::now, world::World};
 
-/// After so long without a heartbeat, a member's partitions go to others.
+/// The members' session timeout.
 const SESSION: Duration = Duration::from_secs(3);
 
-/// Whoever doesn't poll for so long leaves.
+/// The members' `max.poll.interval.ms`.
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(4);
 
 const POLL_TIME_MAX: Duration = Duration::from_millis(200);
 
-/// How long a member may take to leave politely, before its process is killed.
+/// The time limit for a clean leave, after which the process is killed.
 const LEAVE_TIME_MAX: Duration = Duration::from_secs(12);
 
-/// How long the groups may take to read everything, once nothing disturbs them: to hear that members
-/// are gone, to share out the partitions anew, and to read.
+/// The time limit for the groups to expire dead members, rebalance and consume everything once
+/// faults have ended.
 const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// A group, and what its members go by.
+/// The configuration of a group.
 #[derive(Clone, Copy, Debug)]
 pub struct Group {
-    /// What it's called.
+    /// The group id.
     pub name: &'static str,
-    /// How they come to their partitions.
+    /// The rebalance protocol of its members.
     pub sharing: Sharing,
-    /// How many members there are, when all are there.
+    /// The number of member slots.
     pub seats: u32,
 }
 
-/// How the members of a group come to their partitions.
+/// A group's rebalance protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sharing {
-    /// One of them shares out everything, which all have given up before.
+    /// The classic protocol with eager rebalancing: members revoke all partitions first.
     Eager,
-    /// The same, and they read on what they keep (KIP-429).
+    /// The classic protocol with cooperative rebalancing (KIP-429).
     Cooperative,
-    /// The coordinator assigns (KIP-848).
+    /// The consumer protocol, in which the coordinator assigns partitions (KIP-848).
     Assigned,
-    /// Each process comes by one of the last two, and so the group changes over again and again.
+    /// Each process picks `Cooperative` or `Assigned`, so the group keeps migrating between
+    /// protocols.
     Changing,
 }
 
 impl Sharing {
-    /// Has a new process share in this way.
+    /// Configures a new member for this protocol.
     #[must_use]
     pub fn options(self, others: GroupOptions) -> GroupOptions {
         match self {
             Self::Eager => {
-                // The coordinator takes what most members like best, which changes as they come and go.
+                // The coordinator picks the assignor by vote, so it changes with the membership.
                 let mut assignors: Vec<Arc<dyn Assignor>> =
                     vec![Arc::new(Range), Arc::new(RoundRobin), Arc::new(Sticky)];
                 assignors.shuffle(&mut thread_rng());
@@ -91,79 +91,79 @@ impl Sharing {
     }
 }
 
-/// One consumer: no two have the same number in a run.
+/// Identifies a consumer within a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConsumerId(pub u32);
 
-/// Something that a member was told.
+/// An event that a member observed.
 #[derive(Clone, Debug)]
 pub struct Event {
-    /// When.
+    /// The simulated time.
     pub at: Duration,
-    /// To whom.
+    /// The member.
     pub consumer: ConsumerId,
-    /// What.
+    /// The kind of event and its data.
     pub news: News,
 }
 
-/// What a member is told.
+/// The kinds of events that a member observes.
 #[derive(Clone, Debug)]
 pub enum News {
-    /// Nothing yet: the consumer is new.
+    /// The consumer started.
     Began {
-        /// Which place it has, if it keeps one over restarts.
+        /// The instance number of a static member.
         instance: Option<u32>,
-        /// Whether it commits only what it's told to.
+        /// Whether it commits manually instead of automatically.
         commits_by_hand: bool,
     },
-    /// These partitions are its own.
+    /// Partitions were assigned to the member.
     Assigned {
-        /// Since which rebalance, or an earlier one.
+        /// The generation of the assignment, or a later one.
         generation: GenerationId,
-        /// All that are new.
+        /// The newly assigned partitions.
         partitions: Vec<TopicPartition>,
     },
-    /// A record.
+    /// A record was delivered.
     Delivered {
-        /// Where it is.
+        /// The record's partition.
         partition: TopicPartition,
-        /// Which one.
+        /// The record's offset.
         offset: Offset,
     },
-    /// It asks for offsets to be committed.
+    /// The member started a commit.
     Commits {
-        /// Each that of the next record.
+        /// The offset of the next record to consume in each partition.
         offsets: BTreeMap<TopicPartition, Offset>,
     },
-    /// Its offsets are committed.
+    /// A commit succeeded.
     Committed {
-        /// When it asked for it.
+        /// The time at which the commit started.
         began: Duration,
-        /// Each that of the next record.
+        /// The offset of the next record to consume in each partition.
         offsets: BTreeMap<TopicPartition, Offset>,
     },
 }
 
-/// All that a group's members were told, in the order in which they were.
+/// The events of a group's members, in order.
 pub type Diary = Vec<Event>;
 
-/// What is left of a group.
+/// The results of one group.
 #[derive(Debug)]
 pub struct Record {
-    /// Its name.
+    /// The group's configuration.
     pub group: Group,
-    /// What its members were told.
+    /// The events of its members.
     pub diary: Diary,
-    /// How far the group has read, as the coordinator says in the end.
+    /// The group's committed offsets at the end of the run.
     pub committed: BTreeMap<TopicPartition, Offset>,
 }
 
-/// Groups at work.
+/// The running groups.
 #[derive(Debug)]
 pub struct Members {
-    /// Members come and go until it falls.
+    /// Stops members from joining, leaving and crashing.
     unrest: Curtain,
-    /// They read until it falls.
+    /// Stops members from consuming.
     work: Curtain,
     groups: Vec<(Group, Pages, Vec<JoinHandle<()>>)>,
 }
@@ -174,7 +174,7 @@ struct Pages(Arc<Mutex<Diary>>);
 impl Pages {
     fn note(&self, consumer: ConsumerId, news: News) {
         let at = now();
-        tracing::debug!(?at, ?consumer, ?news, "told");
+        tracing::debug!(?at, ?consumer, ?news, "member event");
         self.open().push(Event { at, consumer, news });
     }
 
@@ -184,10 +184,10 @@ impl Pages {
 }
 
 impl Members {
-    /// Starts groups that read a topic.
+    /// Starts groups that consume one topic.
     ///
     /// # Errors
-    /// Their coordinators don't answer.
+    /// The initial offsets could not be committed.
     pub async fn start(
         world: &World,
         cluster: &Cluster,
@@ -198,7 +198,7 @@ impl Members {
         let consumers = Arc::new(Mutex::new(0));
         let mut started = Vec::new();
         for group in groups {
-            // A group without offsets ends with its last member, and another one begins anew.
+            // A group without offsets is deleted with its last member, and its generation restarts.
             let beginning = partitions.iter().map(|at| (at.clone(), Offset(0).into()));
             let beginning: Offsets = beginning.collect();
             commit_first(cluster, &group.name.into(), &beginning).await?;
@@ -223,15 +223,15 @@ impl Members {
         Ok(Self { unrest, work, groups: started })
     }
 
-    /// Nobody comes, goes or crashes any more.
+    /// Stops the membership churn.
     pub fn settle(&self) {
         self.unrest.fall();
     }
 
-    /// Waits until every group was given everything.
+    /// Waits until every group has consumed up to `ends`.
     ///
     /// # Errors
-    /// A group doesn't get there.
+    /// A group does not get there in time.
     pub async fn until_they_have_read(
         &self,
         ends: &BTreeMap<TopicPartition, Offset>,
@@ -243,7 +243,7 @@ impl Members {
                 let Some((partition, next)) = missing else { break };
                 ensure!(
                     Instant::now() < deadline,
-                    "group {name} has read {partition} up to {next}, and it ends at {}",
+                    "group {name} has consumed {partition} up to {next}, but it ends at {}",
                     ends[&partition]
                 );
                 sleep(POLL_TIME_MAX).await;
@@ -252,17 +252,17 @@ impl Members {
         Ok(())
     }
 
-    /// Has all members leave, and asks how far each group has read.
+    /// Makes all members leave, and fetches each group's committed offsets.
     ///
     /// # Errors
-    /// A member doesn't, or nobody knows.
+    /// A member does not leave in time, or OffsetFetch fails.
     pub async fn finish(self, cluster: &Cluster) -> Result<Vec<Record>> {
         self.work.fall();
         let mut records = Vec::new();
         for (group, pages, seats) in self.groups {
             for seat in seats {
                 let left = timeout(LEAVE_TIME_MAX * 2, seat).await;
-                left.context("a member doesn't leave")?.context("cancelled")?;
+                left.context("timed out waiting for a member to leave")?.context("cancelled")?;
             }
             let admin = Admin::new(cluster.clone());
             let offsets = admin.list_consumer_group_offsets(&GroupId::from(group.name)).await?;
@@ -274,7 +274,7 @@ impl Members {
     }
 }
 
-/// A partition that nobody in the group was given all of, and up to where somebody was.
+/// Finds a partition that the group has not consumed to its end, and the offset that it reached.
 fn what_is_missing(
     diary: &Diary,
     ends: &BTreeMap<TopicPartition, Offset>,
@@ -290,12 +290,12 @@ fn what_is_missing(
     ends.iter().find(|(at, end)| next(at) < **end).map(|(at, _)| (at.clone(), next(at)))
 }
 
-/// A place in a group, which one process after the other has.
+/// A slot in a group, filled by one process after another.
 #[derive(Clone)]
 struct Seat {
     world: World,
     group: Group,
-    /// What the place is called, if the group knows it by name (KIP-345).
+    /// The instance number, if the slot is a static member (KIP-345).
     instance: Option<u32>,
     commits_by_hand: bool,
     topic: TopicName,
@@ -305,14 +305,14 @@ struct Seat {
     work: Curtain,
 }
 
-/// What becomes of a process.
+/// The next thing that happens to a member's process.
 #[derive(Clone, Copy, Debug)]
 enum Fate {
     Leaves,
     Crashes,
-    /// It goes on when the group has given it up.
+    /// The process is paused, possibly beyond its session timeout, and resumes.
     Freezes,
-    /// The same, and meanwhile somebody starts another one in its place.
+    /// The process is paused, and a new process starts in its slot.
     IsReplaced,
 }
 
@@ -346,7 +346,7 @@ impl Seat {
                     Fate::IsReplaced => {
                         tokio::spawn(async move {
                             process.freeze().await;
-                            // It takes itself for a member until somebody tells it.
+                            // Let it run as a zombie until it is fenced.
                             sleep(SESSION).await;
                             process.leave().await;
                         });
@@ -358,7 +358,7 @@ impl Seat {
         }
     }
 
-    /// Some time goes by, less if calm sets in.
+    /// Sleeps for a random time, or until the churn stops.
     async fn some_time(&self) {
         let end = Instant::now() + Duration::from_millis(thread_rng().gen_range(500..15_000));
         while Instant::now() < end && !self.unrest.has_fallen() {
@@ -378,7 +378,7 @@ impl Seat {
         Process { consumer, node, is_to_leave, reading: Mutex::new(Some(reading)) }
     }
 
-    /// What the process does.
+    /// The main loop of a member's process.
     async fn read(self, consumer: ConsumerId, is_to_leave: Curtain) {
         let Ok(cluster) = self.world.client().await else { return };
         let Self { instance, commits_by_hand, .. } = self;
@@ -392,18 +392,18 @@ impl Seat {
                 Err(error) => {
                     self.world.trace.note(format_args!("{consumer:?}: {error}"));
                     if error.code() == Some(ErrorCode::FencedInstanceId) {
-                        // Another process has its place.
+                        // Another process has taken over the instance id.
                         return;
                     }
                 }
             }
             if !self.unrest.has_fallen() && thread_rng().gen_bool(0.002) {
-                // What it works on takes too long.
+                // Simulate processing that exceeds `max.poll.interval.ms`.
                 sleep(POLL_INTERVAL_MAX * 2).await;
             }
         }
         if let Err(error) = member.close().await {
-            self.world.trace.note(format_args!("{consumer:?} leaves: {error}"));
+            self.world.trace.note(format_args!("{consumer:?} failed to leave: {error}"));
         }
     }
 
@@ -427,7 +427,9 @@ impl Seat {
         let to_commit = offsets.iter().map(|(at, offset)| (at.clone(), (*offset).into()));
         match member.commit_offsets(&to_commit.collect()).await {
             Ok(()) => self.pages.note(consumer, News::Committed { began, offsets }),
-            Err(error) => self.world.trace.note(format_args!("{consumer:?} commits: {error}")),
+            Err(error) => {
+                self.world.trace.note(format_args!("{consumer:?} failed to commit: {error}"))
+            }
         }
     }
 
@@ -463,15 +465,16 @@ struct Process {
 }
 
 impl Process {
-    /// Does nothing for a while, which may be longer than its session.
+    /// Pauses the process for a random time, which may exceed its session timeout.
     async fn freeze(&self) {
         Handle::current().pause(self.node.id());
-        let longest = 2 * u64::try_from(SESSION.as_millis()).expect("seconds");
+        let longest =
+            2 * u64::try_from(SESSION.as_millis()).expect("the session timeout fits in a u64");
         sleep(Duration::from_millis(thread_rng().gen_range(100..longest))).await;
         Handle::current().resume(self.node.id());
     }
 
-    /// Ends as an application does that is told to.
+    /// Shuts the consumer down cleanly, and kills the process if that takes too long.
     async fn leave(&self) {
         self.is_to_leave.fall();
         let reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -487,7 +490,7 @@ impl Process {
     }
 }
 
-/// Writes down what comes.
+/// Records the member's assignments.
 #[derive(Debug)]
 struct Listener {
     consumer: ConsumerId,

@@ -1,4 +1,4 @@
-//! Writers: each sends numbered records and notes which of them were acknowledged, and where.
+//! Producer workloads. Each writer sends numbered records and tracks their acknowledgements.
 
 use std::{
     collections::BTreeMap,
@@ -20,37 +20,37 @@ use tokio::{
 use super::{Curtain, sender::Sender};
 use crate::{trace::now, world::World};
 
-/// How many records of one writer are under way at most.
+/// The maximum number of records in flight for one writer.
 const IN_FLIGHT_MAX: usize = 40;
 
-/// How long a writer may take to hear of its last records, once nothing disturbs it: a request that
-/// got lost is noticed and sent again.
+/// The time limit for a writer's last results once faults have ended. It covers detecting and
+/// retrying a lost request.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(20);
 
-/// How long a record may be on its way that nobody waits for (acks=0), once the network is well.
+/// How long an acks=0 record may be in flight on a healthy network.
 const ARRIVAL_TIME: Duration = Duration::from_secs(1);
 
-/// Who writes, and how.
+/// The configuration of a writer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Writer {
-    /// Tells its records from others'.
+    /// Identifies the writer in its records.
     pub number: u32,
-    /// Who must have a record before it's acknowledged.
+    /// The producer's `acks`.
     pub acks: Acks,
-    /// Whether each record is to be there once, and in order.
+    /// The producer's `enable.idempotence`.
     pub is_idempotent: bool,
-    /// Where its records go.
+    /// How it chooses partitions.
     pub addressing: Addressing,
-    /// How its batches are compressed.
+    /// The compression of its batches.
     pub compression: Compression,
-    /// How long a batch waits to fill.
+    /// The producer's `linger.ms`.
     pub linger: Duration,
-    /// How long a record may wait to be acknowledged: then it has failed.
+    /// The producer's `delivery.timeout.ms`.
     pub patience: Duration,
 }
 
 impl Writer {
-    /// One that gives up nothing, and says where each record goes.
+    /// An idempotent acks=all writer with a long delivery timeout and explicit partitions.
     pub const SAFE: Self = Self {
         number: 1,
         acks: Acks::All,
@@ -62,28 +62,28 @@ impl Writer {
     };
 }
 
-/// How a writer addresses records.
+/// How a writer chooses the partition of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Addressing {
-    /// To a partition.
+    /// The record names its partition.
     Explicit,
-    /// By a key.
+    /// The record's key determines the partition.
     Keyed,
-    /// To wherever the library likes.
+    /// The client's partitioner chooses.
     Anywhere,
 }
 
-/// What a record's value begins with.
+/// The unique prefix of a record's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordId {
     /// The writer's number.
     pub writer: u32,
-    /// The record's number: a writer counts.
+    /// The record's number, counted per writer.
     pub number: u64,
 }
 
 impl RecordId {
-    /// Reads the beginning of a value.
+    /// Parses the prefix of a value.
     #[must_use]
     pub fn of(value: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(value).ok()?;
@@ -106,35 +106,37 @@ impl fmt::Display for RecordId {
 /// A record that was sent.
 #[derive(Clone, Debug)]
 pub struct Sent {
-    /// By whom.
+    /// The writer that sent it.
     pub writer: Writer,
-    /// What.
+    /// The record.
     pub record: ProducerRecord,
-    /// Where it belongs; none where that is up to the library.
+    /// The expected partition, or `None` if the client's partitioner chooses.
     pub partition: Option<TopicPartition>,
-    /// None as long as it isn't acknowledged: it may be there, and may come to be there.
+    /// `None` until the record is acknowledged. Such a record may still be in the log, now or
+    /// later.
     pub acknowledged: Option<Acknowledged>,
 }
 
-/// What the node promised.
+/// The acknowledgement of a record.
 #[derive(Clone, Debug)]
 pub struct Acknowledged {
-    /// In which partition the record is.
+    /// The record's partition.
     pub partition: TopicPartition,
-    /// Where the record is; none with acks=0, or when the node no longer knows.
+    /// The record's offset. `None` with acks=0, or for a duplicate whose offset the broker no
+    /// longer has.
     pub offset: Option<Offset>,
-    /// Which time the record bears.
+    /// The record's timestamp.
     pub timestamp: Timestamp,
-    /// When the promise came.
+    /// The time at which the acknowledgement arrived.
     pub at: Duration,
-    /// How often the machine had lost its power when it made the promise; none if that isn't clear.
+    /// The number of power losses that the broker had had when it acknowledged, if known.
     pub power_losses: Option<u32>,
 }
 
 /// All records that were sent.
 pub type Sends = BTreeMap<RecordId, Sent>;
 
-/// Writers at work.
+/// The running writers.
 #[derive(Debug)]
 pub struct Producing {
     sends: Arc<Mutex<Sends>>,
@@ -142,7 +144,7 @@ pub struct Producing {
 }
 
 impl Producing {
-    /// Starts writers, who write until the curtain falls.
+    /// Starts writers, which run until `stop` is signalled.
     #[must_use]
     pub fn start(
         world: &World,
@@ -164,23 +166,24 @@ impl Producing {
         Self { sends, tasks }
     }
 
-    /// How many records are acknowledged so far.
+    /// The number of records acknowledged so far.
     #[must_use]
     pub fn acknowledged(&self) -> usize {
         let sends = self.sends.lock().unwrap_or_else(PoisonError::into_inner);
         sends.values().filter(|sent| sent.acknowledged.is_some()).count()
     }
 
-    /// Waits for the writers, after the curtain has fallen. Returns what they sent.
+    /// Waits for the writers to end after the stop signal, and returns their records.
     ///
     /// # Errors
-    /// A writer still waits for an answer, though nothing keeps the node from giving it.
+    /// A writer fails, or still waits for a response although the faults have ended.
     pub async fn finish(self) -> Result<Sends> {
         for task in self.tasks {
-            let ended = timeout(SETTLE_TIME_MAX, task).await.context("a writer isn't answered")?;
+            let ended =
+                timeout(SETTLE_TIME_MAX, task).await.context("timed out waiting for a writer")?;
             ended.context("a writer was cancelled")??;
         }
-        // What nobody waits for may still be on its way. Whoever looks next is to find a log that has ended.
+        // Let acks=0 records arrive, so that the logs no longer grow when they are read.
         sleep(ARRIVAL_TIME).await;
         Ok(std::mem::take(&mut self.sends.lock().unwrap_or_else(PoisonError::into_inner)))
     }
@@ -256,7 +259,7 @@ impl Writing {
                 let acknowledged =
                     Acknowledged { partition, offset, timestamp, at: now(), power_losses };
                 let mut sends = self.sends();
-                let sent = sends.get_mut(&id).expect("noted before it was sent");
+                let sent = sends.get_mut(&id).expect("the record was inserted before it was sent");
                 sent.acknowledged = Some(acknowledged);
             }
         }
@@ -268,7 +271,7 @@ impl Writing {
 }
 
 impl Writer {
-    /// A record to send, and where it belongs.
+    /// Builds a record, and returns it with its expected partition.
     fn record(
         &self,
         id: RecordId,
@@ -298,7 +301,7 @@ impl Writer {
     }
 }
 
-/// Bursts, and lulls between them.
+/// The delay before the next record: mostly bursts, with occasional longer gaps.
 fn pause() -> Duration {
     let mut rng = thread_rng();
     let millis = if rng.gen_bool(0.1) { rng.gen_range(20..300) } else { rng.gen_range(1..8) };

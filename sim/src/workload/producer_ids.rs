@@ -1,4 +1,4 @@
-//! Somebody who asks for producer ids, again and again.
+//! A workload that sends InitProducerId requests in a loop.
 
 use std::time::Duration;
 
@@ -15,30 +15,30 @@ use tokio::{
 use super::Curtain;
 use crate::world::World;
 
-/// How long the last question may take, once nothing disturbs it.
+/// The time limit for the last request once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(150);
 
-/// The ids that were given out, in the order in which they were.
+/// The allocated producer ids, in order.
 pub type Ids = Vec<ProducerId>;
 
-/// Somebody at work.
+/// The running workload.
 #[derive(Debug)]
 pub struct AskingForIds(JoinHandle<Result<Ids>>);
 
 impl AskingForIds {
-    /// Starts asking, until the curtain falls.
+    /// Starts the workload, which runs until `stop` is signalled.
     #[must_use]
     pub fn start(world: &World, curtain: &Curtain) -> Self {
         Self(tokio::spawn(ask(world.clone(), curtain.clone())))
     }
 
-    /// Waits for the last answer, after the curtain has fallen.
+    /// Waits for the last response after the stop signal.
     ///
     /// # Errors
-    /// It doesn't come.
+    /// The workload fails or does not end in time.
     pub async fn finish(self) -> Result<Ids> {
         let ended = timeout(SETTLE_TIME_MAX, self.0);
-        ended.await.context("no producer id is given")?.context("it was cancelled")?
+        ended.await.context("timed out waiting for InitProducerId")?.context("cancelled")?
     }
 }
 

@@ -1,6 +1,6 @@
-//! Somebody who keeps offsets under names of groups that have no members, as those do who assign
-//! partitions by hand: one commits further and further offsets of each group, others ask for them. Some groups
-//! fall silent: what they have committed must be found long after.
+//! A workload that uses the offsets of groups without members as registers, like consumers with
+//! manual assignment. For each group one client commits increasing offsets and another fetches
+//! them. Some groups stop committing early, and their offsets must still be there much later.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -19,30 +19,30 @@ use tokio::{
 use super::Curtain;
 use crate::{trace::now, world::World};
 
-/// How many groups there are: more than partitions that hold their offsets.
+/// The number of groups, which exceeds the number of `__consumer_offsets` partitions.
 const REGISTERS: usize = 6;
 
-/// How many offsets each of them has for itself.
+/// The size of each group's own range of offsets.
 const APART: usize = 1_000_000;
 
-/// How long the last question may take, once nothing disturbs it.
+/// The time limit for the last request once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// Something that was asked once, and what came of it.
+/// One request, sent without retries, and its outcome.
 #[derive(Clone, Debug)]
 pub struct Attempt {
-    /// Whose offset it's about.
+    /// The group whose offset is committed or fetched.
     pub group: GroupId,
-    /// When it was asked.
+    /// The time at which the request started.
     pub began: Duration,
-    /// When it was answered, or given up.
+    /// The time at which it completed or failed.
     pub ended: Duration,
-    /// What came of it.
+    /// The outcome.
     pub outcome: Outcome,
 }
 
 impl Attempt {
-    /// What was to be committed, whatever came of it.
+    /// The offset that a commit tried to write, whatever its outcome.
     #[must_use]
     pub fn tried(&self) -> Option<Offset> {
         match self.outcome {
@@ -54,20 +54,20 @@ impl Attempt {
     }
 }
 
-/// What came of an attempt.
+/// The outcome of an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The offset is committed.
+    /// The offset was committed.
     Committed(Offset),
-    /// An error was answered: it's committed before the next one, or never.
+    /// The commit failed with an error. It takes effect before the next commit, or never.
     Refused(Offset),
-    /// There was no answer: the request may still be on its way, and come after later ones.
+    /// No response arrived. The request may still be in flight and overwrite later commits.
     Unanswered(Offset),
-    /// So far the group has read, as was said.
+    /// OffsetFetch returned this offset.
     Found(Option<Offset>),
 }
 
-/// Clients at work.
+/// The running workload.
 #[derive(Debug)]
 pub struct Registers {
     partition: TopicPartition,
@@ -75,23 +75,23 @@ pub struct Registers {
     tasks: Vec<JoinHandle<()>>,
 }
 
-/// One client and one group.
+/// One client of one group.
 struct Clerk {
     world: World,
     cluster: Cluster,
     group: GroupId,
     partition: TopicPartition,
-    /// No other group has offsets like those behind it.
+    /// The start of this group's range of offsets.
     first: Offset,
     attempts: Arc<Mutex<Vec<Attempt>>>,
     curtain: Curtain,
 }
 
 impl Registers {
-    /// Starts them, until the curtain falls: all commit offsets of this partition.
+    /// Starts clients that commit and fetch offsets of `partition` until `stop` is signalled.
     ///
     /// # Errors
-    /// No node answers.
+    /// A client cannot connect to the cluster.
     pub async fn start(
         world: &World,
         partition: &TopicPartition,
@@ -118,14 +118,15 @@ impl Registers {
         Ok(Self { partition: partition.clone(), attempts, tasks })
     }
 
-    /// Waits for the last answers, after the curtain has fallen, and asks for every offset once more.
+    /// Waits for the clients to end after the stop signal, then fetches every group's offset once
+    /// more.
     ///
     /// # Errors
-    /// An answer doesn't come.
+    /// A request times out, or the final fetch fails.
     pub async fn finish(self, cluster: &Cluster) -> Result<Vec<Attempt>> {
         for task in self.tasks {
             let ended = timeout(SETTLE_TIME_MAX, task).await;
-            ended.context("a question about offsets isn't answered")?.context("cancelled")?;
+            ended.context("timed out waiting for an offset request")?.context("cancelled")?;
         }
         let mut attempts =
             std::mem::take(&mut *self.attempts.lock().unwrap_or_else(PoisonError::into_inner));
@@ -133,7 +134,7 @@ impl Registers {
             let began = now();
             let asking = find(cluster, &group, &self.partition);
             let found = timeout(SETTLE_TIME_MAX, asking).await;
-            let found = found.context("a group's offsets aren't told")??;
+            let found = found.context("timed out fetching a group's offsets")??;
             attempts.push(Attempt { group, began, ended: now(), outcome: Outcome::Found(found) });
         }
         Ok(attempts)
@@ -145,7 +146,7 @@ impl Clerk {
         let mut offset = self.first;
         let works_until = now() + Duration::from_secs(thread_rng().gen_range(5..200));
         while !self.curtain.has_fallen() && now() < works_until {
-            // Every offset is asked for once: what is found tells which request it was.
+            // Each offset is sent once, so a fetched offset identifies its commit.
             offset = offset.plus(1);
             let offsets = Offsets::from([(self.partition.clone(), offset.into())]);
             let admin = Admin::new(self.cluster.clone());
@@ -181,7 +182,7 @@ fn groups() -> impl Iterator<Item = GroupId> {
     (0..REGISTERS).map(|number| GroupId::from(format!("register-{number}").as_str()))
 }
 
-/// How far a group has read, if it has said so.
+/// Fetches a group's committed offset, if it has one.
 async fn find(
     cluster: &Cluster,
     group: &GroupId,

@@ -1,11 +1,11 @@
-//! A producer whose every record is in the history, with what its sender was told of it.
+//! A producer that records every send and its result in the history.
 
 use client::{Cluster, Delivery, Error, Producer, ProducerOptions, ProducerRecord, producer::Sent};
 use protocol::{Offset, TopicPartition};
 
 use crate::history::{Act, Care, History, Kind, Lanes, ProcessId, Reason};
 
-/// One client that sends. Its records may be under way at the same time.
+/// A recording producer. Several of its records may be in flight at once.
 #[derive(Debug)]
 pub struct Sender {
     producer: Producer,
@@ -14,15 +14,15 @@ pub struct Sender {
     care: Care,
 }
 
-/// A record on its way.
+/// A record in flight.
 #[derive(Debug)]
-#[must_use = "the history has no end of it before somebody waits for it"]
+#[must_use = "the history records the result only when the delivery is awaited"]
 pub struct Sending {
     sent: Sent,
     noted: Noted,
 }
 
-/// What the history has of a record so far.
+/// A send whose invocation is in the history, but not yet its completion.
 #[derive(Debug)]
 struct Noted {
     history: History,
@@ -32,7 +32,7 @@ struct Noted {
 }
 
 impl Sender {
-    /// A client that has sent nothing yet.
+    /// Creates a producer that records into `history`.
     #[must_use]
     pub fn new(history: &History, cluster: Cluster, options: ProducerOptions) -> Self {
         let care = Care { acks: options.acks, is_idempotent: options.idempotence };
@@ -40,10 +40,11 @@ impl Sender {
         Self { producer, history: history.clone(), lanes: Lanes::default(), care }
     }
 
-    /// Sends a record that belongs into a partition; into none if the library chooses one.
+    /// Queues a record. `partition` is its expected partition, or `None` if the client's
+    /// partitioner chooses.
     ///
     /// # Errors
-    /// It wasn't taken, and is nowhere.
+    /// The record was not queued, so it is definitely not in the log.
     pub async fn queue(
         &self,
         record: ProducerRecord,
@@ -66,17 +67,17 @@ impl Sender {
         }
     }
 
-    /// Waits until nothing is under way.
+    /// Waits until no record is in flight.
     pub async fn flush(&self) {
         self.producer.flush().await;
     }
 }
 
 impl Sending {
-    /// Waits for what becomes of it.
+    /// Waits for the result and records it in the history.
     ///
     /// # Errors
-    /// Nobody acknowledged it. It may be there all the same, now or later.
+    /// The record was not acknowledged. It may still be in the log, now or later.
     pub async fn delivery(self) -> Result<Delivery, Error> {
         let Self { sent, noted } = self;
         let delivery = sent.delivery().await;
@@ -98,14 +99,16 @@ impl Noted {
     }
 
     fn acknowledged(self, at: TopicPartition, offset: Option<Offset>) {
-        let Act::Send { value, care, .. } = self.asked else { unreachable!("a record was sent") };
+        let Act::Send { value, care, .. } = self.asked else {
+            unreachable!("the operation is a send")
+        };
         let done = Act::Send { partition: Some(at), value, offset, care };
         self.history.note(self.process, Kind::Ok, done);
         self.lanes.leave(self.process);
     }
 
-    /// The library tried for as long as it was to. Its process goes on as nobody: what it did may
-    /// still happen.
+    /// Records an indeterminate result. The send may still take effect, so its process is never
+    /// reused.
     fn given_up(self, error: &Error) {
         self.history.note(self.process, Kind::Info(Reason::of(error)), self.asked);
     }

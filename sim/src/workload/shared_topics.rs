@@ -1,8 +1,8 @@
-//! Administrators who know nothing of each other: all create the same topics, have them grow, and ask how
-//! large they are.
+//! A workload of concurrent admin clients that create the same topics, add partitions to them and
+//! probe their size with `validate_only` requests.
 //!
-//! Each request is sent once. But a broker may pass it on twice, as Kafka's do, and the first may arrive last:
-//! so nothing is asked for that would change anything if it came again behind all others.
+//! Each request is sent once, but a broker may forward it twice, as in Kafka, and the first copy
+//! may arrive last. The workload therefore uses only requests whose late duplicates change nothing.
 
 use std::{
     collections::BTreeMap,
@@ -25,43 +25,44 @@ use crate::{trace::now, world::World};
 
 const ADMINISTRATORS: usize = 3;
 
-/// How long all are busy with one topic. What is never answered makes its history harder to judge.
+/// How long the clients work on one topic. Requests without a response make a long history
+/// expensive to check.
 const TIME_FOR_ONE: Duration = Duration::from_secs(8);
 
-/// How many partitions a topic gets at most.
+/// The maximum number of partitions of a topic.
 const PARTITIONS_MAX: usize = 4;
 
-/// How long the last answer may take, once nothing disturbs it.
+/// The time limit for the last response once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// What was asked about a topic, and the answer.
+/// A request about a topic, and its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// To create it, or to add partitions.
+    /// CreateTopics if true, otherwise CreatePartitions.
     pub creates: bool,
-    /// How many partitions it is to have.
+    /// The requested number of partitions.
     pub partitions: usize,
-    /// Whether it's only asked whether that could be done.
+    /// The request's `validate_only`.
     pub is_hypothetical: bool,
-    /// The answer. What was never answered may still be done.
+    /// The outcome. A request without a response has `Done`, because it may still take effect.
     pub answer: Answer,
 }
 
-/// An answer.
+/// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// It's done, or could be.
+    /// The change was made, or passed validation.
     Done,
-    /// The topic is there, or has as many partitions.
+    /// The topic already exists, or already has that many partitions.
     Needless,
-    /// There is no such topic.
+    /// The topic does not exist.
     Missing,
 }
 
-/// What was asked about each topic.
+/// The operations on each topic.
 pub type Questions = BTreeMap<TopicName, Vec<Call<Question>>>;
 
-/// Administrators at work.
+/// The running admin clients.
 #[derive(Debug)]
 pub struct Committee {
     questions: Arc<Mutex<Questions>>,
@@ -69,10 +70,10 @@ pub struct Committee {
 }
 
 impl Committee {
-    /// Starts them, until the curtain falls.
+    /// Starts the clients, which run until `stop` is signalled.
     ///
     /// # Errors
-    /// No node answers.
+    /// A client cannot connect to the cluster.
     pub async fn start(world: &World, curtain: &Curtain) -> Result<Self> {
         let (questions, mut members) = (Arc::default(), Vec::new());
         for _ in 0..ADMINISTRATORS {
@@ -84,14 +85,14 @@ impl Committee {
         Ok(Self { questions, members })
     }
 
-    /// Waits for the last answers, after the curtain has fallen.
+    /// Waits for the last responses after the stop signal.
     ///
     /// # Errors
-    /// One doesn't come.
+    /// A client does not end in time.
     pub async fn finish(self) -> Result<Questions> {
         for member in self.members {
             let ended = timeout(SETTLE_TIME_MAX, member).await;
-            ended.context("a question about a topic isn't answered")?.context("cancelled")?;
+            ended.context("timed out waiting for an admin request")?.context("cancelled")?;
         }
         Ok(std::mem::take(&mut *self.questions.lock().unwrap_or_else(PoisonError::into_inner)))
     }
@@ -127,7 +128,7 @@ async fn administrate(
     }
 }
 
-/// Asks a controller, by way of a broker. None: what became of it isn't known.
+/// Sends the request through a broker. Returns `None` if its outcome is indeterminate.
 async fn ask(admin: &Admin, topic: &TopicName, question: Question) -> Option<Answer> {
     let count = i32::try_from(question.partitions).ok()?;
     let answered = if question.creates {
@@ -141,7 +142,7 @@ async fn ask(admin: &Admin, topic: &TopicName, question: Question) -> Option<Ans
         Ok(()) => Some(Answer::Done),
         Err(error) => match error.code()? {
             ErrorCode::TopicAlreadyExists | ErrorCode::InvalidPartitions => Some(Answer::Needless),
-            // Of what was to be done another copy may come when the topic is there.
+            // A duplicate of a real request may still arrive after the topic is created.
             ErrorCode::UnknownTopicOrPartition if question.is_hypothetical => Some(Answer::Missing),
             _ => None,
         },

@@ -1,7 +1,8 @@
-//! An administrator: creates topics, changes and deletes some of them, and notes what was promised.
+//! An admin workload that creates, alters and deletes topics, and tracks which changes were
+//! acknowledged.
 //!
-//! A cluster is asked once for everything, and then nobody tells an early request from a late one: what one
-//! broker passed on may arrive behind the next change. So nothing is changed there twice.
+//! With several brokers, each request is sent once, and a forwarded request may arrive after the
+//! next change. The workload therefore changes each configuration key only once there.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -24,43 +25,43 @@ use tokio::{
 use super::Curtain;
 use crate::world::World;
 
-/// How long the administrator may take to end, once nothing disturbs it.
+/// The time limit for finishing once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(150);
 
-/// What is changed of a topic: times that can be any, and that nothing here depends on.
+/// The configuration keys to change: durations that accept any value and affect no check.
 const KEYS: [&str; 5] =
     ["retention.ms", "segment.ms", "flush.ms", "delete.retention.ms", "file.delete.delay.ms"];
 
-/// What is known of a topic.
+/// The expected state of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// Creating it wasn't answered: it may exist.
+    /// Its creation was not acknowledged, so it may exist.
     MayExist,
-    /// It was created.
+    /// Its creation was acknowledged.
     Exists(Known),
-    /// Deleting it wasn't answered: it may exist.
+    /// Its deletion was not acknowledged, so it may exist.
     MayBeDeleted,
-    /// It was deleted, with this id if anybody had looked.
+    /// Its deletion was acknowledged. Holds the topic id if it was ever fetched.
     Deleted(Option<TopicId>),
 }
 
-/// What a topic that exists must look like.
+/// The expected properties of an existing topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Known {
-    /// Its id, as it was seen first; none if nobody looked.
+    /// The first topic id that was fetched, if any.
     pub id: Option<TopicId>,
-    /// How many partitions it has.
+    /// The number of partitions.
     pub partitions: Changed<usize>,
-    /// Its own configuration, as far as it was ever changed.
+    /// The configuration overrides that the workload has changed.
     pub configs: BTreeMap<&'static str, Changed<Option<String>>>,
 }
 
-/// A value that was changed again and again.
+/// The possible values of a setting after a series of changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changed<T> {
-    /// As it was last promised.
+    /// The last acknowledged value.
     promised: T,
-    /// Changes that weren't answered: they may have been made, or come to be made.
+    /// Values of unacknowledged changes, which may have taken effect or may still do so.
     unanswered: Vec<T>,
 }
 
@@ -77,65 +78,69 @@ impl<T: PartialEq> Changed<T> {
         }
     }
 
-    /// Whether it may be so now.
+    /// Whether `value` is a possible current value.
     pub fn may_be(&self, value: &T) -> bool {
         self.promised == *value || self.unanswered.contains(value)
     }
 }
 
-/// All topics that were tried. No name is used twice.
+/// The expected state of every topic that the workload tried to create. Names are never reused.
 pub type Fates = BTreeMap<TopicName, Fate>;
 
-/// An administrator at work.
+/// The running workload.
 #[derive(Debug)]
 pub struct Administrating(JoinHandle<Result<Fates>>);
 
 impl Administrating {
-    /// Starts an administrator, who works until the curtain falls.
+    /// Starts the workload, which runs until `stop` is signalled.
     #[must_use]
     pub fn start(world: &World, curtain: &Curtain) -> Self {
         Self(tokio::spawn(administrate(world.clone(), curtain.clone())))
     }
 
-    /// Waits for the administrator, after the curtain has fallen.
+    /// Waits for the workload to end after the stop signal.
     ///
     /// # Errors
-    /// The administrator isn't answered, or was lied to.
+    /// The workload does not end in time, or a read contradicted an acknowledged change.
     pub async fn finish(self) -> Result<Fates> {
         let ended = timeout(SETTLE_TIME_MAX, self.0);
-        ended.await.context("the administrator isn't answered")?.context("it was cancelled")?
+        ended
+            .await
+            .context("timed out waiting for the topic admin workload")?
+            .context("cancelled")?
     }
 }
 
-/// A topic as it is.
+/// The actual state of a topic.
 #[derive(Debug)]
 pub struct Seen {
-    /// Its id and its partitions.
+    /// The topic's id and partitions.
     pub topic: Arc<Topic>,
-    /// Its own configuration.
+    /// The topic's configuration overrides.
     pub configs: BTreeMap<String, String>,
 }
 
-/// All topics as they are.
+/// Describes all topics.
 ///
 /// # Errors
-/// The node doesn't tell.
+/// A request fails.
 pub async fn look(cluster: &Cluster) -> Result<BTreeMap<TopicName, Seen>> {
     let admin = Admin::new(cluster.clone());
     let mut all = BTreeMap::new();
-    for topic in admin.list_topics().await.context("the topics")? {
+    for topic in admin.list_topics().await.context("listing topics")? {
         let name = topic.name.clone();
         let configs = admin.describe_configs(&ConfigResource::Topic(name.clone())).await;
-        let configs = configs.with_context(|| format!("the configuration of topic {name}"))?;
+        let configs =
+            configs.with_context(|| format!("describing the configuration of topic {name}"))?;
         all.insert(name, Seen { topic, configs: own(configs) });
     }
     Ok(all)
 }
 
-/// Somebody who administers topics that nobody else touches.
+/// An admin client for topics that no other workload uses.
 struct Administrator {
     admin: Admin,
-    /// Whether whoever answers knows of every change.
+    /// Whether there is only one broker, so that a read must reflect every acknowledged change.
     is_alone: bool,
 }
 
@@ -177,7 +182,7 @@ impl Administrator {
         let results = self.admin.create_topics(&[topic], false).await;
         match results.map(|mut results| results.remove(name)) {
             Ok(Some(Ok(()))) => {}
-            // Nobody else creates it: an earlier attempt did.
+            // No other client creates this topic, so an earlier attempt succeeded.
             Ok(Some(Err(error))) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {}
             _ => return Ok(Fate::MayExist),
         }
@@ -188,23 +193,23 @@ impl Administrator {
             Err(error)
                 if self.is_alone && error.code() == Some(ErrorCode::UnknownTopicOrPartition) =>
             {
-                anyhow::bail!("topic {name} was created, and then it wasn't known")
+                anyhow::bail!("topic {name} is unknown right after its creation")
             }
             Err(_) => {}
         }
         Ok(Fate::Exists(known))
     }
 
-    /// Adds a partition to the most that there may be.
+    /// Requests one partition more than the highest possible current count.
     async fn grow(&self, name: &TopicName, mut known: Known) -> Result<Known> {
         let counts = &known.partitions;
         let most = counts.unanswered.iter().copied().chain([counts.promised]).max();
-        let wanted = most.expect("one is promised") + 1;
+        let wanted = most.expect("the chain includes the acknowledged count") + 1;
         let counts = BTreeMap::from([(name.clone(), i32::try_from(wanted)?)]);
         let results = self.admin.create_partitions(&counts, false).await;
         let is_done = match results.map(|mut results| results.remove(name)) {
             Ok(Some(Ok(()))) => true,
-            // It has as many already: an earlier attempt added them.
+            // The topic already has that many, so an earlier attempt succeeded.
             Ok(Some(Err(error))) => error.code() == Some(ErrorCode::InvalidPartitions),
             _ => false,
         };
@@ -214,12 +219,12 @@ impl Administrator {
             && let Ok(topic) = self.admin.describe_topic(name).await
         {
             let count = topic.partitions.len();
-            ensure!(count == wanted, "topic {name} was to have {wanted} partitions, not {count}");
+            ensure!(count == wanted, "topic {name} has {count} partitions, expected {wanted}");
         }
         Ok(known)
     }
 
-    /// Sets a key of the configuration, or drops it.
+    /// Sets or deletes a configuration key.
     async fn configure(&self, name: &TopicName, mut known: Known) -> Result<Known> {
         let key = KEYS[thread_rng().gen_range(0..KEYS.len())];
         if !self.is_alone && known.configs.contains_key(key) {
@@ -242,7 +247,7 @@ impl Administrator {
             && let Ok(configs) = self.admin.describe_configs(&resource).await
         {
             let now = own(configs).remove(key);
-            ensure!(config.may_be(&now), "{name} was to have {key}={wanted:?}, not {now:?}");
+            ensure!(config.may_be(&now), "topic {name} has {key}={now:?}, expected {wanted:?}");
         }
         Ok(known)
     }
@@ -255,7 +260,7 @@ impl Administrator {
         let results = self.admin.delete_topics(std::slice::from_ref(name)).await;
         match results.map(|mut results| results.remove(name)) {
             Ok(Some(Ok(()))) => Fate::Deleted(id),
-            // It was there: an earlier attempt deleted it.
+            // The topic existed, so an earlier attempt deleted it.
             Ok(Some(Err(error))) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
                 Fate::Deleted(id)
             }
@@ -264,7 +269,7 @@ impl Administrator {
     }
 }
 
-/// What a topic's own configuration sets.
+/// Keeps the topic-level overrides of a DescribeConfigs result.
 fn own(configs: Vec<DescribeConfigsResourceResult>) -> BTreeMap<String, String> {
     let own = configs.into_iter().filter(|config| config.config_source == SOURCE_TOPIC);
     own.filter_map(|config| Some((config.name, config.value?))).collect()

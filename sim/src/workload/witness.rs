@@ -1,4 +1,5 @@
-//! What the members of groups are given, in the history: the judge holds them to what it holds all readers to.
+//! Records the polls of group members in the history, so that the checker treats them like any
+//! other consumer.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -7,8 +8,8 @@ use client::{ConsumerRecord, Error};
 use super::consume::polled;
 use crate::history::{Act, History, Kind, ProcessId, Reason};
 
-/// What one consumer is given, for the history. Where its group may have it read from elsewhere, it goes on there as
-/// another process: whoever it was last can't tell what it skipped.
+/// Records one consumer's polls. After each assignment the consumer continues as a new process in
+/// the history, because a rebalance may move its position.
 #[derive(Clone, Debug)]
 pub struct Witness {
     history: History,
@@ -16,22 +17,22 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// Of a consumer that was given nothing yet.
+    /// Creates a recorder for a new consumer.
     #[must_use]
     pub fn new(history: &History) -> Self {
         let process = Arc::new(Mutex::new(history.new_process()));
         Self { history: history.clone(), process }
     }
 
-    /// It has other partitions, or the same from elsewhere on.
+    /// Switches to a new process, because the assignment or the positions have changed.
     pub fn begins_elsewhere(&self) {
         *self.process() = self.history.new_process();
     }
 
-    /// Notes a poll and what came of it.
+    /// Runs a poll and records its result.
     ///
     /// # Errors
-    /// The poll's.
+    /// The poll's error.
     pub async fn of(
         &self,
         poll: impl Future<Output = Result<Vec<ConsumerRecord>, Error>>,
