@@ -1,7 +1,7 @@
-//! What only the controller in charge decides: a broker forwards it there, a controller that isn't
-//! active refuses it.
+//! Routing of requests that only the active controller can decide. A broker forwards them; a
+//! standby controller responds with NOT_CONTROLLER.
 //!
-//! Who may ask is judged once, where it's decided: a forwarded request carries its principal.
+//! Authorization happens once, on the controller: a forwarded request carries its principal.
 
 use std::sync::atomic::Ordering;
 
@@ -15,11 +15,11 @@ use crate::{
     security::{Operation, Resource},
 };
 
-/// Has a request decided.
+/// Runs `decide` on a controller listener, and forwards the request on a broker listener.
 ///
-/// `decide` judges who may ask, and asks the controller in this process. A broker asks the active
-/// one, and answers when its own image shows what the response says, so that a client may go on
-/// with it at once; within a bound.
+/// `decide` authorizes the request and calls the controller in this process. After forwarding, a
+/// broker waits a limited time until `is_visible` holds for its own image, so that the client can
+/// use the change at once.
 pub(super) async fn decide_or_forward<R: Request>(
     broker: &Broker,
     context: &RequestContext,
@@ -48,7 +48,7 @@ pub(super) async fn decide_or_forward<R: Request>(
     }
 }
 
-/// The controller in this process, for requests that only nodes of the cluster may send.
+/// The controller in this process, for requests that require CLUSTER_ACTION.
 ///
 /// # Errors
 /// CLUSTER_AUTHORIZATION_FAILED, NOT_CONTROLLER.

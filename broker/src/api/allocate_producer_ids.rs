@@ -1,4 +1,4 @@
-//! AllocateProducerIds: a block of ids for a broker to hand out.
+//! AllocateProducerIds: reserves a block of producer ids for a broker (KIP-730).
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! AlterConfigs: whole configurations, decided by the active controller; a broker forwards them there.
+//! AlterConfigs: replaces the whole configuration of each resource. Forwarded to the active
+//! controller.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! AlterPartition: a leader asks the active controller for other in-sync replicas.
+//! AlterPartition: a partition leader proposes an ISR change to the active controller (KIP-497).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! ApiVersions: what this listener answers, and which features the cluster has.
+//! ApiVersions: the APIs that this listener serves, and the supported and finalized features.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub(super) async fn handle(
         };
     }
     let image = broker.image();
-    // KAFKA-17011: a client that speaks version 3 can't read a lowest level of 0.
+    // Clients up to version 3 cannot parse a minimum feature level of 0 (KAFKA-17011).
     let is_told = |feature: &Feature| context.api_version > 3 || feature.min_level > 0;
     let supported = |Feature { name, min_level, max_level }| SupportedFeatureKey {
         name: name.to_owned(),
@@ -69,7 +69,8 @@ fn advertised(api: &Api) -> ApiVersion {
     }
 }
 
-/// Kafka's rule for the names of client software: letters and digits, with dots and dashes inside.
+/// Kafka's rule for client software names and versions: letters and digits, with dots and dashes
+/// only inside.
 fn names_itself(request: &ApiVersionsRequest) -> bool {
     let is_name = |name: &str| {
         let inner = |c: char| c.is_ascii_alphanumeric() || c == '.' || c == '-';

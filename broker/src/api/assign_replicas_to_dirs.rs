@@ -1,4 +1,4 @@
-//! AssignReplicasToDirs: a broker says in which of its directories its replicas are.
+//! AssignReplicasToDirs: a broker reports the log directory of each of its replicas (KIP-858).
 
 use std::sync::Arc;
 

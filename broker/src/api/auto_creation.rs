@@ -1,7 +1,7 @@
-//! Topics that come into being because somebody asked for them (`auto.create.topics.enable`).
+//! Automatic topic creation (`auto.create.topics.enable`).
 //!
-//! Kafka answers UNKNOWN_TOPIC_OR_PARTITION and creates the topic behind the client's back. Here the
-//! creation is awaited, within a bound: then the first answer already has the topic.
+//! Kafka responds with UNKNOWN_TOPIC_OR_PARTITION and creates the topic in the background. Ottla
+//! waits up to [`WAIT_MAX`] for the creation, so the first response usually contains the topic.
 
 use std::time::Duration;
 
@@ -25,10 +25,10 @@ use crate::{
 /// How long a Metadata request waits for its topics to be created.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Where Kafka keeps transactions. As an ordinary topic it would be in their way one day.
+/// Reserved for the transaction coordinator, so it is never created as an ordinary topic.
 const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
-/// Creates those of the topics that don't exist, may exist, and may be created by this principal.
+/// Creates each topic that is missing, has a valid name, and that the principal may create.
 pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, names: &[TopicName]) {
     let missing: Vec<_> = {
         let image = broker.image();
@@ -39,7 +39,8 @@ pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, na
             .filter(|name| name.as_str() != TRANSACTIONS_TOPIC)
             .filter(|name| may_create(broker, context, name))
             .map(|name| match name.as_str() {
-                // Whoever asks for it first, it's the same.
+                // The offsets topic has the same configuration whichever request triggers its
+                // creation.
                 OFFSETS_TOPIC => offsets_topic(&broker.config.offsets_topic),
                 _ => ordinary_topic(name, &broker.config),
             })
@@ -50,7 +51,8 @@ pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, na
     }
 }
 
-/// One by this broker's defaults, as with Kafka: a controller's file may have none.
+/// A topic with this broker's defaults, as in Kafka: the controller's configuration may not set
+/// them.
 fn ordinary_topic(name: &TopicName, config: &BrokerConfig) -> CreatableTopic {
     CreatableTopic {
         name: name.clone(),
@@ -60,7 +62,7 @@ fn ordinary_topic(name: &TopicName, config: &BrokerConfig) -> CreatableTopic {
     }
 }
 
-/// Creates the topic that holds what groups have committed.
+/// Creates `__consumer_offsets`.
 pub(crate) async fn create_offsets_topic(broker: &Broker, context: &RequestContext) {
     create(broker, context, vec![offsets_topic(&broker.config.offsets_topic)]).await;
 }
@@ -76,7 +78,8 @@ fn offsets_topic(config: &OffsetsTopic) -> CreatableTopic {
         replication_factor: config.replication_factor,
         configs: vec![
             set("cleanup.policy", "compact".to_owned()),
-            // Whatever the brokers' default is: a batch is stored as its coordinator wrote it.
+            // Overrides the broker default, so that batches are stored as the coordinator wrote
+            // them.
             set("compression.type", "producer".to_owned()),
             set("segment.bytes", config.segment_bytes.to_string()),
         ],
@@ -84,7 +87,8 @@ fn offsets_topic(config: &OffsetsTopic) -> CreatableTopic {
     }
 }
 
-/// Has topics created, and waits for a moment until they are there.
+/// Forwards a CreateTopics request, and waits up to [`WAIT_MAX`] for the topics to appear in the
+/// image.
 async fn create(broker: &Broker, context: &RequestContext, topics: Vec<CreatableTopic>) {
     let names: Vec<_> = topics.iter().map(|topic| topic.name.clone()).collect();
     let request = CreateTopicsRequest { topics, ..CreateTopicsRequest::default() };
@@ -98,16 +102,17 @@ async fn create(broker: &Broker, context: &RequestContext, topics: Vec<Creatable
                 };
                 broker.cluster.metadata.wait_until(all).await;
                 if !created.is_empty() {
-                    info!(topics = ?created, "created on demand");
+                    info!(topics = ?created, "auto-created topics");
                 }
             }
-            Err(error) => warn!(topics = ?names, %error, "could not be created on demand"),
+            Err(error) => warn!(topics = ?names, %error, "automatic topic creation failed"),
         }
     };
     let _created_in_time = timeout(WAIT_MAX, creation).await;
 }
 
-/// Those that are there now. Why others aren't, the answer to their client has no place for.
+/// The topics that now exist. Failures are logged, since the client's response has no field for
+/// them.
 fn created(response: CreateTopicsResponse) -> Vec<TopicName> {
     let mut created = Vec::new();
     for CreatableTopicResult { name, error_code, error_message, .. } in response.topics {
@@ -115,7 +120,7 @@ fn created(response: CreateTopicsResponse) -> Vec<TopicName> {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => created.push(name),
             error => {
                 let reason = error_message.unwrap_or_default();
-                warn!(topic = %name, %error, reason, "could not be created on demand");
+                warn!(topic = %name, %error, reason, "automatic topic creation failed");
             }
         }
     }

@@ -1,4 +1,5 @@
-//! BrokerHeartbeat: a broker is alive, has applied metadata up to an index, wants in or out.
+//! BrokerHeartbeat: a broker renews its session, reports its metadata offset, and may request a
+//! controlled shutdown.
 
 use std::sync::Arc;
 
@@ -16,9 +17,9 @@ pub(super) async fn handle(
         async { controller_for_nodes(&broker, &context)?.broker_heartbeat(request).await };
     let answered = answered.await;
     if answered.as_ref().is_ok_and(|response| response.error_code.is_none()) {
-        // Should the connection break, this is whom the controller looks for.
+        // If this connection closes, the controller probes this broker.
         let mut heartbeats_of =
-            context.connection_state.heartbeats_of.lock().expect("no panic while it's set");
+            context.connection_state.heartbeats_of.lock().expect("no panic under this lock");
         *heartbeats_of = Some(sender);
     }
     answered.unwrap_or_else(|error_code| BrokerHeartbeatResponse {

@@ -1,4 +1,4 @@
-//! BrokerRegistration: a broker introduces itself to the active controller.
+//! BrokerRegistration: a broker registers with the active controller, and gets its broker epoch.
 
 use std::sync::Arc;
 
@@ -32,7 +32,8 @@ pub(super) async fn handle(
     })
 }
 
-/// The answer has no place for what is missing, and that broker may be too old to say it.
+/// Logs both feature sets. The response has no field for them, and the rejected broker may be too
+/// old to log them itself.
 fn tell_of_other_version(image: &ClusterImage, broker: BrokerId, features: &[Feature]) {
     let finalized = image.features().iter().map(|(name, level)| format!("{name}={level}"));
     let offered = features.iter().map(|feature| {
@@ -45,6 +46,7 @@ fn tell_of_other_version(image: &ClusterImage, broker: BrokerId, features: &[Fea
         %broker,
         finalized = finalized.collect::<Vec<_>>().join(", "),
         offered = offered.collect::<Vec<_>>().join(", "),
-        "a broker of another version is refused: it lacks what the cluster has finalized"
+        "broker registration rejected: it does not support the finalized features; run a \
+         version that does"
     );
 }

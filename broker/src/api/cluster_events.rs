@@ -1,5 +1,5 @@
-//! ClusterEvents (ours): what happened to the cluster, as the active controller has applied it; a
-//! broker forwards it there.
+//! ClusterEvents (an Ottla extension): the recent metadata changes that the active controller has
+//! applied. Forwarded to the active controller.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! ConsumerGroupDescribe: who is in some consumer groups, what they read and what they are to read.
+//! ConsumerGroupDescribe: the members of consumer groups (KIP-848), with their current and target
+//! assignments.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -21,7 +22,7 @@ pub(super) async fn handle(
     request: ConsumerGroupDescribeRequest,
 ) -> ConsumerGroupDescribeResponse {
     let mut groups = Vec::new();
-    // Who is named twice is answered once: an answer may be a thousand times as long.
+    // Duplicates are skipped: a description can be a thousand times larger than its group id.
     let mut asked = BTreeSet::new();
     for group_id in request.group_ids.into_iter().filter(|group| asked.insert(group.clone())) {
         let described = describe(&broker, &context, &group_id);
@@ -57,7 +58,7 @@ fn describe(
     Ok(described)
 }
 
-/// The topics that its members have, or are to have.
+/// The topics in the members' current and target assignments.
 fn topics_of(group: &DescribedGroup) -> impl Iterator<Item = &TopicName> {
     let assignments =
         group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);

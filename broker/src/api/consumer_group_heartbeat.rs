@@ -1,4 +1,5 @@
-//! ConsumerGroupHeartbeat: all that a member of a consumer group says, and what it's to read (KIP-848).
+//! ConsumerGroupHeartbeat: a member joins, heartbeats or leaves, and receives its assignment
+//! (KIP-848).
 
 use std::sync::Arc;
 
@@ -37,7 +38,7 @@ pub(super) async fn handle(
     });
     match answer.await {
         Ok(Response::ConsumerGroupHeartbeat(response)) => response,
-        Ok(other) => unreachable!("a ConsumerGroupHeartbeat was answered with {other:?}"),
+        Ok(other) => unreachable!("unexpected response to ConsumerGroupHeartbeat: {other:?}"),
         Err(error_code) => refuse(error_code),
     }
 }

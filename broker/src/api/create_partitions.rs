@@ -1,4 +1,4 @@
-//! CreatePartitions: decided by the active controller; a broker forwards it there.
+//! CreatePartitions: adds partitions to topics. Forwarded to the active controller.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -36,7 +36,8 @@ pub(super) async fn handle(
         Ok(response)
     };
     let shows = |image: &ClusterImage, response: &CreatePartitionsResponse| {
-        // A retry finds the partitions that its first attempt added.
+        // INVALID_PARTITIONS may mean that an earlier attempt added the partitions, so wait for
+        // those too.
         let exist = |code| matches!(code, ErrorCode::None | ErrorCode::InvalidPartitions);
         let failed = response.results.iter().filter(|result| !exist(result.error_code));
         let failed: BTreeSet<_> = failed.map(|result| &result.name).collect();
@@ -51,7 +52,7 @@ pub(super) async fn handle(
     })
 }
 
-/// Whether a topic has that many partitions, or is gone altogether.
+/// Whether a topic has at least `count` partitions, or has been deleted.
 fn has(image: &ClusterImage, name: &TopicName, count: i32) -> bool {
     let topic = image.topics().get(name.as_str());
     topic.is_none_or(|topic| {

@@ -1,4 +1,4 @@
-//! CreateTopics: decided by the active controller; a broker forwards it there.
+//! CreateTopics: creates topics. Forwarded to the active controller.
 
 use std::sync::Arc;
 
@@ -33,7 +33,8 @@ pub(super) async fn handle(
         Ok(response)
     };
     let shows = |image: &ClusterImage, response: &CreateTopicsResponse| {
-        // A retry finds the topic that its first attempt created.
+        // TOPIC_ALREADY_EXISTS may mean that an earlier attempt created the topic, so wait for it
+        // too.
         let exists = |code| matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists);
         let mut created = response.topics.iter().filter(|topic| exists(topic.error_code));
         validate_only || created.all(|topic| image.topics().get(topic.name.as_str()).is_some())

@@ -1,5 +1,5 @@
-//! Who leads a partition that a client asked the wrong broker for (KIP-951): told with the error, it
-//! saves the client a Metadata request.
+//! Leader hints in Produce and Fetch responses (KIP-951). They save a client that reached the wrong
+//! broker a Metadata request.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use protocol::{
     api::{fetch, produce},
 };
 
-/// Produce and Fetch carry the same hints in wire types of their own.
+/// Produce and Fetch carry the same hints in different wire types.
 macro_rules! add_to_response {
     ($function:ident, $api:ident::$response:ident, $name:ident, $partitions:ident, $index:ident) => {
         /// Adds the current leader to each partition whose error redirects the client.
@@ -23,7 +23,7 @@ macro_rules! add_to_response {
                 for partition in &mut topic.$partitions {
                     let topic = (&topic.$name, topic.topic_id);
                     if let Some((leader_id, leader_epoch)) =
-                        leaders.of(partition.error_code, topic, partition.$index)
+                        leaders.leader_hint(partition.error_code, topic, partition.$index)
                     {
                         partition.current_leader =
                             $api::LeaderIdAndEpoch { leader_id, leader_epoch };
@@ -44,25 +44,24 @@ macro_rules! add_to_response {
 add_to_response!(add_to_produce, produce::ProduceResponse, name, partition_responses, index);
 add_to_response!(add_to_fetch, fetch::FetchResponse, topic, partitions, partition_index);
 
-/// The leaders that one response names.
+/// Collects the leaders that one response refers to.
 struct CurrentLeaders<'a> {
     image: &'a ClusterImage,
     listener: &'a str,
     named: BTreeMap<BrokerId, Node<'a>>,
 }
 
-/// Where a leader is reached.
+/// A leader and its endpoint on the client's listener.
 type Node<'a> = (&'a BrokerRegistration, &'a BrokerEndpoint);
 
 impl<'a> CurrentLeaders<'a> {
-    /// For a client of that listener.
     fn new(image: &'a ClusterImage, listener: &'a str) -> Self {
         Self { image, listener, named: BTreeMap::new() }
     }
 
-    /// The leader to tell with an error, where another broker is worth a try and is known. The
-    /// topic is given by the one that isn't empty.
-    fn of(
+    /// The leader hint for a partition, if `error` redirects the client and the leader has an
+    /// endpoint on its listener. The topic is looked up by id, or by name if the id is zero.
+    fn leader_hint(
         &mut self,
         error: ErrorCode,
         (name, id): (&TopicName, TopicId),
@@ -79,7 +78,7 @@ impl<'a> CurrentLeaders<'a> {
         Some((leader.id, partition.leader_epoch))
     }
 
-    /// Where those are reached that were named.
+    /// The endpoints of all leaders that were hinted.
     fn nodes(self) -> impl Iterator<Item = Node<'a>> {
         self.named.into_values()
     }
@@ -94,7 +93,7 @@ mod tests {
 
     use super::*;
 
-    /// A topic that broker 1 leads in epoch 7, reached at the listener PLAINTEXT only.
+    /// An image with one partition, led in epoch 7 by broker 1, whose only listener is PLAINTEXT.
     fn image(id: TopicId) -> ClusterImage {
         let endpoint = BrokerEndpoint { name: "PLAINTEXT".to_owned(), ..Default::default() };
         let records = [
@@ -120,11 +119,11 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_is_told_with_the_errors_that_send_a_client_elsewhere() {
+    fn leader_is_hinted_only_for_redirecting_errors() {
         let id = protocol::Uuid([9; 16]);
         let (image, name, empty) = (image(id), TopicName::from("t"), TopicName::default());
         let mut leaders = CurrentLeaders::new(&image, "PLAINTEXT");
-        let mut told = |error, topic| leaders.of(error, topic, PartitionIndex(0));
+        let mut told = |error, topic| leaders.leader_hint(error, topic, PartitionIndex(0));
         let leader = Some((BrokerId(1), LeaderEpoch(7)));
         assert_eq!(told(ErrorCode::NotLeaderOrFollower, (&name, TopicId::ZERO)), leader);
         assert_eq!(told(ErrorCode::FencedLeaderEpoch, (&empty, id)), leader);
@@ -134,12 +133,15 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_the_client_cannot_reach_is_not_told() {
+    fn leader_without_the_clients_listener_is_not_hinted() {
         let id = protocol::Uuid([9; 16]);
         let image = image(id);
         let mut leaders = CurrentLeaders::new(&image, "OTHER");
         let topic = (&TopicName::default(), id);
-        assert_eq!(leaders.of(ErrorCode::NotLeaderOrFollower, topic, PartitionIndex(0)), None);
+        assert_eq!(
+            leaders.leader_hint(ErrorCode::NotLeaderOrFollower, topic, PartitionIndex(0)),
+            None
+        );
         assert_eq!(leaders.nodes().count(), 0);
     }
 }

@@ -1,4 +1,4 @@
-//! DeleteGroups: groups that nobody is in, with all that they have committed.
+//! DeleteGroups: deletes empty groups and their committed offsets.
 
 use std::sync::Arc;
 
@@ -40,6 +40,6 @@ async fn delete(
     });
     match answer.await? {
         Response::DeleteGroups(response) => Ok(response.results[0].error_code),
-        other => unreachable!("a DeleteGroups was answered with {other:?}"),
+        other => unreachable!("unexpected response to DeleteGroups: {other:?}"),
     }
 }

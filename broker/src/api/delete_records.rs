@@ -1,7 +1,8 @@
-//! DeleteRecords: the leader begins its log later, and answers when its followers do too.
+//! DeleteRecords: advances the leader's log start offset, and responds once the followers have
+//! advanced theirs (KIP-107).
 //!
-//! Where a log begins is written down now and then. If all replicas end before that, what was deleted may be there
-//! again, as in Kafka.
+//! The log start offset is checkpointed periodically. If all replicas crash before the next
+//! checkpoint, deleted records can reappear, as in Kafka.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,18 +22,20 @@ use crate::{
     security::{Operation, Resource},
 };
 
-/// How often it's looked whether followers have followed: they need a fetch or two.
+/// How often the low watermark is polled. Followers need a fetch or two to advance.
 const GLANCE: Duration = Duration::from_millis(10);
 
-/// No request waits longer than this, whatever it says.
+/// The upper limit on a request's `timeout_ms`.
 const WAIT_MAX: Duration = Duration::from_secs(120);
 
-/// What a request names beyond that is left out of its answer: it's remembered for as long as the followers need.
+/// Partitions past this limit are left out of the response: each holds memory while the request
+/// waits.
 const PARTITIONS_MAX: usize = 100_000;
 
 const NOT_KNOWN: Offset = Offset(-1);
 
-/// What was deleted here, and isn't everywhere yet.
+/// A partition and its new log start offset on the leader, which followers may not have reached
+/// yet.
 type Begun = Result<(Arc<Partition>, Offset), ErrorCode>;
 
 pub(super) async fn handle(
@@ -99,7 +102,8 @@ fn begin(
     Ok((partition, offset))
 }
 
-/// Waits until every replica in service begins at the offset or later, as long as there is time.
+/// Waits until the low watermark (the lowest log start offset of the live replicas) reaches
+/// `offset`, or the deadline passes.
 async fn until_deleted(
     partition: &Partition,
     offset: Offset,

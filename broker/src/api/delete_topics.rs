@@ -1,4 +1,4 @@
-//! DeleteTopics: decided by the active controller; a broker forwards it there.
+//! DeleteTopics: deletes topics by name or id. Forwarded to the active controller.
 
 use std::sync::Arc;
 
@@ -16,10 +16,10 @@ use crate::{
     security::{Operation, Resource},
 };
 
-/// The first version that names topics as names or ids.
+/// The first version with the `topics` field, whose entries hold a name or an id.
 const STATES_FROM: i16 = 6;
 
-/// The first version that knows TOPIC_DELETION_DISABLED.
+/// The first version that supports TOPIC_DELETION_DISABLED.
 const DISABLED_FROM: i16 = 3;
 
 pub(super) async fn handle(
@@ -38,7 +38,7 @@ pub(super) async fn handle(
         let image = controller.image();
         let (allowed, forbidden): (Vec<_>, Vec<_>) =
             named.iter().cloned().partition(|topic| may_delete(&broker, &context, &image, topic));
-        // Older versions' names are among them: named twice, they would be answered twice.
+        // `allowed` includes the entries of `topic_names`, which would otherwise get two results.
         request.topic_names.clear();
         request.topics = allowed;
         let mut response = controller.delete_topics(request).await?;
@@ -59,7 +59,7 @@ pub(super) async fn handle(
     })
 }
 
-/// The topics that a request names, in the form of the newest versions.
+/// The requested topics, normalized to the form of version 6 and later.
 fn named(request: &DeleteTopicsRequest, version: i16) -> Vec<DeleteTopicState> {
     if version >= STATES_FROM {
         return request.topics.clone();
@@ -68,7 +68,7 @@ fn named(request: &DeleteTopicsRequest, version: i16) -> Vec<DeleteTopicState> {
     names.map(|name| DeleteTopicState { name: Some(name), ..DeleteTopicState::default() }).collect()
 }
 
-/// An unknown id is nobody's: the controller says so.
+/// An unknown topic id passes: the controller responds with UNKNOWN_TOPIC_ID.
 fn may_delete(
     broker: &Broker,
     context: &RequestContext,

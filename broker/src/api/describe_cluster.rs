@@ -1,4 +1,4 @@
-//! DescribeCluster: the brokers, or the controllers.
+//! DescribeCluster: lists the brokers, or on a controller listener the controllers (KIP-919).
 
 use std::sync::Arc;
 

@@ -1,7 +1,8 @@
-//! DescribeConfigs: every key of a topic or of this broker, with where its value comes from.
+//! DescribeConfigs: the configuration of a topic or of this broker, with the source of each value.
 //!
-//! What was acknowledged before the request came is in the answer, through whichever broker it was changed. A broker that
-//! reaches no active controller tells what it knows, as Kafka's do: that is when operators need it.
+//! The response includes every change acknowledged before the request arrived, whichever broker
+//! forwarded it. If no active controller is reachable, the broker responds from its local image, as
+//! Kafka does: operators need the configuration most during an outage.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -33,7 +34,7 @@ pub(super) async fn handle(
     if !bug!(DescribeConfigsSkipsReadBarrier) {
         let _is_current = broker.read_barrier.wait(Instant::now()).await;
     }
-    // Named again, a resource isn't answered again: an answer is much longer than the question.
+    // Duplicates are skipped: a result is much larger than its entry in the request.
     let mut answered = BTreeSet::new();
     let results = request
         .resources
@@ -45,7 +46,7 @@ pub(super) async fn handle(
                 Ok(entries) => (ErrorCode::None, None, entries),
                 Err((error, message)) => (error, Some(message), Vec::new()),
             };
-            // Naming no key asks for all of them, as null does.
+            // An empty key list selects all keys, as null does.
             let keys: BTreeSet<_> = resource.configuration_keys.iter().flatten().collect();
             let wanted = |entry: &ConfigEntry| keys.is_empty() || keys.contains(&entry.name);
             DescribeConfigsResult {
@@ -64,7 +65,7 @@ pub(super) async fn handle(
     DescribeConfigsResponse { results, ..DescribeConfigsResponse::default() }
 }
 
-/// What tells a resource from others: a broker's number can be written in several ways.
+/// The key for detecting duplicates. A broker id is parsed, since it has several spellings.
 fn identity(resource: &DescribeConfigsResource) -> (i8, Option<i32>, &str) {
     let name = resource.resource_name.as_str();
     let is_broker = ResourceType::from_code(resource.resource_type) == Some(ResourceType::Broker);

@@ -1,4 +1,4 @@
-//! DescribeGroups: who is in some classic groups, and who reads what.
+//! DescribeGroups: the state, members and assignments of classic groups.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -19,7 +19,7 @@ pub(super) async fn handle(
     request: DescribeGroupsRequest,
 ) -> DescribeGroupsResponse {
     let mut groups = Vec::new();
-    // Who is named twice is answered once: an answer may be a thousand times as long.
+    // Duplicates are skipped: a description can be a thousand times larger than its group id.
     let mut asked = BTreeSet::new();
     for group_id in request.groups.into_iter().filter(|group| asked.insert(group.clone())) {
         let mut described = describe(&broker, &context, &group_id).unwrap_or_else(|error_code| {

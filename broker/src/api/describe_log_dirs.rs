@@ -1,4 +1,5 @@
-//! DescribeLogDirs: what is in the log directories of this broker.
+//! DescribeLogDirs: this broker's log directories, with their free space and the size of each
+//! replica.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -68,7 +69,7 @@ fn logs_by_dir(
     by_dir
 }
 
-/// A directory of the configuration. One that couldn't be opened when the node started has no handle.
+/// Describes a configured log directory. `dir` is `None` if it failed to open at startup.
 fn describe(path: &Path, dir: Option<&Arc<LogDirHandle>>, logs: Logs) -> DescribeLogDirsResult {
     let log_dir = absolute(path).as_deref().unwrap_or(path).display().to_string();
     let Some(dir) = dir.filter(|dir| !dir.is_offline()) else {

@@ -1,5 +1,5 @@
-//! DescribeQuorum: answered by the active controller, which alone knows how far the others are; a
-//! broker forwards it there.
+//! DescribeQuorum: the state of the controller quorum. Forwarded to the active controller, the only
+//! one that tracks each voter's progress.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ pub(super) async fn handle(
     let described = decide_or_forward(&broker, &context, request, describe, |_, _| true).await;
     described.unwrap_or_else(|error_code| DescribeQuorumResponse {
         error_code: match (error_code, context.connection.kind) {
-            // As Kafka's controllers say it of the quorum's log.
+            // Kafka's standby controllers use this code for the metadata log.
             (ErrorCode::NotController, ListenerKind::Controller) => ErrorCode::NotLeaderOrFollower,
             (other, _) => other,
         },

@@ -1,4 +1,5 @@
-//! ElectLeaders: decided by the active controller; a broker forwards it there.
+//! ElectLeaders: triggers preferred or unclean leader elections. Forwarded to the active
+//! controller.
 
 use std::sync::Arc;
 
@@ -45,7 +46,8 @@ pub(super) async fn handle(
     })
 }
 
-/// Whether the partitions that had an election have a leader, or are gone altogether.
+/// Whether each partition with a successful election has the expected leader in the image, or has
+/// been deleted.
 fn shows(
     image: &ClusterImage,
     topic: &ElectLeadersTopicResult,
@@ -59,7 +61,7 @@ fn shows(
     })
 }
 
-/// In version 0 a response has no error but those of partitions.
+/// Version 0 has no top-level error code, so each partition carries the error.
 fn refused(topic: &ElectLeadersTopic, error_code: ErrorCode) -> ElectLeadersTopicResult {
     let result = |partition_id| ElectLeadersPartitionResult {
         partition_id,

@@ -55,7 +55,8 @@ async fn dispatch_inner(
         return Err(ErrorCode::UnsupportedVersion);
     }
     match call.dispatch().await {
-        // As in Kafka, the broker looks for the active controller, not its client.
+        // As in Kafka, the error goes on the Envelope, so that the broker retries and not its
+        // client.
         Outcome::Answer(_) if misdirected.load(Ordering::SeqCst) => Err(ErrorCode::NotController),
         Outcome::Answer(response) => Ok(response.into_bytes()),
         // The connection stays open: it carries other clients' requests too.

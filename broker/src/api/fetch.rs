@@ -1,10 +1,12 @@
-//! Fetch: reads batches as they were stored, and waits for them when there are too few.
+//! Fetch: returns batches as stored, and waits up to `max_wait_ms` for `min_bytes`.
 //!
-//! The bounds of a read (high watermark, last stable offset, end of the log) are taken in one lock
-//! scope, the bytes outside of it: from the page cache on this task, from the disk on the blocking
-//! pool. One fetch of a connection waits at a time, since answers leave in order. What the
-//! responses of all connections hold has a bound: as it's reached they become smaller, down to the
-//! one batch that a reader needs to get on.
+//! The bounds of a read (high watermark, last stable offset, log end offset) are taken under the
+//! partition lock. The bytes are read outside it: from the page cache on this task, or from disk on
+//! the blocking pool. Only one fetch per connection waits at a time, since responses are sent in
+//! order.
+//!
+//! All connections share one memory budget for responses. As it fills, responses shrink, down to
+//! the one batch that a consumer needs to make progress.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -34,7 +36,7 @@ use crate::{
     security::{Operation, Resource},
 };
 
-/// The last version whose clients don't look for another leader when they hear of a failed disk.
+/// The last version whose clients do not refresh their metadata on KAFKA_STORAGE_ERROR.
 const WITHOUT_STORAGE_ERRORS_UP_TO: i16 = 5;
 
 /// The first version that a follower may serve (KIP-392).
@@ -43,18 +45,19 @@ const FETCH_FROM_FOLLOWER_FROM: i16 = 11;
 /// The first version that names topics by id (KIP-516).
 const TOPIC_ID_FROM: i16 = 13;
 
-/// How soon a fetch reads again that still lacks bytes, while more are appended.
+/// The pause between reads of a fetch that is short of `min_bytes` while appends keep arriving.
 const READING_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How long a follower's fetch still waits for records when it has a newer high watermark to tell. Where they keep coming
-/// they take it along: answered at once, a follower would ask twice for each batch (KAFKA-9952).
+/// How long a follower's fetch keeps waiting for records after the high watermark has advanced.
+/// Under steady load the next batch carries the new high watermark; an immediate response would
+/// cost two fetches per batch (KAFKA-9952).
 const HIGH_WATERMARK_LINGER: Duration = Duration::from_millis(2);
 
-/// How many partitions a request may name: far more than a broker leads.
+/// The limit on partitions in one request, far above the number that a broker leads.
 const PARTITIONS_MAX: usize = 200_000;
 
-/// A consumer's response takes at most this part of the memory that's free for responses: however many are slow to take
-/// theirs, something is left for the next.
+/// A consumer's response may use at most the free response memory divided by this, so that slow
+/// consumers never exhaust the budget.
 const MEMORY_PART: usize = 8;
 
 pub(super) async fn handle(
@@ -74,14 +77,13 @@ pub(super) async fn handle(
     Reply::WithPermit(response, share)
 }
 
-/// How many partitions a request names.
 fn named(request: &FetchRequest) -> usize {
     let wanted = request.topics.iter().map(|topic| topic.partitions.len());
     let forgotten = request.forgotten_topics_data.iter().map(|topic| topic.partitions.len());
     wanted.chain(forgotten).sum::<usize>() + request.stalled_partitions.len()
 }
 
-/// Records where a follower cannot append, and has the ISR of these partitions checked now.
+/// Records the partitions that a follower cannot append to, and schedules an ISR check for each.
 async fn record_stalls(broker: &Broker, follower: Follower, request: &FetchRequest) {
     let mut turn = Turn::begin();
     for stalled in &request.stalled_partitions {
@@ -122,7 +124,7 @@ async fn fetch(
         _ => ServedBy::Leader,
     };
     let limits = Limits::new(broker, &request, isolation);
-    // A client that has vanished without a word isn't waited for longer than an idle one.
+    // The cap frees the connection of a client that has vanished without closing it.
     let deadline = Instant::now() + wait_max(&request).min(broker.config.connections_max_idle);
     let begun = match begin_session(broker, context, request, follower.is_some()) {
         Ok(begun) => begun,
@@ -178,13 +180,13 @@ fn begin_session(
     let new_id = || i32::try_from(entropy.number() >> 33).expect("31 bits");
     let begun = broker.replicas.fetch_sessions().begin(session, Instant::now(), new_id)?;
     if let Some(limit) = &begun.session_limit {
-        // The fetch is served in full, and the client asks for a session again with each request.
+        // The fetch is served in full, and the client requests a session again with each fetch.
         debug!(peer = %context.connection.peer, "no fetch session: {limit}");
     }
     Ok(begun)
 }
 
-/// How much one response may hold.
+/// The size limits and isolation level of one response.
 #[derive(Clone, Copy)]
 struct Limits {
     bytes_min: usize,
@@ -204,28 +206,28 @@ impl Limits {
     }
 }
 
-/// One reading of everything the fetch wants.
+/// The result of one pass over all partitions of the fetch.
 #[derive(Default)]
 struct Round {
     answers: Vec<(FetchKey, Answered)>,
     bytes: usize,
-    /// Of the memory for responses.
+    /// The response memory that the records hold.
     share: Share,
-    /// Something that the client has to hear of at once.
+    /// Whether an error or a diverging epoch requires an immediate response.
     urgent: bool,
 }
 
 struct Answered {
-    /// The partition, for as long as this broker has it.
+    /// `None` if the read failed.
     partition: Option<Arc<Partition>>,
     data: PartitionData,
     told: Option<Told>,
-    /// Where readable records end.
+    /// The offset up to which this fetch may read.
     readable_end: Offset,
 }
 
 impl Answered {
-    /// Where a reader goes on that takes all of this.
+    /// The fetch offset that follows the returned batches.
     fn next_offset(&self, wanted: &FetchPartition) -> Offset {
         let records = self.data.records.as_deref().unwrap_or_default();
         let last = Batches::new(records).filter_map(Result::ok).last();
@@ -233,10 +235,10 @@ impl Answered {
     }
 }
 
-/// How much may be read of the next partition.
+/// The size limit for reading the next partition.
 struct ReadLimits {
     bytes_max: usize,
-    /// Whether its first batch is read whole, however large.
+    /// Whether the first batch is returned even if it exceeds `bytes_max`.
     first_whole: bool,
 }
 
@@ -245,15 +247,16 @@ struct Fetch<'a> {
     context: &'a RequestContext,
     begun: &'a Begun,
     limits: Limits,
-    /// Who asks, if it's a replica.
+    /// The requesting replica; `None` for a consumer.
     follower: Option<Follower>,
     served_by: ServedBy,
 }
 
 impl Fetch<'_> {
-    /// Reads until there is enough, or something urgent, or no time left.
+    /// Reads until `min_bytes` are available, an immediate response is required, or the deadline
+    /// passes.
     async fn read_until(&self, mut deadline: Instant) -> Round {
-        // A follower acknowledges once, when its request comes.
+        // Only the first read updates the follower's position on the leader.
         let mut acknowledges = self.follower;
         let mut has_read_anew = false;
         loop {
@@ -268,20 +271,23 @@ impl Fetch<'_> {
             }
             let missing = self.limits.bytes_min - round.bytes;
             let waiter = FetchWaiter::new(i64::try_from(missing).expect("a message's size"));
-            // What was appended since the reading shows as another end: then there is no waiting.
+            // An append since the read shows as a different end offset, and triggers another read.
             let changed = self.enroll(&waiter, &round);
-            // What was read is read anew: it isn't held while the fetch waits.
+            // Release the records and their memory permit while waiting; the next pass reads them
+            // again.
             drop(round);
             if changed && !std::mem::replace(&mut has_read_anew, true) {
                 continue;
             }
-            // Where something is appended all the time, it isn't read all the time.
+            // Under constant appends, read at most once per `READING_INTERVAL`.
             let at_most = if changed { left.min(READING_INTERVAL) } else { left };
             tokio::select! {
                 biased;
                 () = self.broker.shutdown.draining.requested() => {}
                 _in_time = timeout(at_most, waiter.woken()) => {}
-                // One that is left alone with too few in sync shows consumers what it has heard to be committed.
+                // The high watermark has advanced. Respond soon: if this follower becomes leader
+                // below the minimum ISR, consumers see only up to the high watermark that it has
+                // received.
                 () = waiter.outdated().then(|()| sleep(HIGH_WATERMARK_LINGER)), if !bug!(ParkedFetchMissesHighWatermark) => {
                     deadline = Instant::now();
                 }
@@ -289,7 +295,8 @@ impl Fetch<'_> {
         }
     }
 
-    /// Lets the fetch wait at all its partitions. Returns whether one has more by now than was read.
+    /// Registers the waiter with each partition. Returns whether a partition has changed since
+    /// `round` was read.
     fn enroll(&self, waiter: &Arc<FetchWaiter>, round: &Round) -> bool {
         let mut both = self.begun.partitions.iter().zip(&round.answers);
         both.any(|(wanted, (_, Answered { partition, readable_end, .. }))| {
@@ -304,8 +311,8 @@ impl Fetch<'_> {
         })
     }
 
-    /// Whether a limit or a segment's end cut the reading short. To wait for more bytes would then
-    /// keep back those that are there.
+    /// Whether a size limit or a segment boundary ended a read early. Waiting for more bytes would
+    /// then delay records that are already available.
     fn is_cut(&self, round: &Round) -> bool {
         let wanted = self.begun.partitions.iter();
         let mut both = wanted.zip(&round.answers);
@@ -321,13 +328,14 @@ impl Fetch<'_> {
         for wanted in &self.begun.partitions {
             turn.give_way().await;
             let left = ReadLimits {
-                // Others read at the same time.
+                // Concurrent fetches use the same budget.
                 bytes_max: bytes_max.saturating_sub(round.bytes).min(self.free_bytes()),
-                // The first batch of the first partition that has any is returned whole, whatever the
-                // limits: or a large batch would never be read.
+                // The first batch of the first non-empty partition ignores the limits, so that an
+                // oversized batch cannot block the consumer (KIP-74).
                 first_whole: round.bytes == 0,
             };
-            // Whoever reads at the same time must know of it: the disk may take its time.
+            // Reserve the memory before a possibly slow disk read, so that concurrent fetches
+            // account for it.
             let wanted_bytes = usize::try_from(wanted.max_bytes).unwrap_or(0).min(left.bytes_max);
             let memory = &self.broker.socket_server.response_memory;
             let reserved = self.follower.is_none().then(|| memory.take_rest(wanted_bytes));
@@ -348,8 +356,8 @@ impl Fetch<'_> {
         round
     }
 
-    /// How much memory there is for the response. Consumers that are slow to take theirs mustn't slow down followers,
-    /// which are few.
+    /// The memory available to this response. Followers are exempt: they are few, and slow
+    /// consumers must not delay replication.
     fn free_bytes(&self) -> usize {
         match self.follower {
             Some(_) => usize::MAX,
@@ -394,7 +402,8 @@ impl Fetch<'_> {
                     && partition.leader_log_start_offset() < Some(spec.offset)
                     && !bug!(DeposedLeaderReportsOutOfRange) =>
             {
-                // It isn't there yet. But another broker may lead by now, and have it.
+                // The offset is past the log end, but a newer leader may have it. Confirm
+                // leadership before reporting OFFSET_OUT_OF_RANGE.
                 self.broker.read_barrier.wait(began).await?;
                 self.read_bytes(&partition, &spec, wanted).await
             }
@@ -417,8 +426,8 @@ impl Fetch<'_> {
             Some(slice) => partition.read_slice(slice, spec.offset).await?,
             None => Bytes::new(),
         };
-        // Compaction leaves batches without records. A follower needs them; some consumers, such as KafkaJS, go on only
-        // behind a record.
+        // Skip the empty batches that compaction leaves. Followers need them, but some consumers,
+        // such as KafkaJS, advance only past a record.
         while self.follower.is_none()
             && let Some(next) = end_of_nothing(&records)
             && next < readable_end
@@ -444,7 +453,8 @@ impl Fetch<'_> {
             ..PartitionData::default()
         };
         let partition = Some(Arc::clone(partition));
-        // Whoever has to cut its log first doesn't listen to the rest.
+        // A diverging fetcher truncates and ignores these offsets, so the session must not cache
+        // them.
         let told = diverging.is_none().then_some(told);
         Ok(Answered { partition, data, told, readable_end })
     }
@@ -467,7 +477,7 @@ impl Fetch<'_> {
             ..PartitionData::default()
         };
         if error_code == ErrorCode::OffsetOutOfRange && self.follower.is_some() {
-            // A follower that is told where the log starts need not ask for it first.
+            // The log start offset saves the follower a ListOffsets request.
             let start = self.partition(wanted).ok().and_then(|at| at.leader_log_start_offset());
             data.log_start_offset = start.unwrap_or(data.log_start_offset);
         }
@@ -511,7 +521,7 @@ impl Fetch<'_> {
     }
 }
 
-/// Where batches end of which none has a record.
+/// The offset after the last batch, if there are batches and all of them are empty.
 fn end_of_nothing(batches: &[u8]) -> Option<Offset> {
     let mut headers = Batches::new(batches).map_while(Result::ok).map(|(header, _)| header);
     let first = headers.next().filter(|first| first.record_count == 0)?;

@@ -1,8 +1,8 @@
-//! FindCoordinator: which broker coordinates a group or a transaction.
+//! FindCoordinator: the broker that coordinates a group or a transactional id.
 //!
-//! A group's coordinator leads a partition of `__consumer_offsets`. The first one who asks has that
-//! topic created, with exactly as many replicas as `offsets.topic.replication.factor` says: with
-//! fewer brokers there is no coordinator. Transactions have none yet.
+//! A group's coordinator is the leader of its `__consumer_offsets` partition. The first request
+//! creates that topic, with exactly `offsets.topic.replication.factor` replicas: with fewer brokers
+//! there is no coordinator. There is no transaction coordinator yet.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -19,7 +19,7 @@ use crate::{
     security::{Operation, Resource},
 };
 
-/// The first version that asks for several keys.
+/// The first version that takes several keys (KIP-699).
 const KEYS_FROM: i16 = 4;
 
 pub(super) async fn handle(
@@ -37,7 +37,7 @@ pub(super) async fn handle(
     }
     let (mut asked, mut coordinators) = (BTreeSet::new(), Vec::new());
     for key in keys {
-        // Named again, it isn't answered again.
+        // Duplicates are skipped.
         if asked.insert(key.clone()) {
             coordinators.push(find(&broker, &context, request.key_type, key));
         }
@@ -63,7 +63,7 @@ fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: String) ->
             let may =
                 broker.authorize(context, Operation::Describe, Resource::TransactionalId(&key));
             let refused = ErrorCode::TransactionalIdAuthorizationFailed;
-            // Not COORDINATOR_NOT_AVAILABLE: clients would ask again until their patience ends.
+            // Not COORDINATOR_NOT_AVAILABLE, which clients would retry until they time out.
             Err(if may { ErrorCode::InvalidRequest } else { refused })
         }
         _ => Err(ErrorCode::InvalidRequest),
@@ -83,7 +83,8 @@ fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: String) ->
     }
 }
 
-/// Groups of a cluster that is too small for its own topic wait for ever.
+/// The error message. It names the cause if the cluster has too few brokers for
+/// `__consumer_offsets`, since clients would otherwise retry forever without a clue.
 fn explain(broker: &Broker, key_type: i8, error_code: ErrorCode) -> String {
     let image = broker.image();
     let needed = usize::from(broker.config.offsets_topic.replication_factor.unsigned_abs());
@@ -95,8 +96,8 @@ fn explain(broker: &Broker, key_type: i8, error_code: ErrorCode) -> String {
                 .to_owned()
         }
         ErrorCode::CoordinatorNotAvailable if key_type == KEY_GROUP && is_too_small => format!(
-            "{OFFSETS_TOPIC} needs {needed} brokers (offsets.topic.replication.factor), and {there} \
-             are in service"
+            "{OFFSETS_TOPIC} needs {needed} brokers (offsets.topic.replication.factor), but the \
+             number of unfenced brokers is {there}"
         ),
         _ => error_code.to_string(),
     }

@@ -1,5 +1,5 @@
-//! What every request about a group begins with: whether its principal may do that, and who
-//! coordinates the group.
+//! The steps that all group requests share: authorize the operation, and find the group's
+//! coordinator shard.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::{
     security::{Operation, Resource},
 };
 
-/// The group's coordinator, if it's here.
+/// The shard that coordinates a group, if this broker leads it.
 ///
 /// Errors: GROUP_AUTHORIZATION_FAILED, NOT_COORDINATOR.
 pub(super) fn coordinator_of(
@@ -30,18 +30,18 @@ pub(super) fn coordinator_of(
     broker.groups.shard_for(&broker.image(), group)
 }
 
-/// Who asks to be a member.
+/// The client details that the coordinator records for a joining member.
 pub(super) fn joiner(broker: &Broker, context: &RequestContext) -> Joiner {
     Joiner {
         api_version: context.api_version,
         client_id: context.client_id.clone().unwrap_or_default(),
-        // As Java writes an address without a name, which Kafka's tools show.
+        // The format of Java's `InetAddress::toString`, which Kafka's tools display.
         client_host: format!("/{}", context.connection.peer.ip()),
         random: broker.doors.entropy.uuid(),
     }
 }
 
-/// Has a request answered by the group's coordinator.
+/// Submits a request to the group's coordinator, and waits for its response.
 ///
 /// Errors: as [`coordinator_of`], and COORDINATOR_LOAD_IN_PROGRESS.
 pub(super) async fn ask(

@@ -1,4 +1,4 @@
-//! Heartbeat: a member of a classic group is alive, and learns whether it has to join again.
+//! Heartbeat: a member of a classic group renews its session, and learns whether it must rejoin.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ pub(super) async fn handle(
     });
     answer.unwrap_or_else(|error_code| HeartbeatResponse {
         error_code: match error_code {
-            // While groups are loaded their members are presumed alive: they needn't do anything.
+            // While the coordinator loads, members are presumed alive and need not act.
             ErrorCode::CoordinatorLoadInProgress => ErrorCode::None,
             error => error,
         },

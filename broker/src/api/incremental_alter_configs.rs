@@ -1,4 +1,4 @@
-//! IncrementalAlterConfigs: decided by the active controller; a broker forwards it there.
+//! IncrementalAlterConfigs: changes single keys (KIP-339). Forwarded to the active controller.
 
 use std::sync::Arc;
 
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_alteration_shows_when_its_value_does() {
+    fn each_operation_is_detected_in_the_resulting_value() {
         let config = |config_operation, value: &str| AlterableConfig {
             config_operation,
             value: Some(value.to_owned()),

@@ -1,8 +1,7 @@
-//! InitProducerId: an id of its own for every idempotent producer.
+//! InitProducerId: assigns a unique id to an idempotent producer.
 //!
-//! Without a transactional id, that's all there is to it: nothing is remembered here. A producer
-//! that asks again gets another id (KIP-360's epoch bump is for transactional producers; Kafka too
-//! answers an idempotent one with a new id).
+//! No state is kept for a producer without a transactional id. A repeated request gets a new id, as
+//! in Kafka: the epoch bump of KIP-360 applies only to transactional producers.
 
 use std::sync::Arc;
 
@@ -46,7 +45,7 @@ async fn init(
         Some(id) if !broker.authorize(context, Operation::Write, Resource::TransactionalId(id)) => {
             Err(ErrorCode::TransactionalIdAuthorizationFailed)
         }
-        // Transactions have a coordinator, and there is none yet.
+        // There is no transaction coordinator yet.
         Some(_) => Err(ErrorCode::InvalidRequest),
         None if !broker.authorize(context, Operation::IdempotentWrite, Resource::Cluster) => {
             Err(ErrorCode::ClusterAuthorizationFailed)

@@ -1,4 +1,5 @@
-//! JoinGroup: becomes a member of a classic group. The answer comes when all members are there.
+//! JoinGroup: joins a classic group. The response waits until the join phase of the rebalance
+//! completes.
 
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ pub(super) async fn handle(
         });
     match answer.await {
         Ok(Response::JoinGroup(response)) => response,
-        Ok(other) => unreachable!("a JoinGroup was answered with {other:?}"),
+        Ok(other) => unreachable!("unexpected response to JoinGroup: {other:?}"),
         Err(error_code) => JoinGroupResponse {
             error_code,
             generation_id: GenerationId(-1),

@@ -1,4 +1,4 @@
-//! LeaveGroup: members go, and the others share out what they had.
+//! LeaveGroup: removes members from a classic group, which triggers a rebalance.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub(super) async fn handle(
         });
     match answer.await {
         Ok(Response::LeaveGroup(response)) => response,
-        Ok(other) => unreachable!("a LeaveGroup was answered with {other:?}"),
+        Ok(other) => unreachable!("unexpected response to LeaveGroup: {other:?}"),
         Err(error_code) => LeaveGroupResponse { error_code, ..LeaveGroupResponse::default() },
     }
 }

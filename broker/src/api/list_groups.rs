@@ -28,9 +28,9 @@ pub(super) async fn handle(
             .serve(|shard, _| shard.groups().list_groups(&request).collect::<Vec<ListedGroup>>());
         match listed {
             Ok(groups) => response.groups.extend(groups.into_iter().filter(may_describe)),
-            // Others list those.
+            // The shard's new coordinator lists its groups.
             Err(ErrorCode::NotCoordinator) => {}
-            // Some may be missing: the client asks again.
+            // The list would be incomplete, so the client must retry.
             Err(error) => {
                 return ListGroupsResponse { error_code: error, ..ListGroupsResponse::default() };
             }

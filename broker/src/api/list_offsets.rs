@@ -1,4 +1,5 @@
-//! ListOffsets: the ends of a partition, and the first record at or after a time.
+//! ListOffsets: a partition's earliest or latest offset, or the first offset at or after a
+//! timestamp.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -56,8 +57,8 @@ pub(super) async fn handle(
     ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }
 }
 
-/// What a request asks for more than once. A search reads from the disk, and so nobody has millions of them for the
-/// price of one request.
+/// The partitions that a request lists more than once. They are rejected: each lookup may read from
+/// disk, and one request must not trigger millions.
 fn named_twice(request: &ListOffsetsRequest) -> BTreeSet<(TopicName, PartitionIndex)> {
     let mut named = BTreeSet::new();
     let topics = request.topics.iter();
@@ -85,7 +86,7 @@ async fn find(
     let find =
         || partition.find_offset(at, isolation, served_by, wanted.current_leader_epoch, began);
     let found = match find().await {
-        // Another broker may lead by now, and have such a record.
+        // A newer leader may have a matching record. Confirm leadership before reporting none.
         Ok(None) if at != OffsetAt::NoTier && !bug!(DeposedLeaderReportsOutOfRange) => {
             broker.read_barrier.wait(began).await?;
             find().await
@@ -93,7 +94,7 @@ async fn find(
         found => found,
     };
     found.map_err(|error| match error {
-        // What older clients retry.
+        // Older clients retry this code instead.
         ErrorCode::OffsetNotAvailable if context.api_version < OFFSET_NOT_AVAILABLE_FROM => {
             ErrorCode::LeaderNotAvailable
         }
@@ -109,7 +110,7 @@ fn answer(
         Ok(found) => (ErrorCode::None, found),
         Err(error) => (error, None),
     };
-    // Nothing at or after that time is no error: offset and timestamp are -1.
+    // No record at or after the timestamp is not an error: the offset and timestamp are -1.
     let found = found.unwrap_or(OffsetFound {
         timestamp: Timestamp(-1),
         offset: Offset(-1),

@@ -1,4 +1,4 @@
-//! Metadata: brokers, topics, and who leads each partition, from one image of the cluster.
+//! Metadata: brokers, topics and partition leaders, all from one cluster image.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -16,10 +16,10 @@ use crate::{
     security::{Operation, Resource},
 };
 
-/// The first version that can ask for a topic by its id alone.
+/// The first version that can request a topic by id alone.
 const BY_ID_FROM: i16 = 12;
 
-/// The first version that knows LISTENER_NOT_FOUND.
+/// The first version that supports LISTENER_NOT_FOUND.
 const LISTENER_NOT_FOUND_FROM: i16 = 6;
 
 pub(super) async fn handle(
@@ -51,8 +51,8 @@ pub(super) async fn handle(
     }
 }
 
-/// Which broker clients are told to be the controller: the active one, if it's a live broker. Each
-/// forwards to it, so otherwise any that is live will do; -1 where none is.
+/// The `controller_id` reported to clients: the active controller if it is a live broker, otherwise
+/// any live broker, since all of them forward. -1 if no broker is live.
 pub(super) fn one_for_the_controller(
     broker: &Broker,
     live: impl Iterator<Item = BrokerId> + Clone,
@@ -69,12 +69,12 @@ fn preferred(
     wanted.or_else(|| live.next()).unwrap_or(BrokerId(-1))
 }
 
-/// What a request asks for, nothing twice.
+/// The requested topics, without duplicates.
 enum Wanted {
     All,
     Named(Vec<TopicName>),
     ById(Vec<TopicId>),
-    /// Ids in a version that can't ask by them, or neither id nor name.
+    /// Topic ids in a version that does not support them, or a topic with neither id nor name.
     Invalid(Vec<TopicId>),
 }
 
@@ -84,7 +84,7 @@ impl Wanted {
         if version == 0 && topics.is_empty() {
             return Self::All;
         }
-        // Java names a topic by its id and an empty name, others by its id and none.
+        // With a topic id, the Java client sends an empty name and other clients send null.
         let ids = topics.iter().map(|topic| topic.topic_id);
         if ids.clone().any(|id| id != TopicId::ZERO) {
             return match version {
@@ -97,7 +97,7 @@ impl Wanted {
     }
 }
 
-/// Each item where it comes first.
+/// Removes duplicates, keeping the first occurrence.
 fn once<T: Ord + Clone>(items: impl Iterator<Item = T>) -> Vec<T> {
     let mut seen = BTreeSet::new();
     items.filter(|item| seen.insert(item.clone())).collect()
@@ -167,7 +167,7 @@ impl View<'_> {
     fn by_id(&self, topic_id: TopicId) -> MetadataResponseTopic {
         match self.image.topics().by_id(topic_id) {
             Some(topic) if self.may_describe(&topic.name) => self.topic(topic),
-            // Whoever may not describe it doesn't learn its name.
+            // An unauthorized principal must not learn the topic's name.
             found => MetadataResponseTopic {
                 error_code: if found.is_some() {
                     ErrorCode::TopicAuthorizationFailed
@@ -214,7 +214,7 @@ impl View<'_> {
         }
     }
 
-    /// The leader, if this client can reach it.
+    /// The leader, if it is unfenced and has an endpoint on the client's listener.
     fn leader(&self, partition: &Partition) -> Result<BrokerId, ErrorCode> {
         let leader = partition.leader.and_then(|leader| self.image.brokers().get(leader));
         match leader.filter(|leader| !leader.fenced) {
@@ -234,7 +234,7 @@ impl View<'_> {
     }
 }
 
-/// The topics that belong to the brokers themselves.
+/// Whether a topic is one of Kafka's internal topics.
 pub(super) fn is_internal(topic: &TopicName) -> bool {
     matches!(topic.as_str(), "__consumer_offsets" | "__transaction_state")
 }
@@ -244,12 +244,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_named_twice_comes_once_and_in_its_place() {
+    fn deduplicate_keeps_first_occurrences_in_order() {
         assert_eq!(once([3, 1, 3, 2, 1].into_iter()), [3, 1, 2]);
     }
 
     #[test]
-    fn the_controller_that_clients_are_told_is_a_live_broker() {
+    fn reported_controller_is_a_live_broker() {
         let told = |active: Option<i32>, own, live: &[i32]| {
             let wanted = [active.map(BrokerId), Some(BrokerId(own))];
             preferred(wanted, live.iter().copied().map(BrokerId)).0

@@ -1,4 +1,5 @@
-//! MetadataPoll (ours): committed metadata records after an index, or a snapshot, when there are any.
+//! MetadataPoll (an Ottla extension): a long poll for the committed metadata records after an
+//! index, or for a snapshot.
 
 use std::sync::Arc;
 
@@ -16,7 +17,8 @@ pub(super) async fn handle(
         let controller = controller_for_nodes(&broker, &context)?;
         tokio::select! {
             biased;
-            // A poll waits long: whoever follows the metadata here has to look elsewhere now.
+            // End the long poll at shutdown, so that the broker moves to another controller at
+            // once.
             () = broker.shutdown.draining.requested() => Err(ErrorCode::NotController),
             answered = controller.metadata_poll(request) => answered,
         }

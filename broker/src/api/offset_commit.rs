@@ -1,4 +1,5 @@
-//! OffsetCommit: how far a group has read. The answer comes when that can't be lost any more.
+//! OffsetCommit: stores a group's offsets. The response waits until they are committed in
+//! `__consumer_offsets`.
 
 use std::sync::Arc;
 
@@ -36,7 +37,7 @@ pub(super) async fn handle(
     if asked.iter().any(|topic| !topic.partitions.is_empty()) {
         let partitions = asked.iter().map(|topic| indexes(topic).collect::<Vec<_>>());
         let partitions: Vec<_> = partitions.collect();
-        // Topics that nothing is left of keep their place, and so the results have theirs.
+        // Topics with no valid partition stay in the list, so that the results line up by index.
         request.topics = asked;
         match commit(&broker, &context, request).await {
             Ok(committed) => {
@@ -60,7 +61,7 @@ fn indexes(topic: &OffsetCommitRequestTopic) -> impl Iterator<Item = PartitionIn
     topic.partitions.iter().map(|partition| partition.partition_index)
 }
 
-/// What of a topic can be committed, and the answers for the rest.
+/// Splits a topic into the partitions to commit and error responses for the rest.
 fn sort_out(
     broker: &Broker,
     context: &RequestContext,
@@ -118,6 +119,6 @@ async fn commit(
         });
     match answer.await? {
         Response::OffsetCommit(response) => Ok(response),
-        other => unreachable!("an OffsetCommit was answered with {other:?}"),
+        other => unreachable!("unexpected response to OffsetCommit: {other:?}"),
     }
 }

@@ -1,4 +1,5 @@
-//! OffsetDelete: a group forgets how far it has come, in topics that none of its members reads.
+//! OffsetDelete: deletes a group's committed offsets for topics that no member subscribes to
+//! (KIP-496).
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -55,7 +56,7 @@ pub(super) async fn handle(
         });
     let mut response = match answer.await {
         Ok(Response::OffsetDelete(response)) => response,
-        Ok(other) => unreachable!("an OffsetDelete was answered with {other:?}"),
+        Ok(other) => unreachable!("unexpected response to OffsetDelete: {other:?}"),
         Err(error_code) => OffsetDeleteResponse { error_code, ..OffsetDeleteResponse::default() },
     };
     if response.error_code.is_none() {

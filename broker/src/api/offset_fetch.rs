@@ -1,4 +1,5 @@
-//! OffsetFetch: how far groups have read. Told is what can't be lost any more.
+//! OffsetFetch: a group's committed offsets. Only offsets below the high watermark of
+//! `__consumer_offsets` are returned.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,10 +27,10 @@ use crate::{
 /// The first version that names topics by id.
 const TOPIC_ID_FROM: i16 = 10;
 
-/// The first version that has an error for the group as a whole.
+/// The first version with a group-level error code.
 const GROUP_ERROR_FROM: i16 = 2;
 
-/// The first version that asks for several groups.
+/// The first version that takes several groups (KIP-709).
 const GROUPS_FROM: i16 = 8;
 
 pub(super) async fn handle(
@@ -43,7 +44,7 @@ pub(super) async fn handle(
         image: &broker.cluster.metadata.owned_image(),
     };
     if context.api_version >= GROUPS_FROM {
-        // Who is named twice is answered once: an answer may be a thousand times as long.
+        // Duplicates are skipped: a result can be a thousand times larger than its group id.
         let mut asked = BTreeSet::new();
         let groups =
             request.groups.into_iter().filter(|group| asked.insert(group.group_id.clone()));
@@ -64,7 +65,7 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn group(&self, mut asked: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
-        // As with groups: each partition brings its own copy of what was committed with it.
+        // Duplicate partitions are skipped too: each would carry a copy of the commit's metadata.
         let mut named = BTreeSet::new();
         for topic in asked.topics.iter_mut().flatten() {
             let (id, name) = (topic.topic_id, topic.name.clone());
@@ -77,7 +78,7 @@ impl Reader<'_> {
         let OffsetFetchRequestGroup { group_id, topics, .. } = asked;
         let (topics, error_code) = match found {
             Ok(topics) => (topics, ErrorCode::None),
-            // Where there is no place for the error, each partition has it.
+            // Without a group-level error code, each partition carries the error.
             Err(error) if self.context.api_version < GROUP_ERROR_FROM => {
                 let topics = topics.unwrap_or_default();
                 let refuse = |partition_index| missing(partition_index, error);
@@ -116,7 +117,7 @@ impl Reader<'_> {
                 });
                 match committed {
                     Ok(Some(committed)) => present(partition, committed),
-                    // Nothing committed is no error.
+                    // A partition without a committed offset is not an error.
                     Ok(None) => missing(partition, ErrorCode::None),
                     Err(error) => missing(partition, error),
                 }
@@ -144,7 +145,7 @@ impl Reader<'_> {
         let topics = topics.into_iter().filter(|(name, _)| self.may_describe(name));
         let respond = |(name, partitions)| {
             let topic_id = id_of(&name);
-            // A topic that is gone has no id to be told by.
+            // A deleted topic has no id to put in the response.
             (!by_id || topic_id.is_some()).then(|| OffsetFetchResponseTopic {
                 topic_id: topic_id.unwrap_or(TopicId::ZERO),
                 name,
@@ -154,16 +155,17 @@ impl Reader<'_> {
         Ok(topics.filter_map(respond).collect())
     }
 
-    /// Whether an offset is of the topic that has its name now. One before it may have been deleted while
-    /// nobody coordinated the group, and whoever reads this one must not begin where that one ended.
+    /// Whether an offset belongs to the current topic of that name. An earlier topic may have been
+    /// deleted while the group had no coordinator, and its offsets must not apply to the new one.
     fn is_of_todays_topic(&self, at: &TopicPartition, committed: &OffsetCommitValue) -> bool {
         let topic = self.image.topics().get(at.topic.as_str());
-        // Older brokers, and Kafka's, don't say which topic it was.
+        // Records written by older brokers or by Kafka have no topic id.
         committed.topic_id == TopicId::ZERO
             || topic.is_none_or(|topic| topic.id == committed.topic_id)
     }
 
-    /// What is committed, if the group is here and whoever asks may know, and is who it says.
+    /// The view of committed offsets, after checking authorization, the coordinator, and the
+    /// member's id and epoch.
     fn view(&self, asked: &OffsetFetchRequestGroup) -> Result<OffsetsView, ErrorCode> {
         let OffsetFetchRequestGroup { group_id, member_id, member_epoch, .. } = asked;
         let coordinator = coordinator_of(self.broker, self.context, group_id, Operation::Describe)?;
@@ -213,10 +215,10 @@ fn missing(partition_index: PartitionIndex, error_code: ErrorCode) -> OffsetFetc
 }
 
 fn failed(view: &OffsetsView, fault: store::Error) -> ErrorCode {
-    error!(%fault, "committed offsets can't be read");
+    error!(error = %fault, "failed to read committed offsets from the store");
     if fault.is_damage() {
         view.report_failure(&fault);
     }
-    // Java's consumers before 3.9 give up at COORDINATOR_NOT_AVAILABLE (KAFKA-17279).
+    // Java consumers before 3.9 treat COORDINATOR_NOT_AVAILABLE as fatal (KAFKA-17279).
     ErrorCode::NotCoordinator
 }

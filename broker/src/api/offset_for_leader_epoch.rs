@@ -1,5 +1,5 @@
-//! OffsetForLeaderEpoch: where a leader's epoch ends, for those who check whether their log or
-//! position diverged from the leader's (KIP-101, KIP-279, KIP-320).
+//! OffsetForLeaderEpoch: the end offset of a leader epoch. Followers and consumers use it to detect
+//! log divergence (KIP-101, KIP-279, KIP-320).
 
 use std::sync::Arc;
 
@@ -54,7 +54,8 @@ async fn find(
     }
     let partition = broker.replicas.partitions.by_name(&broker.image(), topic, wanted.partition)?;
     if wanted.leader_epoch > partition.leader_epoch() {
-        // Somebody was told of another leader, or of a topic that had this one's name.
+        // The client has seen a newer leader, or an earlier topic of the same name. Catch up with
+        // the controller first.
         broker.read_barrier.wait(began).await?;
     }
     partition.epoch_end_offset(wanted.current_leader_epoch, wanted.leader_epoch)

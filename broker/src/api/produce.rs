@@ -1,10 +1,10 @@
-//! Produce: appends one batch to each partition it names.
+//! Produce: appends one batch to each requested partition.
 //!
-//! The appends happen while the request starts, on the connection's own task and in the order of
-//! its requests; acks=all answers later, when the high watermark has passed. A batch's bytes are
-//! never copied: the frame they arrived in becomes mutable again, and twelve of its bytes are
-//! patched in place. Only a segment roll and the validation of a large compressed batch leave the
-//! task, which waits for them, so the order holds.
+//! Appends run on the connection's task, in request order. With acks=all the response is deferred
+//! until the high watermark passes the batch. Batches are never copied: the request frame is made
+//! mutable again, and twelve bytes (base offset and leader epoch) are patched in place. Only
+//! segment rolls and the validation of large compressed batches run elsewhere, and the task awaits
+//! them, which preserves the order.
 
 use std::{sync::Arc, time::Duration};
 
@@ -32,10 +32,10 @@ use crate::{
     security::{Operation, Resource},
 };
 
-/// The first version whose producer understands zstd.
+/// The first version that allows zstd (KIP-110).
 const ZSTD_FROM: i16 = 7;
 
-/// The name of the one client that may write to the brokers' own topics: operators' last resort.
+/// The only client id that may produce to internal topics, for manual repairs.
 const ADMIN_CLIENT: &str = "__admin_client";
 
 pub(super) async fn handle(
@@ -54,7 +54,7 @@ pub(super) async fn handle(
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for partition in topic.partition_data {
             turn.give_way().await;
-            let batch = batches.next().expect("one piece of the frame for each partition");
+            let batch = batches.next().expect("`reclaim` yields one item per partition");
             let appended = match acks {
                 Ok(acks) => {
                     let to = Destination {
@@ -97,8 +97,8 @@ pub(super) async fn handle(
     }))
 }
 
-/// Takes the frame's memory back from the decoded request, as one mutable piece for each partition
-/// in the order of the request. Nothing is copied unless somebody else holds the frame.
+/// Takes the frame back from the decoded request, as one mutable slice per partition, in request
+/// order. Copies only if the frame is still shared.
 fn reclaim(
     frame: Bytes,
     request: &mut ProduceRequest,
@@ -109,7 +109,7 @@ fn reclaim(
         .iter_mut()
         .flat_map(|topic| &mut topic.partition_data)
         .map(|partition| {
-            // An empty slice points nowhere, and is as invalid as none.
+            // An empty slice has no position in the frame, and is as invalid as null.
             let records = partition.records.take().filter(|records| !records.is_empty())?;
             let from = records.as_ptr() as usize - start;
             Some(from..from + records.len())
@@ -132,7 +132,7 @@ struct Destination<'a> {
     transactional_id: Option<&'a str>,
 }
 
-/// Appends a batch, and sees to it that none overtakes one that was refused.
+/// Appends a batch, unless it would overtake an earlier rejected batch of the same producer.
 async fn append(
     broker: &Broker,
     context: &RequestContext,
@@ -146,7 +146,7 @@ async fn append(
     };
     let lane = (to.topic.clone(), to.topic_id, to.partition, header.producer_id);
     let refused =
-        || context.connection_state.refused_batches.lock().expect("no panic while it's looked at");
+        || context.connection_state.refused_batches.lock().expect("no panic under this lock");
     let follows_refused = refused().precede(&lane, &header, Instant::now());
     let appended = try_append(broker, context, to, batch, acks, follows_refused).await;
     match &appended {
@@ -154,7 +154,8 @@ async fn append(
         Err(refusal) if refusal.error.is_retriable() => {
             refused().refused(lane, &header, Instant::now());
         }
-        // What waits for others comes again. The rest never does, and some clients go on with the next sequence.
+        // A batch rejected behind an earlier one will be retried. Other failed batches will not,
+        // and some clients continue with the next sequence.
         Err(_) if follows_refused => {}
         Err(_) => refused().accepted(&lane),
     }
@@ -192,7 +193,8 @@ async fn try_append(
         .await
 }
 
-/// A transaction that was begun here could never end: there is no coordinator yet to begin one at.
+/// Rejects transactional batches: without a transaction coordinator, the transaction could never
+/// end.
 fn refuse_transactions(
     broker: &Broker,
     context: &RequestContext,
@@ -247,7 +249,7 @@ fn respond(
     }
 }
 
-/// acks=0: a client that asked for no answer learns of an error by the connection's end.
+/// With acks=0 there is no response, so an error closes the connection, as in Kafka.
 fn unanswered(response: &ProduceResponse) -> Reply<ProduceResponse> {
     let error = response
         .responses
@@ -257,11 +259,11 @@ fn unanswered(response: &ProduceResponse) -> Reply<ProduceResponse> {
         .find(|error| !error.is_none());
     match error {
         None => Reply::None,
-        Some(error) => Reply::Close(format!("{error} in a produce with acks=0")),
+        Some(error) => Reply::Close(format!("Produce with acks=0 failed: {error}")),
     }
 }
 
-/// Waits for every append of the request to be acknowledged, until the client's own timeout.
+/// Waits for the acknowledgement of each append, until the request's timeout.
 async fn await_all(
     response: &mut ProduceResponse,
     waits: Vec<(usize, usize, Wait)>,
@@ -276,7 +278,7 @@ async fn await_all(
         } else {
             tokio::select! {
                 biased;
-                // A dropped sender means that the partition is gone from this broker.
+                // A dropped sender means that this broker no longer hosts the partition.
                 error = &mut wait => error.unwrap_or(ErrorCode::NotLeaderOrFollower),
                 () = &mut timer => {
                     timed_out = true;

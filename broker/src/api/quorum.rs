@@ -1,4 +1,5 @@
-//! The raft messages of the controller quorum (ours): handed to the controller as they are.
+//! The Raft messages of the controller quorum (Ottla extensions), passed to the controller
+//! unchanged.
 
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
-//! The batches of idempotent producers that were refused on a connection, for as long as they matter.
+//! Tracks the recently rejected batches of idempotent producers on one connection.
 //!
-//! A partition that knows nothing of a producer takes any sequence for its first (KIP-360). Clients send several
-//! batches without waiting: if the first is refused and the second taken for the first, nobody notices the gap, and
-//! librdkafka even counts what was refused as delivered. So those behind a refused batch have to wait for it.
+//! A partition with no state for a producer accepts any first sequence (KIP-360). Clients pipeline
+//! batches, so if the first is rejected and the second accepted, the gap goes undetected, and
+//! librdkafka even reports the rejected batch as delivered. Batches that follow a rejected one must
+//! therefore wait for its retry.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,16 +13,16 @@ use protocol::{
 };
 use tokio::time::Instant;
 
-/// How many producers and partitions are remembered of one connection.
+/// The limit on tracked (partition, producer) pairs per connection.
 const REMEMBERED_MAX: usize = 1000;
 
-/// How long: what was sent before the client knew of the refusal has come by then.
+/// How long a rejection is tracked. Batches that were in flight at the time have arrived by then.
 const REMEMBERED_FOR: Duration = Duration::from_secs(5);
 
-/// A partition as requests name it, and a producer.
+/// A partition, by topic name or id as in the request, and a producer id.
 pub(crate) type Lane = (TopicName, TopicId, PartitionIndex, ProducerId);
 
-/// A refused batch, and when it was refused.
+/// A rejected batch, and the time of its rejection.
 #[derive(Clone, Copy, Debug)]
 struct First {
     epoch: ProducerEpoch,
@@ -29,14 +30,14 @@ struct First {
     at: Instant,
 }
 
-/// The first refused batch of each.
+/// The first rejected batch of each producer and partition.
 #[derive(Debug, Default)]
 pub(crate) struct RefusedBatches {
     first: BTreeMap<Lane, First>,
 }
 
 impl RefusedBatches {
-    /// Whether a batch lies behind one that was refused, and hasn't come again.
+    /// Whether a batch follows a rejected batch that has not been accepted since.
     pub(crate) fn precede(&self, lane: &Lane, header: &BatchHeader, now: Instant) -> bool {
         self.first.get(lane).is_some_and(|first| {
             first.epoch == header.producer_epoch
@@ -46,7 +47,7 @@ impl RefusedBatches {
     }
 
     pub(crate) fn refused(&mut self, lane: Lane, header: &BatchHeader, at: Instant) {
-        // No topic has such a name.
+        // No topic has a name this long, and storing it would waste memory.
         if lane.0.as_str().len() > TOPIC_NAME_LENGTH_MAX {
             return;
         }
@@ -66,7 +67,7 @@ impl RefusedBatches {
     }
 }
 
-/// Sequences go on with 0 after 2^31 - 1.
+/// Whether `sequence` comes after `first`. Sequences wrap to 0 after 2^31 - 1.
 fn is_behind(sequence: Sequence, first: Sequence) -> bool {
     let distance = sequence.0.wrapping_sub(first.0) & i32::MAX;
     distance != 0 && distance < 1 << 30
@@ -98,20 +99,23 @@ mod tests {
     }
 
     #[test]
-    fn those_behind_a_refused_batch_wait_until_it_is_accepted() {
+    fn later_batches_wait_until_the_rejected_batch_is_accepted() {
         let (mut refused, now) = (RefusedBatches::default(), Instant::now());
         refused.refused(lane(), &batch(0, i32::MAX), now);
         refused.refused(lane(), &batch(0, 3), now);
         assert!(refused.precede(&lane(), &batch(0, 0), now), "sequences wrap around");
         assert!(!refused.precede(&lane(), &batch(0, 0), now + REMEMBERED_FOR));
         assert!(!refused.precede(&lane(), &batch(0, i32::MAX), now));
-        assert!(!refused.precede(&lane(), &batch(1, 0), now), "a new epoch begins anew");
+        assert!(
+            !refused.precede(&lane(), &batch(1, 0), now),
+            "a new producer epoch restarts the sequence"
+        );
         refused.accepted(&lane());
         assert!(!refused.precede(&lane(), &batch(0, 3), now));
     }
 
     #[test]
-    fn no_more_are_remembered_than_that() {
+    fn tracked_entries_are_bounded() {
         let mut refused = RefusedBatches::default();
         for partition in 0..2000 {
             let lane = ("t".into(), TopicId::ZERO, PartitionIndex(partition), ProducerId(1));

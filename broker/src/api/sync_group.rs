@@ -1,4 +1,4 @@
-//! SyncGroup: what the leader of a classic group has assigned, handed to each member.
+//! SyncGroup: distributes the group leader's assignment to the members of a classic group.
 
 use std::sync::Arc;
 
@@ -26,11 +26,12 @@ pub(super) async fn handle(
         });
     match answer.await {
         Ok(Response::SyncGroup(response)) => response,
-        Ok(other) => unreachable!("a SyncGroup was answered with {other:?}"),
+        Ok(other) => unreachable!("unexpected response to SyncGroup: {other:?}"),
         Err(error_code) => SyncGroupResponse {
             error_code: match error_code {
-                // The rebalance is lost with the coordinator's last term, and members join again. As an answer to
-                // this request, Java's and other clients don't know the other code, and give up.
+                // The rebalance was lost with the previous coordinator, so members must rejoin.
+                // Java and other clients treat COORDINATOR_LOAD_IN_PROGRESS in this response as
+                // fatal.
                 ErrorCode::CoordinatorLoadInProgress => ErrorCode::RebalanceInProgress,
                 error => error,
             },

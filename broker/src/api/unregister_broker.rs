@@ -1,4 +1,4 @@
-//! UnregisterBroker: decided by the active controller; a broker forwards it there.
+//! UnregisterBroker: removes a broker's registration. Forwarded to the active controller.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! UpdateFeatures: decided by the active controller; a broker forwards it there.
+//! UpdateFeatures: changes finalized feature levels (KIP-584). Forwarded to the active controller.
 
 use std::sync::Arc;
 
