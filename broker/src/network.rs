@@ -1,4 +1,5 @@
-//! Listeners, connections and frames. Requests go to a [`Handler`]; nothing here knows an API.
+//! Listeners, connections and frames. Requests go to a [`Handler`]; this layer is independent of
+//! the Kafka APIs.
 
 mod answer;
 mod answer_writer;

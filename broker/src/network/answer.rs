@@ -1,11 +1,11 @@
-//! A response on its way out: header and body as chunks, none of them copied.
+//! An encoded response: the header and body as chunks that share the records' memory.
 
 use bytes::Bytes;
 use protocol::{Chunks, CorrelationId, Message, ResponseHeader};
 
 use super::memory_budget::Share;
 
-/// An encoded response without its length.
+/// An encoded response, without its length prefix.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(super) chunks: Vec<Bytes>,
@@ -17,7 +17,7 @@ impl Answer {
         Self::holding(Share::default(), correlation_id, version, body)
     }
 
-    /// One that is large enough to be counted: it holds a share of the memory until it's sent.
+    /// Encodes a large response, which holds `permit` until it is sent.
     pub(crate) fn holding<M: Message>(
         share: Share,
         correlation_id: CorrelationId,
@@ -30,7 +30,7 @@ impl Answer {
         Self { chunks: chunks.finish(), share }
     }
 
-    /// The bytes in one piece, for an answer that travels inside another message.
+    /// The response as one buffer, for embedding in an Envelope response.
     pub(crate) fn into_bytes(self) -> Bytes {
         match <[Bytes; 1]>::try_from(self.chunks) {
             Ok([bytes]) => bytes,

@@ -1,5 +1,7 @@
-//! Sends answers as fast as the client takes them, and gives up on one that takes nothing: soon where others
-//! need the memory. An application may ask for more before it works on what it has, and takes it afterwards.
+//! Writes responses as fast as the client reads them, and times out a client that stops reading.
+//!
+//! The timeout is short only under memory pressure: an application may legitimately prefetch, and
+//! leave the response unread while it processes earlier records.
 
 use std::{collections::VecDeque, io, io::IoSlice, pin::pin, time::Duration};
 
@@ -11,29 +13,29 @@ use tokio::{
 
 use super::{MemoryBudget, answer::Answer, memory_budget::Share};
 
-/// How long a client may take nothing of what is waiting for it, while memory is short.
+/// How long a write may make no progress while response memory is low.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// So much of an answer may be without a share of the memory.
+/// The bytes of a response that may go uncharged to the memory budget.
 const UNCOUNTED_BYTES_MAX: usize = 16 << 10;
 
-/// While this many bytes are unsent, nothing more is put behind them.
+/// The writer has no capacity for more responses while this many bytes are unsent.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
 
-/// How many slices one write is given: what Linux takes at most (`IOV_MAX`).
+/// The most slices per vectored write: Linux's `IOV_MAX`.
 const SLICES_PER_WRITE_MAX: usize = 1024;
 
-/// The answers that are on their way out. Every `await` in [`AnswerWriter::write`] may be dropped:
-/// the next call goes on where it was.
+/// The queue of unsent responses. [`ResponseWriter::write`] is cancellation safe: the next call
+/// resumes where the last one stopped.
 pub(crate) struct AnswerWriter<W> {
     stream: W,
-    /// Each chunk with its share of the memory, which is free once it's sent: a slow client holds no more
-    /// than it still has to take.
+    /// Each chunk has its own permit, released once it is sent, so that a slow client holds memory
+    /// only for unsent bytes.
     unsent: VecDeque<(Bytes, Share)>,
     unsent_bytes: usize,
-    /// Since when the client has taken nothing; none while nothing waits.
+    /// When writing last made progress; `None` while there is nothing to write.
     pausing_since: Option<Instant>,
-    /// How long it may do so, as long as memory isn't short.
+    /// How long a write may make no progress while memory is not low.
     pause_max: Duration,
     memory: MemoryBudget,
 }
@@ -44,21 +46,21 @@ impl<W: AsyncWrite + Unpin> AnswerWriter<W> {
         Self { stream, unsent, unsent_bytes: 0, pausing_since: None, pause_max, memory }
     }
 
-    /// Whether the client still has something to take.
+    /// Whether any bytes remain to be written or flushed.
     pub(crate) fn is_busy(&self) -> bool {
         self.pausing_since.is_some()
     }
 
-    /// Whether another answer should be put behind what is unsent.
+    /// Whether another response may be queued.
     pub(crate) fn has_room(&self) -> bool {
         self.unsent_bytes < UNSENT_BYTES_MAX
     }
 
-    /// Puts an answer behind the others, as a frame.
+    /// Queues a response, with its length prefix.
     pub(crate) fn push(&mut self, answer: Answer) {
         let Answer { chunks, mut share } = answer;
         let size: usize = chunks.iter().map(Bytes::len).sum();
-        let length = i32::try_from(size).expect("an answer is below 2 GiB").to_be_bytes();
+        let length = i32::try_from(size).expect("a response is smaller than 2 GiB").to_be_bytes();
         let uncounted = size.saturating_sub(share.bytes());
         if uncounted > UNCOUNTED_BYTES_MAX {
             share.merge(self.memory.take_rest(uncounted));
@@ -68,13 +70,13 @@ impl<W: AsyncWrite + Unpin> AnswerWriter<W> {
             let part = share.split(chunk.len());
             self.unsent.push_back((chunk, part));
         }
-        // The rest goes with the last one.
+        // The rest of the permit is released with the last chunk.
         self.unsent.back_mut().expect("pushed above").1.merge(share);
         self.unsent_bytes += length.len() + size;
         self.pausing_since.get_or_insert_with(Instant::now);
     }
 
-    /// Writes everything. A client that takes nothing for long is given up with `TimedOut`.
+    /// Writes and flushes all queued responses. Fails with `TimedOut` if the client stops reading.
     pub(crate) async fn write(&mut self) -> io::Result<()> {
         while !self.unsent.is_empty() {
             let slices = self.unsent.iter().take(SLICES_PER_WRITE_MAX);
@@ -108,7 +110,8 @@ impl<W: AsyncWrite + Unpin> AnswerWriter<W> {
     }
 }
 
-/// Waits for a client that has taken nothing for a while, but not for ever.
+/// Awaits a write. Every [`STALL_CHECK_INTERVAL`] without progress, it times out if memory is low
+/// or `stall_timeout` has passed.
 async fn until_it_pauses<T>(
     since: Option<Instant>,
     pause_max: Duration,
@@ -147,7 +150,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn answers_leave_as_frames_in_their_order() {
+    async fn responses_are_framed_in_order() {
         let budget = MemoryBudget::new(1 << 20);
         let (mut client, server) = duplex(1024);
         let mut writer = AnswerWriter::new(server, IDLE_MAX, budget.clone());
@@ -162,7 +165,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_dropped_write_is_gone_on_with_and_memory_comes_back_with_the_last_byte() {
+    async fn cancelled_write_resumes_and_releases_memory_with_the_last_byte() {
         let budget = MemoryBudget::new(1 << 20);
         let (mut client, server) = duplex(3);
         let mut writer = AnswerWriter::new(server, IDLE_MAX, budget.clone());
@@ -183,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_slow_reader_is_served_and_one_that_takes_nothing_is_given_up() {
+    async fn slow_reader_is_served_and_stalled_reader_times_out() {
         let budget = MemoryBudget::new(1 << 20);
         let others = budget.take_rest(1 << 20);
         let (mut client, server) = duplex(1);
@@ -210,6 +213,10 @@ mod tests {
         writer.push(answer(&[b"abc"], Share::default()));
         let started = Instant::now();
         assert_eq!(writer.write().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
-        assert_eq!(started.elapsed(), IDLE_MAX, "nobody else needs the memory");
+        assert_eq!(
+            started.elapsed(),
+            IDLE_MAX,
+            "without memory pressure, the idle timeout applies"
+        );
     }
 }

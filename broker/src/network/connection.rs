@@ -1,10 +1,9 @@
-//! One client's connection: reads requests ahead within a bound, answers them in order.
+//! One client connection: reads a bounded number of requests ahead, and responds in request order.
 //!
-//! A request has two halves. Its *start* runs while no other request of the connection is starting,
-//! so what a client sends first happens first: pipelined produce requests are appended in the order
-//! they arrived. Its *answer* may come later (acks=all waits for replicas) and holds up no start of
-//! the next one, but answers leave in the order of their requests. A client that doesn't take its
-//! answers is not read from any more, and in the end given up.
+//! Requests *start* one at a time, so pipelined Produce requests are appended in the order of
+//! arrival. A *response* may be deferred (acks=all waits for the ISR) without delaying the start of
+//! the next request, but responses are sent in request order. If a client stops reading responses,
+//! the connection stops reading requests, and eventually times out.
 
 use std::{collections::VecDeque, future::poll_fn, net::SocketAddr, task::Poll, time::Duration};
 
@@ -23,21 +22,22 @@ use super::{
 };
 use crate::runtime::Shutdown;
 
-/// Requests read ahead of the one that is starting.
+/// The limit on requests that are read but not yet started.
 const REQUESTS_AHEAD_MAX: usize = 8;
 
-/// Requests that have started and wait for their answers. A client keeps five in flight at most if
-/// it's idempotent; others may go further before they are made to wait.
+/// The limit on started requests with a pending response. An idempotent producer has at most five
+/// in flight; other clients may pipeline more.
 const ANSWERS_WAITING_MAX: usize = 64;
 
-/// An answer may be held while the next requests are there already, so that one write takes the
-/// answers of several: at most while this many bytes of requests were taken since the last write.
+/// While further requests are already readable, responses are held back so that one write sends
+/// several. Coalescing ends after this many request bytes since the last write.
 const HELD_BYTES_MAX: usize = 64 << 10;
 
-/// What the smallest request counts for among them, since it takes time however small it is.
+/// The minimum that a request counts towards [`COALESCE_BYTES_MAX`], since even a tiny request
+/// takes time.
 const HELD_BYTES_PER_REQUEST_MIN: usize = 8 << 10;
 
-/// After the client closed its side, what it sent before may take this long to be done.
+/// The time allowed to finish pending requests after the client has closed its side.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Connection<H> {
@@ -50,15 +50,15 @@ pub(super) struct Connection<H> {
     ahead: VecDeque<Frame>,
     starting: Option<BoxFuture<'static, Outcome>>,
     answers: VecDeque<BoxFuture<'static, Answer>>,
-    /// The size of the requests taken since everything was written.
+    /// The request bytes read since the writer was last empty.
     held_bytes: usize,
-    /// Off when no further request is taken: what was read is still done.
+    /// Whether new requests are read. Requests already read are served either way.
     reads: bool,
-    /// A request that has no answer ends the connection, once those before it have theirs.
+    /// The error that closes the connection, once the earlier requests have their responses.
     end: Option<End>,
-    /// Since when nothing was asked.
+    /// When the last request arrived, or the last response was sent.
     idle_since: Instant,
-    /// When the connection ends, done or not, since nobody may be there any more.
+    /// The deadline for pending requests, set when the client closes its side.
     closes_at: Option<Instant>,
 }
 
@@ -90,13 +90,13 @@ impl<H: Handler> Connection<H> {
         }
     }
 
-    /// Serves the connection to its end. After a shutdown was requested that's when all requests
-    /// are answered that were read before.
+    /// Serves the connection until it closes. At shutdown, it first responds to all requests
+    /// already read.
     pub(super) async fn run(mut self, shutdown: Shutdown) {
         let peer = self.peer;
         match self.serve(&shutdown).await {
             Ok(()) => debug!(%peer, "connection closed"),
-            // Clients go away at any moment, also in the middle of a request.
+            // Clients may disconnect at any time, even in the middle of a request.
             Err(End::Frame(error @ (FrameError::Io(_) | FrameError::Truncated))) => {
                 debug!(%peer, %error, "connection lost");
             }
@@ -139,7 +139,8 @@ impl<H: Handler> Connection<H> {
                 written = self.writer.write(), if self.writer.is_busy() => {
                     written.map_err(End::Io)?;
                     self.held_bytes = 0;
-                    // The client may have waited for that for longer than it may be idle.
+                    // The idle time starts now: the request may have taken longer than the idle
+                    // timeout.
                     self.idle_since = Instant::now();
                 }
                 frame = self.frames.next(),
@@ -158,7 +159,7 @@ impl<H: Handler> Connection<H> {
         self.idle_since + self.idle_max
     }
 
-    /// Whether a request that is there already goes before the answers that could be written.
+    /// Whether to read an already available request before writing the queued responses.
     fn may_hold_answers(&self) -> bool {
         self.reads
             && self.writer.is_busy()
@@ -178,7 +179,7 @@ impl<H: Handler> Connection<H> {
                 self.reads = false;
                 self.end = Some(End::Frame(error));
             }
-            // Nobody may be there any more.
+            // The client may be gone, so pending responses are dropped.
             Err(error) => return Err(End::Frame(error)),
             Ok(Some(frame)) => {
                 self.held_bytes += frame.bytes.len().max(HELD_BYTES_PER_REQUEST_MIN);
@@ -192,7 +193,6 @@ impl<H: Handler> Connection<H> {
         Ok(())
     }
 
-    /// Whether the next request could start.
     fn may_start(&self) -> bool {
         self.starting.is_none()
             && self.answers.len() < ANSWERS_WAITING_MAX
@@ -234,7 +234,7 @@ async fn first<T>(queue: &mut VecDeque<BoxFuture<'static, T>>) -> T {
     queue.front_mut().expect("the branch is off while the queue is empty").await
 }
 
-/// Polls a future that stays where it is when this one is dropped.
+/// Polls the future in `slot`, which stays there if this call is cancelled.
 async fn poll_in_place<T>(slot: &mut Option<BoxFuture<'static, T>>) -> T {
     poll_fn(|cx| match slot {
         Some(future) => future.as_mut().poll(cx),

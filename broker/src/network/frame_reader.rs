@@ -1,7 +1,7 @@
-//! Cuts a byte stream into frames: four bytes of length, then that many bytes.
+//! Splits a byte stream into frames: a four-byte length, then that many bytes.
 //!
-//! A length is a claim by somebody unknown. What a frame holds of the memory budget follows the
-//! bytes that arrived, not the claim. A frame may be slow, but not stand still.
+//! The length is untrusted, so a frame is charged to the memory budget as its bytes arrive, not for
+//! its declared length. A frame may arrive slowly, but times out if it stalls.
 
 use std::{io, time::Duration};
 
@@ -14,67 +14,67 @@ use tokio::{
 
 use super::memory_budget::{MemoryBudget, Share};
 
-/// The size of a frame's length.
+/// The size of the length prefix.
 const LENGTH_BYTES: usize = 4;
 
-/// What a frame is given of the budget at first. Then it's given as much again as has arrived.
+/// A frame's first memory grant. Each later grant doubles its total, up to [`STEP_BYTES_MAX`] at a
+/// time.
 const STEP_BYTES_MIN: usize = 64 << 10;
 
-/// The most that a frame is given at a time.
+/// The largest single memory grant.
 const STEP_BYTES_MAX: usize = 1 << 20;
 
-/// What a request may hold beyond the budget. A connection has a few of them at most.
+/// Requests up to this size never wait for the budget. A connection holds only a few of them.
 const SMALL_BYTES_MAX: usize = 4 << 10;
 
-/// How long a frame that has begun may go without another byte. A sender that stops in the middle
-/// holds a part of the broker's memory; one that is only slow gets done.
+/// How long a partial frame may go without a new byte. A stalled sender holds broker memory; a slow
+/// one still completes.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// A request's bytes, and its share of the broker's memory for as long as they live.
+/// A request's bytes, and the memory permit that covers them.
 #[derive(Debug)]
 pub(crate) struct Frame {
     pub(crate) bytes: Bytes,
     pub(crate) share: Share,
 }
 
-/// Why there will be no further frame.
+/// Why no further frame can be read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FrameError {
-    #[error("frame of {length} bytes, where at most {max} are allowed (socket.request.max.bytes)")]
+    #[error("request of {length} bytes exceeds the limit of {max} (socket.request.max.bytes)")]
     Oversized { length: i32, max: usize },
     #[error("the client sent {0}, but this listener serves the Kafka protocol in plaintext")]
     OtherProtocol(&'static str),
-    #[error("frame of negative length {0}")]
+    #[error("invalid request: negative length {0}")]
     Negative(i32),
-    #[error("the connection ended inside a frame")]
+    #[error("the connection closed in the middle of a request")]
     Truncated,
-    #[error("nothing arrived for {} s inside a frame", PAUSE_MAX.as_secs())]
+    #[error("the client sent nothing for {} s in the middle of a request", PAUSE_MAX.as_secs())]
     Stalled,
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-/// The state between two reads. Every `await` in [`FrameReader::next`] may be dropped without
-/// losing a byte or a place in a queue, so that a connection can wait for a frame and for a
-/// response at once.
+/// Reads frames from a stream. [`FrameReader::next`] is cancellation safe: it loses neither bytes
+/// nor its position in the memory queue, so a connection can `select!` on it.
 pub(crate) struct FrameReader<R> {
     stream: R,
     bytes_max: usize,
     budget: MemoryBudget,
     head: Head,
-    /// The body's bytes.
+    /// The body bytes read so far.
     buffer: BytesMut,
     body: Option<Body>,
-    /// By when the next byte has to be here, once a frame has begun.
+    /// The deadline for the next byte of a partial frame.
     deadline: Option<Instant>,
-    /// The place in the queue for memory.
+    /// The pending memory acquisition, kept so that it holds its queue position.
     waiting: Option<BoxFuture<'static, Share>>,
-    /// Whether large frames have to wait where they are: nobody would begin with them.
+    /// Whether large frames stay unread, because the connection cannot start a request now.
     holds_large: bool,
 }
 
-/// As much of a frame's length as has arrived. Most of the time that's all of it, with the last
-/// bytes of the frame before: a busy client costs one read a frame.
+/// The part of the length prefix read so far. Usually all of it arrives with the end of the
+/// previous frame, so a busy client costs one read per frame.
 #[derive(Default)]
 struct Head {
     bytes: [u8; LENGTH_BYTES],
@@ -83,7 +83,7 @@ struct Head {
 
 struct Body {
     length: usize,
-    /// How many of its bytes may be in memory.
+    /// The bytes of the body for which memory has been granted.
     granted: usize,
     share: Share,
 }
@@ -103,12 +103,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Says whether a frame that begins now would only lie in memory, behind others that take their time.
+    /// Pauses or resumes reading new large frames, which would only hold memory behind a slow
+    /// request.
     pub(crate) fn hold_large(&mut self, holds_large: bool) {
         self.holds_large = holds_large;
     }
 
-    /// Whether nothing of a next frame has arrived.
+    /// Whether no byte of the next frame has arrived.
     pub(crate) fn is_between_frames(&self) -> bool {
         self.body.is_none() && self.head.have == 0
     }
@@ -127,8 +128,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         if self.head.have == 0 {
             self.deadline = None;
         }
-        // The frame gets the memory as a whole: a produce request takes it back as mutable, which
-        // only its sole owner can.
+        // Hand over the whole buffer: Produce makes it mutable again, which requires sole
+        // ownership.
         Ok(Some(Frame { bytes: std::mem::take(&mut self.buffer).freeze(), share }))
     }
 
@@ -162,7 +163,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             } else if have == granted {
                 self.grow(length, granted).await;
             } else {
-                // Behind the body's end, the next frame's length is taken along.
+                // With the end of the body, also read the next frame's length prefix.
                 let end = if granted == length { length + LENGTH_BYTES } else { granted };
                 if self.read(end - have).await? == 0 {
                     return Err(FrameError::Truncated);
@@ -171,8 +172,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Waits for a share of the memory for the body's next bytes. While it does, the sender waits
-    /// too, and is not to blame.
+    /// Acquires memory for the next part of the body. The wait does not count towards the sender's
+    /// stall timeout.
     async fn grow(&mut self, length: usize, granted: usize) {
         let Self { budget, buffer, waiting, deadline, .. } = self;
         let body = self.body.as_mut().expect("a body is being read");
@@ -181,7 +182,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
         let step = granted.clamp(STEP_BYTES_MIN, STEP_BYTES_MAX).min(length - granted);
         let at_once = match waiting {
-            // Heartbeats and the like never wait for those who send much, and slowly.
+            // Small requests such as heartbeats never wait behind large, slow ones.
             None if length <= SMALL_BYTES_MAX => Some(budget.take_rest(step)),
             None => budget.try_take(step, &body.share),
             Some(_) => None,
@@ -195,12 +196,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         body.share.merge(more);
         body.granted += step;
         if buffer.capacity() < body.granted + LENGTH_BYTES {
-            // Room ahead of what is granted costs nothing until it's written to, and spares copies.
+            // Capacity beyond the grant uses no physical memory until it is written, and avoids
+            // copies.
             buffer.reserve((length - granted).min(STEP_BYTES_MAX) + LENGTH_BYTES);
         }
     }
 
-    /// Reads what has arrived, but no more than the limit. 0 = the stream has ended.
+    /// Reads up to `limit` bytes. Returns 0 at the end of the stream.
     async fn read(&mut self, limit: usize) -> Result<usize, FrameError> {
         let mut limited = (&mut self.stream).take(limit as u64);
         let read = in_time(self.deadline, limited.read_buf(&mut self.buffer)).await?;
@@ -262,7 +264,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_slow_frame_gets_done() {
+    async fn slow_frame_completes() {
         let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
         tokio::spawn(async move {
             for byte in [claim(10).to_vec(), vec![7; 10]].concat() {
@@ -276,7 +278,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_frame_that_stands_still_ends_even_within_its_length() {
+    async fn stalled_frame_times_out_in_prefix_or_body() {
         for begun in [&claim(10)[..2], &[&claim(10)[..], b"abc"].concat()] {
             let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
             client.write_all(begun).await.unwrap();
@@ -287,7 +289,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn between_frames_a_client_may_be_silent_for_long() {
+    async fn no_stall_timeout_between_frames() {
         let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
         client.write_all(&claim(0)).await.unwrap();
         assert!(frames.next().await.unwrap().unwrap().bytes.is_empty());
@@ -296,7 +298,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_claim_alone_holds_little() {
+    async fn declared_length_reserves_only_the_first_grant() {
         let budget = MemoryBudget::new(16 * MIB);
         let (mut client, mut frames) = reader(&budget);
         client.write_all(&claim(8 * MIB)).await.unwrap();
@@ -305,7 +307,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn large_frames_that_fill_the_budget_are_all_read_in_the_end() {
+    async fn large_frames_that_exhaust_the_budget_do_not_deadlock() {
         let budget = MemoryBudget::new(4 * MIB);
         let (mut client, mut frames): (Vec<_>, Vec<_>) = (0..8).map(|_| reader(&budget)).unzip();
         for client in &mut client {
@@ -329,13 +331,13 @@ mod tests {
                     false
                 }
             });
-            assert!(left.len() < before, "one of them can go on at any time");
+            assert!(left.len() < before, "at least one frame completes in each round");
         }
         assert_eq!(budget.free_bytes(), 4 * MIB);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn waiting_for_memory_is_no_fault_of_the_sender_and_keeps_its_place() {
+    async fn memory_wait_keeps_its_queue_position_and_does_not_time_out() {
         let budget = MemoryBudget::new(MIB);
         let all = budget.try_take(MIB, &Share::default()).unwrap();
         let (mut client, mut frames) = reader(&budget);
@@ -345,12 +347,12 @@ mod tests {
         let mut later = budget.take(MIB, &Share::default());
         assert!((&mut later).now_or_never().is_none());
         drop(all);
-        assert!((&mut later).now_or_never().is_none(), "the frame was there before");
+        assert!((&mut later).now_or_never().is_none(), "the frame is ahead in the queue");
         assert_eq!(frames.next().await.unwrap().unwrap().bytes[..], content);
     }
 
     #[tokio::test]
-    async fn a_small_frame_waits_for_nobody() {
+    async fn small_frame_bypasses_a_full_budget() {
         let budget = MemoryBudget::new(MIB);
         let _all = budget.try_take(MIB, &Share::default()).unwrap();
         let (mut client, mut frames) = reader(&budget);
@@ -359,13 +361,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_end_inside_a_frame_is_an_error_and_one_between_frames_is_none() {
+    async fn end_of_stream_is_an_error_only_inside_a_frame() {
         let whole = [&claim(7)[..], b"content"].concat();
         for cut in 1..whole.len() {
             let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
             client.write_all(&whole[..cut]).await.unwrap();
             drop(client);
-            assert!(matches!(frames.next().await, Err(FrameError::Truncated)), "cut at {cut}");
+            assert!(
+                matches!(frames.next().await, Err(FrameError::Truncated)),
+                "truncated at {cut}"
+            );
         }
         let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
         client.write_all(&whole).await.unwrap();
@@ -375,7 +380,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_length_that_no_request_has_is_refused_unread() {
+    async fn invalid_length_is_rejected_before_the_body() {
         for length in [-1, i32::MIN, claimed_over(8 * MIB), i32::MAX] {
             let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
             client.write_all(&length.to_be_bytes()).await.unwrap();
@@ -390,18 +395,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_frames_memory_has_one_owner() {
+    async fn frame_buffer_is_uniquely_owned() {
         let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
         client.write_all(&[&claim(3)[..], b"one", &claim(3), b"two"].concat()).await.unwrap();
         let first = frames.next().await.unwrap().unwrap();
         let _second = frames.next().await.unwrap().unwrap();
-        assert!(first.bytes.try_into_mut().is_ok(), "a batch is patched where it arrived");
+        assert!(
+            first.bytes.try_into_mut().is_ok(),
+            "Produce must be able to patch batches in place"
+        );
     }
 
     proptest::proptest! {
         #![proptest_config(proptest::prelude::ProptestConfig::with_cases(64))]
 
-        /// However the bytes arrive, and wherever the reader is interrupted.
+        /// For any split of the bytes, and any cancellation point.
         #[test]
         fn no_byte_is_lost_between_interrupted_reads(
             contents in proptest::collection::vec(
@@ -417,9 +425,10 @@ mod tests {
                 let mut read = Vec::new();
                 for piece in framed.collect::<Vec<_>>().chunks(piece) {
                     client.write_all(piece).await.unwrap();
-                    // Without it tokio would hold back what is there, for other tasks' sake.
+                    // Resets tokio's cooperative budget, which would otherwise make ready reads
+                    // return `Pending`.
                     tokio::task::yield_now().await;
-                    // Each of these futures is dropped wherever it stands when the bytes run out.
+                    // `now_or_never` cancels the read wherever the bytes run out.
                     while let Some(next) = frames.next().now_or_never() {
                         read.push(next.unwrap().unwrap().bytes.to_vec());
                     }

@@ -1,4 +1,4 @@
-//! One listener: accepts connections up to a limit, and gives each a task of its own.
+//! One listener: accepts connections up to a limit, and spawns a task for each.
 
 use std::{
     collections::BTreeMap,
@@ -18,14 +18,14 @@ use tracing::{info, warn};
 use super::{ConnectionContext, Handler, ListenerKind, SocketServer, connection::Connection};
 use crate::{config::BrokerConfig, runtime::Shutdown, security::Principal};
 
-/// After a failed accept (out of file descriptors, say) the listener pauses, so as not to spin.
+/// The backoff after a failed accept, such as EMFILE, so that the loop does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The minimum time between two warnings that a listener is at its connection limit.
 const LIMIT_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// After a shutdown was requested, open connections may take this long to answer what they have
-/// read. Then they are cut off.
+/// The time that connections get at shutdown to respond to the requests already read. They are then
+/// aborted.
 const CONNECTIONS_END_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// A bound listener that doesn't accept yet: connections wait in the kernel's backlog.
@@ -36,8 +36,8 @@ pub(crate) struct Acceptor {
 }
 
 impl Acceptor {
-    /// Accepts until shutdown is requested. Returns when every connection has ended, by itself or
-    /// by force.
+    /// Accepts connections until shutdown. Returns once every connection has closed or been
+    /// aborted.
     pub(crate) async fn run<H: Handler>(
         mut self,
         server: SocketServer,
@@ -52,8 +52,8 @@ impl Acceptor {
                     config.listeners.iter().filter(|listener| is_sharing(&listener.name)).count();
                 (Seats::of(config), server.connections_max / sharing.max(1))
             }
-            // Brokers and controllers may all have the same address, and none is to be kept out. But logs and the
-            // metadata's store need descriptors too, whoever has found this port.
+            // No per-address limit, since all nodes may share one address. The total is still
+            // limited, to leave file descriptors for logs and the metadata store.
             ListenerKind::Controller => (Seats::unlimited(), server.connections_max / 2),
         };
         let max = config.connections_max.min(room).min(Semaphore::MAX_PERMITS);
@@ -66,7 +66,7 @@ impl Acceptor {
         let mut connections = Connections::default();
         info!(listener = self.name, address = %self.listener.local_addr(), "accepting connections");
         loop {
-            // Beyond the limit nobody is refused: connections wait until another one ends.
+            // At the limit, new connections are not refused: they wait in the backlog.
             if free.available_permits() == 0
                 && warned_at.is_none_or(|at| at.elapsed() >= LIMIT_WARNING_INTERVAL)
             {
@@ -121,12 +121,12 @@ impl Acceptor {
     }
 }
 
-/// The tasks of the connections, some of which may have ended.
+/// The tasks of a listener's connections, including some that have finished.
 #[derive(Default)]
 struct Connections {
     tasks: Vec<JoinHandle<()>>,
-    /// Those that ended are cleared when the list has grown to this length, so that it's at most
-    /// twice as long as there are connections.
+    /// Finished tasks are removed when the list reaches this length, which keeps it within about
+    /// twice the number of connections.
     clear_at: usize,
 }
 
@@ -139,7 +139,7 @@ impl Connections {
         self.tasks.push(task);
     }
 
-    /// Waits for all of them, and aborts those that haven't ended by then.
+    /// Waits for all tasks, and aborts those still running at the deadline.
     async fn end(self, deadline: Instant) {
         for mut task in self.tasks {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -151,7 +151,7 @@ impl Connections {
     }
 }
 
-/// How many connections each address has and may have.
+/// Enforces `max.connections.per.ip` and its overrides.
 #[derive(Debug, Default)]
 struct Seats {
     taken: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
@@ -159,7 +159,7 @@ struct Seats {
     overrides: BTreeMap<IpAddr, usize>,
 }
 
-/// One connection's place, until it's dropped.
+/// Counts one connection against its address until dropped.
 #[derive(Debug)]
 struct Seat {
     address: IpAddr,
@@ -189,7 +189,7 @@ impl Seats {
 
     fn take(&self, address: IpAddr) -> Option<Seat> {
         let (max, _) = self.limit(address);
-        let mut taken = self.taken.lock().expect("no panic while counting");
+        let mut taken = self.taken.lock().expect("no panic under this lock");
         let count = taken.get(&address).copied().unwrap_or(0);
         if count >= max {
             return None;
@@ -201,8 +201,8 @@ impl Seats {
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        let mut taken = self.taken.lock().expect("no panic while counting");
-        let count = taken.get_mut(&self.address).expect("a seat is counted");
+        let mut taken = self.taken.lock().expect("no panic under this lock");
+        let count = taken.get_mut(&self.address).expect("each permit is counted");
         *count -= 1;
         if *count == 0 {
             taken.remove(&self.address);
@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_address_has_its_limit_and_leaves_no_trace() {
+    fn per_address_limits_apply_and_are_released() {
         let (limited, special) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
         let seats = Seats { max: 1, overrides: [(special, 0)].into(), ..Seats::default() };
         let seat = seats.take(limited).unwrap();
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn connections_that_do_not_end_are_cut_off() {
+    async fn connections_are_aborted_at_the_shutdown_deadline() {
         let mut connections = Connections::default();
         for _ in 0..10 {
             connections.add(tokio::spawn(async {}));

@@ -1,16 +1,15 @@
-//! How much memory the requests, or the responses, of many connections may hold together.
+//! A memory limit shared by the requests, or the responses, of many connections.
 //!
-//! A full budget slows clients down and ends nothing. Whoever begins waits until there is room. One
-//! who holds a part already and needs more could wait for others that wait for it: so one of them
-//! at a time may overdraw the budget, and gets done. Together they never hold more than the budget
-//! and one request.
+//! An exhausted budget applies backpressure, and fails nothing: a new request waits for free
+//! memory. Partly read requests that all need more could deadlock, so one of them at a time may
+//! overdraw the budget and complete. The total never exceeds the budget plus one request.
 
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// A number of bytes to share, counted in kibibytes.
+/// A pool of bytes, counted in kibibytes.
 #[derive(Clone, Debug)]
 pub(crate) struct MemoryBudget {
     kibibytes: Arc<Semaphore>,
@@ -18,7 +17,7 @@ pub(crate) struct MemoryBudget {
     overdraft: Arc<Semaphore>,
 }
 
-/// A part of a budget, until it's dropped.
+/// Memory taken from a budget, and returned on drop.
 #[derive(Debug, Default)]
 pub(crate) struct Share {
     kibibytes: Option<OwnedSemaphorePermit>,
@@ -30,12 +29,12 @@ impl Share {
         self.kibibytes.is_none() && self.overdraft.is_none()
     }
 
-    /// How much it is, the overdraft aside.
+    /// The size of the permit, excluding any overdraft.
     pub(crate) fn bytes(&self) -> usize {
         self.kibibytes.as_ref().map_or(0, |own| own.num_permits() * 1024)
     }
 
-    /// Takes a part off for so many bytes, as far as there are.
+    /// Splits off a permit for up to `bytes`.
     pub(crate) fn split(&mut self, bytes: usize) -> Self {
         let part = self.kibibytes.as_mut().and_then(|own| {
             let wanted = (bytes / 1024).min(own.num_permits());
@@ -44,7 +43,7 @@ impl Share {
         Self { kibibytes: part, overdraft: None }
     }
 
-    /// Puts two shares of one budget together.
+    /// Adds another permit of the same budget to this one.
     pub(crate) fn merge(&mut self, more: Self) {
         match (&mut self.kibibytes, more.kibibytes) {
             (Some(own), Some(more)) => own.merge(more),
@@ -66,7 +65,7 @@ impl MemoryBudget {
         }
     }
 
-    /// More for who holds `held`, if it's there at once.
+    /// Acquires `bytes` in addition to `held`, if that needs no wait.
     pub(crate) fn try_take(&self, bytes: usize, held: &Share) -> Option<Share> {
         if held.overdraft.is_some() {
             return Some(Share::default());
@@ -76,8 +75,8 @@ impl MemoryBudget {
         Some(Share { kibibytes: Some(permits), overdraft: None })
     }
 
-    /// More for who holds `held`, as soon as it's there. Waiting is a place in a queue: keep the
-    /// future, for another one begins at the queue's end.
+    /// Waits for `bytes` in addition to `held`. The future holds a position in a FIFO queue:
+    /// dropping it and calling again starts at the back.
     pub(crate) fn take(&self, bytes: usize, held: &Share) -> BoxFuture<'static, Share> {
         let begins = held.is_nothing();
         let wanted = kibibytes(bytes).min(self.total);
@@ -96,8 +95,7 @@ impl MemoryBudget {
         })
     }
 
-    /// As much as is left, but no more than that many bytes: for what is in memory already, and
-    /// has to be counted.
+    /// Acquires up to `bytes` without waiting, to account for data that is already in memory.
     pub(crate) fn take_rest(&self, bytes: usize) -> Share {
         let left = u32::try_from(self.kibibytes.available_permits()).unwrap_or(u32::MAX);
         let wanted = kibibytes(bytes).min(left);
@@ -105,12 +103,11 @@ impl MemoryBudget {
         Share { kibibytes: permits.ok(), overdraft: None }
     }
 
-    /// Whether more than half of it is held.
+    /// Whether more than half of the budget is in use.
     pub(crate) fn is_short(&self) -> bool {
         self.kibibytes.available_permits() < usize::try_from(self.total / 2).unwrap_or(usize::MAX)
     }
 
-    /// What nobody holds.
     pub(crate) fn free_bytes(&self) -> usize {
         self.kibibytes.available_permits().saturating_mul(1024)
     }
@@ -129,7 +126,7 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     #[test]
-    fn whoever_begins_waits_for_room() {
+    fn new_request_waits_for_free_memory() {
         let budget = MemoryBudget::new(MIB);
         let all = budget.try_take(MIB, &Share::default()).unwrap();
         let mut next = budget.take(1, &Share::default());
@@ -139,12 +136,15 @@ mod tests {
     }
 
     #[test]
-    fn of_those_who_hold_a_part_and_need_more_one_is_let_through() {
+    fn one_partial_holder_at_a_time_may_overdraw() {
         let budget = MemoryBudget::new(2 * MIB);
         let mut first = budget.try_take(MIB, &Share::default()).unwrap();
         let mut second = budget.try_take(MIB, &Share::default()).unwrap();
         first.merge(budget.take(MIB, &first).now_or_never().unwrap());
-        assert!(budget.try_take(64 * MIB, &first).is_some(), "until it's done");
+        assert!(
+            budget.try_take(64 * MIB, &first).is_some(),
+            "the overdraft is unlimited until it is released"
+        );
         let mut waiting = budget.take(MIB, &second);
         assert!((&mut waiting).now_or_never().is_none());
         drop(first);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rest_is_what_there_is() {
+    fn acquire_up_to_takes_only_the_free_memory() {
         let budget = MemoryBudget::new(MIB);
         let rest = budget.take_rest(5 * MIB);
         assert_eq!(budget.free_bytes(), 0);

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use super::{ListenerKind, MemoryBudget};
 use crate::config::BrokerConfig;
 
-/// Controllers take requests of other nodes up to this size, whatever `socket.request.max.bytes` says: as much
-/// as it allows clients by default.
+/// The minimum request size limit on a controller listener, even if `socket.request.max.bytes` is
+/// lower. It equals that key's default.
 const QUORUM_REQUEST_BYTES_MAX: usize = 100 << 20;
 
-/// How much memory the responses of all connections may hold before they are made smaller.
+/// The memory budget for the responses of all connections. Fetch responses shrink as it fills.
 const RESPONSE_MEMORY_BYTES: usize = 512 << 20;
 
 /// State shared by all listeners and connections of a node.
@@ -35,8 +35,8 @@ impl SocketServer {
         }
     }
 
-    /// What the requests of a kind of listener may hold. Heartbeats and the quorum don't wait for
-    /// the memory that producers fill.
+    /// The request memory budget for a kind of listener. Controller listeners have their own, so
+    /// that producers cannot delay heartbeats or Raft messages.
     pub(super) fn request_memory(&self, kind: ListenerKind) -> &MemoryBudget {
         match kind {
             ListenerKind::Broker => &self.request_memory,
@@ -44,8 +44,8 @@ impl SocketServer {
         }
     }
 
-    /// The largest request that a kind of listener takes. The quorum's entries are as large as its decisions:
-    /// a controller that refused one would never get on.
+    /// The request size limit for a kind of listener. A Raft entry holds a whole metadata batch,
+    /// and a controller that rejected one could never catch up.
     pub(super) fn request_bytes_max(&self, kind: ListenerKind) -> usize {
         match kind {
             ListenerKind::Broker => self.config.socket_request_bytes_max,
