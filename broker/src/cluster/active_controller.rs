@@ -1,9 +1,10 @@
-//! Where the active controller is, as far as this broker has heard: its channels share what one of
-//! them learns.
+//! Tracks the address of the active controller for all of a broker's channels, and how fresh the
+//! broker's metadata is.
 //!
-//! Two sources tell. Whoever answered what only the active controller answers is it, or was a moment
-//! ago. And any controller that's polled for metadata names the leader that it knows, which may be
-//! long gone: such a hint counts once, when its term is newer than those heard before.
+//! The address has two sources. A controller that serves a request which only the active controller
+//! serves is confirmed as active. A MetadataPoll response from any controller also names the
+//! leader, but may be stale: such a hint is used only if its term is newer than that of every
+//! earlier hint.
 
 use std::{
     sync::{Mutex, MutexGuard},
@@ -27,30 +28,30 @@ pub(crate) struct ActiveController {
 #[derive(Debug, Default)]
 struct Heard {
     address: Option<Address>,
-    /// Grows whenever the address changes, and when whoever is there is elected once more.
+    /// Incremented when the address changes, and when the same controller is re-elected.
     moves: u64,
-    /// The newest term that a hint was of, and who led it.
+    /// The highest term of any hint. `leader` is the leader of that term.
     term: i64,
     leader: Option<BrokerId>,
-    /// When it was asked for the latest news that this broker has.
+    /// The local metadata includes everything that was committed before this instant.
     news_of: Option<Instant>,
-    /// The news of then are waited for.
+    /// The latest instant that a read barrier is waiting for.
     wanted: Option<Instant>,
 }
 
 impl ActiveController {
-    /// Where it is, and how often it has moved or been elected there once more.
+    /// The address of the active controller, and its generation.
     pub(crate) fn address(&self) -> (Option<Address>, u64) {
         let heard = self.heard();
         (heard.address.clone(), heard.moves)
     }
 
-    /// The node id of the last leader that was heard of.
+    /// The node id of the leader in the latest hint.
     pub(crate) fn leader(&self) -> Option<BrokerId> {
         self.heard().leader
     }
 
-    /// A controller has acted as the active one.
+    /// Records that the controller at `address` has served a request as the active controller.
     pub(crate) fn confirm(&self, address: &Address) {
         let heard = self.heard();
         if heard.address.as_ref() != Some(address) {
@@ -58,7 +59,8 @@ impl ActiveController {
         }
     }
 
-    /// This broker has all the news that there were when it asked the active controller for them.
+    /// Records that the local metadata includes everything that the active controller had committed
+    /// when a request was sent to it at `sent_at`.
     pub(crate) fn told_everything(&self, asked_at: Instant) {
         let mut heard = self.heard();
         heard.news_of = heard.news_of.max(Some(asked_at));
@@ -66,13 +68,13 @@ impl ActiveController {
         self.told.notify_waiters();
     }
 
-    /// Whether this broker has all news but those of so long a time. That the controller answers it isn't
-    /// enough: after a pause it does so before it has told what became of this broker.
+    /// Whether the local metadata was up to date at most `max_age` ago. A heartbeat response is not
+    /// enough: after a pause, it can arrive before the metadata that fenced this broker.
     pub(crate) fn has_told_all_but(&self, at_most: Duration) -> bool {
         self.heard().news_of.is_some_and(|at| at.elapsed() <= at_most)
     }
 
-    /// Waits until this broker has all the news that there were at an instant.
+    /// Waits until the local metadata includes everything that was committed before `instant`.
     pub(crate) async fn until_told_all(&self, then: Instant) {
         loop {
             let mut told = std::pin::pin!(self.told.notified());
@@ -89,7 +91,7 @@ impl ActiveController {
         }
     }
 
-    /// Waits until somebody waits to hear whether there is anything new. One may wait at a time.
+    /// Waits until a read barrier needs a query of the controller. Supports only one waiter.
     pub(crate) async fn until_waited_for(&self) {
         while !self.is_waited_for() {
             self.waited_for.notified().await;
@@ -101,7 +103,7 @@ impl ActiveController {
         heard.wanted > heard.news_of
     }
 
-    /// A controller names the leader of a term.
+    /// Records a controller's report of the leader of a term, unless the term is not newer.
     pub(crate) fn hint(&self, term: i64, leader: BrokerId, address: &Address) {
         let mut heard = self.heard();
         if term <= heard.term {
@@ -119,8 +121,8 @@ impl ActiveController {
         self.moved.notify_waiters();
     }
 
-    /// Waits until it's heard to be elsewhere than at an address. `moves` is what was known when that
-    /// address was asked: maybe that it was elsewhere, and not active there any more.
+    /// Waits until the active controller is at another address, as of a generation after
+    /// `generation`. Older information is ignored: the caller had it when it chose `address`.
     pub(crate) async fn moved_from(&self, address: &Address, moves: u64) {
         loop {
             let mut moved = std::pin::pin!(self.moved.notified());
@@ -133,13 +135,13 @@ impl ActiveController {
         }
     }
 
-    /// Waits until it moves, or is elected once more.
+    /// Waits until the active controller changes or is re-elected.
     pub(crate) async fn moved(&self) {
         self.moved.notified().await;
     }
 
     fn heard(&self) -> MutexGuard<'_, Heard> {
-        self.heard.lock().expect("no panic while it's looked at")
+        self.heard.lock().expect("no panic under this lock")
     }
 }
 
@@ -152,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hint_of_a_newer_term_counts_once() {
+    fn hint_is_used_only_for_a_newer_term() {
         let active = ActiveController::default();
         active.hint(3, BrokerId(1), &at(1));
         active.confirm(&at(2));
@@ -164,7 +166,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn news_are_as_old_as_the_question_and_not_as_the_answer() {
+    async fn freshness_is_measured_from_the_request_time() {
         let (active, session) = (ActiveController::default(), Duration::from_secs(9));
         assert!(!active.has_told_all_but(session));
         let asked_at = Instant::now();
@@ -176,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_waits_for_news_is_told_of_those_asked_for_since() {
+    async fn catch_up_wait_needs_a_request_sent_after_it_began() {
         let active = ActiveController::default();
         let before = Instant::now();
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -192,7 +194,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_asks_elsewhere_is_told_of_a_move() {
+    async fn wait_for_move_ignores_the_generation_already_seen() {
         let active = ActiveController::default();
         active.confirm(&at(1));
         let (_, moves) = active.address();
@@ -200,7 +202,7 @@ mod tests {
         let mut stays = std::pin::pin!(active.moved_from(&one, moves));
         let mut goes = std::pin::pin!(active.moved_from(&two, moves));
         assert!(futures_util::poll!(stays.as_mut()).is_pending());
-        // It was elsewhere before, and that's known to whoever asks there all the same.
+        // The caller chose address 2 although address 1 was already known, so this is no move.
         assert!(futures_util::poll!(goes.as_mut()).is_pending());
         active.confirm(&at(2));
         assert!(futures_util::poll!(stays.as_mut()).is_ready());
@@ -208,13 +210,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_asks_elsewhere_is_told_that_the_last_one_is_elected_again() {
+    async fn reelection_wakes_a_waiter_at_another_address() {
         let active = ActiveController::default();
         active.hint(4, BrokerId(1), &at(1));
         let (_, moves) = active.address();
         let elsewhere = at(2);
         let mut waits = std::pin::pin!(active.moved_from(&elsewhere, moves));
-        // A late answer, and what was known before.
+        // A late response and a repeated hint carry no new information.
         active.confirm(&at(1));
         active.hint(4, BrokerId(1), &at(1));
         assert!(futures_util::poll!(waits.as_mut()).is_pending());

@@ -1,17 +1,17 @@
-//! Tells the operator when this machine's clock and the controllers' disagree. Nothing is decided by it: who is alive
-//! and who leads is measured in durations. But timestamps are as wrong as the clock, and with them retention.
+//! Warns when this node's wall clock differs from the controller's. Sessions and elections use
+//! monotonic time and are unaffected, but record timestamps and retention depend on the wall clock.
 
 use std::cmp::Ordering;
 
 use protocol::Timestamp;
 use tracing::{info, warn};
 
-/// Clocks that are kept by NTP are closer by far.
+/// Far above the skew of clocks that NTP synchronizes.
 const DIFFERENCE_MAX_MS: i64 = 10_000;
 
 #[derive(Debug)]
 pub(crate) struct ClockCheck {
-    /// What this machine's clock is to the controller's, as the operator was told last.
+    /// The local clock relative to the controller's, as last logged.
     told: Ordering,
 }
 
@@ -22,15 +22,15 @@ impl Default for ClockCheck {
 }
 
 impl ClockCheck {
-    /// A controller was asked at one time, answered at another, both by this machine's clock, and had its own time in
-    /// between.
+    /// Compares the controller's time with the local times at which the request was sent and the
+    /// response received.
     pub(crate) fn compare(
         &mut self,
         asked_at: Timestamp,
         theirs: Timestamp,
         answered_at: Timestamp,
     ) {
-        // One that is older doesn't say.
+        // Older controllers do not report their time.
         if theirs < Timestamp(0) {
             return;
         }
@@ -43,7 +43,7 @@ impl ClockCheck {
         } else if least >= -DIFFERENCE_MAX_MS && most <= DIFFERENCE_MAX_MS {
             Ordering::Equal
         } else {
-            // The answer took too long to tell.
+            // The round trip was too slow for a conclusion.
             return;
         };
         if found == self.told {
@@ -53,13 +53,14 @@ impl ClockCheck {
         let direction = match found {
             Ordering::Less => "behind",
             Ordering::Equal => {
-                return info!("this machine's clock agrees with the controller's again");
+                return info!("clock skew resolved: the local clock agrees with the controller's");
             }
             Ordering::Greater => "ahead of",
         };
         warn!(
             seconds = least.midpoint(most).unsigned_abs() / 1000,
-            "this machine's clock is {direction} the controller's: timestamps and retention go by it"
+            "clock skew: the local clock is {direction} the controller's, which affects record \
+             timestamps and retention; check NTP"
         );
     }
 }
@@ -69,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_answer_proves_nothing() {
+    fn slow_response_does_not_change_the_reported_skew() {
         let mut clocks = ClockCheck::default();
         let mut told = |asked_at, theirs, answered_at| {
             clocks.compare(Timestamp(asked_at), Timestamp(theirs), Timestamp(answered_at));
@@ -77,9 +78,13 @@ mod tests {
         };
         assert_eq!(told(0, 0, 60_000), Ordering::Equal);
         assert_eq!(told(20_000, 9_000, 20_000), Ordering::Greater);
-        assert_eq!(told(19_000, 9_500, 20_000), Ordering::Greater, "it may still be");
+        assert_eq!(
+            told(19_000, 9_500, 20_000),
+            Ordering::Greater,
+            "an inconclusive sample keeps the state"
+        );
         assert_eq!(told(19_000, 9_500, 19_000), Ordering::Equal);
         assert_eq!(told(0, 20_000, 1_000), Ordering::Less);
-        assert_eq!(told(0, -1, 0), Ordering::Less, "who says nothing changes nothing");
+        assert_eq!(told(0, -1, 0), Ordering::Less, "a response without a time keeps the state");
     }
 }

@@ -1,10 +1,10 @@
-//! A broker's way to the controllers: one connection, moved when its end isn't the one to ask.
+//! A broker's connection to the active controller, like Kafka's `NodeToControllerChannelManager`.
 //!
-//! All channels of a broker go where the active controller was last heard of. Where nobody knows, or
-//! it doesn't answer there, the controllers of the configuration take turns.
+//! A channel connects to the last known active controller. If none is known, or it does not
+//! respond, the channel tries the configured controllers round-robin.
 //!
-//! Answers on a connection come in order, so what may wait long has a channel of its own: see
-//! [`ControllerChannels::open`].
+//! Responses on a connection arrive in order, so a request that may wait long needs its own
+//! channel: see [`ControllerChannels::open`].
 
 use std::{
     fmt,
@@ -19,31 +19,29 @@ use tokio::time::sleep;
 use super::active_controller::{ActiveController, Address};
 use crate::config::BrokerConfig;
 
-/// How long a controller is left alone after it couldn't be reached.
+/// The backoff after a failed connection attempt.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// How long connecting may take at first, whatever the configuration says of other connections: a machine that is off
-/// doesn't refuse, and meanwhile this broker's session runs out. After a timeout the next attempt gets twice as long, up
-/// to the configured limit, so that slow name lookups succeed.
+/// The initial connect timeout. It is short because a host that is down does not refuse
+/// connections, and this broker's session runs out meanwhile. After a timeout the next attempt gets
+/// twice as long, up to the configured limit, so that slow name lookups succeed.
 const CONNECT_TIMEOUT_FIRST: Duration = Duration::from_secs(2);
 
-/// How long a channel waits for the other end.
+/// The timeouts of a channel.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChannelTimeouts {
-    /// For a connection.
     pub(crate) connect: Duration,
-    /// For an answer.
     pub(crate) request: Duration,
 }
 
-/// Why a controller didn't answer.
+/// Why a request to a controller got no response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ChannelError {
-    /// It can't be reached, or answered nothing.
+    /// The connection or the request failed.
     #[error(transparent)]
     Client(#[from] client::Error),
-    /// Another one was heard to be active meanwhile.
-    #[error("the active controller is elsewhere by now")]
+    /// Another controller became active during the request.
+    #[error("the active controller changed during the request")]
     Moved,
 }
 
@@ -87,37 +85,36 @@ pub(crate) struct ControllerChannel {
     current: Mutex<Current>,
 }
 
-/// Where the channel leads.
+/// The channel's connection, and the state that selects its next target.
 #[derive(Default)]
 struct Current {
-    /// How often it was moved on.
+    /// Incremented each time the channel gives up on a controller.
     turn: usize,
-    /// Whose turn it is among the controllers of the configuration, counted on and on.
+    /// The round-robin position among the configured controllers, modulo their number.
     next: usize,
-    /// Where it was in vain, and what was known of the active controller then: not there again before it has been
-    /// elsewhere, or there is news.
+    /// The address that failed last, and the generation of [`ActiveController`] at that time. It is
+    /// not preferred again until the channel has tried another, or the generation changes.
     avoided: Option<(Address, u64)>,
     connection: Option<(Address, Connection)>,
 }
 
-/// A controller that was reached, active or not.
+/// A connection to a controller, which may or may not be active.
 #[derive(Debug)]
 pub(crate) struct Reached {
     pub(crate) connection: Connection,
     address: Address,
     turn: usize,
-    /// What was known of the active controller then.
+    /// The generation of [`ActiveController`] when this address was chosen.
     moves: u64,
 }
 
 impl fmt::Debug for Current {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "turn {}", self.turn)
+        write!(f, "attempt {}", self.turn)
     }
 }
 
 impl ControllerChannel {
-    /// A channel to any of the controllers.
     fn new(
         net: Arc<dyn Net>,
         active: Arc<ActiveController>,
@@ -134,10 +131,11 @@ impl ControllerChannel {
         Self { net, active, controllers, options, connect_timeout, current: Mutex::default() }
     }
 
-    /// Asks the active controller, as far as it's known. Whoever answers is it.
+    /// Sends a request that only the active controller serves. Any response but NOT_CONTROLLER
+    /// confirms its sender as active.
     ///
-    /// `error_of` finds the error in a response: after NOT_CONTROLLER, as after a broken
-    /// connection, the next request goes to another controller.
+    /// `error_of` extracts a response's error code. After NOT_CONTROLLER or a broken connection,
+    /// the next request goes to another controller.
     pub(crate) async fn call<R: Request>(
         &self,
         request: &R,
@@ -147,8 +145,8 @@ impl ControllerChannel {
         self.ask(&reached, request, error_of).await
     }
 
-    /// [`ControllerChannel::call`] to a controller that was reached before, for a request that
-    /// depends on the versions it has.
+    /// Like [`ControllerChannel::call`], on a given connection, for a request that depends on the
+    /// controller's API versions.
     pub(crate) async fn ask<R: Request>(
         &self,
         reached: &Reached,
@@ -163,7 +161,8 @@ impl ControllerChannel {
         answered
     }
 
-    /// The same, of any controller: that it answers says nothing. The whole answer has to be here in time.
+    /// Sends a request that any controller serves, so a response confirms nothing. `timeout` covers
+    /// the whole response.
     pub(crate) async fn ask_whoever<R: Request>(
         &self,
         reached: &Reached,
@@ -178,7 +177,7 @@ impl ControllerChannel {
         let answered = tokio::select! {
             biased;
             answered = call => answered,
-            // It may be a machine that answers nobody any more.
+            // The old controller may be down, and never respond.
             () = self.active.moved_from(&reached.address, reached.moves) => {
                 return Err(ChannelError::Moved);
             }
@@ -192,7 +191,7 @@ impl ControllerChannel {
         Ok(answered?)
     }
 
-    /// The connection to the controller that's to be asked: the one there is, or a new one.
+    /// Returns a connection to the preferred controller, and opens one if needed.
     pub(crate) async fn reach(&self) -> Result<Reached, client::Error> {
         let (active, moves) = self.active.address();
         let (turn, address) = {
@@ -206,7 +205,7 @@ impl ControllerChannel {
             }
             (current.turn, active.unwrap_or_else(|| self.whose_turn(&current).clone()))
         };
-        // Nobody waits for another's connecting, which may take long.
+        // Connect outside the lock, so that a slow attempt blocks no other caller.
         let (host, port) = &address;
         let opened = tokio::select! {
             biased;
@@ -239,10 +238,11 @@ impl ControllerChannel {
         opened
     }
 
-    /// Goes elsewhere, unless somebody has done so since this turn began.
+    /// Gives up on a controller, unless another caller has already done so for this attempt.
     ///
-    /// Only who had its turn has had it. The one that was believed to be active is asked out of turn,
-    /// maybe every other time, and must not cost another one its turn every time.
+    /// The round-robin position advances only if the failed address was at that position. The last
+    /// known active controller is tried out of order, possibly on every other attempt, and its
+    /// failures must not skip another controller.
     fn move_on(&self, turn: usize, from: &Address, moves: u64) {
         let mut current = self.current();
         if current.turn == turn {
@@ -261,12 +261,12 @@ impl ControllerChannel {
     }
 
     fn current(&self) -> MutexGuard<'_, Current> {
-        self.current.lock().expect("no panic while it's looked at")
+        self.current.lock().expect("no panic under this lock")
     }
 }
 
 impl Current {
-    /// The controller that is believed to be active, unless it was asked just now and nothing new is known.
+    /// The last known active controller, unless it has just failed and the generation is unchanged.
     fn unless_in_vain(&self, active: Option<Address>, moves: u64) -> Option<Address> {
         let avoided = self.avoided.as_ref();
         active.filter(|active| {
@@ -274,7 +274,7 @@ impl Current {
         })
     }
 
-    /// The connection, unless it has ended: an idle one is closed by the other end.
+    /// The connection, if it is still open: the controller closes idle connections.
     fn open(&self) -> Option<&(Address, Connection)> {
         self.connection.as_ref().filter(|(_, connection)| connection.ended().is_none())
     }
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn many_failures_of_one_turn_move_on_once() {
+    fn concurrent_failures_of_one_attempt_advance_once() {
         let controllers = [at("a"), at("b")];
         let channel = channel(&controllers, &Arc::default());
         for (turn, from, next) in [(0, "a", "b"), (0, "a", "b"), (1, "b", "a")] {
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_active_is_asked_again_and_again_and_the_others_have_their_turns_all_the_same() {
+    fn retrying_the_last_active_controller_skips_no_other() {
         let controllers = [at("a"), at("b"), at("c")];
         for believed in &controllers {
             let active = Arc::<ActiveController>::default();
@@ -332,7 +332,7 @@ mod tests {
         }
     }
     #[test]
-    fn who_refused_and_is_elected_again_is_asked_again() {
+    fn failed_controller_is_retried_after_its_reelection() {
         let (one, active) = (at("a"), Arc::<ActiveController>::default());
         active.hint(4, BrokerId(1), &one);
         let channel = channel(&[one.clone(), at("b")], &active);

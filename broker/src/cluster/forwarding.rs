@@ -13,7 +13,8 @@ use tracing::debug;
 use super::{ChannelError, ClusterView};
 use crate::{runtime::Shutdown, security::Principal};
 
-/// How long a forwarded request waits before it's sent again, unless the active controller moves.
+/// The backoff before a forwarded request is retried. A change of the active controller ends it
+/// early.
 const FORWARD_PAUSE: Duration = Duration::from_millis(50);
 
 /// The client on whose behalf a request is forwarded.
@@ -41,11 +42,11 @@ impl Forwarder {
         Self { cluster, request_timeout, shutdown }
     }
 
-    /// Sends a client's request on to the active controller, in the client's name (KIP-590), at the
-    /// highest version up to `version_max` that the controller has too.
+    /// Forwards a request to the active controller under the client's principal, at the highest
+    /// version up to `version_max` that the controller supports.
     ///
-    /// While no controller is active it's sent again, for as long as a request to another node may
-    /// take: clients ride through an election.
+    /// While no controller is active, the request is retried for up to `request.timeout.ms`, so
+    /// that clients ride out an election.
     pub(crate) async fn forward<R: Request>(
         &self,
         requester: Requester<'_>,
@@ -66,10 +67,10 @@ impl Forwarder {
         };
         tokio::select! {
             biased;
-            // Whoever waits for an answer is better off elsewhere.
+            // At shutdown, fail fast so that the client retries on another broker.
             () = self.shutdown.requested() => Err(ErrorCode::NotController),
             forwarded = timeout(self.request_timeout, trying) => {
-                // What Kafka's clients retry while there is no controller.
+                // Kafka's clients retry NOT_CONTROLLER.
                 forwarded.unwrap_or(Err(ErrorCode::NotController))
             }
         }
@@ -91,7 +92,7 @@ impl Forwarder {
             Ok((version, answered.await?))
         };
         let (version, response) = asking.await.map_err(|error| {
-            debug!(api = R::KEY.name(), %error, "not forwarded");
+            debug!(api = R::KEY.name(), %error, "forwarding failed");
             match error {
                 ChannelError::Client(client::Error::UnsupportedVersion { .. }) => {
                     ErrorCode::UnsupportedVersion

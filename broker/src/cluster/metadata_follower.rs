@@ -1,12 +1,12 @@
-//! Follows the metadata log: polls a controller for committed records, does what they say here, and
-//! then publishes the image that they make.
+//! Follows the metadata log: polls a controller for committed records, replays them, and publishes
+//! the resulting image.
 //!
-//! Any controller answers, but one that's cut off from the others has no news and doesn't know it. So
-//! the one to poll is the active one, which takes this broker's heartbeats; another one is polled only
-//! while that one isn't known or doesn't answer.
+//! Any controller serves polls, but a partitioned one serves stale metadata without noticing. The
+//! follower therefore polls the active controller, and another only while the active one is unknown
+//! or unreachable.
 //!
-//! Nothing is done or published before the image shows this process's own registration: until then
-//! it speaks of an earlier incarnation, whose leaderships are none of ours.
+//! No image is applied or published until it contains this process's own registration. Earlier
+//! images describe a previous incarnation, whose leaderships this process must not assume.
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,20 +24,21 @@ use tracing::debug;
 use super::{ChannelError, ClusterView, ControllerChannel, clock_check::ClockCheck};
 use crate::{error::Error, runtime::Shutdown};
 
-/// How long a poll may wait for news at the controller. An answer without any tells that it's there.
+/// How long the controller holds a poll without new records. The empty response shows that it is
+/// alive.
 const POLL_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Beyond its wait, how long the answer to a poll may take: then another controller is asked.
+/// The time allowed for a response beyond [`POLL_WAIT_MAX`], before another controller is tried.
 const POLL_GRACE: Duration = Duration::from_secs(3);
 
-/// How many times in a row that doubles after answers that came too late: a snapshot of a large cluster takes its time
-/// on a slow link, and is the same the next time.
+/// How often [`POLL_GRACE`] doubles after consecutive timeouts. A large snapshot on a slow link
+/// would otherwise time out on every attempt.
 const PATIENCE_DOUBLES_MAX: u32 = 5;
 
-/// How often the controller in this process is asked whom it follows.
+/// How often the controller in this process is queried for the current leader.
 const OWN_CONTROLLER_INTERVAL: Duration = Duration::from_millis(250);
 
-/// After a failed poll, or one that brought nothing before its time.
+/// The backoff after a failed poll, or after an empty response that came early.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Applies a new image to the broker, and then publishes it in the metadata cache.
@@ -54,7 +55,7 @@ pub(crate) struct MetadataFollower {
     incarnation_id: Uuid,
     image: ClusterImage,
     index: i64,
-    /// How many polls in a row weren't answered in time.
+    /// The number of consecutive polls that timed out.
     late_answers: u32,
     clocks: ClockCheck,
 }
@@ -80,10 +81,11 @@ impl MetadataFollower {
         }
     }
 
-    /// Follows until shutdown.
+    /// Polls and publishes until shutdown.
     ///
     /// # Errors
-    /// [`Error::UnreadableMetadata`]. A broker that went on without it would seem to live, and hear of no election.
+    /// [`Error::UnreadableMetadata`]. A broker that continued without metadata would look healthy,
+    /// but miss every leader change.
     pub(crate) async fn run(
         mut self,
         publisher: &impl MetadataPublisher,
@@ -115,11 +117,12 @@ impl MetadataFollower {
             if has_news {
                 self.take(response, publisher).await.map_err(Error::UnreadableMetadata)?;
             }
-            // What isn't about this process was read, and not done.
+            // Check the published index: images from before this process's registration are
+            // replayed, but not published.
             if is_active && self.cluster.metadata.index() >= latest {
                 self.cluster.active_controller.told_everything(asked_at);
             }
-            // A controller that holds too many polls answers this one at once.
+            // A controller with too many pending polls responds at once, so back off.
             if !has_news && asked_at.elapsed() < POLL_WAIT_MAX {
                 sleep(RETRY_PAUSE).await;
             }
@@ -135,7 +138,8 @@ impl MetadataFollower {
             cluster_id: self.cluster.cluster_id.clone(),
             broker_id: self.cluster.node_id,
             applied_index: self.index,
-            max_wait_ms: i32::try_from(POLL_WAIT_MAX.as_millis()).expect("seconds"),
+            max_wait_ms: i32::try_from(POLL_WAIT_MAX.as_millis())
+                .expect("a few seconds fit in an i32"),
             ..MetadataPollRequest::default()
         };
         let answered = async {
@@ -178,8 +182,8 @@ impl MetadataFollower {
     }
 }
 
-/// Passes on whom the controller in this process knows to lead: sooner than a controller that has
-/// fallen silent is given up. Never returns.
+/// Feeds the local controller's view of the leader into the hints. It learns of an election before
+/// a poll to an unresponsive controller times out. Never returns.
 async fn hear_own_controller<T>(controller: Option<&Controller>, cluster: &ClusterView) -> T {
     let Some(controller) = controller else { return std::future::pending().await };
     loop {

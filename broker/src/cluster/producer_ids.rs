@@ -1,7 +1,7 @@
-//! Ids for idempotent producers, handed out from a block that the controller gave to this broker.
+//! Allocates producer ids from blocks that the controller reserves for this broker.
 //!
-//! A block is never given twice, so an id is never handed out twice, whatever crashes; what was
-//! left of a block when the broker stopped is lost.
+//! The controller never assigns a block twice, so ids stay unique across crashes. The unused rest
+//! of a block is lost when the broker stops.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ impl ProducerIds {
         Self { cluster, block: Mutex::default() }
     }
 
-    /// The next id. Waits for a new block where the last one is used up.
+    /// The next id. Requests a new block from the controller if the current one is used up.
     pub(crate) async fn next(&self) -> Result<ProducerId, ErrorCode> {
         let mut block = self.block.lock().await;
         if block.is_empty() {
@@ -41,7 +41,7 @@ impl ProducerIds {
                 let start = response.producer_id_start.0;
                 Ok(start..start + i64::from(response.producer_id_len))
             }
-            // Kafka's producers retry this one, whatever kept the controller from answering.
+            // Kafka's producers retry this code, so it stands for any failure.
             Ok(_) | Err(_) => Err(ErrorCode::CoordinatorLoadInProgress),
         }
     }

@@ -1,9 +1,9 @@
-//! What only the leader of a partition can say is true at a moment at which it led: this waits for one.
+//! Read barrier: waits until local metadata has caught up with the active controller.
 //!
-//! Most answers need no such thing. A leader that was deposed, and hasn't heard of it, reads out what was
-//! committed, and can't get anything new committed. But it doesn't know what its successor has written, and
-//! whoever is told that an offset isn't there begins to read anew somewhere else. DescribeConfigs waits here too, so
-//! that it tells of every change that was acknowledged.
+//! Most responses need no barrier: a deposed leader that has not noticed yet serves only committed
+//! records, and cannot commit new ones. But it lacks its successor's records, and a wrong
+//! OFFSET_OUT_OF_RANGE makes a consumer reset its position. DescribeConfigs also waits here, so
+//! that it includes every acknowledged change.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,10 +13,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{ClusterView, ControllerChannel};
 
-/// How long it's waited for a controller that is active, and tells.
+/// How long a barrier waits for the active controller.
 const BARRIER_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// After a question that wasn't answered by the active controller.
+/// The backoff after a query that did not reach the active controller.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Debug)]
@@ -29,10 +29,10 @@ impl ReadBarrier {
         Self { cluster }
     }
 
-    /// Waits until this broker knows all that was decided before an instant.
+    /// Waits until this broker has applied all metadata that was committed before `instant`.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER: the controller doesn't tell in time, and others may lead by now.
+    /// NOT_LEADER_OR_FOLLOWER on timeout, since another broker may be the leader by now.
     pub(crate) async fn wait(&self, then: Instant) -> Result<(), ErrorCode> {
         let left = (then + BARRIER_TIME_MAX).saturating_duration_since(Instant::now());
         let told = timeout(left, self.cluster.active_controller.until_told_all(then)).await;
@@ -47,7 +47,7 @@ impl ReadBarrier {
             cluster.active_controller.until_waited_for().await;
             let asked_at = Instant::now();
             match last_decision(cluster, &channel).await {
-                // What it says is done here before it's published.
+                // An image is published only after the broker's replicas reflect it.
                 Some(index) => {
                     let known =
                         timeout(BARRIER_TIME_MAX, cluster.metadata.wait_beyond(index - 1)).await;
@@ -61,7 +61,7 @@ impl ReadBarrier {
     }
 }
 
-/// The last entry of the metadata log that the active controller has applied.
+/// The index of the last metadata log entry that the active controller has applied.
 async fn last_decision(cluster: &ClusterView, channel: &ControllerChannel) -> Option<i64> {
     let request = MetadataPollRequest {
         cluster_id: cluster.cluster_id.clone(),

@@ -1,5 +1,5 @@
 //! The state that every client of the controller needs: this broker's registration, the metadata
-//! cache, and the way to the active controller.
+//! cache, and the controller channels.
 
 use std::sync::{
     Arc,
@@ -12,7 +12,7 @@ use protocol::{BrokerEpoch, BrokerId};
 use super::{ActiveController, ControllerChannel, ControllerChannels, MetadataCache};
 use crate::config::BrokerConfig;
 
-/// This node's place in the cluster, and its knowledge of the rest.
+/// This node's identity, and its view of the cluster.
 #[derive(Debug)]
 pub(crate) struct ClusterView {
     pub(crate) cluster_id: String,
