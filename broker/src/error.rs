@@ -1,11 +1,11 @@
-//! The faults of a node: what stops it from starting or going on. Each prints as one line that names
-//! what is wrong and, where there is a remedy, the remedy.
+//! The errors that stop a node from starting or running. Each prints as one line with the cause
+//! and, if there is one, the remedy.
 
 use std::{io, path::PathBuf};
 
 use protocol::BrokerId;
 
-/// Why a node can't start, or had to stop.
+/// Why a node failed to start, or had to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A listener's address can't be bound.
@@ -13,17 +13,17 @@ pub enum Error {
     Listen {
         /// The listener's name.
         listener: String,
-        /// Its host.
+        /// The configured host.
         host: String,
-        /// Its port.
+        /// The configured port.
         port: u16,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// Another process has registered as the same broker, and lives.
+    /// Another live process has registered with this broker's id.
     #[error(
-        "another process is broker {0} by now, and this one leads nothing any more: if two nodes have \
-         node.id={0}, give one of them a number of its own"
+        "another process is registered as broker {0}, so this one is stopping: if two nodes \
+         have node.id={0}, give one of them a different id"
     )]
     Replaced(BrokerId),
     /// A log directory can't be used.
@@ -34,47 +34,47 @@ pub enum Error {
     ForeignDirectory {
         /// The directory.
         path: PathBuf,
-        /// What doesn't match, and what to do.
+        /// The mismatch, and the remedy.
         reason: String,
     },
-    /// A directory is formatted, and the store that was formatted before it is gone.
+    /// The node is formatted, but the controller's store is missing.
     #[error(
-        "the controller's store {path} is gone, but the node was formatted: is metadata.log.dir \
-         mounted? Without it the cluster's topics are unknown"
+        "the controller's store {path} is missing although the node is formatted, so the \
+         cluster metadata is unavailable: check that metadata.log.dir is mounted"
     )]
     StoreLost {
-        /// The store.
+        /// The expected path of the store.
         path: PathBuf,
     },
-    /// A directory isn't formatted, and this node may not do it by itself.
+    /// A directory is not formatted, and this node may not format it automatically.
     #[error("{path} is not formatted: run `ottla format --cluster-id ID --config FILE` first")]
     Unformatted {
         /// The directory.
         path: PathBuf,
     },
-    /// A directory isn't formatted, and the node was: a new disk, or one that isn't mounted.
+    /// A directory of a formatted node is empty: its disk is new, or not mounted.
     #[error(
-        "{path} is empty, and node {node_id} was formatted before. Mount its disk; if it has a new \
-         one: `{advice}`"
+        "{path} is empty, but node {node_id} was formatted before. Mount its disk, or if the \
+         disk is new, run `{advice}`"
     )]
     EmptyDirectory {
         /// The directory.
         path: PathBuf,
-        /// The node.
+        /// The node's id.
         node_id: BrokerId,
-        /// The command that makes it the node's.
+        /// The command that formats the directory for this node.
         advice: String,
     },
-    /// Whom the quorum is to begin with doesn't fit the configuration.
+    /// The initial controllers do not match the configuration.
     #[error("{0}")]
     InitialControllers(String),
-    /// The controller can't run.
+    /// The controller failed to start, or stopped.
     #[error(transparent)]
     Controller(#[from] controller::Error),
-    /// The store of the metadata can't be opened.
+    /// The metadata store can't be opened.
     #[error(transparent)]
     Store(#[from] store::Error),
-    /// The controller refuses this broker.
+    /// The controller rejected this broker's registration.
     #[error("the controller refuses to register this broker: {0}")]
     Registration(String),
     /// No controller registered the broker in time.
@@ -83,27 +83,30 @@ pub enum Error {
          (initial.broker.registration.timeout.ms): {reason}"
     )]
     NotRegistered {
-        /// How long it tried.
+        /// The registration timeout.
         within: std::time::Duration,
-        /// Why the last try failed.
+        /// Why the last attempt failed.
         reason: String,
     },
-    /// The broker registered and wasn't unfenced.
+    /// The broker registered, but was not unfenced in time.
     #[error(
-        "the controller did not take this broker into service within {0:?} \
-         (server.max.startup.time.ms)"
+        "the controller did not unfence this broker within {0:?} (server.max.startup.time.ms): \
+         check the controller's log, or raise the limit if opening the logs is slow"
     )]
     NotInService(std::time::Duration),
-    /// A controller has told of a record that this version doesn't know.
-    #[error("this version of ottla can't read the cluster's metadata: {0}; start one that can")]
+    /// The metadata log contains a record that this version cannot decode.
+    #[error(
+        "this version of ottla can't read the cluster's metadata: {0}; run a version that \
+         supports it"
+    )]
     UnreadableMetadata(protocol::DecodeError),
-    /// A bug has ended a task without which the node is none.
-    #[error("a bug ended {0}: its report is above")]
+    /// A critical task panicked.
+    #[error("{0} panicked: this is a bug; see the panic message above")]
     Bug(&'static str),
-    /// No log directory is left.
+    /// All log directories are offline.
     #[error("all log directories have failed: {0}")]
     NoLogDir(String),
-    /// The configuration doesn't fit.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] crate::config::ConfigError),
 }

@@ -1,4 +1,4 @@
-//! A node: the one assembly of all parts, which production and the simulator both start.
+//! A node: the single assembly of all components, for both production and simulation.
 
 pub(crate) mod advertised_check;
 mod background_tasks;
@@ -42,7 +42,7 @@ pub use initial_controllers::{InitialController, InitialControllers};
 use lifecycle::{Introduction, Lifecycle};
 use metadata_publisher::BrokerMetadataPublisher;
 
-/// How often a running node looks whether all its log directories have failed.
+/// How often a running node checks whether all its log directories have failed.
 const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A running node. Dropping it stops nothing: call [`Node::shutdown`].
@@ -59,8 +59,8 @@ pub struct Node {
     replaced: Shutdown,
 }
 
-/// Tasks without which the node is none. A fault or a bug in one of them ends the process, rather than leave a
-/// broker that seems to live.
+/// Tasks that the node cannot run without. An error or a panic in one of them stops the process,
+/// rather than leave a broker that only looks healthy.
 #[derive(Clone, Debug, Default)]
 struct Vital {
     failure: Arc<Mutex<Option<Error>>>,
@@ -83,7 +83,7 @@ impl Vital {
         })
     }
 
-    /// Returns what has ended the first of them, once.
+    /// Waits for the first failure, and returns it to one caller.
     async fn failed(&self) -> Error {
         loop {
             if let Some(error) = self.failure.lock().unwrap_or_else(PoisonError::into_inner).take()
@@ -96,16 +96,19 @@ impl Vital {
 }
 
 impl Node {
-    /// Starts a node. It serves clients when this returns: a broker has registered, opened its
-    /// logs, and was unfenced.
+    /// Starts a node. When this returns, the node serves clients: a broker has registered, opened
+    /// its logs and been unfenced.
     ///
     /// # Errors
-    /// What keeps it from that, as one line for its operator.
+    /// The reason that startup failed, which prints as one line for the operator.
     pub async fn start(config: BrokerConfig, doors: Doors) -> Result<Self, Error> {
         match Box::pin(Self::start_once(config.clone(), doors.clone())).await {
-            // The store has another voter key now, and a running quorum cannot change its own.
+            // The store now has a new voter key, and a running Raft node cannot change its key.
             Err(Error::Controller(controller::Error::Rejoining)) => {
-                info!("the quorum already knows this node; joining it as a newcomer");
+                info!(
+                    "the quorum already has a voter with this node id; restarting the \
+                     controller to rejoin it with an empty store"
+                );
                 Box::pin(Self::start_once(config, doors)).await
             }
             started => started,
@@ -146,7 +149,8 @@ impl Node {
             controller,
         };
         if let Some(admin) = bound.admin {
-            // From the first moment, and until the last request is answered.
+            // The admin port serves from the beginning of startup until all connections have
+            // closed.
             let running = admin.run(Arc::clone(&node.broker), node.broker.shutdown.closing.clone());
             node.chores.push(tokio::spawn(running));
         }
@@ -167,7 +171,7 @@ impl Node {
         };
         let started = tokio::select! {
             biased;
-            // It may be refused while the node waits for it.
+            // The local controller may fail while startup waits for it.
             error = refused(controller) => Err(error),
             error = vital.failed() => Err(error),
             started = starting => started,
@@ -213,7 +217,7 @@ impl Node {
         );
         let in_service = lifecycle.in_service();
         if let Some(controller) = &self.controller {
-            // However late the last of the first voters starts.
+            // Wait without a timeout: the other initial voters may start much later.
             controller.founded().await;
         }
         let registered = broker.doors.quorum_runtime.spawn(async move {
@@ -228,7 +232,8 @@ impl Node {
         if timeout(start_time_max, in_service.notified()).await.is_err() {
             return Err(Error::NotInService(start_time_max));
         }
-        // The controller has said so; what follows from it is done here when the image shows it.
+        // The heartbeat response reported the unfencing. Wait until the local image and replicas
+        // reflect it.
         let own = broker.id();
         broker.cluster.metadata.wait_until(|image| image.brokers().is_active(own)).await;
         if let Some(warning) = topic_config::overruled_minimum(&broker.config, &broker.image()) {
@@ -241,20 +246,20 @@ impl Node {
         Ok(())
     }
 
-    /// The cluster that the node belongs to.
+    /// The id of the node's cluster.
     #[must_use]
     pub fn cluster_id(&self) -> &str {
         &self.broker.cluster.cluster_id
     }
 
-    /// Where the node listens, by listener name, with the ports that the system chose.
+    /// The bound address of each listener, by name, including ports that the system chose.
     #[must_use]
     pub fn addresses(&self) -> &[(String, SocketAddr)] {
         &self.addresses
     }
 
-    /// Returns when the node can't go on: its quorum stopped, or no log directory is left. The
-    /// process should shut it down then, and end with this as its last words.
+    /// Waits for a fatal error, such as a stopped controller or the failure of all log directories.
+    /// The caller should then shut the node down, and exit with this error.
     pub async fn failed(&self) -> Error {
         let quorum = refused(self.controller.clone());
         let log_dirs = async {
@@ -276,26 +281,27 @@ impl Node {
         }
     }
 
-    /// Stops the node: hands its leaderships over, answers what it has begun, syncs and closes its
-    /// logs, and marks its directories as closed cleanly.
+    /// Stops the node: hands over its leaderships, completes the requests in progress, syncs and
+    /// closes its logs, and writes the clean-shutdown markers.
     pub async fn shutdown(self) {
         self.broker.shutdown.controlled.request();
         if let Some(lifecycle) = self.lifecycle
             && lifecycle.await.is_err()
         {
-            error!("a bug in the lifecycle");
+            error!("the lifecycle task panicked");
         }
         self.broker.shutdown.draining.request();
         let nobody_is_active_here = async {
             until_closed(self.acceptors.for_nodes).await;
             if let Some(controller) = self.controller {
-                // Nobody reaches it any more. As long as it's active all the same, no other controller is, and it
-                // would take everybody for silent: that is not to wait for clients who are slow to take answers.
+                // Stop the controller without waiting for slow clients. It is unreachable now:
+                // while it stays active, no other is elected, and it would fence every broker for
+                // missed heartbeats.
                 controller.shut_down().await;
             }
         };
         let clients_are_gone = async {
-            // Members that wait for each other would keep their connections open.
+            // Pending JoinGroup and SyncGroup requests would keep their connections open.
             self.broker.groups.stop().await;
             until_closed(self.acceptors.for_clients).await;
         };
@@ -303,13 +309,13 @@ impl Node {
         self.broker.shutdown.closing.request();
         for chore in self.chores {
             if chore.await.is_err() {
-                error!("a bug in a chore");
+                error!("a background task panicked");
             }
         }
         if self.broker.config.roles.broker {
             self.broker.replicas.close().await;
         }
-        info!("stopped");
+        info!("node stopped");
     }
 }
 
@@ -368,21 +374,22 @@ fn serve(acceptor: Acceptor, broker: &Arc<Broker>) -> impl Future<Output = ()> +
 /// The tasks that accept connections.
 #[derive(Debug, Default)]
 struct Acceptors {
-    /// At the controllers' listeners.
+    /// The acceptors of the controller listeners.
     for_nodes: Vec<JoinHandle<()>>,
     for_clients: Vec<JoinHandle<()>>,
 }
 
-/// Waits for listeners that are to shut down. They give their connections a limited time.
+/// Waits for acceptors to finish after shutdown was requested. Each limits the wait for its
+/// connections.
 async fn until_closed(acceptors: Vec<JoinHandle<()>>) {
     for acceptor in acceptors {
         if acceptor.await.is_err() {
-            error!("a bug in a listener");
+            error!("a listener task panicked");
         }
     }
 }
 
-/// Returns when the controller in this process can't go on.
+/// Waits until the controller in this process stops with an error. Never returns if there is none.
 async fn refused(controller: Option<Arc<Controller>>) -> Error {
     match controller {
         Some(controller) => Error::Controller(controller.stopped().await),
@@ -439,7 +446,8 @@ async fn start_controller(
     Ok(Arc::new(started.expect("starting the controller doesn't panic")?))
 }
 
-/// The node's listeners, bound before anything else so that a taken port is the first thing said.
+/// The node's listeners. They are bound early, so that a port conflict is reported before the logs
+/// and the controller start.
 struct Listeners {
     controllers: Vec<Acceptor>,
     brokers: Vec<Acceptor>,
@@ -506,7 +514,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// A cluster of one, on ports that the system chooses. The first address is for clients.
+    /// Starts a single-node cluster on ephemeral ports. The first address is for clients.
     pub(crate) async fn lone_node(directory: &std::path::Path) -> Node {
         let controller = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let sets = vec![
@@ -520,7 +528,7 @@ pub(crate) mod tests {
     }
 
     #[tokio::test]
-    async fn no_coordinator_of_groups_begins_while_its_broker_stops() {
+    async fn no_group_coordinator_starts_during_shutdown() {
         let directory = tempfile::tempdir().unwrap();
         let node = Box::pin(lone_node(directory.path())).await;
         let bound = node.addresses()[0].1;
@@ -536,7 +544,8 @@ pub(crate) mod tests {
         }
 
         broker.groups.stop().await;
-        // What the last heartbeat changed may arrive after that. Nobody would end what begins now.
+        // Metadata can still arrive after the stop. A coordinator started now would never be
+        // stopped.
         broker.groups.update_partitions(&broker.replicas.partitions.all());
         assert!(broker.groups.shards().is_empty());
         Box::pin(node.shutdown()).await;

@@ -1,9 +1,9 @@
-//! Whether clients that are sent to this node's advertised addresses find this node there.
+//! Checks that the node's advertised listeners lead back to it.
 //!
-//! A wrong advertised listener is the most common mistake of all, and a baffling one: clients
-//! connect to the bootstrap address, are told where the brokers are, and fail there. So a node that
-//! has started connects to itself as a client would, and says what it finds. Nothing waits for it,
-//! and nothing depends on it: there are networks in which only clients get through.
+//! A wrong `advertised.listeners` is a very common mistake, and hard to diagnose: clients bootstrap
+//! successfully, and then fail at the advertised address. After startup, a node therefore connects
+//! to itself as a client would, and logs a warning on failure. The check is only advisory, since in
+//! some networks only clients can reach that address.
 
 use std::{fmt, io, net::SocketAddr, time::Duration};
 
@@ -26,42 +26,42 @@ use crate::{
     node::Node,
 };
 
-/// How long one attempt may take: connecting, and each of two questions.
+/// The timeout for connecting, and for each of the two requests.
 const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// How often it's tried: names may come to be known only after a node is up.
+/// The check retries, since a DNS name may resolve only after the node is up.
 const ATTEMPTS_MAX: u32 = 3;
 
-/// Between two attempts.
+/// The backoff between attempts, multiplied by the attempt number.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Who should answer.
+/// The node that is expected at the address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Identity {
     cluster_id: String,
     node_id: BrokerId,
 }
 
-/// What clients will run into.
+/// Why a client would fail at an advertised address.
 #[derive(Debug)]
 enum Trouble {
-    /// The name has no address.
+    /// The host name does not resolve.
     Unresolvable(io::Error),
-    /// Nobody listens there.
+    /// The connection is refused.
     Refused,
-    /// Nothing comes back.
+    /// The connection attempt timed out.
     TimedOut,
-    /// There is no way there.
+    /// Another network error, such as no route to the host.
     Unreachable(io::Error),
-    /// Something answers that is no broker.
+    /// The peer does not respond as a Kafka broker.
     NoBroker(client::Error),
-    /// A node of another cluster answers.
+    /// The peer belongs to the cluster with this id.
     OtherCluster(String),
-    /// Another node of this cluster answers.
+    /// The peer is another node of this cluster.
     OtherNode,
 }
 
-/// Looks at every address that the node tells clients, and warns of those that don't lead to it.
+/// Checks each advertised listener, and warns about those that do not lead to this node.
 pub(crate) async fn run(config: &BrokerConfig, node: &Node, net: &dyn Net) {
     if !config.roles.broker {
         return;
@@ -69,13 +69,13 @@ pub(crate) async fn run(config: &BrokerConfig, node: &Node, net: &dyn Net) {
     let identity = Identity { cluster_id: node.cluster_id().to_owned(), node_id: config.node_id };
     for (name, address) in addresses(config, node.addresses()) {
         match check(net, &address, &identity).await {
-            Ok(()) => debug!(listener = name, %address, "clients can connect"),
+            Ok(()) => debug!(listener = name, %address, "advertised listener is reachable"),
             Err(trouble) => warn!("{}", sentence(&name, &address, &trouble)),
         }
     }
 }
 
-/// What clients are told, by listener: with the ports that the system chose.
+/// The advertised address of each listener, with port 0 replaced by the bound port.
 fn addresses(config: &BrokerConfig, bound: &[(String, SocketAddr)]) -> Vec<(String, Address)> {
     let port_of = |listener: &Listener| match listener.port {
         0 => bound.iter().find(|(name, _)| *name == listener.name).map(|(_, own)| own.port()),
@@ -112,11 +112,11 @@ async fn ask(net: &dyn Net, address: &Address, identity: &Identity) -> Result<()
     };
     let connection = Connection::open(net, &address.host, address.port, &options).await?;
     let cluster = connection.call(&DescribeClusterRequest::default()).await?;
-    // An error has no id to compare.
+    // An error response has no cluster id to compare.
     if cluster.error_code.is_none() && cluster.cluster_id != identity.cluster_id {
         return Err(Trouble::OtherCluster(cluster.cluster_id));
     }
-    // A broker describes itself and no other.
+    // A broker rejects DescribeConfigs for any broker id but its own.
     let own = DescribeConfigsResource {
         resource_type: RESOURCE_BROKER,
         resource_name: identity.node_id.to_string(),
@@ -138,7 +138,7 @@ impl From<client::Error> for Trouble {
         match source.kind() {
             io::ErrorKind::ConnectionRefused => Self::Refused,
             io::ErrorKind::TimedOut => Self::TimedOut,
-            // What the resolver says has no number of the system's.
+            // Resolver errors have no OS error code.
             _ if source.raw_os_error().is_none() => Self::Unresolvable(copy()),
             _ => Self::Unreachable(copy()),
         }
@@ -149,30 +149,35 @@ impl fmt::Display for Trouble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unresolvable(error) => write!(f, "its host name can't be resolved ({error})"),
-            Self::Refused => f.write_str("nobody listens there (connection refused)"),
+            Self::Refused => f.write_str("connection refused"),
             Self::TimedOut => {
-                write!(f, "nothing came back within {} seconds", ATTEMPT_TIME_MAX.as_secs())
+                write!(f, "no response within {} seconds", ATTEMPT_TIME_MAX.as_secs())
             }
             Self::Unreachable(error) => write!(f, "it can't be reached ({error})"),
-            Self::NoBroker(error) => write!(f, "what answers there is no broker ({error})"),
-            Self::OtherCluster(id) => write!(f, "a node of another cluster answers there ({id})"),
-            Self::OtherNode => f.write_str("another node of this cluster answers there"),
+            Self::NoBroker(error) => write!(f, "the peer is not a Kafka broker ({error})"),
+            Self::OtherCluster(id) => {
+                write!(f, "the address belongs to a node of another cluster ({id})")
+            }
+            Self::OtherNode => f.write_str("the address belongs to another node of this cluster"),
         }
     }
 }
 
-/// One line for the operator: the key, its value, what happened, and the fix.
+/// The warning for the operator: the key, its value, the failure and the fix.
 fn sentence(listener: &str, address: &Address, trouble: &Trouble) -> String {
     let fix = match trouble {
-        Trouble::Unresolvable(_) => "write a name or an address that clients can resolve",
-        Trouble::OtherCluster(_) | Trouble::OtherNode => "give every node an address of its own",
+        Trouble::Unresolvable(_) => "advertise a host name or an address that clients can resolve",
+        Trouble::OtherCluster(_) | Trouble::OtherNode => {
+            "advertise a different address on each node"
+        }
         Trouble::Refused | Trouble::TimedOut | Trouble::Unreachable(_) | Trouble::NoBroker(_) => {
-            "write the address at which clients reach this node, or forward it to this node's port"
+            "advertise the address at which clients reach this node, or forward it to this \
+             node's port"
         }
     };
     format!(
         "clients are sent to advertised.listeners={listener}://{address} and will fail there: \
-         {trouble}. To mend it: {fix}"
+         {trouble}. To fix it, {fix}"
     )
 }
 
@@ -191,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn trouble_is_told_apart_by_what_the_network_says() {
+    fn connect_errors_are_classified() {
         assert!(matches!(connect(io::ErrorKind::ConnectionRefused), Trouble::Refused));
         assert!(matches!(connect(io::ErrorKind::TimedOut), Trouble::TimedOut));
         let unresolved = io::Error::other("failed to lookup address information");
@@ -206,14 +211,14 @@ mod tests {
         let line = sentence("PLAINTEXT", &Address::new("kafka", 9092), &Trouble::Refused);
         assert_eq!(
             line,
-            "clients are sent to advertised.listeners=PLAINTEXT://kafka:9092 and will fail there: \
-             nobody listens there (connection refused). To mend it: write the address at which \
-             clients reach this node, or forward it to this node's port"
+            "clients are sent to advertised.listeners=PLAINTEXT://kafka:9092 and will fail \
+             there: connection refused. To fix it, advertise the address at which clients reach \
+             this node, or forward it to this node's port"
         );
     }
 
     #[tokio::test]
-    async fn a_node_is_told_from_another_of_its_cluster() {
+    async fn other_node_and_other_cluster_are_detected() {
         let directory = tempfile::tempdir().unwrap();
         let node = Box::pin(lone_node(directory.path())).await;
         let bound = node.addresses()[0].1;
@@ -229,8 +234,8 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_address_that_never_answers_is_given_up() {
-        /// Connects for ever.
+    async fn unresponsive_address_times_out() {
+        /// A network whose connection attempts never complete.
         #[derive(Debug)]
         struct BlackHole;
         impl Net for BlackHole {
@@ -239,7 +244,7 @@ mod tests {
                 _: &str,
                 _: u16,
             ) -> BoxFuture<'static, io::Result<Box<dyn client::net::Listener>>> {
-                unreachable!("a check doesn't listen")
+                unreachable!("the check never listens")
             }
 
             fn connect(&self, _: &str, _: u16) -> BoxFuture<'static, io::Result<Stream>> {

@@ -1,7 +1,7 @@
-//! What a broker does every now and then: retention, checkpoints, overdue syncs, space, producers
-//! that nobody hears of any more.
+//! A broker's periodic tasks: retention, checkpoints, overdue syncs, free space checks and producer
+//! id expiration.
 //!
-//! Each chore has its own interval and its own task, and does its work on the blocking pool.
+//! Each runs on its own task at its own interval, and does its disk I/O on the blocking pool.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,18 +19,19 @@ use crate::{
     runtime::{Supervisor, blocking},
 };
 
-/// How often `flush.ms` is looked at, at least: where `log.flush.scheduler.interval.ms` says more
-/// rarely or never, topics may still set it for themselves.
+/// The longest interval between `flush.ms` checks. It applies even if
+/// `log.flush.scheduler.interval.ms` is larger or unset, since topics can set `flush.ms`
+/// themselves.
 const SYNC_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often it's tried again to open what couldn't be opened.
+/// How often logs that failed to open are retried.
 const REOPEN_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How often the room on the disks is looked at.
+/// How often the free space of each log directory is checked.
 const ROOM_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Starts all chores. They end with the broker's shutdown, but for the syncs, which clients that
-/// are still being answered wait for.
+/// Starts all background tasks. Most stop when the broker starts draining. The sync loops and
+/// supervised tasks run until it closes, since the last requests may wait for them.
 pub(super) fn start(
     broker: &Arc<Broker>,
     publisher: Arc<BrokerMetadataPublisher>,
@@ -68,7 +69,7 @@ pub(super) fn start(
     tasks
 }
 
-/// Does a chore again and again, with a pause before each time.
+/// Runs a task repeatedly until shutdown, and waits for `interval` before each run.
 fn every<Done>(
     broker: &Arc<Broker>,
     interval: Duration,
@@ -86,12 +87,12 @@ where
     })
 }
 
-/// A chore that waits for the disk: it's done on the blocking pool, as one piece.
+/// Wraps a task that does disk I/O, so that each run happens on the blocking pool.
 fn blocking(chore: fn(&Broker)) -> impl Fn(Arc<Broker>) -> BoxFuture<'static, ()> {
     move |broker| {
         Box::pin(async move {
             if blocking::begin(move || chore(&broker)).await.is_err() {
-                error!("a bug in a chore: it's tried again");
+                error!("periodic task panicked; it runs again at its next interval");
             }
         })
     }

@@ -1,12 +1,13 @@
 //! The node's identity, on which all its directories must agree.
 //!
-//! Every log directory names its cluster and node in `meta.properties`, and a controller's store
-//! names them again. An unformatted node doesn't start: two wiped disks must not elect an empty
-//! cluster. There are two exceptions. A node whose environment gives a cluster id formats its empty
-//! directories (`auto_format`). A quorum of one without a file formats itself with a random id, and
-//! only once, since a directory that is empty later may be a disk that isn't mounted.
+//! Each log directory records its cluster id and node id in `meta.properties`, and a controller's
+//! store records them too. An unformatted node does not start: two wiped disks must not elect an
+//! empty cluster. There are two exceptions. A node whose environment gives a cluster id formats its
+//! empty directories (`auto_format`). A single-voter node without a configuration file formats
+//! itself with a random id, but only once, since a directory that is empty later may be an
+//! unmounted disk.
 //!
-//! As with Kafka, a log directory that can't be used keeps nobody from starting who has others.
+//! As in Kafka, a failed log directory does not prevent startup if another one is usable.
 
 mod auto_format;
 
@@ -31,7 +32,7 @@ use crate::{
 /// The directory of the controller's store, within `metadata.log.dir`.
 const STORE_DIRECTORY: &str = "controller";
 
-/// Where a node's controller keeps its store.
+/// The path of the controller's store.
 pub(crate) fn store_path(config: &BrokerConfig) -> PathBuf {
     config.metadata_log_dir.join(STORE_DIRECTORY)
 }
@@ -42,9 +43,9 @@ pub(crate) struct Identity {
     pub(crate) cluster_id: String,
     /// The directories of `log.dirs`, in their order, with their ids.
     pub(crate) log_dirs: Vec<(Arc<LogDir>, DirectoryId)>,
-    /// Whether some couldn't be opened.
+    /// Whether any directory of `log.dirs` failed to open.
     pub(crate) lacks_log_dirs: bool,
-    /// Keeps `metadata.log.dir` locked where it isn't one of them.
+    /// Keeps `metadata.log.dir` locked if it is not in `log.dirs`.
     _metadata_dir: Option<Arc<LogDir>>,
 }
 
@@ -52,7 +53,8 @@ impl Identity {
     /// Opens and checks the directories. Formats empty ones where that is allowed. Blocks.
     pub(crate) fn establish(config: &BrokerConfig, doors: &Doors) -> Result<Self, Error> {
         let mut directories = Directories::open(config, doors)?;
-        // The image's default id is for new nodes only: nobody has asked for it.
+        // The container image's default cluster id applies only to new nodes, since the operator
+        // did not choose it.
         let is_new = directories.cluster_id(config)?.is_none();
         let given = config.cluster_id.as_ref().filter(|id| is_new || id.origin != Origin::Default);
         if let Some(given) = given.filter(|_| directories.unformatted().is_some()) {
@@ -71,8 +73,8 @@ impl Identity {
                     None => Error::Unformatted { path },
                 });
             }
-            // The store is formatted before any directory is. A formatting that got no further has already
-            // named the cluster.
+            // The store is formatted before the directories, so an interrupted format may have
+            // chosen the cluster id already.
             let store = format::formatted(&*doors.stores, &store_path(config))?;
             let has_begun = format::has_begun(&*doors.stores, &store_path(config))?;
             let cluster_id = match (known, store) {
@@ -88,7 +90,7 @@ impl Identity {
             drop(directories);
             let alone = InitialControllers::Configured;
             format_node(config, doors, &cluster_id, &alone, FormatMode::MissingOnly)?;
-            info!(cluster_id, "formatted");
+            info!(cluster_id, "formatted a new single-node cluster");
             directories = Directories::open(config, doors)?;
         }
         let cluster_id = directories.cluster_id(config)?.expect("formatted, as checked above");
@@ -105,7 +107,11 @@ impl Identity {
         }
         let Directories { mut opened, failed } = directories;
         for (path, fault) in &failed {
-            error!(path = %path.display(), error = %fault, "a log directory can't be used");
+            error!(
+                path = %path.display(),
+                error = %fault,
+                "log directory failed to open; starting without it"
+            );
         }
         let log_dirs = config.log_dirs.iter().filter_map(|path| {
             let dir = opened.remove(path)?;
@@ -121,7 +127,7 @@ impl Identity {
 
 struct Directories {
     opened: BTreeMap<PathBuf, Arc<LogDir>>,
-    /// Log directories whose disks failed.
+    /// The log directories that failed to open with an I/O error.
     failed: Vec<(PathBuf, storage::Error)>,
 }
 
@@ -151,18 +157,18 @@ impl Directories {
         Ok(Self { opened, failed })
     }
 
-    /// The first that isn't formatted.
+    /// The first unformatted directory.
     fn unformatted(&self) -> Option<PathBuf> {
         let mut unformatted = self.opened.iter().filter(|(_, dir)| dir.meta_properties().is_none());
         unformatted.next().map(|(path, _)| path.clone())
     }
 
-    /// How to format those that aren't, of a node that was formatted before.
+    /// The command that formats the empty directories of a node that was formatted before.
     fn advice_for_new_disks(&self, config: &BrokerConfig, cluster_id: &str) -> String {
         let store = self.opened.get(&config.metadata_log_dir);
         let lacks_store =
             config.roles.controller && store.is_some_and(|dir| dir.meta_properties().is_none());
-        // The others fill it again if it has the directory that they know it with.
+        // The quorum restores a lost store if the node keeps its old directory id.
         let whom = if lacks_store && !config.is_quorum_of_one {
             "--no-initial-controllers --directory-id ID_IN_CLUSTER_QUORUM "
         } else {
@@ -171,8 +177,8 @@ impl Directories {
         format!("ottla format --ignore-formatted {whom}--cluster-id {cluster_id} --config FILE")
     }
 
-    /// Gives an id to the directories of a Kafka that didn't give any (KIP-858). Returns whether
-    /// there were such; they are closed then.
+    /// Assigns ids to directories that Kafka formatted before KIP-858. Returns whether there were
+    /// any, in which case all directories are closed and must be reopened.
     fn give_ids(
         &mut self,
         config: &BrokerConfig,
@@ -190,7 +196,8 @@ impl Directories {
         Ok(!without.is_empty())
     }
 
-    /// The cluster that the formatted directories belong to, which must be one; none if none is.
+    /// The cluster id of the formatted directories, or `None` if none is formatted. Fails if they
+    /// disagree, or belong to another node.
     fn cluster_id(&self, config: &BrokerConfig) -> Result<Option<String>, Error> {
         let mut cluster_id: Option<String> = None;
         for (path, dir) in &self.opened {
@@ -198,15 +205,15 @@ impl Directories {
             let foreign = |reason| Error::ForeignDirectory { path: path.clone(), reason };
             if meta.node_id != config.node_id {
                 return Err(foreign(format!(
-                    "belongs to node {}, but node.id is {}: set node.id={} or another log.dirs",
+                    "belongs to node {}, but node.id is {}: set node.id={}, or change log.dirs",
                     meta.node_id, config.node_id, meta.node_id
                 )));
             }
             let expected = cluster_id.get_or_insert_with(|| meta.cluster_id.clone());
             if meta.cluster_id != *expected {
                 return Err(foreign(format!(
-                    "belongs to cluster {}, other directories to {expected}: remove one of them \
-                     from log.dirs",
+                    "belongs to cluster {}, but other directories belong to {expected}: remove \
+                     one of them from log.dirs",
                     meta.cluster_id
                 )));
             }
@@ -215,39 +222,39 @@ impl Directories {
     }
 }
 
-/// The cluster that a node was formatted for; none if it wasn't. Blocks.
+/// The cluster id that a node is formatted with, or `None` if it is unformatted. Blocks.
 ///
 /// # Errors
-/// A directory that can't be used, is in use, or belongs to somebody else.
+/// A directory is unusable, is locked, or belongs to another node or cluster.
 pub(crate) fn known_cluster(config: &BrokerConfig, doors: &Doors) -> Result<Option<String>, Error> {
     Directories::open(config, doors)?.cluster_id(config)
 }
 
-/// Which directories are to be formatted.
+/// Which directories to format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FormatMode {
-    /// All; it's an error if one of them is formatted already.
+    /// All of them. Fails if any is already formatted.
     All,
-    /// Those that aren't formatted yet.
+    /// Only the unformatted ones.
     MissingOnly,
 }
 
-/// What became of a directory.
+/// The result of formatting one directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DirectoryFormatted {
-    /// It belongs to the node now.
+    /// The directory was formatted by this call.
     Formatted(PathBuf),
-    /// It was formatted before, and is left as it was.
+    /// The directory was already formatted, and is unchanged.
     AlreadyFormatted(PathBuf),
 }
 
-/// Formats a node's directories for a cluster: the store of the controller if the node has that
-/// role, then `meta.properties` in each. In this order a crash between the two leaves nothing that
-/// looks whole and isn't. Blocks. This is all that `ottla format` does.
+/// Formats a node's directories for a cluster, as `ottla format` does: first the controller's
+/// store, if the node has that role, then `meta.properties` in each directory. With this order, a
+/// crash in between leaves the node visibly unformatted. Blocks.
 ///
 /// # Errors
-/// A directory that can't be used, is in use, belongs to somebody else, or, with
-/// [`FormatMode::All`], is formatted already. Initial controllers that don't fit the configuration.
+/// A directory is unusable, is locked, belongs to another node or cluster, or is already formatted
+/// in [`FormatMode::All`]; or the initial controllers do not match the configuration.
 pub fn format_node(
     config: &BrokerConfig,
     doors: &Doors,
@@ -279,8 +286,8 @@ pub fn format_node(
         initial.check(config).map_err(Error::InitialControllers)?;
     }
     let metadata_id = match metadata_meta {
-        // Its store was made with it. One that is gone isn't made again: what it held is lost, and
-        // starting says so.
+        // The store was created with this directory. A missing store is not recreated: its data is
+        // lost, and startup reports that.
         Some(meta) => meta.directory_id.unwrap_or(DirectoryId::ZERO),
         None if config.roles.controller => format_store(config, doors, cluster_id, initial)?,
         None => doors.entropy.uuid(),
@@ -291,8 +298,8 @@ pub fn format_node(
             done.push(DirectoryFormatted::AlreadyFormatted(path.clone()));
             continue;
         }
-        // The quorum knows a controller that lost its disk by the old directory. The brokers mustn't: what the
-        // logs were that it had is to be seen.
+        // A controller with a replaced disk keeps its old directory id in the quorum only. The log
+        // directory gets a new id, so that the loss of its replicas is detected.
         let is_its_own = *path == config.metadata_log_dir && initial.may_be_first();
         let id = if is_its_own { metadata_id } else { doors.entropy.uuid() };
         write_meta(config, doors, cluster_id, path, id)?;
@@ -317,8 +324,8 @@ fn write_meta(
     Ok(written.map_err(|source| storage::Error::Io { path: path.to_owned(), source })?)
 }
 
-/// Formats the controller's store, unless an earlier formatting got that far and no further.
-/// Returns the id of the directory that it belongs to.
+/// Formats the controller's store, unless an interrupted format has already done so. Returns the
+/// store's directory id.
 fn format_store(
     config: &BrokerConfig,
     doors: &Doors,
@@ -330,9 +337,9 @@ fn format_store(
         let store = other.join(STORE_DIRECTORY);
         let exists = doors.disk.exists(&store);
         let exists = exists.map_err(|source| storage::Error::Io { path: other.clone(), source })?;
-        // One that was never formatted is what an interrupted formatting left.
+        // An unformatted store is only a leftover of an interrupted format.
         if exists && format::formatted(&*doors.stores, &store)?.is_some() {
-            // `metadata.log.dir` is the first of `log.dirs` where it isn't set.
+            // `metadata.log.dir` defaults to the first entry of `log.dirs`.
             let reason =
                 format!("holds the controller's store: set metadata.log.dir={}", other.display());
             return Err(Error::ForeignDirectory { path: other.clone(), reason });
@@ -346,14 +353,18 @@ fn format_store(
         let is_other = initial.directory_of(config.node_id).is_some_and(|id| id != directory_id);
         let (is_founder, may_be) = (!found.format.voters.is_empty(), initial.may_be_first());
         if is_other || is_founder && !may_be {
-            let reason = "is half formatted, and not so: remove it first".to_owned();
+            let reason =
+                "was left by an interrupted format with different options: remove it, and \
+                 format again"
+                    .to_owned();
             return Err(Error::ForeignDirectory { path, reason });
         }
         return Ok(directory_id);
     }
     let (host, port) = config.own_controller_address().ok_or_else(|| Error::ForeignDirectory {
         path: path.clone(),
-        reason: "a controller needs a listener of controller.listener.names".to_owned(),
+        reason: "a controller needs a listener that is named in controller.listener.names"
+            .to_owned(),
     })?;
     let directory_id = initial.directory_of(config.node_id).unwrap_or_else(|| doors.entropy.uuid());
     let key = VoterKey { node_id: config.node_id, directory_id };

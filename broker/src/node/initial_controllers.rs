@@ -1,4 +1,5 @@
-//! Whom a quorum begins with, as told when its nodes are formatted: Kafka's three flags.
+//! The initial voters of the quorum, as given by the flags of `ottla format`, which match
+//! `kafka-storage format` (KIP-853).
 
 use std::{fmt, str::FromStr};
 
@@ -7,40 +8,41 @@ use protocol::{BrokerId, DirectoryId};
 
 use crate::config::{Address, BrokerConfig};
 
-/// What a controller's format knows of the first voters.
+/// The initial voters that a controller is formatted with.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum InitialControllers {
-    /// Those of `controller.quorum.voters`, whose directories are asked for when the nodes first
-    /// start. One that is alone names itself.
+    /// The voters of `controller.quorum.voters`, which exchange their directory ids at first start.
+    /// A single controller is its own voter.
     #[default]
     Configured,
-    /// This one alone: `--standalone`.
+    /// This controller is the only voter: `--standalone`.
     Standalone,
-    /// All of these, the same on each of them: `--initial-controllers`.
+    /// The listed voters, which must be the same on each of them: `--initial-controllers`.
     Known(Vec<InitialController>),
-    /// This one is none of them, and waits to be spoken to: `--no-initial-controllers`.
+    /// This controller is not an initial voter, and waits for the leader to contact it:
+    /// `--no-initial-controllers`.
     Others,
-    /// This one is known to the quorum with that directory, whose disk is gone: it's filled again before it votes.
-    /// `--directory-id`.
+    /// This controller replaces the lost disk of the voter with this directory id, and catches up
+    /// before it votes: `--directory-id`.
     Replaced(DirectoryId),
 }
 
-/// One of the first voters, as `id@host:port:directory-id`.
+/// An initial voter, written as `id@host:port:directory-id`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialController {
-    /// Its node id.
+    /// The voter's node id.
     pub id: BrokerId,
-    /// Where it listens.
+    /// The address of its controller listener.
     pub address: Address,
-    /// The directory of its log, which is given this id when it's formatted.
+    /// The id that its metadata directory gets when it is formatted.
     pub directory_id: DirectoryId,
 }
 
 impl InitialControllers {
-    /// Reads a list as Kafka's storage tool has it.
+    /// Parses a comma-separated list in the format of `kafka-storage format`.
     ///
     /// # Errors
-    /// What isn't right about it.
+    /// A message, if the list is empty, or has a malformed or duplicate entry.
     pub fn parse(list: &str) -> Result<Self, String> {
         let all = list.split(',').map(str::trim).filter(|one| !one.is_empty());
         let all: Vec<InitialController> = all.map(str::parse).collect::<Result<_, _>>()?;
@@ -54,7 +56,7 @@ impl InitialControllers {
 }
 
 impl InitialControllers {
-    /// The directory that a node's log is to have, where that's known.
+    /// The directory id that the flags give for a node, if any.
     pub(crate) fn directory_of(&self, node: BrokerId) -> Option<DirectoryId> {
         match self {
             Self::Known(all) => all.iter().find(|one| one.id == node).map(|one| one.directory_id),
@@ -63,27 +65,29 @@ impl InitialControllers {
         }
     }
 
-    /// Whether a controller that is formatted so may be one of the first.
+    /// Whether a controller formatted with this value may be an initial voter.
     pub(crate) fn may_be_first(&self) -> bool {
         !matches!(self, Self::Others | Self::Replaced(_))
     }
 
-    /// Whether a node with this configuration can be formatted so. Errors: why not.
+    /// Checks this value against the node's configuration. The error describes the conflict.
     pub(crate) fn check(&self, config: &BrokerConfig) -> Result<(), String> {
         let Some(flag) = self.flag() else {
             let is_told = !config.roles.controller
                 || config.is_quorum_of_one
                 || !config.listed_voters().is_empty();
-            // Controllers that each thought themselves alone would be clusters of one name.
+            // Otherwise each controller would form its own quorum under the same cluster id.
             return if is_told { Ok(()) } else { Err(UNTOLD.to_owned()) };
         };
         if !config.roles.controller {
-            return Err(format!("{flag} is for controllers, and process.roles has none"));
+            return Err(format!(
+                "{flag} is for controllers, but process.roles does not include controller"
+            ));
         }
         let is_replaced = matches!(self, Self::Replaced(_));
         if !config.quorum.voters.is_empty() && !config.is_quorum_of_one && !is_replaced {
             return Err(format!(
-                "{flag} isn't for quorums that controller.quorum.voters lists: leave it out, or set \
+                "{flag} cannot be used with controller.quorum.voters: leave it out, or set \
                  controller.quorum.bootstrap.servers instead of controller.quorum.voters"
             ));
         }
@@ -94,7 +98,7 @@ impl InitialControllers {
                 config.node_id
             )),
             Self::Known(all) if config.is_quorum_of_one && all.len() > 1 => Err(format!(
-                "{flag} names {} controllers, and the configuration this node alone: set \
+                "{flag} names {} controllers, but the configuration has only this node: set \
                  controller.quorum.bootstrap.servers to all of them",
                 all.len()
             )),
@@ -112,10 +116,11 @@ impl InitialControllers {
     }
 }
 
-const UNTOLD: &str = "whom the quorum begins with isn't known: for a new cluster, add --standalone for a quorum of \
-                      this controller alone, --initial-controllers for one of several, or \
-                      --no-initial-controllers where this one isn't among the first. If it lost its disk: \
-                      --no-initial-controllers --directory-id with its id in `ottla cluster quorum`";
+const UNTOLD: &str = "\
+    the initial voters are unknown. For a new cluster, add --standalone if this is the only \
+    controller, --initial-controllers if there are several, or --no-initial-controllers if this \
+    one is not an initial voter. After a disk loss, add --no-initial-controllers --directory-id \
+    with this node's directory id from `ottla cluster quorum`";
 
 impl InitialController {
     pub(crate) fn voter(&self) -> (VoterKey, VoterEndpoint) {
@@ -159,9 +164,9 @@ mod tests {
                         3@c:9093:u_ucTMKWRwGUGuWNYVmUTA";
 
     #[test]
-    fn kafkas_list_is_read() {
+    fn parses_kafkas_list_format() {
         let Ok(InitialControllers::Known(all)) = InitialControllers::parse(LIST) else {
-            panic!("it names three")
+            panic!("a valid list must parse as `Known`")
         };
         assert_eq!(all.iter().map(|one| one.id.0).collect::<Vec<_>>(), [1, 2, 3]);
         assert_eq!(all[0].to_string(), "1@a:9093:4L6g3nShT-eMCtK--X86sw");
@@ -169,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_that_makes_no_quorum_is_refused() {
+    fn invalid_lists_are_rejected() {
         let refused = |list: &str| InitialControllers::parse(list).unwrap_err();
         assert!(refused("").contains("names no controller"));
         assert!(refused("1@a:9093").contains("id@host:port:directory-id"));
@@ -186,27 +191,27 @@ mod tests {
     }
 
     #[test]
-    fn a_lone_controller_needs_no_flag() {
+    fn single_controller_needs_no_flag() {
         for initial in [InitialControllers::Configured, InitialControllers::Standalone] {
             assert_eq!(checked(&[], &initial), Ok(()));
         }
         let error = checked(&[], &InitialControllers::parse(LIST).unwrap()).unwrap_err();
-        assert!(error.contains("names 3 controllers, and the configuration this node alone"));
+        assert!(error.contains("names 3 controllers, but the configuration has only this node"));
     }
 
     #[test]
-    fn a_quorum_that_is_listed_takes_no_flag() {
+    fn static_voters_reject_the_flags() {
         let listed = ["controller.quorum.voters=1@a:1,2@b:1,3@c:1"];
         assert_eq!(checked(&listed, &InitialControllers::Configured), Ok(()));
         let known = InitialControllers::parse(LIST).unwrap();
         for initial in [InitialControllers::Standalone, InitialControllers::Others, known] {
             let error = checked(&listed, &initial).unwrap_err();
-            assert!(error.contains("isn't for quorums that controller.quorum.voters lists"));
+            assert!(error.contains("cannot be used with controller.quorum.voters"));
         }
     }
 
     #[test]
-    fn a_quorum_that_is_not_listed_needs_a_flag() {
+    fn bootstrap_servers_require_a_flag() {
         let servers = "controller.quorum.bootstrap.servers=a:9093,b:9093,c:9093";
         let error = checked(&[servers], &InitialControllers::Configured).unwrap_err();
         assert!(error.contains("--initial-controllers"), "{error}");
@@ -219,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_takes_no_flag() {
+    fn broker_rejects_the_flags() {
         let broker = [
             "process.roles=broker",
             "listeners=PLAINTEXT://127.0.0.1:9092",

@@ -1,7 +1,7 @@
-//! A broker's life as the controller sees it: registration, heartbeats, controlled shutdown.
+//! Broker registration, heartbeats and controlled shutdown, like Kafka's `BrokerLifecycleManager`.
 //!
-//! It runs on the runtime of the quorum and touches no disk: a broker whose disks stall is still
-//! alive to its controller.
+//! The task runs on the quorum runtime and does no disk I/O, so a stalled disk does not get the
+//! broker fenced.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -28,36 +28,38 @@ use crate::{
     runtime::Shutdown,
 };
 
-/// Between two heartbeats while the broker isn't in service yet, unless its image changes: every
-/// step of its start is waited for by somebody.
+/// The heartbeat interval until the broker is unfenced. It is short because each step of startup
+/// waits for a heartbeat. A new image triggers one sooner.
 const STARTING_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How often a registration that was refused for a passing reason is tried again, at the latest.
+/// The backoff after a retriable registration failure. A change of the active controller ends it
+/// early.
 const REGISTRATION_PAUSE: Duration = Duration::from_millis(50);
 
-/// After a heartbeat that nobody answered: a controller that is new must hear of this broker soon.
+/// The backoff after a failed heartbeat. It is short, so that a new active controller gets a
+/// heartbeat soon.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// Between two heartbeats of a broker that waits for others to take over what it leads.
+/// The heartbeat interval during controlled shutdown, while leaderships move.
 const LEAVING_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A registration that stands for more than so many sessions is kept up by somebody: it was older than this
-/// process knows, and a new controller begins to count anew.
+/// A duplicate registration that outlasts this many session timeouts belongs to a live process. One
+/// is not enough: a controller failover restarts the session.
 const SESSIONS_OF_A_LIVING_PROCESS: u32 = 3;
 
-/// How long a broker that's about to stop looks for a controller that lets it go. There may be none
-/// any more: the whole cluster is stopped.
+/// How long controlled shutdown continues without a response from an active controller. There may
+/// be none left, if the whole cluster is stopping.
 const UNHEARD_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// Of the time that this process stood still, stopped or on a machine that was, no more than this counts.
+/// A pause of the process or its machine counts at most this much towards the registration timeout.
 const STANDSTILL_COUNTED_MAX: Duration = Duration::from_secs(1);
 
-/// What this process tells the controller of itself.
+/// The details of this process that go into its BrokerRegistration request.
 #[derive(Clone, Debug)]
 pub(crate) struct Introduction {
-    /// Drawn when the process started.
+    /// Random, and new with each start of the process.
     pub(crate) incarnation_id: Uuid,
-    /// The epoch in the marker of a clean shutdown; -1 where the last one was not clean.
+    /// The epoch in the clean-shutdown marker; -1 after an unclean shutdown.
     pub(crate) previous_epoch: BrokerEpoch,
     pub(crate) listeners: Vec<Listener>,
     pub(crate) log_dirs: Vec<Uuid>,
@@ -76,11 +78,11 @@ pub(crate) struct Lifecycle {
     in_service: Arc<Notify>,
     state: State,
     was_in_service: bool,
-    /// Since when another process is registered as this broker, as far as the controller knows.
+    /// When the current run of DUPLICATE_BROKER_REGISTRATION errors began.
     refused_as_duplicate_since: Option<Instant>,
     registration_warnings: Warnings,
     heartbeat_warnings: Warnings,
-    /// Why the last registration didn't succeed.
+    /// Why the last registration attempt failed.
     last_refusal: Option<String>,
 }
 
@@ -91,18 +93,18 @@ enum State {
     ShuttingDown,
 }
 
-/// What came of a heartbeat.
+/// The result of a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Beat {
     /// No active controller was reached.
     Unheard,
     Heard,
-    /// The controller lets this broker go.
+    /// The broker may complete its shutdown.
     MayShutDown,
 }
 
 impl Lifecycle {
-    /// `leaving` starts the controlled shutdown.
+    /// `controlled_shutdown` is the signal that starts the controlled shutdown.
     pub(crate) fn new(
         config: Arc<BrokerConfig>,
         cluster: Arc<ClusterView>,
@@ -134,15 +136,16 @@ impl Lifecycle {
         }
     }
 
-    /// Told once, when the controller has unfenced this broker for the first time.
+    /// Notified when the controller unfences this broker. Startup waits for the first notification.
     pub(crate) fn in_service(&self) -> Arc<Notify> {
         Arc::clone(&self.in_service)
     }
 
-    /// Registers. Returns when that succeeded, or the broker is about to stop.
+    /// Registers with the controller. Returns on success, or when shutdown is requested.
     ///
     /// # Errors
-    /// A refusal that no retry will change; or none succeeded in time.
+    /// A rejection that is not retriable, or no success within
+    /// `initial.broker.registration.timeout.ms`.
     pub(crate) async fn register(&mut self) -> Result<(), Error> {
         let time_max = self.config.initial_broker_registration_timeout;
         let leaving = self.leaving.clone();
@@ -168,7 +171,7 @@ impl Lifecycle {
                     self.cluster.set_broker_epoch(response.broker_epoch);
                     self.refused_as_duplicate_since = None;
                     self.registration_warnings.end();
-                    info!(broker_epoch = %response.broker_epoch, "registered");
+                    info!(broker_epoch = %response.broker_epoch, "registered with the controller");
                     return Ok(());
                 }
                 Ok(response) if is_final(response.error_code) => return Err(response.error_code),
@@ -180,7 +183,7 @@ impl Lifecycle {
                 Err(error) => error.to_string(),
             };
             if self.registration_warnings.are_due() {
-                warn!("not registered yet, and trying again: {reason}");
+                warn!("broker registration failed; retrying: {reason}");
             }
             self.last_refusal = Some(reason);
             let moved = self.cluster.active_controller.moved();
@@ -188,8 +191,8 @@ impl Lifecycle {
         }
     }
 
-    /// Whether another process surely has this one's number: a session that nobody keeps up has ended by now.
-    /// Before a process has been in service, it waits for that.
+    /// Whether another live process has taken this broker's id: a dead process's session would have
+    /// expired by now. A broker that was never unfenced keeps retrying instead.
     fn is_replaced(&mut self, refusal: ErrorCode) -> bool {
         if refusal != ErrorCode::DuplicateBrokerRegistration || !self.was_in_service {
             self.refused_as_duplicate_since = None;
@@ -199,7 +202,7 @@ impl Lifecycle {
         since.elapsed() > self.config.broker_session_timeout * SESSIONS_OF_A_LIVING_PROCESS
     }
 
-    /// Sends heartbeats until the controller lets this broker shut down, or the time for that ends.
+    /// Sends heartbeats until the controller allows the shutdown, or controlled shutdown times out.
     pub(crate) async fn run(mut self) {
         let mut shutdown_deadline = None;
         let mut heard_at = Instant::now();
@@ -215,7 +218,7 @@ impl Lifecycle {
                 State::ShuttingDown => timeout(UNHEARD_TIME_MAX, self.heartbeat()).await,
                 _ => tokio::select! {
                     biased;
-                    // Whatever this heartbeat waits for, the next one says more.
+                    // Abandon this heartbeat: the next one requests the shutdown.
                     () = leaving.requested() => continue,
                     beat = self.heartbeat() => Ok(beat),
                 },
@@ -236,7 +239,7 @@ impl Lifecycle {
         }
     }
 
-    /// Waits until it's time for the next heartbeat.
+    /// Waits until the next heartbeat is due.
     async fn pause(&self, told_index: i64) {
         let leaving = self.leaving.clone();
         match self.state {
@@ -246,12 +249,12 @@ impl Lifecycle {
                 tokio::select! {
                     biased;
                     () = leaving.requested() => {}
-                    // A new one has heard of nobody yet.
+                    // A new active controller needs a heartbeat from every broker.
                     () = self.cluster.active_controller.moved() => {}
                     () = sleep(interval) => {}
                 }
             }
-            // The controller waits to hear that the broker has caught up.
+            // The controller unfences the broker once a heartbeat reports that it has caught up.
             State::Starting => tokio::select! {
                 biased;
                 () = leaving.requested() => {}
@@ -261,7 +264,8 @@ impl Lifecycle {
         }
     }
 
-    /// A broker that never came into service has nothing to hand over.
+    /// The time limit of controlled shutdown. A broker that was never unfenced has no leaderships
+    /// to move.
     fn shutdown_time(&self) -> Duration {
         let hands_over = self.config.controlled_shutdown_enable && self.was_in_service;
         if hands_over { self.config.controlled_shutdown_time_max } else { Duration::ZERO }
@@ -285,7 +289,7 @@ impl Lifecycle {
             }
             Err(error) => {
                 if !matches!(error, ChannelError::Moved) && self.heartbeat_warnings.are_due() {
-                    warn!(%error, "heartbeat not answered");
+                    warn!(%error, "heartbeat to the controller failed; retrying");
                 }
                 return Beat::Unheard;
             }
@@ -295,19 +299,22 @@ impl Lifecycle {
             ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered
                 if self.state != State::ShuttingDown =>
             {
-                warn!(error = %response.error_code, "registering anew");
-                // A process that goes on has lost nothing: what it says of its last epoch is what a
-                // clean shutdown would have said, and its replicas stay eligible (KIP-966).
+                warn!(
+                    error = %response.error_code,
+                    "the controller no longer has this broker's registration; registering again"
+                );
+                // A running process has lost no data. It reports its last epoch as after a clean
+                // shutdown, so that its replicas stay in the ELR (KIP-966).
                 self.introduction.previous_epoch = self.cluster.broker_epoch();
                 match self.register().await {
                     // The new registration starts out fenced.
                     Ok(()) => self.state = State::Starting,
-                    Err(error) => warn!(%error, "not registered anew"),
+                    Err(error) => warn!(%error, "broker re-registration failed"),
                 }
                 return Beat::Heard;
             }
             ErrorCode::NotController => return Beat::Unheard,
-            // Whoever isn't registered has nothing to hand over.
+            // An unregistered broker has no leaderships to move.
             ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered => {
                 return Beat::MayShutDown;
             }
@@ -316,30 +323,30 @@ impl Lifecycle {
         if self.state == State::Starting && response.error_code.is_none() && !response.is_fenced {
             self.state = State::InService;
             self.was_in_service = true;
-            info!("in service");
+            info!("broker is running");
             self.in_service.notify_one();
         }
         if response.should_shut_down { Beat::MayShutDown } else { Beat::Heard }
     }
 
-    /// A refusal, as an operator reads it.
+    /// Describes a registration error for the operator.
     fn explain(&self, error: ErrorCode) -> String {
         let (config, cluster_id) = (&self.config, &self.cluster.cluster_id);
         let id = config.node_id;
         match error {
             ErrorCode::DuplicateBrokerRegistration => format!(
-                "another process is registered as broker {id} and alive: either two nodes have \
-                 node.id={id}, and one of them needs another number, or this one was restarted \
-                 faster than its last session ends ({:?}, broker.session.timeout.ms)",
+                "another live process is registered as broker {id}: either two nodes have \
+                 node.id={id}, and one of them needs a different id, or this broker restarted \
+                 before its previous session expired ({:?}, broker.session.timeout.ms)",
                 config.broker_session_timeout
             ),
             ErrorCode::InconsistentClusterId => format!(
-                "the controllers belong to another cluster than this node, which was formatted for \
-                 {cluster_id}: look at controller.quorum.bootstrap.servers and log.dirs"
+                "the controllers belong to another cluster than this node, which was formatted \
+                 for {cluster_id}: check controller.quorum.bootstrap.servers and log.dirs"
             ),
             ErrorCode::UnsupportedVersion => format!(
-                "the cluster has finalized features that this version of ottla lacks: it has {}, and \
-                 `ottla cluster` tells which ones the cluster has",
+                "the cluster has finalized features that this version of ottla lacks: it \
+                 supports {}, and `ottla cluster` shows the cluster's levels",
                 Feature::ALL.map(|feature| feature.to_string()).join(", ")
             ),
             ErrorCode::NotController => "no controller is active yet".to_owned(),
@@ -364,7 +371,7 @@ impl Lifecycle {
     }
 }
 
-/// Waits for so long, and longer if this process stands still meanwhile: it tries nothing then.
+/// Sleeps for `time`, extended by pauses of the process, during which it could not retry.
 async fn have_tried_for(time: Duration) {
     let mut left = time;
     while !left.is_zero() {
@@ -374,8 +381,7 @@ async fn have_tried_for(time: Duration) {
     }
 }
 
-/// The listeners as a client reaches them. Where the configuration leaves the port to the system,
-/// it's the one of the listener that was bound.
+/// The advertised listeners for the registration, with port 0 replaced by the bound port.
 pub(crate) fn advertised(config: &BrokerConfig, bound: &[(String, SocketAddr)]) -> Vec<Listener> {
     let bound_port = |name: &str| bound.iter().find(|(own, _)| own == name).map(|(_, a)| a.port());
     config
@@ -393,8 +399,8 @@ pub(crate) fn advertised(config: &BrokerConfig, bound: &[(String, SocketAddr)]) 
         .collect()
 }
 
-/// A refusal that another try will not change. A broker id that's still taken is none: the other
-/// session may time out.
+/// Whether a registration error is permanent. DUPLICATE_BROKER_REGISTRATION is not: the other
+/// session may expire.
 fn is_final(error: ErrorCode) -> bool {
     matches!(
         error,

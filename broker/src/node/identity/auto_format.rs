@@ -48,7 +48,8 @@ pub(super) fn format_empty_directories(
                  KAFKA_INITIAL_CONTROLLERS; with `ottla format`, {reason}"
             ))
         })?;
-        // A sole voter has no peer to refill it: a new store would orphan every log of the node.
+        // A sole voter has no peer to restore its store from: a new store would orphan every log of
+        // the node.
         let store = store_path(config);
         if config.is_quorum_of_one
             && known.is_some()
@@ -65,7 +66,7 @@ pub(super) fn format_empty_directories(
         let path = path.display();
         match known {
             Some(_) => warn!(%path, "formatted an empty directory beside formatted ones"),
-            None => info!(%path, cluster_id = id, %origin, "formatted"),
+            None => info!(%path, cluster_id = id, %origin, "formatted an empty directory"),
         }
     }
     Ok(())

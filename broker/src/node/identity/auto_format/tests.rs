@@ -33,7 +33,7 @@ async fn every_role_formats_itself_once() {
         fs::create_dir_all(root.path().join("a/lost+found")).unwrap();
         assert_eq!(establish(root.path(), "my cluster", sets).unwrap(), "my cluster");
         assert_eq!(root.path().join("a/controller").exists(), sets != broker);
-        // Formatted directories keep their id, whatever the environment says later.
+        // Formatted directories keep their id, even if `CLUSTER_ID` changes.
         assert_eq!(establish(root.path(), "other", sets).unwrap(), "my cluster");
     }
 }
