@@ -1,5 +1,5 @@
 //! The lowest layer: injected I/O, the blocking pool, cooperative yielding, shutdown signals and
-//! observer hooks. It knows nothing of Kafka's requests.
+//! observer hooks. It is independent of the Kafka APIs.
 
 pub(crate) mod blocking;
 pub mod descriptors;

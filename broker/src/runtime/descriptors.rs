@@ -14,7 +14,7 @@ const RESERVE: usize = 256;
 pub fn raise_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
-    // Where that isn't allowed, the old limit stays.
+    // If this fails, the old limit stays.
     let _ = setrlimit(Resource::Nofile, limit);
 }
 

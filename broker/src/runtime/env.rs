@@ -1,4 +1,4 @@
-//! The doors to the outside. Production opens real ones, the simulator its own; nothing else differs.
+//! The injected I/O of a node. It is the only difference between production and simulation.
 
 use std::sync::Arc;
 
@@ -15,30 +15,32 @@ use crate::runtime::{
     witness::{Nobody, Witness},
 };
 
-/// What a node touches the world through.
+/// A node's interfaces to the network, disk, clock and randomness.
 #[derive(Clone, Debug)]
 pub struct Doors {
-    /// Listens and connects.
+    /// The network, for listening and connecting.
     pub net: Arc<dyn Net>,
-    /// How many connections the system has room for, at all listeners for clients together. Nodes have half as many.
+    /// The limit on connections across all client listeners. A controller listener gets half as
+    /// many.
     pub connections_max: usize,
-    /// Holds the logs.
+    /// The file system that holds the logs.
     pub disk: Arc<dyn Disk>,
-    /// Opens the store of the controller.
+    /// Opens the key-value stores.
     pub stores: Arc<dyn Stores>,
     /// The wall clock.
     pub clock: Arc<dyn Clock>,
-    /// Random bytes.
+    /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
-    /// Where the quorum and the heartbeats run. In production a runtime of their own, so that a
-    /// stalled disk under a partition fences nobody.
+    /// The runtime for the quorum and broker heartbeats. In production it is a separate one, so
+    /// that a stalled log disk gets no broker fenced.
     pub quorum_runtime: Handle,
-    /// Looks on.
+    /// Receives replica and controller events.
     pub witness: Arc<dyn Witness>,
 }
 
 impl Doors {
-    /// The real ones. The quorum and the heartbeats run on the given runtime.
+    /// The real network, disk, clock and randomness. The quorum and heartbeats run on
+    /// `quorum_runtime`.
     #[must_use]
     pub fn production(quorum_runtime: Handle) -> Self {
         Self {

@@ -1,4 +1,4 @@
-//! The wish to stop, told to every task that asked to hear of it.
+//! Shutdown signals.
 
 use std::sync::{
     Arc,
@@ -7,7 +7,7 @@ use std::sync::{
 
 use tokio::sync::Notify;
 
-/// One side of it: cloned into every task, and requested once.
+/// A one-shot signal. Each task holds a clone, and any clone can request it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Shutdown {
     inner: Arc<Inner>,
@@ -29,11 +29,11 @@ impl Shutdown {
         self.inner.requested.load(Ordering::SeqCst)
     }
 
-    /// Returns once a stop was requested.
+    /// Waits until shutdown is requested.
     pub(crate) async fn requested(&self) {
         let woken = self.inner.wake.notified();
         tokio::pin!(woken);
-        // Enrolled before the flag is read, so that no request falls between the two.
+        // Register before reading the flag, so that a request between the two is not missed.
         woken.as_mut().enable();
         if !self.is_requested() {
             woken.await;

@@ -1,8 +1,8 @@
-//! Who looks on: hears of everything that happens to a replica, at the moment it happens.
+//! Observer hooks: synchronous notifications of every change to a replica.
 //!
-//! The simulator's observer is one, and judges what it hears. Nothing that a node does depends on
-//! it: a witness answers nothing, and must not block, for it's told under the partition's lock. In
-//! production nobody looks on.
+//! The simulator checks its invariants through these hooks; production uses a no-op observer. An
+//! observer cannot influence the node, and must not block, since it is called under the partition
+//! lock.
 
 use std::collections::BTreeSet;
 
@@ -13,126 +13,128 @@ use protocol::{
 };
 use replica::{Acks, Assignment};
 
-/// One replica: of that partition, on that broker.
+/// Identifies one replica of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaId {
-    /// The topic.
+    /// The topic's id.
     pub topic: TopicId,
-    /// The partition of it.
+    /// The partition's index.
     pub partition: PartitionIndex,
-    /// The broker that holds it.
+    /// The broker that hosts the replica.
     pub broker: BrokerId,
 }
 
-/// What happened to a replica.
+/// A change to a replica, or a request that it served.
 #[derive(Clone, Debug)]
 pub enum Event<'a> {
-    /// Its log was opened, after recovery where there was any.
+    /// The log was opened, after any recovery.
     Opened {
-        /// Where it starts.
+        /// The first offset of the log.
         log_start_offset: Offset,
-        /// Where it ends.
+        /// The offset of the next append.
         log_end_offset: Offset,
-        /// The checkpoint's, within the log.
+        /// The checkpointed high watermark, clamped to the log.
         high_watermark: Offset,
     },
-    /// Its log was closed, deleted, or lost with its disk: it answers nothing from now on.
+    /// The log was closed, deleted or lost with its disk. The replica serves no further requests.
     Closed,
-    /// The controller's decision arrived, and was newer than what was known.
+    /// The replica applied a newer assignment from the controller.
     Assigned(&'a Assignment),
     /// A batch was appended, with its final header.
     Appended {
-        /// The header.
+        /// The batch header as stored.
         header: &'a BatchHeader,
-        /// By a leader, from a producer; or by a follower, from its leader.
+        /// True for a leader's append from a producer, false for a follower's append from its
+        /// leader.
         as_leader: bool,
-        /// The replica's leader epoch, which a follower's batch may be older than.
+        /// The replica's leader epoch. On a follower, the batch's epoch may be older.
         leader_epoch: LeaderEpoch,
     },
-    /// The log's end is about to be cut off. A process that dies over it cannot say how far it has
-    /// come: from here on nothing counts as synced any more.
+    /// The log is about to be truncated. A crash can interrupt the truncation at any point, so
+    /// offsets from `from` on no longer count as synced.
     Truncating {
-        /// From where it may be gone: nothing before that is touched but for the batch that holds
-        /// it.
+        /// The first offset to remove. The batch that contains it is removed whole; earlier batches
+        /// stay.
         from: Offset,
     },
-    /// The log's end was cut off.
+    /// The log was truncated.
     Truncated {
-        /// Where it ends now.
+        /// The new log end offset.
         log_end_offset: Offset,
     },
-    /// The log's beginning was deleted.
+    /// The log start offset advanced.
     LogStartMoved {
-        /// Where it starts now.
+        /// The new log start offset.
         log_start_offset: Offset,
     },
-    /// A part of the log was compacted.
+    /// A prefix of the log was compacted.
     Compacted {
-        /// Where that part ends.
+        /// The end of the compacted range.
         end_offset: Offset,
     },
-    /// Everything before this offset survives a power failure.
+    /// The log was synced to disk.
     Synced {
-        /// Where that ends.
+        /// Every record before this offset survives a power failure.
         synced_end: Offset,
     },
     /// The high watermark moved.
     HighWatermark {
-        /// Where it is now.
+        /// The new high watermark.
         high_watermark: Offset,
-        /// Of a leader, by what followers fetched; or of a follower, as its leader says.
+        /// True if a leader derived it from follower fetches, false if a follower took it from its
+        /// leader.
         as_leader: bool,
         /// The replica's leader epoch.
         leader_epoch: LeaderEpoch,
     },
-    /// A leader asks the controller for other in-sync replicas.
+    /// The leader proposed an ISR change to the controller.
     IsrProposed {
-        /// Those it asks for.
+        /// The proposed ISR.
         isr: &'a BTreeSet<BrokerId>,
-        /// In which leader epoch.
+        /// The leader epoch of the proposal.
         leader_epoch: LeaderEpoch,
     },
-    /// A leader takes note of a follower's fetch.
+    /// The leader recorded a follower's fetch.
     FollowerFetched {
-        /// Who fetched.
+        /// The follower's broker id.
         follower: BrokerId,
-        /// In which registration.
+        /// The follower's broker epoch.
         broker_epoch: BrokerEpoch,
-        /// From where, which acknowledges everything before.
+        /// The fetch offset, which acknowledges all earlier records.
         fetch_offset: Offset,
     },
-    /// A producer is told that its batch is there.
+    /// The leader acknowledged a batch to its producer.
     Acknowledged {
         /// The offset after the batch's last record.
         end: Offset,
-        /// Whose acknowledgement it asked for.
+        /// The request's `acks` setting.
         acks: Acks,
-        /// The leader epoch that it was appended in.
+        /// The leader epoch in which the batch was appended.
         leader_epoch: LeaderEpoch,
-        /// The in-sync replicas, as the leader knows them.
+        /// The leader's view of the ISR.
         isr: &'a BTreeSet<BrokerId>,
-        /// The effective minimum of them.
+        /// The effective `min.insync.replicas`.
         min_insync_replicas: usize,
     },
-    /// A consumer is given what is in the log before an offset.
+    /// The replica served records to a consumer.
     Served {
-        /// Where the reading began.
+        /// The fetch offset.
         from: Offset,
-        /// The bound that it was read to, high watermark or last stable offset.
+        /// The upper bound of the read: the high watermark or the last stable offset.
         up_to: Offset,
         /// The replica's leader epoch.
         leader_epoch: LeaderEpoch,
     },
 }
 
-/// Hears of what the brokers do, and of what the controllers do.
+/// Receives the events of brokers and controllers.
 pub trait Witness: controller::Witness {
-    /// Something happened to a replica.
+    /// Called for each event of a replica.
     fn saw(&self, replica: ReplicaId, event: &Event<'_>) {
         let _ = (replica, event);
     }
 
-    /// A broker has done what an image says, and shows it to its clients from now on.
+    /// Called when a broker has applied an image, and is about to serve requests from it.
     fn published(&self, broker: BrokerId, index: i64, image: &ClusterImage) {
         let _ = (broker, index, image);
     }

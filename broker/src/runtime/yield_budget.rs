@@ -1,16 +1,16 @@
-//! Long work that lets others of its thread have their turn: requests that name thousands of partitions, and large
-//! answers.
+//! Cooperative yielding for long work on an async worker, such as a request with thousands of
+//! partitions.
 //!
-//! The simulator's clock stands still while somebody works: no turn is long there.
+//! Simulated time does not advance during computation, so the budget never runs out in simulation.
 
 use std::time::Duration;
 
 use tokio::{task::yield_now, time::Instant};
 
-/// Dozens of small requests take as long.
+/// How long a task may run between yields: about the time of a few dozen small requests.
 const TURN_TIME_MAX: Duration = Duration::from_micros(200);
 
-/// Somebody's turn on their thread.
+/// Tracks how long a task has run since it last yielded.
 #[derive(Debug)]
 pub(crate) struct Turn {
     began: Instant,
@@ -21,7 +21,7 @@ impl Turn {
         Self { began: Instant::now() }
     }
 
-    /// Lets others go first, if this turn has taken long enough. To be called between any two pieces of work.
+    /// Yields to other tasks if the budget is used up. Call it between units of work.
     pub(crate) async fn give_way(&mut self) {
         if self.began.elapsed() >= TURN_TIME_MAX {
             yield_now().await;
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn only_a_long_turn_ends() {
+    async fn yields_only_after_the_time_slice() {
         let mut turn = Turn::begin();
         assert!(turn.give_way().now_or_never().is_some());
         tokio::time::advance(TURN_TIME_MAX).await;

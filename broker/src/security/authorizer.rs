@@ -32,9 +32,9 @@ impl Authorizer {
     }
 }
 
-/// What something can be done to.
+/// The resource that an operation applies to.
 #[derive(Clone, Copy, Debug)]
-#[expect(dead_code, reason = "whom a rule names is read when there are rules")]
+#[expect(dead_code, reason = "resource names are unused until ACLs exist")]
 pub(crate) enum Resource<'a> {
     Cluster,
     Topic(&'a TopicName),
@@ -42,7 +42,7 @@ pub(crate) enum Resource<'a> {
     TransactionalId(&'a str),
 }
 
-/// What can be allowed or denied, with Kafka's numbers.
+/// An ACL operation, with Kafka's numeric codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     Read = 3,

@@ -10,7 +10,7 @@ protocol::stored! {
 }
 
 impl Principal {
-    /// Whoever connects to a listener without authentication.
+    /// `User:ANONYMOUS`, the principal of an unauthenticated connection.
     pub(crate) fn anonymous() -> Self {
         Self { kind: "User".to_owned(), name: "ANONYMOUS".to_owned() }
     }
