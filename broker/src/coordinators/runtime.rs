@@ -152,14 +152,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_is_where_kafka_has_it() {
-        // "console-consumer-1".hashCode() and others, as Java counts.
+    fn hash_matches_kafka() {
+        // The expected values are those of Java's `String.hashCode()`.
         for (group, expected) in
             [("", 0), ("a", 97), ("group", 98_629_247), ("\u{1F600}", 1_772_899)]
         {
             assert_eq!(positive_hash(group), expected, "{group}");
         }
-        // The one number that has no positive.
+        // This string hashes to `i32::MIN`, which has no absolute value. Kafka maps it to 0.
         assert_eq!(positive_hash("polygenelubricants"), 0);
     }
 }

@@ -1,8 +1,8 @@
-//! Keeps the in-sync replicas of the led partitions as they should be: asks the controller to drop
-//! those that lag behind, and to take in those that have caught up (KIP-497).
+//! ISR shrink and expand: sends the leaders' ISR proposals to the controller with AlterPartition
+//! (KIP-497).
 //!
-//! One request at a time, for all partitions that have something to ask. What isn't answered for
-//! certain is asked again as it was: it may have been accepted.
+//! One request is in flight at a time, and carries the proposals of all partitions. A proposal with
+//! an unknown outcome is resent unchanged, because the controller may have committed it.
 
 use std::{
     collections::BTreeMap,
@@ -32,21 +32,21 @@ use crate::{
     runtime::Supervisor,
 };
 
-/// After an answer that wasn't a yes.
+/// The backoff after a failed request or a rejected proposal.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Where followers that have caught up are reported.
+/// Collects the partitions whose ISR may need to change, and sends their proposals.
 #[derive(Debug, Default)]
 pub(crate) struct AlterPartitionManager {
     candidates: Mutex<BTreeMap<Key, Arc<Partition>>>,
-    /// What is to be answered for certain. It outlives a bug in the task that asks: a partition proposes nothing else
-    /// before.
+    /// The proposals with no definite outcome yet. They are kept here to survive a panic of the
+    /// sender task, because a partition makes no new proposal until its last one is resolved.
     asked: Mutex<Asked>,
     wake: Notify,
 }
 
 impl AlterPartitionManager {
-    /// A follower of this partition may become in sync.
+    /// Schedules an ISR check of a partition, because a follower may have caught up.
     pub(crate) fn look_at(&self, partition: &Arc<Partition>) {
         self.candidates().insert(partition.key(), Arc::clone(partition));
         self.wake.notify_one();
@@ -77,10 +77,11 @@ impl AlterPartitionManager {
     }
 }
 
-/// What was asked for each partition.
+/// The unresolved ISR proposal of each partition.
 type Asked = BTreeMap<Key, (Arc<Partition>, IsrProposal)>;
 
-/// Looks after the in-sync replicas, for ever.
+/// The sender loop. Checks the scheduled partitions when woken, and all partitions twice per
+/// `replica.lag.time.max.ms`.
 async fn run(
     manager: &AlterPartitionManager,
     config: &BrokerConfig,
@@ -88,8 +89,9 @@ async fn run(
     partitions: &Partitions,
 ) {
     let lag_time_max = config.replica_lag_time_max;
-    // A connection may have fallen silent since it was used last, and a partition without enough replicas in sync
-    // waits for this answer. Of two requests that build on the same partition epoch, one is taken at most.
+    // The timeout is short because an idle connection may be dead, while a partition below its
+    // minimum ISR waits for the response. Resending is safe: the controller accepts at most one
+    // proposal per partition epoch.
     let answered_within = config.request_timeout.min(config.broker_session_timeout);
     let channel = cluster.channels.open(answered_within);
     let mut next_round = Instant::now() + lag_time_max / 2;
@@ -121,19 +123,20 @@ async fn run(
     }
 }
 
-/// Asks, and does what the answers say. Returns what is to be asked again, after a pause.
+/// Sends the proposals and applies the results. Returns the proposals to resend, after a backoff if
+/// any failed.
 async fn ask(cluster: &ClusterView, channel: &ControllerChannel, asked: Asked) -> Asked {
     let request = request(cluster, &asked);
     let answered = channel.call(&request, |response| response.error_code).await;
     let response = match answered {
         Ok(response) if response.error_code.is_none() => response,
         Ok(AlterPartitionResponse { error_code, .. }) => {
-            debug!(%error_code, "in-sync replicas not changed");
+            debug!(%error_code, "AlterPartition request failed; retrying");
             sleep(RETRY_PAUSE).await;
             return asked;
         }
         Err(error) => {
-            debug!(%error, "in-sync replicas not changed");
+            debug!(%error, "AlterPartition request failed; retrying");
             sleep(RETRY_PAUSE).await;
             return asked;
         }
@@ -165,7 +168,7 @@ fn request(cluster: &ClusterView, asked: &Asked) -> AlterPartitionRequest {
                 .iter()
                 .map(|(id, epoch)| epoch_of((*id, epoch)))
                 .collect(),
-            // Whoever leads after an unclean election has nothing to recover (KIP-704).
+            // RECOVERED: a leader has no recovery work to do after an unclean election (KIP-704).
             leader_recovery_state: 0,
             partition_epoch: proposal.partition_epoch,
         };
@@ -174,8 +177,8 @@ fn request(cluster: &ClusterView, asked: &Asked) -> AlterPartitionRequest {
     AlterPartitionRequest { broker_id: own, broker_epoch: own_epoch, topics }
 }
 
-/// Does what the answers say. Returns what has none, or one that leaves it open; and whether
-/// everything was accepted.
+/// Applies each partition's result. Returns the proposals whose outcome is still unknown, and
+/// whether all results were successes.
 fn take(mut asked: Asked, response: AlterPartitionResponse) -> (Asked, bool) {
     let mut all_accepted = true;
     for topic in response.topics {
@@ -190,7 +193,7 @@ fn take(mut asked: Asked, response: AlterPartitionResponse) -> (Asked, bool) {
                 continue;
             }
             all_accepted = false;
-            warn!(partition = %partition.name(), %error, "in-sync replicas not changed");
+            warn!(partition = %partition.name(), %error, "ISR change rejected by the controller");
             match IsrRefusal::of(error) {
                 IsrRefusal::Definite => partition.isr_refused(&proposal),
                 IsrRefusal::Outdated => {}

@@ -4,7 +4,8 @@ use metadata::{Delta, PartitionSummary};
 use protocol::BrokerId;
 use tracing::info;
 
-/// A replica's first assignment is no change, and is left out. Only the leader logs ISR changes.
+/// Logs leader changes, ISR shrinks and ISR expansions, but not a replica's first assignment. Only
+/// the leader logs ISR changes.
 pub(crate) fn log_changes(own: BrokerId, delta: &Delta) {
     let [mut leaders, mut shrunk, mut expanded]: [PartitionSummary; 3] = Default::default();
     for topic in delta.topics.values() {

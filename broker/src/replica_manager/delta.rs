@@ -1,7 +1,7 @@
 //! Applies a metadata delta to the replicas: opens and deletes logs, makes replicas leaders or
 //! followers, and updates their configuration.
 //!
-//! The caller runs one `apply_delta` or `reopen_some` at a time.
+//! The caller runs one `apply_delta` or `retry_failed_opens` at a time.
 
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
@@ -24,11 +24,11 @@ use crate::{
     runtime::blocking,
 };
 
-/// How many logs are tried again at a time.
+/// The most logs that one call of `retry_failed_opens` opens.
 const REOPENED_AT_ONCE_MAX: usize = 8;
 
 impl ReplicaManager {
-    /// Brings the replicas from the published image to `newer`. Returns the difference between the two.
+    /// Updates the replicas from the published image to `newer`. Returns the delta between the two.
     pub(crate) async fn apply_delta(&self, newer: &Arc<ClusterImage>) -> Delta {
         if self.cluster.metadata.index() < 0 {
             let (log_dirs, image) = (Arc::clone(&self.log_dirs), Arc::clone(newer));
@@ -60,7 +60,7 @@ impl ReplicaManager {
         if gone.is_empty() {
             return;
         }
-        // Unpublished first, so that no request finds what is being deleted.
+        // Unpublish the partitions first, so that no request finds one that is being deleted.
         self.partitions.held.store(Arc::new(held.clone()));
         self.log_dirs.delete_all(gone).await;
     }
@@ -91,7 +91,8 @@ impl ReplicaManager {
                 let is_out_of_reach = is_lost && !self.log_dirs.hold(&name);
                 let opening = Opening { name, topic_id: *id, config: Arc::clone(&config) };
                 if is_out_of_reach {
-                    // It's there again when the disk is. Elsewhere it would begin anew.
+                    // The log returns with its directory. In another directory it would restart
+                    // empty.
                     self.partitions.missing().insert((*id, *index), (opening, Retry::Never));
                 } else {
                     openings.push(opening);
@@ -121,7 +122,8 @@ impl ReplicaManager {
         info!(count, missing = self.partitions.missing().len(), "partitions opened");
     }
 
-    /// Has others lead what has failed here since it was opened, though its directory works.
+    /// Reports the replicas that went offline in a healthy log directory, so that the controller
+    /// elects other leaders.
     pub(crate) fn give_up_failed(&self) {
         let image = self.cluster.metadata.image();
         for partition in self.partitions.held.load().values().filter(|held| held.has_failed_alone())
@@ -142,8 +144,9 @@ impl ReplicaManager {
         }
     }
 
-    /// Tries again to open the next few logs after `after` whose failure may be temporary. Returns the
-    /// last one tried. Recovery can take long, and metadata updates wait for this call.
+    /// Retries opening the next few logs after `after` whose failure may be temporary. Returns the
+    /// last one tried. The number is limited because recovery can take long, and metadata updates
+    /// wait for this call.
     pub(crate) async fn reopen_some(&self, after: Option<Key>) -> Option<Key> {
         let openings: Vec<_> = {
             let missing = self.partitions.missing();
@@ -153,7 +156,7 @@ impl ReplicaManager {
                 next.map(|(_, missing)| missing).filter(|(_, retry)| *retry == Retry::Later);
             let image = self.cluster.metadata.image();
             let config = |opening: &Opening| {
-                // It may have changed since.
+                // The configuration may have changed since the first attempt.
                 let topic = opening.name.topic.as_str();
                 Arc::new(topic_config::resolve(&self.config, &image, topic))
             };
@@ -171,8 +174,8 @@ impl ReplicaManager {
         Some(last)
     }
 
-    /// Hands out what the controller decided: first who is in service, then the roles, then whom
-    /// to follow.
+    /// Applies the controller's decisions, in order: the active brokers, each replica's role, and
+    /// the fetcher assignments.
     fn assign(&self, image: &ClusterImage, delta: &Delta) {
         let (own, held) = (self.cluster.node_id, self.partitions.held.load());
         let configs = ChangedConfigs::new(&self.config, image, delta);
@@ -187,7 +190,7 @@ impl ReplicaManager {
             for (index, change) in &topic.partitions {
                 let Some(partition) = held.get(&(*id, *index)) else {
                     let noted = change.newer.directory(own);
-                    // Of a directory that has failed the controller hears otherwise.
+                    // A failed directory is reported in the broker heartbeat instead.
                     let has_failed = noted.is_some_and(|at| self.log_dirs.has_lost(at));
                     if self.partitions.cannot_be_opened(&(*id, *index)) && !has_failed {
                         self.directory_assignments.cannot_open((*id, *index), noted);
@@ -223,7 +226,7 @@ impl ReplicaManager {
     }
 }
 
-/// Which topics' configurations are others than before.
+/// Finds the topics whose configuration a delta may have changed.
 struct ChangedConfigs<'a> {
     config: &'a BrokerConfig,
     image: &'a ClusterImage,
@@ -252,7 +255,7 @@ fn concerns_all_topics(resource: &ConfigResource, own: BrokerId) -> bool {
         && (*resource == ConfigResource::every_broker() || *resource == ConfigResource::broker(own))
 }
 
-/// The brokers that may be in sync.
+/// The brokers that are eligible for the ISR, with their broker epochs.
 fn active_brokers(image: &ClusterImage) -> ActiveBrokers {
     let active = image.brokers().iter().filter(|broker| broker.is_active());
     active.map(|broker| (broker.id, broker.epoch)).collect()

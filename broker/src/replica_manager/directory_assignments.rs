@@ -1,9 +1,9 @@
-//! Tells the controller in which log directory a partition is, where the image of the cluster names
-//! another one or none (KIP-858): after a directory was lost or replaced, and for every new partition
-//! where there are several to choose from.
+//! Reports each replica's log directory to the controller with AssignReplicasToDirs, when the
+//! metadata image has a different directory or none (KIP-858). That happens after a directory is
+//! lost or replaced, and for every new partition on a broker with several directories.
 //!
-//! Until the controller knows, it elects no replica whose directory is gone. Where a partition goes
-//! isn't decided here: [`crate::replica_manager::log_dirs`] has done it.
+//! Until the report arrives, the controller does not elect a replica whose recorded directory is
+//! gone. [`crate::replica_manager::log_dirs`] chooses the directory.
 
 use std::{
     collections::BTreeMap,
@@ -24,31 +24,32 @@ use tracing::{debug, warn};
 use super::{Key, partition::Partition};
 use crate::{cluster::ClusterView, runtime::Supervisor};
 
-/// How many replicas a request names, as Kafka bounds it.
+/// The most replicas in one request. Kafka has the same limit.
 const ASSIGNMENTS_PER_REQUEST_MAX: usize = 2250;
 
-/// After the first request that wasn't answered; twice as long after each further one.
+/// The backoff after the first failed request. It doubles with each further failure.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
 
-/// How long the pauses get.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// In which directories partitions are.
+/// The log directory of each partition.
 type Places = BTreeMap<Key, DirectoryId>;
 
-/// Where partitions are that aren't where the image says.
+/// The queue of directory assignments that differ from the metadata image.
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryAssignments {
-    /// What the controller hasn't answered yet.
+    /// The assignments that the controller has not yet acknowledged.
     untold: Mutex<Places>,
     wake: Notify,
 }
 
 impl DirectoryAssignments {
-    /// Compares where a partition is with what an image says.
+    /// Queues a report if the partition's directory differs from `assigned_dir`, the one in the
+    /// image.
     pub(crate) fn look_at(&self, partition: &Partition, noted: Option<DirectoryId>) {
         let place = match noted {
-            // What is noted as lost may still have been there. That it began anew is to be known first.
+            // The controller assumes that a LOST replica may still have its records. If the log
+            // restarted empty, report that first, by unassigning the directory.
             Some(DirectoryId::LOST) if partition.is_new() => DirectoryId::ZERO,
             _ => partition.log_dir().id(),
         };
@@ -60,7 +61,8 @@ impl DirectoryAssignments {
         }
     }
 
-    /// The log of a replica can't be opened before a restart, or used: others are to lead meanwhile.
+    /// Reports a replica's directory as LOST, because its log cannot be opened or used until a
+    /// restart. The controller then elects another leader.
     pub(crate) fn cannot_open(&self, key: Key, noted: Option<DirectoryId>) {
         if noted != Some(DirectoryId::LOST) {
             self.untold().insert(key, DirectoryId::LOST);
@@ -80,14 +82,14 @@ impl DirectoryAssignments {
         })
     }
 
-    /// As much of what is to be told as fits a request.
+    /// The pending assignments that fit in one request.
     fn next(&self) -> Places {
         let untold = self.untold();
         let places = untold.iter().map(|(key, place)| (*key, *place));
         places.take(ASSIGNMENTS_PER_REQUEST_MAX).collect()
     }
 
-    /// The controller has answered, unless the partition is somewhere else by now.
+    /// Removes an acknowledged assignment, unless the partition's directory has changed since.
     fn told(&self, key: &Key, place: DirectoryId) {
         let mut untold = self.untold();
         if untold.get(key) == Some(&place) {
@@ -100,7 +102,7 @@ impl DirectoryAssignments {
     }
 }
 
-/// Tells what there is to tell, one request at a time, for ever.
+/// The sender loop. One request is in flight at a time.
 async fn run(assignments: Arc<DirectoryAssignments>, cluster: Arc<ClusterView>) {
     let mut pause = RETRY_PAUSE_MIN;
     loop {
@@ -110,25 +112,25 @@ async fn run(assignments: Arc<DirectoryAssignments>, cluster: Arc<ClusterView>) 
         } else if tell(&cluster, &assignments, places).await {
             pause = RETRY_PAUSE_MIN;
         } else {
-            // Sooner where another controller has become active.
+            // A change of the active controller ends the backoff early.
             let _sooner = timeout(pause, cluster.active_controller.moved()).await;
             pause = (pause * 2).min(RETRY_PAUSE_MAX);
         }
     }
 }
 
-/// Returns whether the controller answered. What it refuses for a partition isn't told again: the
-/// topic is deleted, or the replica is no longer here.
+/// Sends one request, and returns whether the controller responded for any partition. A rejected
+/// assignment is not retried: its topic is deleted, or the replica has left this broker.
 async fn tell(cluster: &ClusterView, assignments: &DirectoryAssignments, places: Places) -> bool {
     let request = request(cluster, &places);
     let response = match cluster.channel.call(&request, |response| response.error_code).await {
         Ok(response) if response.error_code.is_none() => response,
         Ok(AssignReplicasToDirsResponse { error_code, .. }) => {
-            debug!(%error_code, "directories not assigned");
+            debug!(%error_code, "AssignReplicasToDirs request failed; retrying");
             return false;
         }
         Err(error) => {
-            debug!(%error, "directories not assigned");
+            debug!(%error, "AssignReplicasToDirs request failed; retrying");
             return false;
         }
     };
@@ -139,7 +141,12 @@ async fn tell(cluster: &ClusterView, assignments: &DirectoryAssignments, places:
                 let key = (topic.topic_id, answer.partition_index);
                 if !answer.error_code.is_none() {
                     let (topic, partition, error) = (key.0, key.1, answer.error_code);
-                    warn!(%topic, %partition, %error, "directory not assigned");
+                    warn!(
+                        %topic,
+                        %partition,
+                        %error,
+                        "directory assignment rejected by the controller"
+                    );
                 }
                 assignments.told(&key, directory.id);
                 answered_any = true;
@@ -179,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_a_request_is_told_with_the_next() {
+    fn overflow_goes_into_the_next_request() {
         let assignments = DirectoryAssignments::default();
         let place = protocol::Uuid([1; 16]);
         let keys = (0..=ASSIGNMENTS_PER_REQUEST_MAX).map(key);
@@ -192,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_says_nothing_of_where_the_partition_is_by_now() {
+    fn stale_response_keeps_the_newer_assignment() {
         let assignments = DirectoryAssignments::default();
         let [was, is] = [1, 2].map(|number| protocol::Uuid([number; 16]));
         assignments.untold().insert(key(0), is);

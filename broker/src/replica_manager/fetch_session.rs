@@ -1,7 +1,7 @@
-//! Fetch sessions (KIP-227): what a client fetches is remembered, so that a request names only what
-//! changed since the last one, and a response only what has something to say.
+//! The fetch session cache (KIP-227). A session caches the partitions that a client fetches, so
+//! that requests and responses carry only the partitions that changed.
 //!
-//! A pure machine: it reads no clock and no partition. It isn't the place where a fetch waits.
+//! The cache is a state machine: it reads no clock and no partition, and fetches do not wait here.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -11,22 +11,22 @@ use std::{
 use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
 use tokio::time::Instant;
 
-/// A session that was used within this time isn't evicted for a new one, unless it's a consumer's and the new one
-/// a follower's (Kafka's `min.incremental.fetch.session.eviction.ms`).
+/// A session used within this time is not evicted, except that a follower's new session may evict a
+/// consumer's. Kafka's `min.incremental.fetch.session.eviction.ms`.
 const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 
-/// How many partitions all sessions together remember. Who asks for more has none, and names all that it
-/// wants each time.
+/// The most partitions in all sessions together. A client that would exceed it gets no session, and
+/// sends full fetch requests.
 const PARTITIONS_MAX: usize = 1_000_000;
 
-/// How many one session remembers. Each of its requests, however short, goes through all of them.
+/// The most partitions in one session. Every request, however small, iterates over all of them.
 const SESSION_PARTITIONS_MAX: usize = 20_000;
 
-/// Epochs of a request: see [`FetchSessions::begin`].
+/// The special session epochs: see [`FetchSessionCache::new_context`].
 const EPOCH_FINAL: i32 = -1;
 const EPOCH_INITIAL: i32 = 0;
 
-/// A topic as a request names it: by id from version 13 on, by name before.
+/// A topic in a Fetch request: an id from version 13 on, a name before that.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FetchTopic {
     Id(TopicId),
@@ -35,7 +35,7 @@ pub(crate) enum FetchTopic {
 
 pub(crate) type FetchKey = (FetchTopic, PartitionIndex);
 
-/// What a client wants of one partition.
+/// The fetch parameters of one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FetchPartition {
     pub(crate) topic: FetchTopic,
@@ -44,14 +44,14 @@ pub(crate) struct FetchPartition {
     pub(crate) max_bytes: i32,
     pub(crate) current_leader_epoch: LeaderEpoch,
     pub(crate) last_fetched_epoch: LeaderEpoch,
-    /// Where a follower's log begins.
+    /// The follower's log start offset.
     pub(crate) log_start_offset: Offset,
-    /// The one that the reader knows, and is told of a newer one than that. The largest number = it
-    /// doesn't care.
+    /// The high watermark that the client knows; a higher one is sent to it. [`ANY_HIGH_WATERMARK`]
+    /// if the client does not track it.
     pub(crate) high_watermark: Offset,
 }
 
-/// The high watermark of a reader who doesn't care.
+/// The high watermark in the request of a client that does not track it.
 pub(crate) const ANY_HIGH_WATERMARK: Offset = Offset(i64::MAX);
 
 impl FetchPartition {
@@ -60,7 +60,7 @@ impl FetchPartition {
     }
 }
 
-/// What a client was last told of one partition, records aside.
+/// The offsets that were last sent to the client for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Told {
     pub(crate) high_watermark: Offset,
@@ -68,18 +68,18 @@ pub(crate) struct Told {
     pub(crate) log_start_offset: Offset,
 }
 
-/// What a session remembers of one partition.
+/// A session's entry for one partition.
 #[derive(Clone, Debug)]
 struct Remembered {
     wanted: FetchPartition,
     told: Option<Told>,
-    /// Its place in the order in which partitions are read.
+    /// The partition's key in `Session::read_order`.
     turn: u64,
 }
 
 #[derive(Debug)]
 struct Session {
-    /// What the next request's epoch has to be.
+    /// The epoch that the next request must have.
     next_epoch: i32,
     partitions: BTreeMap<FetchKey, Remembered>,
     turns: BTreeMap<u64, FetchKey>,
@@ -106,7 +106,7 @@ impl Session {
         let key = wanted.key();
         if let Some(remembered) = self.partitions.get_mut(&key) {
             if remembered.wanted.current_leader_epoch != wanted.current_leader_epoch {
-                // What was told of another epoch may not have been taken.
+                // The client may have discarded the response for the previous leader epoch.
                 remembered.told = None;
             }
             remembered.wanted = wanted;
@@ -129,7 +129,7 @@ impl Session {
         turn
     }
 
-    /// Puts a partition behind all others, so that one with much to say doesn't starve them.
+    /// Moves a partition to the end of the read order, so that a busy one cannot starve the others.
     fn move_last(&mut self, key: &FetchKey) {
         let turn = self.take_turn(key.clone());
         if let Some(remembered) = self.partitions.get_mut(key) {
@@ -143,7 +143,7 @@ impl Session {
     }
 }
 
-/// What a request says of its session.
+/// The session fields of a Fetch request.
 #[derive(Debug)]
 pub(crate) struct SessionRequest {
     pub(crate) session_id: i32,
@@ -154,14 +154,14 @@ pub(crate) struct SessionRequest {
     pub(crate) forgotten: Vec<FetchKey>,
 }
 
-/// What to read, and how to answer.
+/// The partitions that a fetch reads, and the kind of response that it gets.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Begun {
-    /// The session's id for the response; 0 = the client has none and names all it wants each time.
+    /// The session id for the response. 0 means no session: the client sends full requests.
     pub(crate) session_id: i32,
-    /// Whether partitions without news may be left out of the response.
+    /// Whether unchanged partitions may be omitted from the response.
     pub(crate) incremental: bool,
-    /// In the order in which they are to be read.
+    /// The partitions, in read order.
     pub(crate) partitions: Vec<FetchPartition>,
     /// The limit that kept a requested session from being created.
     pub(crate) session_limit: Option<SessionLimit>,
@@ -178,14 +178,14 @@ pub(crate) enum SessionLimit {
     Slots(usize),
 }
 
-/// The sessions of one broker.
+/// The fetch sessions of one broker.
 #[derive(Debug)]
 pub(crate) struct FetchSessions {
     slots_max: usize,
     sessions: BTreeMap<i32, Session>,
 }
 
-/// Each partition once, where it was named first and as it was named last.
+/// Removes duplicate partitions, keeping the position of the first and the parameters of the last.
 fn once(partitions: Vec<FetchPartition>) -> Vec<FetchPartition> {
     let (mut places, mut once) = (BTreeMap::new(), Vec::<FetchPartition>::new());
     for wanted in partitions {
@@ -201,14 +201,14 @@ fn once(partitions: Vec<FetchPartition>) -> Vec<FetchPartition> {
 }
 
 impl FetchSessions {
-    /// At most `slots_max` sessions (`max.incremental.fetch.session.cache.slots`).
+    /// `slots_max` is `max.incremental.fetch.session.cache.slots`.
     pub(crate) fn new(slots_max: usize) -> Self {
         Self { slots_max, sessions: BTreeMap::new() }
     }
 
-    /// Begins a fetch. Epoch -1 ends the session and fetches without one; 0 fetches all that the
-    /// request names and opens a session if there is a slot; any other continues a session.
-    /// `new_id` draws a session id.
+    /// Resolves a request's session. Epoch -1 closes the session and fetches without one. Epoch 0
+    /// is a full fetch that creates a session if the limits allow. Any other epoch is an
+    /// incremental fetch. `new_id` generates a random session id.
     pub(crate) fn begin(
         &mut self,
         request: SessionRequest,
@@ -226,7 +226,7 @@ impl FetchSessions {
             if wants_session && begun.session_limit.is_none() {
                 let session_id = std::iter::repeat_with(&mut new_id)
                     .find(|id| *id > 0 && !self.sessions.contains_key(id))
-                    .expect("ids are drawn until one is free");
+                    .expect("the sequence of candidate ids is endless");
                 let mut session =
                     Session::new(request.names_topics_by_id, request.is_followers, now);
                 for wanted in &begun.partitions {
@@ -243,7 +243,7 @@ impl FetchSessions {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
         if session.names_topics_by_id != request.names_topics_by_id {
-            // KIP-516: a client that changed its version has to open another session.
+            // A client that switches between topic names and ids needs a new session (KIP-516).
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
         session.next_epoch = request.epoch.checked_add(1).unwrap_or(1);
@@ -292,8 +292,9 @@ impl FetchSessions {
         self.sessions.values().map(|session| session.partitions.len()).sum()
     }
 
-    /// Notes what the client is about to be told. Returns whether the partition belongs into an
-    /// incremental response: it has records, an error, or offsets that the client doesn't know.
+    /// Caches the offsets that the response will carry; `offsets` is `None` for an error. Returns
+    /// whether an incremental response must include the partition: it has records, an error, or
+    /// offsets that are new to the client.
     pub(crate) fn tell(
         &mut self,
         session_id: i32,
@@ -303,9 +304,9 @@ impl FetchSessions {
     ) -> bool {
         let Some(session) = self.sessions.get_mut(&session_id) else { return true };
         let Some(remembered) = session.partitions.get_mut(key) else { return true };
-        // After an error everything is news again.
+        // An error clears the cached offsets, so the next response includes the partition.
         let news = told.is_none_or(|told| {
-            // A follower whose log had to be cut hasn't listened to the rest of that answer.
+            // A follower that had to truncate ignored the high watermark in that response.
             let known = remembered.wanted.high_watermark;
             remembered.told != Some(told)
                 || known != ANY_HIGH_WATERMARK && told.high_watermark > known
@@ -335,7 +336,7 @@ impl FetchSessions {
         oldest.is_some_and(|id| self.sessions.remove(&id).is_some())
     }
 
-    /// The number of sessions, and of the partitions they remember.
+    /// The number of sessions, and the number of partitions in each.
     #[cfg(test)]
     fn sizes(&self) -> (usize, Vec<usize>) {
         (self.sessions.len(), self.sessions.values().map(|s| s.partitions.len()).collect())
@@ -379,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_remembers_what_its_first_request_named() {
+    fn session_caches_the_partitions_of_the_full_request() {
         let now = Instant::now();
         let mut sessions = FetchSessions::new(10);
         let first = request(0, 0, vec![partition(0, 5), partition(1, 7)]);
@@ -392,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forgotten_partition_is_not_read_again() {
+    fn forgotten_partition_is_not_read_again() {
         let now = Instant::now();
         let mut sessions = FetchSessions::new(10);
         sessions.begin(request(0, 0, vec![partition(0, 0), partition(1, 0)]), now, || 9).unwrap();
@@ -404,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_that_would_be_too_large_is_none() {
+    fn oversized_session_is_refused_or_closed() {
         let (now, many) = (Instant::now(), i32::try_from(SESSION_PARTITIONS_MAX).unwrap());
         let partitions =
             |indexes: std::ops::Range<i32>| indexes.map(|it| partition(it, 0)).collect();
@@ -421,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_epoch_and_an_unknown_session_are_refused() {
+    fn wrong_epoch_and_unknown_session_are_rejected() {
         let now = Instant::now();
         let mut sessions = FetchSessions::new(10);
         sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
@@ -432,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn the_epoch_after_the_largest_is_one() {
+    fn epoch_wraps_around_to_one() {
         let now = Instant::now();
         let mut sessions = FetchSessions::new(10);
         sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
@@ -442,21 +443,21 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_without_news_is_left_out_of_an_incremental_response() {
+    fn incremental_response_omits_unchanged_partitions() {
         let now = Instant::now();
         let mut sessions = FetchSessions::new(10);
         sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
         let key = partition(0, 0).key();
-        assert!(sessions.tell(9, &key, told(5), false), "the first answer is news");
+        assert!(sessions.tell(9, &key, told(5), false), "the first response is included");
         assert!(!sessions.tell(9, &key, told(5), false));
-        assert!(sessions.tell(9, &key, told(5), true), "records are always told");
-        assert!(sessions.tell(9, &key, told(6), false), "so is a new high watermark");
-        assert!(sessions.tell(9, &key, None, false), "so is an error");
-        assert!(sessions.tell(9, &key, told(6), false), "and that the error is gone");
+        assert!(sessions.tell(9, &key, told(5), true), "records are included");
+        assert!(sessions.tell(9, &key, told(6), false), "a new high watermark is included");
+        assert!(sessions.tell(9, &key, None, false), "an error is included");
+        assert!(sessions.tell(9, &key, told(6), false), "the end of an error is included");
     }
 
     #[test]
-    fn what_a_follower_was_told_of_the_high_watermark_is_remembered() {
+    fn session_caches_the_high_watermark_sent_to_a_follower() {
         let now = Instant::now();
         let mut sessions = FetchSessions::new(10);
         let first = FetchPartition { high_watermark: Offset(3), ..partition(0, 0) };
@@ -469,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_that_gave_records_is_read_last_the_next_time() {
+    fn partition_that_returned_records_is_read_last() {
         let now = Instant::now();
         let mut sessions = FetchSessions::new(10);
         sessions.begin(request(0, 0, vec![partition(0, 0), partition(1, 0)]), now, || 9).unwrap();
@@ -479,12 +480,12 @@ mod tests {
     }
 
     #[test]
-    fn a_full_cache_evicts_only_what_was_not_used_for_long() {
+    fn full_cache_evicts_only_idle_sessions() {
         let now = Instant::now();
         let mut sessions = FetchSessions::new(1);
         sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
         let begun = sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 8).unwrap();
-        assert_eq!(begun.session_id, 0, "the client goes on without a session");
+        assert_eq!(begun.session_id, 0, "the client continues without a session");
         let later = now + EVICTION_AGE_MIN + Duration::from_millis(1);
         let begun = sessions.begin(request(0, 0, vec![partition(0, 0)]), later, || 8).unwrap();
         assert_eq!(begun.session_id, 8);
@@ -492,7 +493,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_takes_the_place_of_a_consumer_and_not_the_other_way_round() {
+    fn follower_evicts_consumer_but_not_vice_versa() {
         let now = Instant::now();
         let mut sessions = FetchSessions::new(1);
         let of_follower =
@@ -505,7 +506,7 @@ mod tests {
     }
 
     #[test]
-    fn the_final_epoch_ends_the_session() {
+    fn final_epoch_closes_the_session() {
         let now = Instant::now();
         let mut sessions = FetchSessions::new(10);
         sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();

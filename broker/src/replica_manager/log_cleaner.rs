@@ -1,7 +1,7 @@
 //! The log cleaners: tasks that compact one log at a time, the dirtiest first.
 //!
-//! They only decide whose turn it is, and how fast it goes. What is dirty, and what becomes of it, is
-//! the storage's business.
+//! These tasks only choose the next log and throttle the I/O. The `storage` crate computes the
+//! dirty range and compacts it.
 
 use std::{
     collections::BTreeSet,
@@ -25,8 +25,8 @@ use crate::{
     runtime::{Doors, Shutdown},
 };
 
-/// Starts the cleaners. They end with the broker's shutdown, wherever they are: what is unfinished is
-/// removed when the log is cleaned again, or opened.
+/// Starts the cleaners. At shutdown they stop between any two steps; their temporary files are
+/// removed when the log is next cleaned or opened.
 pub(super) fn start(
     config: &Arc<BrokerConfig>,
     doors: &Doors,
@@ -49,7 +49,7 @@ pub(super) fn start(
     (0..count).map(cleaner).map(|cleaner| tokio::spawn(cleaner.run())).collect()
 }
 
-/// One of the cleaners.
+/// One cleaner task. There are `log.cleaner.threads` of them.
 struct LogCleaner {
     config: Arc<BrokerConfig>,
     clock: Arc<dyn Clock>,
@@ -57,9 +57,11 @@ struct LogCleaner {
     partitions: Arc<Partitions>,
     metrics: Arc<Metrics>,
     shutdown: Shutdown,
-    /// The logs that a cleaner is at, and those that can't be cleaned until the next start.
+    /// The logs that no cleaner may pick: those being cleaned, and those that are uncleanable until
+    /// a restart.
     taken: Arc<Mutex<BTreeSet<Key>>>,
-    /// Those that it took and that don't fit on their disks. The others come first.
+    /// The logs that this cleaner lacked the disk space for. They stay claimed until its next
+    /// backoff ends, so that other logs are cleaned first.
     without_room: Vec<Key>,
 }
 
@@ -77,7 +79,7 @@ impl LogCleaner {
         }
     }
 
-    /// Takes the dirtiest of the logs that are due.
+    /// Claims the log with the highest dirty ratio among those that are due for cleaning.
     async fn dirtiest(&self) -> Option<(Arc<Partition>, LogToClean)> {
         let mut dirtiest: Option<(Arc<Partition>, LogToClean)> = None;
         for partition in self.partitions.all() {
@@ -92,7 +94,7 @@ impl LogCleaner {
                 dirtiest = Some((partition, log));
             }
         }
-        // Another cleaner may have taken it by now.
+        // Another cleaner may have claimed the log meanwhile.
         dirtiest.filter(|(partition, _)| self.taken(|taken| taken.insert(partition.key())))
     }
 
@@ -111,14 +113,20 @@ impl LogCleaner {
         }
         match cleaning {
             Cleaning::Failed => {
-                warn!(partition = %partition.name(), "log not compacted before the next start");
+                warn!(
+                    partition = %partition.name(),
+                    "compaction failed; the log is uncleanable until the broker restarts"
+                );
                 let uncleanable = &self.metrics.uncleanable;
                 let mut uncleanable = uncleanable.lock().unwrap_or_else(PoisonError::into_inner);
                 uncleanable.insert(partition.key());
                 return;
             }
             Cleaning::NoRoom => {
-                warn!(partition = %partition.name(), "no room to compact the log: it's tried again");
+                warn!(
+                    partition = %partition.name(),
+                    "not enough disk space to compact the log; will retry"
+                );
                 self.without_room.push(partition.key());
                 return;
             }
@@ -133,7 +141,7 @@ impl LogCleaner {
         time_at(rate, bytes).unwrap_or(config.log_cleaner_backoff)
     }
 
-    /// Waits, but not longer than the broker runs.
+    /// Sleeps for `time`, or until shutdown.
     async fn pause(&self, time: Duration) {
         if !time.is_zero() {
             let _ = timeout(time, self.shutdown.requested()).await;
@@ -145,7 +153,7 @@ impl LogCleaner {
     }
 }
 
-/// How long it may take to read and write so many bytes at a rate, in bytes per second; none where that is for ever.
+/// The time to read and then write `bytes` at `rate` bytes per second. `None` if it is unbounded.
 fn time_at(rate: f64, bytes: usize) -> Option<Duration> {
     Duration::try_from_secs_f64(2.0 * bytes as f64 / rate).ok()
 }
@@ -155,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_compacted_is_read_and_written_within_the_rate() {
+    fn throttle_counts_both_reads_and_writes() {
         assert_eq!(time_at(1_000_000.0, 500_000), Some(Duration::from_secs(1)));
         assert_eq!(time_at(f64::INFINITY, 500_000), Some(Duration::ZERO));
         assert_eq!(time_at(0.0, 500_000), None);

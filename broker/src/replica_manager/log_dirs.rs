@@ -1,5 +1,5 @@
-//! The log directories of this broker: where a partition goes, and how its log is opened, deleted and
-//! closed.
+//! The log manager: places partitions in this broker's log directories, and opens, deletes and
+//! closes their logs. Kafka's `LogManager`.
 
 mod delayed_deletes;
 mod handle;
@@ -33,17 +33,17 @@ use crate::{
 pub(crate) use handle::LogDirHandle;
 pub(crate) use room::RoomFor;
 
-/// How many logs a thread opens before the next ones are anybody's.
+/// The most logs that one job on the blocking pool opens.
 const OPENINGS_AT_ONCE_MAX: usize = 32;
 
-/// In how many parts a thread's share of the logs is opened, at least.
+/// Each thread's share of the existing logs is split into at least this many jobs.
 const PARTS_PER_THREAD: usize = 8;
 
-/// How many threads create or close logs. They do little but wait for the device, and syncs that
-/// wait at the same time share the wait.
+/// How many threads create, delete or close logs. They mostly wait for the device, and concurrent
+/// syncs share that wait.
 const SYNCING_THREADS: usize = 16;
 
-/// A partition that is to be opened, or created where there is no log of it yet.
+/// A request to open a partition's log, or to create it if it does not exist.
 #[derive(Clone, Debug)]
 pub(crate) struct Opening {
     pub(crate) name: TopicPartition,
@@ -51,35 +51,36 @@ pub(crate) struct Opening {
     pub(crate) config: Arc<TopicConfig>,
 }
 
-/// Whether a partition that couldn't be opened may be opened later.
+/// Whether a failed open is retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Retry {
-    /// The disk was full, say.
+    /// The failure may be temporary, such as a full disk.
     Later,
-    /// Not before a restart: damage, a failed directory, a bug.
+    /// Not before a restart: corruption, an offline directory or a panic.
     Never,
 }
 
-/// All log directories.
+/// The log directories of this broker, and the location of every log in them.
 #[derive(Debug)]
 pub(crate) struct LogDirs {
     config: Arc<BrokerConfig>,
     doors: Doors,
     metrics: Arc<Metrics>,
     dirs: Vec<Arc<LogDirHandle>>,
-    /// Whether others of `log.dirs` couldn't be opened when the node started.
+    /// Whether any directory in `log.dirs` could not be opened at startup.
     lacks_some: bool,
-    /// In which directory the log of each partition is: those found at the start, and since.
+    /// The index in `dirs` of each partition's log, whether found at startup or created since.
     places: Mutex<BTreeMap<TopicPartition, usize>>,
-    /// Logs of partitions that have one in another directory too: one of these was away for a while.
+    /// Second logs of partitions that also have one in another directory. They arise when a
+    /// directory was missing for a while.
     twins: Mutex<Vec<(TopicPartition, usize)>>,
-    /// The removals of deleted logs' files. One at a time has its turn.
+    /// The tasks that remove the files of deleted logs. `removal_lock` lets one run at a time.
     removals: Mutex<Vec<JoinHandle<()>>>,
     removing: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl LogDirs {
-    /// Takes over opened directories, and looks which logs are in them. Blocks.
+    /// Takes the opened directories and lists the logs in them. Blocks.
     pub(crate) fn new(
         dirs: Vec<(Arc<LogDir>, DirectoryId)>,
         lacks_some: bool,
@@ -91,7 +92,7 @@ impl LogDirs {
         let mut handles = Vec::new();
         for (place, (dir, id)) in dirs.into_iter().enumerate() {
             for damage in dir.damage() {
-                warn!(error = %damage, "checkpoint ignored");
+                warn!(error = %damage, "ignoring an unreadable checkpoint file");
             }
             for partition in dir.partitions()? {
                 match places.entry(partition) {
@@ -131,14 +132,14 @@ impl LogDirs {
         self.dirs.iter().filter(|dir| dir.is_offline()).map(|dir| dir.id).collect()
     }
 
-    /// The directories that have no room for producers.
+    /// The directories whose free space is too low for produce requests.
     pub(crate) fn full(&self) -> Vec<DirectoryId> {
         let full = self.dirs.iter().filter(|dir| dir.has_room_for() < RoomFor::Everybody);
         full.map(|dir| dir.id).collect()
     }
 
-    /// Whether a directory is one that has failed: since the start, or before. What is noted as lost may be
-    /// in one that couldn't be opened.
+    /// Whether a directory has failed, at startup or since. If one could not be opened, any unknown
+    /// id may be that directory's, including LOST.
     pub(crate) fn has_lost(&self, id: DirectoryId) -> bool {
         match self.dirs.iter().find(|dir| dir.id == id) {
             Some(dir) => dir.is_offline(),
@@ -146,24 +147,23 @@ impl LogDirs {
         }
     }
 
-    /// Whether there is a log of that name.
+    /// Whether any directory has a log for the partition.
     pub(crate) fn hold(&self, partition: &TopicPartition) -> bool {
         self.places().contains_key(partition)
     }
 
-    /// The epoch with which this broker last stopped, if all directories were closed then.
+    /// The broker epoch of the last clean shutdown, or -1 unless every directory has its marker.
     pub(crate) fn previous_broker_epoch(&self) -> BrokerEpoch {
         let epochs: Option<Vec<_>> =
             self.dirs.iter().map(|handle| handle.dir.previous_broker_epoch()).collect();
-        // An epoch that not all of them have was no clean stop of the broker as a whole.
+        // Markers with different epochs mean that the broker as a whole did not shut down cleanly.
         match epochs.as_deref() {
             Some([first, rest @ ..]) if rest.iter().all(|epoch| epoch == first) => *first,
             _ => BrokerEpoch(-1),
         }
     }
 
-    /// Opens or creates logs, several at a time, on the blocking pool. What can't be opened is
-    /// logged.
+    /// Opens or creates logs in parallel on the blocking pool. Failures are logged.
     pub(crate) async fn open_all(
         self: &Arc<Self>,
         openings: Vec<Opening>,
@@ -172,8 +172,9 @@ impl LogDirs {
             let places = self.places();
             openings.iter().all(|opening| !places.contains_key(&opening.name))
         };
-        // To hand over to a thread takes longer than to open a log that needs no recovery. But one
-        // that does holds up those behind it: so every thread gets its share in several parts.
+        // Opening a clean log is faster than dispatching a job, so each job opens several. A log
+        // that needs recovery delays the rest of its job, so each thread's share is split into
+        // several jobs.
         let (threads, parts) = if are_new {
             (SYNCING_THREADS, 1)
         } else {
@@ -184,7 +185,8 @@ impl LogDirs {
         let at_once = (openings.len() / threads / parts).clamp(1, OPENINGS_AT_ONCE_MAX);
         let mut jobs = Vec::new();
         for openings in openings.chunks(at_once).map(<[Opening]>::to_vec) {
-            let permit = Arc::clone(&free).acquire_owned().await.expect("never closed");
+            let permit =
+                Arc::clone(&free).acquire_owned().await.expect("the semaphore is never closed");
             let log_dirs = Arc::clone(self);
             jobs.push(blocking::begin(move || {
                 let opened = log_dirs.open_some(openings);
@@ -194,9 +196,10 @@ impl LogDirs {
         }
         let mut opened = Vec::with_capacity(openings.len());
         for job in jobs {
-            opened.extend(job.await.expect("a bug in a log is caught where it is opened"));
+            opened.extend(job.await.expect("a panic while opening a log is caught in the job"));
         }
-        // What was recovered now need not be recovered again. Another directory's disk may hang.
+        // Checkpoint the recovery points, so that this recovery is not repeated. Skip the other
+        // directories, whose disks may hang.
         let in_use: Vec<_> = opened.iter().flat_map(|(_, partition)| partition).collect();
         for dir in &self.dirs {
             if in_use.iter().any(|partition| Arc::ptr_eq(partition.log_dir(), dir)) {
@@ -206,36 +209,37 @@ impl LogDirs {
         opened
     }
 
-    /// Opens or creates logs, one after the other. Blocks.
+    /// Opens or creates logs sequentially. Blocks.
     fn open_some(&self, openings: Vec<Opening>) -> Vec<(Opening, Result<Arc<Partition>, Retry>)> {
         let mut created = BTreeSet::new();
         let mut opened = Vec::with_capacity(openings.len());
         for opening in openings {
-            // Nothing is shared with a log that isn't open yet: its bug is its own.
+            // A log that is not yet open shares no state, so a panic affects only that log.
             let open = AssertUnwindSafe(|| self.open(&opening, &mut created));
             let partition = match catch_unwind(open) {
                 Ok(Ok(partition)) => Ok(partition),
                 Ok(Err(fault)) => {
-                    error!(partition = %opening.name, error = %fault, "cannot be opened");
+                    error!(partition = %opening.name, error = %fault, "failed to open the log");
                     let may_pass = matches!(fault, storage::Error::Io { .. });
                     Err(if may_pass { Retry::Later } else { Retry::Never })
                 }
                 Err(_bug) => {
-                    error!(partition = %opening.name, "cannot be opened for a bug");
+                    error!(partition = %opening.name, "panic while opening the log; the replica is offline until the broker \
+                         restarts");
                     Err(Retry::Never)
                 }
             };
             opened.push((opening, partition));
         }
-        // All at once, and before anything is written to one of them.
+        // One sync per directory makes the new logs durable, before any of them is written to.
         for place in created {
             self.dirs[place].sync_names();
         }
         opened
     }
 
-    /// Opens a partition's log where it is, or creates it where the fewest logs are. The names in
-    /// the directories of `created` are to be synced then.
+    /// Opens a partition's log, or creates it in the directory with the fewest logs. Adds that
+    /// directory to `created`, for the caller to sync.
     fn open(
         &self,
         opening: &Opening,
@@ -245,7 +249,7 @@ impl LogDirs {
         let (place, mut exists) = self.place(&opening.name);
         let handle = &self.dirs[place];
         handle.begin_writing().inspect_err(|_| {
-            // Nothing is there yet, and another directory may work.
+            // No log was created, so a retry may choose another directory.
             if !exists {
                 self.places().remove(&opening.name);
             }
@@ -254,7 +258,7 @@ impl LogDirs {
         let topic_id =
             if bug!(LogOpenedByTopicName) { topic_id.map(|_| opening.topic_id) } else { topic_id };
         if topic_id.is_some_and(|id| id != opening.topic_id) {
-            // KAFKA-14616: a log of an earlier topic of that name is not this topic's.
+            // The log belongs to a deleted topic with the same name (KAFKA-14616).
             handle.set_aside(&opening.name, self.doors.entropy.uuid())?;
             exists = false;
         }
@@ -272,7 +276,7 @@ impl LogDirs {
             if log.is_ok() || matches!(handle.dir.has_log(&opening.name), Ok(true)) {
                 created.insert(place);
             } else {
-                // The next try finds no log, and may find another directory.
+                // No log was created, so a retry may choose another directory.
                 self.places().remove(&opening.name);
             }
             log?
@@ -286,7 +290,8 @@ impl LogDirs {
                 broker: self.config.node_id,
             },
         );
-        // An earlier process may have created it, and ended before it said so.
+        // An empty log counts as new: an earlier process may have created it and stopped before it
+        // reported that to the controller.
         let is_new = !exists || log.log_end_offset() == Offset(0);
         let state = State::new(replica, log, Arc::clone(&opening.config), jitter_draw, sight);
         let metrics = Arc::clone(&self.metrics);
@@ -309,8 +314,8 @@ impl LogDirs {
         Replica::open(self.config.node_id, config, offsets, high_watermark, producers)
     }
 
-    /// Sets the logs aside that the cluster doesn't know or doesn't place here: their topics were
-    /// deleted while this broker was away. Blocks.
+    /// Renames as stray the logs that the image does not assign to this broker, because their
+    /// topics were deleted while it was down. Blocks.
     pub(crate) fn set_strays_aside(&self, image: &ClusterImage) {
         self.set_twins_aside(image);
         let belongs = |partition: &TopicPartition| {
@@ -326,13 +331,13 @@ impl LogDirs {
         for (partition, place) in strays {
             let set_aside = self.dirs[place].set_aside(&partition, self.doors.entropy.uuid());
             if let Err(fault) = set_aside {
-                error!(%partition, error = %fault, "stray log not set aside");
+                error!(%partition, error = %fault, "failed to rename a stray log");
             }
         }
     }
 
-    /// Keeps one log of each partition: that of the topic, and if both are, that in the directory which the
-    /// cluster knows. Blocks.
+    /// Keeps one log per partition and renames the other as stray. It prefers the log with the
+    /// current topic id, then the one in the directory that the image names. Blocks.
     fn set_twins_aside(&self, image: &ClusterImage) {
         let twins = mem::take(&mut *self.twins.lock().unwrap_or_else(PoisonError::into_inner));
         for (partition, twin) in twins {
@@ -348,18 +353,19 @@ impl LogDirs {
                 )
             };
             let mut places = self.places();
-            let first = *places.get(&partition).expect("it was found there first");
+            let first = *places.get(&partition).expect("a duplicate log has a first location");
             let (kept, other) =
                 if claim(twin) > claim(first) { (twin, first) } else { (first, twin) };
             places.insert(partition.clone(), kept);
             drop(places);
             if let Err(fault) = self.dirs[other].set_aside(&partition, self.doors.entropy.uuid()) {
-                error!(%partition, error = %fault, "a second log of a partition is not set aside");
+                error!(%partition, error = %fault, "failed to rename a duplicate log as stray");
             }
         }
     }
 
-    /// Where a partition's log is, and whether it's there already.
+    /// The directory index of a partition's log, and whether the log exists. Assigns a directory to
+    /// a new log.
     fn place(&self, partition: &TopicPartition) -> (usize, bool) {
         let mut places = self.places();
         if let Some(place) = places.get(partition) {
@@ -370,7 +376,7 @@ impl LogDirs {
             counts[*place] += 1;
         }
         let online = (0..self.dirs.len()).filter(|place| !self.dirs[*place].is_offline());
-        // One that takes no records is the last choice.
+        // A directory that refuses produce requests is the last choice.
         let is_full = |at: usize| self.dirs[at].has_room_for() < RoomFor::Everybody;
         let place = online.min_by_key(|at| (is_full(*at), counts[*at]));
         let place = place.unwrap_or(0);
@@ -378,7 +384,7 @@ impl LogDirs {
         (place, false)
     }
 
-    /// Deletes the logs of partitions, several at a time. Their files, which may be many, are removed by and by.
+    /// Deletes the logs of partitions in parallel. Their files are removed in the background.
     pub(crate) async fn delete_all(&self, partitions: Vec<Arc<Partition>>) {
         let deletions = partitions.into_iter().map(|partition| async move {
             partition.log_dir().forget(partition.name());
@@ -387,8 +393,8 @@ impl LogDirs {
         });
         let mut deletions = stream::iter(deletions).buffer_unordered(SYNCING_THREADS);
         while let Some((partition, removal)) = deletions.next().await {
-            // One that couldn't be deleted keeps its place: the next log of that name finds it there, unless
-            // nothing can be opened in that directory any more.
+            // A log that could not be deleted keeps its location, so that the next topic with that
+            // name finds it there, unless the directory is offline.
             if removal.is_some() || partition.log_dir().is_offline() {
                 self.places().remove(partition.name());
             }
@@ -398,21 +404,22 @@ impl LogDirs {
         }
     }
 
-    /// Deletes logs of deleted topics that couldn't be opened: the disk may be full, and this is to make room.
+    /// Deletes the unopened logs of deleted topics. The open may have failed on a full disk, and
+    /// the deletion frees space.
     pub(crate) async fn delete_unopened(&self, logs: Vec<Opening>) {
         for Opening { name, topic_id, .. } in logs {
             let Some(place) = self.places().get(&name).copied() else { continue };
             let (dir, unique) = (Arc::clone(&self.dirs[place]), self.doors.entropy.uuid());
             let of = name.clone();
             let deleted = blocking::begin(move || dir.delete_unopened(&of, topic_id, unique)).await;
-            match deleted.expect("deleting a log calls the disk and nothing else") {
+            match deleted.expect("deleting a log does not panic") {
                 Ok(Some(removal)) => {
                     self.places().remove(&name);
                     self.remove_files(removal);
                 }
                 Ok(None) => {}
                 Err(fault) => {
-                    error!(partition = %name, error = %fault, "log not deleted");
+                    error!(partition = %name, error = %fault, "failed to delete the log");
                     if self.dirs[place].is_offline() {
                         self.places().remove(&name);
                     }
@@ -421,7 +428,7 @@ impl LogDirs {
         }
     }
 
-    /// Removes the files of one deleted log after the other.
+    /// Removes a deleted log's files in the background, one log at a time.
     fn remove_files(&self, removal: Removal) {
         let turn = Arc::clone(&self.removing);
         let mut removals = self.removals.lock().unwrap_or_else(PoisonError::into_inner);
@@ -429,22 +436,23 @@ impl LogDirs {
         removals.push(tokio::spawn(async move {
             let _turn = turn.lock().await;
             let removed = blocking::begin(move || removal.run()).await;
-            if let Err(fault) = removed.expect("a removal calls the disk and nothing else") {
-                error!(error = %fault, "the files of a deleted log are still there");
+            if let Err(fault) = removed.expect("removing files does not panic") {
+                error!(error = %fault, "failed to remove the files of a deleted log");
             }
         }));
     }
 
-    /// Writes the high watermarks of all logs: those that are held as they are, and those that
-    /// aren't as they were. Blocks.
+    /// Writes the high watermark checkpoints: the current values for `hosted` partitions, and the
+    /// previous values for other logs. Blocks.
     pub(crate) fn checkpoint_high_watermarks(&self, held: &[Arc<Partition>]) {
         held.iter().for_each(|partition| partition.note_high_watermark());
         self.dirs.iter().for_each(|dir| dir.checkpoint_high_watermarks());
     }
 
-    /// Closes all logs, several at a time, then marks the directories that need no recovery: those
-    /// where every log that is there was opened and closed, and those where nothing was written
-    /// since the last mark. An epoch below 0 marks nothing: this process never was a broker.
+    /// Closes all logs in parallel, then writes the clean shutdown marker of each directory that
+    /// needs no recovery: all its logs were opened and closed, or it was not written to since its
+    /// last marker. A negative epoch writes no marker, because this process never registered as a
+    /// broker.
     pub(crate) async fn close(&self, held: Vec<Arc<Partition>>, epoch: BrokerEpoch) {
         let mut open = self.places().clone();
         let closings = held.into_iter().map(|partition| async move {
@@ -462,16 +470,22 @@ impl LogDirs {
             for (place, dir) in handles.iter().enumerate() {
                 let all_closed = !open.values().any(|log| *log == place);
                 if epoch < BrokerEpoch(0) || !(all_closed || dir.is_marked_clean()) {
-                    warn!(path = %dir.path().display(), "not marked as closed cleanly");
-                    // What was closed needs no recovery all the same.
+                    warn!(path = %dir.path().display(), "clean shutdown marker not written: a log was not closed, or the broker \
+                         never registered");
+                    // The checkpoint still spares the closed logs a recovery.
                     dir.checkpoint();
                 } else if let Err(fault) = dir.close(epoch) {
-                    error!(path = %dir.path().display(), error = %fault, "directory not closed");
+                    error!(
+                        path = %dir.path().display(),
+                        error = %fault,
+                        "failed to close the log directory"
+                    );
                 }
             }
         });
-        closed.await.expect("marking directories calls the disk and nothing else");
-        // Last: they may take longer than whoever stops this process waits. What is left, the next start removes.
+        closed.await.expect("closing log directories does not panic");
+        // Wait for removals last, as they may outlast the grace period before the process is
+        // killed. The next start removes any remaining files.
         let removals =
             mem::take(&mut *self.removals.lock().unwrap_or_else(PoisonError::into_inner));
         for removal in removals {
@@ -484,7 +498,7 @@ impl LogDirs {
     }
 }
 
-/// What a log tells of its producers, read from its snapshot and batches.
+/// Rebuilds the producer state from a log's snapshot and batches.
 #[derive(Default)]
 pub(crate) struct Rebuilt {
     pub(crate) states: ProducerStates,
@@ -496,7 +510,7 @@ impl Replay for Rebuilt {
     }
 
     fn batch(&mut self, header: &BatchHeader) {
-        // Markers end transactions, and there are none yet.
+        // Transactions are not supported yet, so no marker completes one.
         let _ended = self.states.replay(header, None);
     }
 }
@@ -513,11 +527,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_noted_as_lost_may_be_in_a_directory_that_could_not_be_opened() {
+    async fn lost_replica_may_be_in_a_directory_that_failed_to_open() {
         let all = log_dirs(false);
         assert!(!all.has_lost(DirectoryId::LOST));
         let some = log_dirs(true);
         assert!(some.has_lost(DirectoryId::LOST));
-        assert!(!some.has_lost(DirectoryId::ZERO), "its log was never created");
+        assert!(!some.has_lost(DirectoryId::ZERO), "an unassigned replica has no log to lose");
     }
 }

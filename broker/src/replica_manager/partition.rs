@@ -1,10 +1,11 @@
-//! One partition on this broker: its replica and its log under one lock, and those who wait for it.
+//! One partition on this broker: its replica and its log under one lock, and the requests that wait
+//! for it. Kafka's `Partition`.
 //!
-//! The replica decides, the log stores, and this file joins the two: the order of appends, and which
-//! waiters are woken. The holder of the state lock touches only memory and the page cache, which builds
-//! with debug assertions check. Work that waits for the device has three steps: prepare under the lock,
-//! run on the blocking pool, finish under the lock. Two async locks order that work: `upkeep`, then
-//! `rolling`.
+//! The replica decides and the log stores. This module connects them: it orders appends and wakes
+//! waiting requests. The holder of the state lock touches only memory and the page cache, which
+//! builds with debug assertions check. Work that waits for the device has three steps: prepare
+//! under the lock, run on the blocking pool, finish under the lock. Two async locks order that
+//! work: `maintenance_lock`, then `roll_lock`.
 
 mod ack_queue;
 mod cleaning;
@@ -67,7 +68,7 @@ use crate::{
     },
 };
 
-/// A partition that this broker holds a replica of.
+/// A partition of which this broker hosts a replica.
 #[derive(Debug)]
 pub(crate) struct Partition {
     name: TopicPartition,
@@ -79,10 +80,10 @@ pub(crate) struct Partition {
     upkeep: Arc<tokio::sync::Mutex<()>>,
     /// Held while appends must wait: during a roll, a truncation, closing and deletion.
     rolling: tokio::sync::Mutex<()>,
-    /// Whether a task waits for `upkeep` in order to sync.
+    /// Whether a task waits for `maintenance_lock` in order to sync.
     is_sync_waiting: AtomicBool,
     traffic: Traffic,
-    /// Of the whole broker.
+    /// The broker-wide metrics.
     metrics: Arc<Metrics>,
 }
 
@@ -106,7 +107,7 @@ impl DerefMut for StateGuard<'_> {
     }
 }
 
-/// What a produce response says of an appended batch.
+/// The fields of a produce response for an appended batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Appended {
     pub(crate) base_offset: Offset,
@@ -114,16 +115,16 @@ pub(crate) struct Appended {
     pub(crate) log_start_offset: Offset,
 }
 
-/// What only the connection knows of a batch.
+/// Facts about a produced batch that come from its request and connection.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ProduceTerms {
-    /// Whether its producer may know zstd.
+    /// Whether the request's version allows zstd.
     pub(crate) zstd_allowed: bool,
-    /// Whether one of the same producer was refused before it, and hasn't come again.
+    /// Whether an earlier batch of the same producer was refused and has not been retried yet.
     pub(crate) follows_refused: bool,
 }
 
-/// An appended batch, and its acknowledgement if that isn't there yet.
+/// The result of an append, with a receiver if the acknowledgement is still pending.
 #[derive(Debug)]
 pub(crate) struct Append {
     pub(crate) appended: Appended,
@@ -152,12 +153,12 @@ impl Partition {
         })
     }
 
-    /// Whether there was nothing of it when this process opened it.
+    /// Whether the log was missing or empty when this process opened it.
     pub(crate) fn is_new(&self) -> bool {
         self.is_new
     }
 
-    /// The topic's id and the partition's number.
+    /// The topic id and partition index.
     pub(crate) fn key(&self) -> (TopicId, PartitionIndex) {
         (self.topic_id, self.name.partition)
     }
@@ -174,7 +175,7 @@ impl Partition {
         &self.log_dir
     }
 
-    /// Whether this replica can't be used before a restart, though its directory works.
+    /// Whether this replica is offline until a restart, although its log directory is online.
     pub(crate) fn has_failed_alone(&self) -> bool {
         self.state().is_offline() && !self.log_dir.is_offline()
     }
@@ -188,16 +189,16 @@ impl Partition {
         terms: ProduceTerms,
         now: Timestamp,
     ) -> Result<Append, RefusedBatch> {
-        // Before anything else that is wrong here: the leader may well take it.
+        // Check leadership first: whatever else fails here, the real leader may accept the batch.
         let config = {
             let state = self.state();
             state.replica.leader()?;
             Arc::clone(&state.config)
         };
         if self.log_dir.has_room_for() < RoomFor::Everybody {
-            // Reading, replicating and deleting go on: that is how room comes back.
-            let message =
-                "The disk of this broker is almost full: nothing is taken until it has space.";
+            // Reads, replication and deletion continue, so that space can be freed.
+            let message = "The broker's disk is almost full: produce requests are refused until space is \
+                 freed.";
             return Err(RefusedBatch::new(ErrorCode::KafkaStorageError, message));
         }
         let mut batch = validator.check(batch, config, terms.zstd_allowed, now).await?;
@@ -269,8 +270,9 @@ impl Partition {
         Ok(Some(Append { appended, wait }))
     }
 
-    /// Takes a decision of the controller, made when these brokers were in service, and by these rules if they
-    /// are others than before. Returns whether a follower may become in sync by that.
+    /// Applies an assignment from the controller, together with the active brokers of the same
+    /// image and the topic configuration if it changed. Returns whether a follower may now join the
+    /// ISR.
     pub(crate) fn assign(
         self: &Arc<Self>,
         assignment: &Assignment,
@@ -281,8 +283,9 @@ impl Partition {
         let advance = state.replica.brokers_changed(Arc::clone(active));
         state.advanced_by_others(advance);
         if let Some(config) = config {
-            // Both at once. A leader that went by one of them alone could acknowledge what an eligible replica
-            // lacks, or what nobody has any more.
+            // Apply the configuration and the assignment atomically. With a new ISR and a stale
+            // `min.insync.replicas`, or the reverse, the leader could acknowledge records that an
+            // eligible leader replica lacks, or that no replica still has.
             state.replica.expect_config(replica_config(config));
         }
         if state.log.is_truncating() && !state.is_offline() {
@@ -291,30 +294,30 @@ impl Partition {
         }
         let leader_epoch = state.replica.leader_epoch();
         self.take_assignment(&mut state, assignment);
-        // KIP-101: a follower keeps the records above its high watermark, which may lag. The leader's
-        // epochs tell which of them diverge.
+        // KIP-101: a follower keeps the records above its high watermark, which may lag. The
+        // leader's epochs determine which of them diverge.
         if bug!(TruncateToHighWatermark) && state.replica.leader_epoch() != leader_epoch {
             self.truncate_to_high_watermark(&state);
         }
         state.replica.may_anyone_join_isr()
     }
 
-    /// Takes over a changed configuration of the topic.
+    /// Applies a changed topic configuration.
     pub(crate) fn configure(self: &Arc<Self>, config: Arc<TopicConfig>) {
         let mut state = self.state();
         state.configure(config);
         if state.has_unsynced() && state.config.flush_messages.is_some() {
-            // What waits for a sync from now on was appended when nobody asked for one.
+            // Records appended before `flush.messages` was set have not requested a sync.
             self.log_dir.want_sync(Arc::clone(self));
         }
     }
 
-    /// The newest one that this broker has heard of.
+    /// The latest leader epoch known to this broker.
     pub(crate) fn leader_epoch(&self) -> LeaderEpoch {
         self.state().replica.leader_epoch()
     }
 
-    /// The end offset of a leader's epoch, for who compares logs (KIP-101, KIP-279).
+    /// The end offset of a leader epoch, for OffsetForLeaderEpoch (KIP-101, KIP-279).
     pub(crate) fn epoch_end_offset(
         &self,
         current_leader_epoch: LeaderEpoch,
@@ -328,24 +331,27 @@ impl Partition {
 
     pub(crate) fn state(&self) -> StateGuard<'_> {
         let state = self.state.lock().unwrap_or_else(|poisoned| {
-            // A panic under the lock is a bug in this partition: what it left is not to be used.
+            // A panic under the lock may have left the state inconsistent.
             self.state.clear_poison();
             let mut state = poisoned.into_inner();
-            error!(partition = %self.name, "offline after a bug");
+            error!(
+                partition = %self.name,
+                "panic under the partition lock; the replica is offline until the broker restarts"
+            );
             state.take_offline();
             state
         });
         StateGuard { state, _no_wait: NoWaitScope::enter() }
     }
 
-    /// A bug met outside of the lock: the replica is offline until it's opened anew.
-    fn bug(&self, what: &str) {
-        error!(partition = %self.name, what, "offline after a bug");
+    /// Takes the replica offline after a panic outside the state lock.
+    fn bug(&self, cause: &str) {
+        error!(partition = %self.name, cause, "replica is offline until the broker restarts");
         self.state().take_offline();
     }
 
-    /// A fault under this partition: what the client is told. The replica is offline from now on,
-    /// but for a full disk, which it survives.
+    /// Logs a storage error and returns the error code for the client. The replica goes offline if
+    /// its log directory has; a full disk leaves both online.
     pub(crate) fn fault(&self, state: &mut State, fault: &storage::Error) -> ErrorCode {
         error!(partition = %self.name, error = %fault, "storage failed");
         if self.log_dir.is_offline() {

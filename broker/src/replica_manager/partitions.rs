@@ -15,7 +15,7 @@ use super::{
     partition::Partition,
 };
 
-/// The hosted partitions. Finding one takes no lock.
+/// The hosted partitions. A lookup of one takes no lock.
 #[derive(Debug, Default)]
 pub(crate) struct Partitions {
     pub(super) held: ArcSwap<BTreeMap<Key, Arc<Partition>>>,
@@ -26,8 +26,8 @@ pub(crate) struct Partitions {
 impl Partitions {
     /// A partition by its topic's id.
     ///
-    /// Errors: UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION; NOT_LEADER_OR_FOLLOWER where others
-    /// have it, KAFKA_STORAGE_ERROR where this broker should.
+    /// Errors: UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION; NOT_LEADER_OR_FOLLOWER if this broker
+    /// is not a replica, KAFKA_STORAGE_ERROR if it is one but could not open the log.
     pub(crate) fn by_id(
         &self,
         image: &ClusterImage,
@@ -60,12 +60,12 @@ impl Partitions {
         self.by_id(image, topic.id, index)
     }
 
-    /// All that are held, in the order of their topics' ids.
+    /// All hosted partitions, ordered by topic id.
     pub(crate) fn all(&self) -> Vec<Arc<Partition>> {
         self.held.load().values().cloned().collect()
     }
 
-    /// How many should be held and couldn't be opened.
+    /// The number of assigned partitions whose logs could not be opened.
     pub(crate) fn missing_count(&self) -> usize {
         self.missing().len()
     }

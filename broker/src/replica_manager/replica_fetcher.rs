@@ -36,7 +36,7 @@ pub(super) struct FetcherContext {
     pub(super) clock: Arc<dyn Clock>,
 }
 
-/// Who leads, and in which epoch.
+/// A partition's leader and leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Leadership {
     pub(super) leader: BrokerId,
@@ -45,7 +45,7 @@ pub(super) struct Leadership {
 
 #[derive(Debug, Default)]
 struct Following {
-    /// Whom each partition follows.
+    /// The leader of each follower partition.
     leaders: BTreeMap<Key, Leadership>,
     rosters: BTreeMap<BrokerId, Arc<Roster>>,
     fetchers: Vec<JoinHandle<()>>,
@@ -56,7 +56,8 @@ impl ReplicaFetcherManager {
         Self { context, supervisor, following: Mutex::default() }
     }
 
-    /// Has partitions follow their leaders, or nobody.
+    /// Moves each partition to the fetcher for its leader, or removes it if it has no leader to
+    /// follow.
     pub(super) fn follow(&self, partitions: Vec<(Arc<Partition>, Option<Leadership>)>) {
         let mut following = self.following();
         let mut joining: BTreeMap<BrokerId, Vec<Arc<Partition>>> = BTreeMap::new();
@@ -82,7 +83,7 @@ impl ReplicaFetcherManager {
         }
     }
 
-    /// A partition is gone from this broker.
+    /// Removes a partition that this broker no longer hosts.
     pub(super) fn unfollow(&self, key: Key) {
         self.following().leave(key);
     }

@@ -1,13 +1,13 @@
-//! From a fault to the error that a client is told: in this file and nowhere else.
+//! The one mapping from storage errors to Kafka error codes.
 
 use protocol::ErrorCode;
 
-/// What a client is told of a fault in the storage of a partition.
+/// The error code that a client gets for a partition's storage error.
 pub(super) fn error_code_for(fault: &storage::Error) -> ErrorCode {
     match fault {
         storage::Error::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         storage::Error::Corrupt { .. } => ErrorCode::CorruptMessage,
-        // The client looks for another replica, and finds this one again once it's back.
+        // Retriable: the client refreshes its metadata and finds the current leader.
         _ => ErrorCode::KafkaStorageError,
     }
 }

@@ -1,5 +1,5 @@
-//! What groups have committed, as their coordinator sees it: the view, and over it what isn't in
-//! there yet.
+//! The coordinator's reads of group offsets: the offsets view, overlaid with the offsets that are
+//! appended but not yet in the view.
 
 use std::{cell::RefCell, collections::BTreeMap};
 
@@ -8,11 +8,11 @@ use protocol::{GroupId, TopicPartition, group_record::OffsetCommitValue};
 
 use super::{offsets_view::OffsetsView, uncommitted::Uncommitted};
 
-/// How many offsets of a group are looked at before others have their turn.
+/// The number of offsets in one page, which bounds how long a scan holds the shard's lock.
 const PAGE: usize = 500;
 
-/// Everything that was appended. What it tells is worth nothing if the view failed meanwhile: ask
-/// [`Appended::finish`].
+/// All appended offsets, committed or not. A failed read from the view looks like a missing offset,
+/// so results are valid only if [`AppendedOffsets::finish`] succeeds.
 pub(crate) struct Appended<'a> {
     view: &'a OffsetsView,
     uncommitted: &'a Uncommitted,
@@ -24,7 +24,7 @@ impl<'a> Appended<'a> {
         Self { view, uncommitted, fault: RefCell::default() }
     }
 
-    /// Whether all that was told is true.
+    /// Returns the first error of any read from the view.
     pub(super) fn finish(self) -> Result<(), store::Error> {
         self.fault.into_inner().map_or(Ok(()), Err)
     }
@@ -57,7 +57,7 @@ impl CommittedOffsets for Appended<'_> {
         let next_after = last.filter(|_| offsets.len() == PAGE);
         offsets.retain(|(partition, _)| self.uncommitted.of_partition(group, partition).is_none());
         if next_after.is_none() {
-            // These are in no order, and few.
+            // Uncommitted offsets are few, so they are all added to the last page, unsorted.
             let uncommitted = self.uncommitted.of_group(group);
             let live = uncommitted.filter_map(|(at, value)| Some((at.clone(), value?.clone())));
             offsets.extend(live);

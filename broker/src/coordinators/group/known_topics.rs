@@ -1,4 +1,4 @@
-//! The topics of the cluster as its groups want to know them: those of one image.
+//! Adapts a metadata image to the `Topics` trait, through which groups resolve their subscriptions.
 
 use std::sync::Arc;
 
@@ -10,12 +10,12 @@ use protocol::{TopicId, TopicName};
 #[derive(Debug)]
 pub(super) struct KnownTopics {
     pub(super) image: Arc<ClusterImage>,
-    /// Where it stands in the metadata log.
+    /// The image's index in the metadata log.
     pub(super) index: i64,
 }
 
 impl Default for KnownTopics {
-    /// Before the first image: none.
+    /// No topics, until the first image is published.
     fn default() -> Self {
         Self { image: Arc::default(), index: -1 }
     }
@@ -44,6 +44,6 @@ fn known(topic: &metadata::Topic) -> Topic {
         id: topic.id,
         name: topic.name.clone(),
         partitions: i32::try_from(topic.partition_count())
-            .expect("partitions are numbered by an i32"),
+            .expect("a partition count fits in an i32"),
     }
 }

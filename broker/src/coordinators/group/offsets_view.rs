@@ -64,7 +64,8 @@ impl OffsetsView {
         })
     }
 
-    /// Loads all groups. It reads one offset per group, so the time does not depend on their number.
+    /// Loads all groups. It reads one offset per group, so the time does not depend on the number
+    /// of offsets.
     pub(super) fn groups(&self, config: GroupConfig) -> Result<Groups, Error> {
         let mut groups = Groups::new(config);
         // A key starts with its record type, and offset commits sort before all other types.

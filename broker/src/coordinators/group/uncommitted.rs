@@ -7,17 +7,18 @@ use protocol::{
     group_record::{GroupRecord, OffsetCommitValue},
 };
 
-/// Of each group and partition what was appended last; `None` = it was deleted.
+/// The latest write for each partition of a group: its end offset in the log, and its value (`None`
+/// for a tombstone).
 type Latest = BTreeMap<TopicPartition, (Offset, Option<OffsetCommitValue>)>;
 
-/// What lies over a view: commits on their way.
+/// The overlay on the offsets view: offset commits that are still being replicated.
 #[derive(Debug, Default)]
 pub(super) struct Uncommitted {
     by_group: BTreeMap<GroupId, Latest>,
 }
 
 impl Uncommitted {
-    /// Takes note of records that end there in the log.
+    /// Adds the offset commits of a batch that ends at log offset `end`.
     pub(super) fn appended(&mut self, records: &[GroupRecord], end: Offset) {
         for record in records {
             if let GroupRecord::OffsetCommit(key, value) = record {
@@ -29,7 +30,7 @@ impl Uncommitted {
         }
     }
 
-    /// The view has everything up to there.
+    /// Drops the entries that the view holds, now that it is applied up to `end`.
     pub(super) fn applied(&mut self, end: Offset) {
         self.by_group.retain(|_, latest| {
             latest.retain(|_, (appended, _)| *appended > end);
@@ -37,7 +38,7 @@ impl Uncommitted {
         });
     }
 
-    /// What lies over one offset, if anything does.
+    /// The overlay's entry for one partition, if any. `Some(None)` is a tombstone.
     pub(super) fn of_partition(
         &self,
         group: &GroupId,
@@ -47,7 +48,7 @@ impl Uncommitted {
         Some(value.as_ref())
     }
 
-    /// What lies over a group's offsets.
+    /// The overlay's entries for a group. A `None` value is a tombstone.
     pub(super) fn of_group(
         &self,
         group: &GroupId,

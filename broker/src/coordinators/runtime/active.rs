@@ -140,7 +140,7 @@ impl<M: StateMachine> ActiveCoordinator<M> {
         }
     }
 
-    /// Appends a write. If the log refuses it, returns the effects of that.
+    /// Appends a write. If the log refuses it, returns the state machine's effects for the refusal.
     fn append(&mut self, write: M::Write, now: Now) -> Option<Effects<M>> {
         let records = M::records(&write);
         if !records.is_empty() {
@@ -196,7 +196,8 @@ fn respond<Response>(waiters: &mut Waiters<Response>, responses: Vec<(Ticket, Re
     }
 }
 
-/// Splits records, in order, into parts of at most about `bytes`. A larger record is a part alone.
+/// Splits records, in order, into parts of at most about `bytes`. A larger record gets its own
+/// part.
 fn split<M: StateMachine>(
     records: &[M::Record],
     bytes: usize,

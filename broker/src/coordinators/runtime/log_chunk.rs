@@ -1,4 +1,4 @@
-//! A piece of the log, read for its keys and values.
+//! Decodes a chunk of a coordinator's log into keys and values.
 
 use bytes::Bytes;
 use protocol::{
@@ -8,27 +8,29 @@ use protocol::{
 
 use super::{RawRecord, view::Stamp};
 
-/// What a piece of the log says, and up to where it goes.
+/// The records of a chunk of the log, and the position at which it ends.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct LogChunk {
     pub(super) records: Vec<RawRecord>,
-    /// Behind its last batch; none if there is no whole one.
+    /// The position after the last complete batch, or `None` if there is no complete batch.
     pub(super) end: Option<Stamp>,
 }
 
 impl LogChunk {
-    /// Reads whole batches. Records before `from` are left out: a batch may begin earlier.
+    /// Decodes the complete batches. Skips records before `from`, as the first batch may start
+    /// earlier.
     pub(super) fn read(bytes: &Bytes, from: Offset) -> Result<Self, BatchError> {
         let mut piece = Self::default();
         for batch in Batches::new(bytes) {
             let (header, batch) = batch?;
             let (leader_epoch, offset) = (header.partition_leader_epoch, header.next_offset());
             piece.end = Some(Stamp { leader_epoch, offset });
-            // Markers of transactions have keys that mean something else.
+            // The keys of control records (transaction markers) are not coordinator keys.
             if header.attributes.is_control() {
                 continue;
             }
-            // Coordinators write small ones. But whatever the log takes has to be read.
+            // Coordinators write small batches, but any batch that the log accepts must be
+            // readable.
             let batch = Batch::decode(&bytes.slice_ref(batch), DECOMPRESSED_BYTES_MAX)?;
             for record in batch.owned_records() {
                 let record = record?;
@@ -50,7 +52,7 @@ mod tests {
 
     use super::*;
 
-    /// A batch with one record for each key; without a value it deletes.
+    /// A batch with one record per key. A `None` value is a tombstone.
     fn batch(base_offset: i64, control: bool, records: &[(&str, Option<&str>)]) -> Bytes {
         let mut batch = BatchBuilder::new();
         for (key, value) in records {
@@ -72,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_piece_goes_from_an_offset_to_the_end_of_its_last_whole_batch() {
+    fn chunk_spans_from_the_offset_to_the_last_complete_batch() {
         let first = batch(5, false, &[("a", Some("1")), ("b", Some("2"))]);
         let second = batch(9, false, &[("a", None)]);
         let cut = batch(10, false, &[("c", Some("3"))]);
@@ -85,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_marker_says_nothing_of_groups() {
+    fn control_batch_advances_the_end_without_records() {
         let bytes = batch(0, true, &[("a", Some("1"))]);
         let piece = LogChunk::read(&bytes, Offset(0)).unwrap();
         assert!(piece.records.is_empty());

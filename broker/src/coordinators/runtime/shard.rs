@@ -46,7 +46,7 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 pub(in crate::coordinators) struct ShardContext {
     pub(in crate::coordinators) clock: Arc<dyn Clock>,
     pub(in crate::coordinators) active_controller: Arc<ActiveController>,
-    /// After this long without contact to the controller, another broker may be the leader.
+    /// After this long without contact with the controller, another broker may be the leader.
     pub(in crate::coordinators) broker_session_timeout: Duration,
     /// How long a request waits for its records to be committed.
     pub(in crate::coordinators) commit_timeout: Duration,
@@ -138,7 +138,7 @@ impl<M: StateMachine> Shard<M> {
         self.with_active(|coordinator, now| request(&mut coordinator.machine, now))
     }
 
-    /// Passes an event of this broker's to the state machine, if it is loaded.
+    /// Passes a broker-internal event to the state machine, if it is loaded.
     pub(in crate::coordinators) fn notify(&self, event: impl FnOnce(&mut M, Now)) {
         let _inactive = self.with_active(|coordinator, now| event(&mut coordinator.machine, now));
     }
@@ -205,7 +205,10 @@ impl<M: StateMachine> Shard<M> {
             // Records that retention deleted before they were applied also invalidate the view.
             if !log.is_same_log || applied.offset < log.log_start_offset {
                 if applied.offset > Offset(0) {
-                    warn!(partition = %self.partition.name(), "view does not match the log; rebuilding it");
+                    warn!(
+                        partition = %self.partition.name(),
+                        "view does not match the log; rebuilding it"
+                    );
                 }
                 applied = view.reset(log.log_start_offset)?;
             }
@@ -295,7 +298,7 @@ impl<M: StateMachine> Shard<M> {
         Ok(())
     }
 
-    /// Returns the time at which to call it again.
+    /// Completes committed writes and fires due timers. Returns the time of the next call.
     fn complete_writes_and_timers(&self, applied: Offset) -> Result<Instant, store::Error> {
         let now = self.now();
         let CoordinatorState::Active { coordinator, wake_at } = &mut *self.state() else {

@@ -64,7 +64,7 @@ pub(crate) trait StateMachine: Debug + Send + Sized + 'static {
     /// The write is committed and in the view.
     fn committed(&mut self, write: Self::Write, now: Now) -> Effects<Self>;
 
-    /// The write was not committed in time. It may still be.
+    /// The write was not committed in time. It may still be committed later.
     fn timed_out(&mut self, write: Self::Write, now: Now) -> Effects<Self>;
 
     /// The time of the next timer, on the scale of [`Now::elapsed`].

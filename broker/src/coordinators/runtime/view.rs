@@ -100,8 +100,8 @@ impl View {
         Ok(self.store.get(&self.key(RECORD, key))?.map(Bytes::from))
     }
 
-    /// The keys and values from `from` to before `until`, or to the end, in key order. It reads
-    /// `at_a_time` entries from the store at once.
+    /// The keys and values in `from..until`, or from `from` to the end, in key order. Reads
+    /// `page_size` entries from the store at a time.
     pub(crate) fn scan<'a>(
         &'a self,
         from: &[u8],

@@ -25,7 +25,8 @@ type Opened = (Weak<dyn Store>, StoreHealth);
 /// The failure signals that all users of a store share.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StoreHealth {
-    /// After a failed write a store may refuse everything, so all shards close it and reopen it.
+    /// After a failed write a store may refuse all further calls, so all shards close and reopen
+    /// it.
     pub(super) failed: Shutdown,
     /// A corrupt store is destroyed before it is reopened. The logs hold all of its contents.
     pub(super) corrupt: Shutdown,

@@ -14,7 +14,7 @@ use tracing::error;
 
 use crate::runtime::{Shutdown, blocking};
 
-/// How many deletions may wait. Further ones are removed without delay.
+/// The most deletions that may be queued. Further files are removed without delay.
 const QUEUED_MAX: usize = 10_000;
 
 /// How often the queue is checked while it is not empty.
@@ -23,7 +23,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long past the delay a file is kept for a reader that still has it open.
 const READER_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The queue.
+/// The files of deleted segments that wait for removal.
 #[derive(Debug, Default)]
 pub(super) struct DelayedDeletes {
     queue: Mutex<Vec<Delayed>>,

@@ -1,4 +1,4 @@
-//! One log directory: whether it works and has room, and the loop that syncs its partitions.
+//! One log directory: its health, its free space, and the loop that syncs its partitions.
 
 use std::{
     collections::BTreeMap,
@@ -24,11 +24,11 @@ use crate::{
     runtime::{Shutdown, blocking},
 };
 
-/// How long after a sync the checkpoint tells of it: what it doesn't tell of is read through at the
-/// next start, if this process is killed.
+/// The delay from a sync to the checkpoint of its recovery point. If the process is killed, the
+/// next start recovers all records after the checkpointed recovery point.
 const CHECKPOINT_DELAY: Duration = Duration::from_secs(1);
 
-/// How many searches for a timestamp run at a time: each may hold a batch decompressed.
+/// The most concurrent timestamp lookups. Each may hold a decompressed batch in memory.
 const SEARCHES_MAX: usize = 4;
 
 /// How many logs roll at a time, so that a stalled directory cannot fill the blocking pool.
@@ -41,7 +41,7 @@ pub(crate) struct LogDirHandle {
     pub(super) id: DirectoryId,
     room: Room,
     space: Mutex<Option<Space>>,
-    /// Each partition once, however often it asked.
+    /// The partitions that requested a sync, each at most once.
     to_sync: Mutex<BTreeMap<TopicPartition, Arc<Partition>>>,
     wake: Notify,
     searches: Semaphore,
@@ -50,7 +50,7 @@ pub(crate) struct LogDirHandle {
 }
 
 impl LogDirHandle {
-    /// Producers leave so many bytes of the disk free.
+    /// `free_bytes_min` is `ottla.log.dir.free.bytes.min`, the space that producers may not use.
     pub(super) fn new(dir: Arc<LogDir>, id: DirectoryId, free_bytes_min: u64) -> Self {
         Self {
             dir,
@@ -77,29 +77,29 @@ impl LogDirHandle {
         self.dir.failure().is_some()
     }
 
-    /// Why it's offline.
+    /// The reason why the directory is offline.
     pub(crate) fn failure(&self) -> Option<&str> {
         self.dir.failure()
     }
 
-    /// Who may write to it.
+    /// The state of the free space, which determines the writes that are allowed.
     pub(crate) fn has_room_for(&self) -> RoomFor {
         self.room.is_for()
     }
 
-    /// A log is about to grow by so many bytes.
+    /// Subtracts an upcoming append from the free space estimate.
     pub(crate) fn take_room(&self, bytes: usize) {
         self.room.take(bytes);
     }
 
-    /// Waits for a turn to search a log of this directory by time.
+    /// Waits for a permit to look up a timestamp in a log of this directory.
     pub(crate) async fn turn_to_search(&self) -> SemaphorePermit<'_> {
-        self.searches.acquire().await.expect("it's never closed")
+        self.searches.acquire().await.expect("the semaphore is never closed")
     }
 
     /// Waits for a permit to roll a log of this directory.
     pub(crate) async fn roll_permit(&self) -> SemaphorePermit<'_> {
-        self.rolls.acquire().await.expect("it's never closed")
+        self.rolls.acquire().await.expect("the semaphore is never closed")
     }
 
     /// Removes the files of deleted segments after a delay.
@@ -112,35 +112,40 @@ impl LogDirHandle {
         self.deletes.run(&shutdown, || self.has_room_for() < RoomFor::Everybody).await;
     }
 
-    /// How large its file system was when somebody looked last.
+    /// The file system's total and free space at the last check.
     pub(crate) fn space(&self) -> Option<Space> {
         *self.space.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether there is room to compact a log. Blocks.
+    /// Whether the disk has enough free space for compaction. Blocks.
     pub(crate) fn has_room_to_compact(&self) -> bool {
         self.dir.space().is_ok_and(|space| self.room.of(space.free) >= RoomFor::Replicas)
     }
 
-    /// Looks how much room is left. Blocks.
+    /// Measures the free space, and logs a change of its state. Blocks.
     pub(crate) fn look_for_room(&self) {
         let Ok(space) = self.dir.space() else { return };
         *self.space.lock().unwrap_or_else(PoisonError::into_inner) = Some(space);
         let free = space.free;
         let path = self.path().display();
         match self.room.found(free) {
-            Some(RoomFor::Everybody) => info!(%path, free, "has room again"),
+            Some(RoomFor::Everybody) => {
+                info!(%path, free, "log directory has free space again: accepting produce requests")
+            }
             Some(RoomFor::Replicas) => warn!(
                 %path,
                 free,
-                "almost full: refusing produce requests (ottla.log.dir.free.bytes.min)"
+                "log directory almost full: refusing produce requests \
+                 (ottla.log.dir.free.bytes.min)"
             ),
-            Some(RoomFor::Nobody) => warn!(%path, free, "full: no log on it grows"),
+            Some(RoomFor::Nobody) => {
+                warn!(%path, free, "log directory full: refusing all appends, including replication")
+            }
             None => {}
         }
     }
 
-    /// Asks for a partition to be synced soon.
+    /// Queues a partition for the next round of the sync loop.
     pub(crate) fn want_sync(&self, partition: Arc<Partition>) {
         let mut to_sync = self.to_sync.lock().unwrap_or_else(PoisonError::into_inner);
         to_sync.insert(partition.name().clone(), partition);
@@ -152,8 +157,8 @@ impl LogDirHandle {
         self.wake.notify_one();
     }
 
-    /// Syncs what was asked for, each partition once per round, so that many of them share the cost
-    /// of waiting for the device.
+    /// Syncs the queued partitions in rounds, each partition once per round, so that many of them
+    /// share the wait for the device.
     pub(crate) async fn sync_loop(self: Arc<Self>, shutdown: Shutdown) {
         let mut checkpoint_at = None;
         loop {
@@ -183,7 +188,7 @@ impl LogDirHandle {
                     })
                     .collect::<Vec<_>>()
             });
-            for (sync, done) in done.await.expect("a sync calls the disk and nothing else") {
+            for (sync, done) in done.await.expect("a sync does not panic") {
                 sync.finish(done);
             }
             checkpoint_at = checkpoint_at.or_else(|| Some(Instant::now() + CHECKPOINT_DELAY));
@@ -194,23 +199,24 @@ impl LogDirHandle {
     pub(super) async fn checkpoint_on_pool(self: &Arc<Self>) {
         let dir = Arc::clone(self);
         let done = blocking::begin(move || dir.checkpoint()).await;
-        done.expect("a checkpoint calls the disk and nothing else");
+        done.expect("a checkpoint does not panic");
     }
 
-    /// Forgets a partition that is going to be deleted.
+    /// Removes a partition that is about to be deleted from the sync queue.
     pub(super) fn forget(&self, partition: &TopicPartition) {
         let mut to_sync = self.to_sync.lock().unwrap_or_else(PoisonError::into_inner);
         to_sync.remove(partition);
     }
 
-    /// Makes the names of created logs durable. Where that fails, the directory is offline. Blocks.
+    /// Makes the directory entries of new logs durable. A failure takes the directory offline.
+    /// Blocks.
     pub(super) fn sync_names(&self) {
         if let Err(fault) = self.dir.sync_names() {
-            error!(error = %fault, "new logs are not durable");
+            error!(error = %fault, "failed to sync the log directory after creating logs");
         }
     }
 
-    /// Takes a log of this directory out of use. Its files are still to be removed. Blocks.
+    /// Renames a log for deletion. Returns the job that removes its files. Blocks.
     pub(crate) fn delete(
         &self,
         partition: &TopicPartition,
@@ -219,7 +225,8 @@ impl LogDirHandle {
         self.dir.delete_log(partition, unique)
     }
 
-    /// The same of a log that couldn't be opened, unless it is another topic's. Blocks.
+    /// Like [`Self::delete`], for a log that could not be opened. Does nothing if the log belongs
+    /// to another topic. Blocks.
     pub(super) fn delete_unopened(
         &self,
         partition: &TopicPartition,
@@ -229,7 +236,7 @@ impl LogDirHandle {
         let is_its_own = self.dir.has_log(partition)?
             && match self.dir.topic_id(partition) {
                 Ok(topic_id) => topic_id.is_none_or(|topic_id| topic_id == of),
-                // It may be why the log couldn't be opened.
+                // A malformed topic id file may be the reason why the open failed.
                 Err(storage::Error::Malformed { .. }) => true,
                 Err(fault) => return Err(fault),
             };
@@ -242,45 +249,52 @@ impl LogDirHandle {
         unique: Uuid,
     ) -> Result<(), storage::Error> {
         let path = self.dir.set_aside(partition, unique)?;
-        warn!(%partition, path = %path.display(), "a log of no topic of this cluster is set aside");
+        warn!(
+            %partition,
+            path = %path.display(),
+            "renamed a stray log that matches no replica assigned to this broker"
+        );
         Ok(())
     }
 
     /// Writes recovery points and log start offsets. Blocks.
     pub(crate) fn checkpoint(&self) {
         if let Err(fault) = self.dir.checkpoint() {
-            error!(error = %fault, "checkpoints not written");
+            error!(
+                error = %fault,
+                "failed to write the recovery point and log start offset checkpoints"
+            );
         }
     }
 
-    /// The least that a partition's high watermark can be after a crash. Blocks.
+    /// The checkpointed high watermark, which is the lowest that it can be after a crash. Blocks.
     pub(crate) fn durable_high_watermark(&self, partition: &TopicPartition) -> Offset {
         self.dir.durable_high_watermark(partition).unwrap_or_default()
     }
 
-    /// Notes a high watermark for the next checkpoint.
+    /// Sets a partition's high watermark for the next checkpoint.
     pub(crate) fn note_high_watermark(&self, partition: &TopicPartition, offset: Offset) {
         self.dir.note_high_watermark(partition, offset);
     }
 
-    /// Writes the high watermarks that were noted. Blocks.
+    /// Writes the high watermark checkpoint. Blocks.
     pub(crate) fn checkpoint_high_watermarks(&self) {
         if let Err(fault) = self.dir.checkpoint_high_watermarks() {
-            error!(error = %fault, "high watermarks not written");
+            error!(error = %fault, "failed to write the high watermark checkpoint");
         }
     }
 
-    /// Whether the mark of a clean stop is there: nothing was written since.
+    /// Whether the clean shutdown marker exists, which means that nothing was written since.
     pub(crate) fn is_marked_clean(&self) -> bool {
         self.dir.is_marked_clean()
     }
 
-    /// Takes the mark of a clean stop away, before anything is written. Blocks.
+    /// Removes the clean shutdown marker, before the first write. Blocks.
     pub(super) fn begin_writing(&self) -> Result<(), storage::Error> {
         self.dir.begin_writing()
     }
 
-    /// Marks the directory as closed cleanly, once all its logs are. Blocks.
+    /// Writes the clean shutdown marker. All logs must be closed. Blocks.
     pub(crate) fn close(&self, epoch: BrokerEpoch) -> Result<(), storage::Error> {
         self.dir.close(epoch)
     }

@@ -1,42 +1,42 @@
-//! The room that a log directory has left, and who may use it.
+//! Tracks the free space of a log directory, and decides which writes it still allows.
 
 use std::sync::{
     Mutex, PoisonError,
     atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-/// This part of what producers have to leave (`ottla.log.dir.free.bytes.min`) is for the cluster's metadata and the
-/// checkpoints alone, which may be on the same disk: a node that can't write these ends. The rest is for what this
-/// broker follows, and for compaction, which gives some back.
+/// The last quarter of `ottla.log.dir.free.bytes.min` is reserved for cluster metadata and
+/// checkpoints, which may share the disk: a node that cannot write them exits. The other three
+/// quarters are for replication, and for compaction, which frees space.
 const LAST_RESERVE_DIVISOR: u64 = 4;
 
 /// Once free space has fallen below a threshold, it must exceed the threshold by this fraction before writes resume.
 /// Otherwise leadership and ISR membership would flap with every segment that is deleted.
 const RETURN_DIVISOR: u64 = 4;
 
-/// Who may write to a log directory.
+/// The writes that a log directory's free space allows, from fewest to most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RoomFor {
-    /// No log grows.
+    /// No appends.
     Nobody,
-    /// Logs grow by what their leaders have.
+    /// Replication, compaction and the coordinators' appends, but no produce requests.
     Replicas,
-    /// Producers too.
+    /// All appends.
     Everybody,
 }
 
-/// What is free, as far as is known.
+/// An estimate of a log directory's free space.
 #[derive(Debug)]
 pub(super) struct Room {
-    /// What producers have to leave, in bytes.
+    /// The bytes that producers may not use: `ottla.log.dir.free.bytes.min`.
     reserve: u64,
-    /// Bytes that were free when somebody looked, less what was written since.
+    /// The free bytes at the last check, minus the bytes appended since.
     free: AtomicU64,
-    /// Whether producers were refused when somebody looked.
+    /// Whether produce requests were refused at the last check.
     was_short: AtomicBool,
-    /// Whether replicas were refused too at the last check.
+    /// Whether replication was refused too at the last check.
     was_full: AtomicBool,
-    /// What was last told of it.
+    /// The state at the last check, to detect a change.
     told: Mutex<RoomFor>,
 }
 
@@ -52,12 +52,12 @@ impl Room {
         }
     }
 
-    /// Whom it's for, going by what is known.
+    /// The state for the current estimate.
     pub(super) fn is_for(&self) -> RoomFor {
         self.of(self.free.load(Ordering::Relaxed))
     }
 
-    /// Whom so many free bytes are for.
+    /// The state for `free` bytes of free space.
     pub(super) fn of(&self, free: u64) -> RoomFor {
         let reaches = |threshold: u64, was_below: &AtomicBool| {
             let margin =
@@ -73,7 +73,7 @@ impl Room {
         }
     }
 
-    /// Takes note of what is free. Returns whom it's for where that is news.
+    /// Records a measurement of the free space. Returns the new state if it changed.
     pub(super) fn found(&self, free: u64) -> Option<RoomFor> {
         let is_for = self.of(free);
         self.free.store(free, Ordering::Relaxed);
@@ -83,7 +83,7 @@ impl Room {
         (std::mem::replace(&mut *told, is_for) != is_for).then_some(is_for)
     }
 
-    /// So many bytes are being used.
+    /// Subtracts appended bytes from the estimate.
     pub(super) fn take(&self, bytes: usize) {
         let less = |free: u64| Some(free.saturating_sub(bytes as u64));
         let _before = self.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
@@ -95,9 +95,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn producers_go_first_and_replicas_leave_the_last_quarter() {
+    fn producers_stop_at_the_reserve_and_replication_at_its_last_quarter() {
         let room = Room::new(100);
-        assert_eq!(room.is_for(), RoomFor::Everybody, "nobody has looked yet");
+        assert_eq!(room.is_for(), RoomFor::Everybody, "before the first check");
         for (free, is_for) in [
             (100, RoomFor::Everybody),
             (99, RoomFor::Replicas),
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_counts_before_somebody_looks_again() {
+    fn appends_reduce_the_estimate_between_checks() {
         let room = Room::new(100);
         assert_eq!(room.found(120), None);
         room.take(21);
@@ -120,13 +120,13 @@ mod tests {
         room.take(1000);
         assert_eq!(room.is_for(), RoomFor::Nobody);
         assert_eq!(room.found(99), Some(RoomFor::Replicas));
-        assert_eq!(room.found(98), None, "it's told once");
-        assert_eq!(room.found(124), None, "a little more isn't enough");
+        assert_eq!(room.found(98), None, "a change is reported once");
+        assert_eq!(room.found(124), None, "within the hysteresis margin");
         assert_eq!(room.found(125), Some(RoomFor::Everybody));
     }
 
     #[test]
-    fn without_a_reserve_there_is_room_for_everybody() {
+    fn zero_reserve_allows_all_writes() {
         let room = Room::new(0);
         room.found(0);
         assert_eq!(room.is_for(), RoomFor::Everybody);

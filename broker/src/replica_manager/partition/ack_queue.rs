@@ -1,8 +1,8 @@
-//! Produces that wait to be acknowledged: by all in-sync replicas, or by this one's disk.
+//! Produce requests that wait for their acknowledgement: for replication to the ISR, or for a local
+//! sync. The counterpart of Kafka's `DelayedProduce` purgatory.
 //!
-//! Offsets only grow, so what waits is in their order, and progress pops a prefix: the cost of an
-//! acknowledgement doesn't depend on how many wait. Whether a wait is over is the replica's
-//! decision, not made here.
+//! Waiters are sorted by offset and progress pops a prefix, so the cost of an acknowledgement does
+//! not depend on the queue's length. The replica decides whether a wait is complete.
 
 use std::collections::VecDeque;
 
@@ -10,18 +10,18 @@ use protocol::ErrorCode;
 use replica::{Acks, ProduceWait};
 use tokio::sync::oneshot;
 
-/// The answer to one waiting produce.
+/// Receives the outcome of one waiting produce request.
 pub(crate) type Acknowledged = oneshot::Receiver<ErrorCode>;
 
-/// The waiting produces of one partition.
+/// The waiting produce requests of one partition.
 #[derive(Debug, Default)]
 pub(crate) struct AckQueue {
-    /// Those with acks=1, which wait for the disk under `flush.messages=1`.
+    /// Requests with acks=1, which wait for a sync under `flush.messages=1`.
     by_leader: VecDeque<Waiting>,
-    /// Those with acks=all.
+    /// Requests with acks=all.
     by_all: VecDeque<Waiting>,
-    /// Producers that gave up are forgotten when so many wait, so that a high watermark that stands still costs no
-    /// more than twice the memory of those who do wait.
+    /// The length at which abandoned waiters are purged. While the high watermark is stuck, the
+    /// queue thus stays within twice the number of live waiters.
     clear_at: usize,
 }
 
@@ -34,7 +34,7 @@ struct Waiting {
 }
 
 impl AckQueue {
-    /// Lets a produce wait.
+    /// Adds a waiter, and returns the receiver of its outcome.
     pub(crate) fn push(&mut self, wait: ProduceWait) -> Acknowledged {
         if self.by_leader.len() + self.by_all.len() >= self.clear_at.max(CLEAR_AT_MIN) {
             for queue in [&mut self.by_leader, &mut self.by_all] {
@@ -44,13 +44,13 @@ impl AckQueue {
         }
         let (answer, acknowledged) = oneshot::channel();
         let queue = if wait.acks == Acks::All { &mut self.by_all } else { &mut self.by_leader };
-        // A repeated batch waits for where it was appended, which may lie before others.
+        // A duplicate batch waits for its original offset, which may precede other waiters.
         let place = queue.partition_point(|waiting| waiting.wait.end <= wait.end);
         queue.insert(place, Waiting { wait, answer });
         acknowledged
     }
 
-    /// Something moved: answers those that wait no longer.
+    /// Completes the waiters at the front of each queue for which `completion` has a result.
     pub(crate) fn progress(
         &mut self,
         completion: impl Fn(&ProduceWait) -> Option<Result<(), ErrorCode>>,
@@ -59,14 +59,15 @@ impl AckQueue {
             while let Some(waiting) = queue.front()
                 && let Some(result) = completion(&waiting.wait)
             {
-                let Waiting { answer, .. } = queue.pop_front().expect("looked at above");
-                // A producer that gave up has dropped its end.
+                let Waiting { answer, .. } =
+                    queue.pop_front().expect("the queue has a front entry");
+                // The request may have timed out and dropped its receiver.
                 let _ = answer.send(result.err().unwrap_or(ErrorCode::None));
             }
         }
     }
 
-    /// None of them can be done here any more.
+    /// Fails all waiters with `error`.
     pub(crate) fn fail(&mut self, error: ErrorCode) {
         for waiting in self.by_leader.drain(..).chain(self.by_all.drain(..)) {
             let _ = waiting.answer.send(error);
@@ -89,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_answers_a_prefix() {
+    fn progress_completes_a_prefix() {
         let mut queue = AckQueue::default();
         let mut waiting = [3, 5, 9].map(|end| queue.push(wait(end, Acks::All)));
         queue.progress(reached(5));
@@ -99,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_batch_is_answered_with_the_first_of_its_kind() {
+    fn duplicate_batch_completes_at_its_original_offset() {
         let mut queue = AckQueue::default();
         let mut later = queue.push(wait(9, Acks::All));
         let mut repeated = queue.push(wait(4, Acks::All));
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn the_disk_alone_answers_those_who_wait_for_nobody_else() {
+    fn sync_completes_only_acks_1_waiters() {
         let mut queue = AckQueue::default();
         let mut all = queue.push(wait(4, Acks::All));
         let mut leader = queue.push(wait(9, Acks::Leader));
@@ -119,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn producers_that_gave_up_are_forgotten() {
+    fn abandoned_waiters_are_purged() {
         let mut queue = AckQueue::default();
         let mut waits = queue.push(wait(0, Acks::All));
         for end in 1..i64::try_from(10 * CLEAR_AT_MIN).unwrap() {
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_that_is_gone_fails_all_of_them() {
+    fn fail_completes_waiters_with_the_error() {
         let mut queue = AckQueue::default();
         let mut waiting = queue.push(wait(1, Acks::All));
         queue.fail(ErrorCode::NotLeaderOrFollower);

@@ -1,5 +1,5 @@
-//! Compacting a partition's log, step by step. Each step is a piece of upkeep, so that syncs, retention
-//! and a deletion have their turn in between; the partition's lock is held for moments only.
+//! Compacts a partition's log in steps. Each step takes `maintenance_lock` separately, so that
+//! syncs, retention and deletion can run in between. The state lock is held only briefly.
 
 use std::sync::Arc;
 
@@ -9,29 +9,30 @@ use storage::{CleanedSegment, Cleaner, CleanerStep, Log, LogToClean};
 use super::{Partition, State};
 use crate::runtime::witness::Event;
 
-/// How a step ended.
+/// The outcome of a compaction step.
 #[derive(Debug)]
 pub(crate) enum Cleaning {
-    /// So many bytes were read, and there is more to do.
+    /// More steps remain. Holds the cleaner and the number of bytes that this step read.
     GoesOn(Box<Cleaner>, usize),
-    /// The log is clean, or no longer to be cleaned.
+    /// Compaction has finished or was aborted.
     Ended,
-    /// The disk is full. Later it may have space.
+    /// The disk is too full. Compaction can be retried later.
     NoRoom,
-    /// Somebody has to look at the log, or the disk, first.
+    /// The log or the disk has a failure that needs an operator.
     Failed,
 }
 
 impl Partition {
-    /// What there is to clean, if it's time to.
+    /// The range to compact, if compaction is due.
     pub(crate) async fn to_clean(self: &Arc<Self>, now: Timestamp) -> Option<LogToClean> {
         if !self.state().config.cleanup_policy.compact {
             return None;
         }
         self.run_to_completion(async move |partition: Arc<Self>| {
             let _upkeep = partition.upkeep.lock().await;
-            // A crash may take the high watermark back, and a log truncated below it restarts empty (see
-            // `State::without_holes`).
+            // Compact only below the checkpointed high watermark. A crash may reset the high
+            // watermark to it, and a compacted log that is truncated below its high watermark
+            // restarts empty.
             let (log_dir, name) = (Arc::clone(&partition.log_dir), partition.name.clone());
             let durable = partition.on_pool(move || log_dir.durable_high_watermark(&name)).await?;
             let find = |state: &mut State| {
@@ -50,7 +51,7 @@ impl Partition {
         .await
     }
 
-    /// Begins to clean.
+    /// Creates the cleaner for a compaction.
     pub(crate) async fn begin_cleaning(
         self: &Arc<Self>,
         log: LogToClean,
@@ -73,8 +74,8 @@ impl Partition {
         self.or_failed(begun.await)
     }
 
-    /// Does the next step, if the disk has space for it. The cleaner is dropped on the blocking pool: it may
-    /// hold the last handle of a deleted segment.
+    /// Runs the next step, if the disk has space for it. The cleaner is dropped on the blocking
+    /// pool, because it may hold the last handle of a deleted segment.
     pub(crate) async fn clean(
         self: &Arc<Self>,
         mut cleaner: Box<Cleaner>,
@@ -108,7 +109,7 @@ impl Partition {
         self.or_failed(step.await)
     }
 
-    /// Replaces segments with the cleaned one. The caller holds `upkeep`.
+    /// Replaces segments with the cleaned one. The caller holds `maintenance_lock`.
     async fn swap(
         &self,
         cleaner: Box<Cleaner>,
@@ -139,7 +140,7 @@ impl Partition {
         Some(result.map(|()| Cleaning::GoesOn(cleaner, 0)))
     }
 
-    /// How a step ended, of which there is no result after a bug.
+    /// Maps a step's result to its outcome. `None` means that the step panicked.
     fn or_failed(&self, step: Option<Result<Cleaning, storage::Error>>) -> Cleaning {
         let is_full = matches!(&step, Some(Err(fault)) if fault.is_shortage());
         let failed = if is_full { Cleaning::NoRoom } else { Cleaning::Failed };

@@ -1,5 +1,5 @@
-//! What is committed of a partition, for those of this broker who go by it: whatever its role, and
-//! appends that hold only while it leads in one epoch.
+//! The coordinators' access to a partition: reads of committed records on any replica, and appends
+//! that are fenced by a leader epoch.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,21 +10,22 @@ use storage::FirstBatch;
 use super::{Acks, FetchWaiter, Partition, ProduceTerms, ProducedBatch};
 use crate::replica_manager::log_dirs::RoomFor;
 
-/// How far a replica is, at one moment.
+/// A snapshot of a replica's offsets and leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Committed {
     pub(crate) log_start_offset: Offset,
-    /// All before it stays.
+    /// The records below it are committed.
     pub(crate) high_watermark: Offset,
-    /// The epoch that this broker leads in, and where its log ends with the queued appends.
+    /// If this broker is the leader: its leader epoch, and the log end offset including queued
+    /// appends.
     pub(crate) leads: Option<(LeaderEpoch, Offset)>,
-    /// Whether the log is still what somebody has read of it.
+    /// Whether the log still contains the records that the caller has read.
     pub(crate) is_same_log: bool,
 }
 
 impl Partition {
-    /// How far the replica is. The waiter hears of whatever comes after. Who has read the log up to
-    /// an offset, where the last batch was of that epoch, is told whether it's still the same.
+    /// Takes a snapshot, and registers `waiter` for later changes. `(epoch, end)` is the leader
+    /// epoch of the last batch that the caller has read, and the offset after it.
     pub(crate) fn committed(
         &self,
         waiter: &Arc<FetchWaiter>,
@@ -34,7 +35,8 @@ impl Partition {
         state.consumers.enroll(waiter);
         let leads = state.replica.leader().is_ok();
         let log_end = state.log.log_end_offset();
-        // A log that was cut below that offset and has grown again did so in another epoch.
+        // If the log was truncated below `end` and has grown again, the new records have another
+        // epoch.
         let (found, found_end) = state.epoch_end_offset(epoch);
         Committed {
             log_start_offset: state.log.log_start_offset(),
@@ -44,7 +46,8 @@ impl Partition {
         }
     }
 
-    /// Whether this broker leads, and nobody else did so long ago, as far as its followers tell.
+    /// Whether this broker is the leader, and its followers' fetches prove that it still was within
+    /// the last `at_most`.
     pub(crate) fn was_followed_within(&self, at_most: Duration) -> bool {
         let state = self.state();
         let then = state.age().saturating_sub(at_most);
@@ -53,8 +56,9 @@ impl Partition {
         leader.is_ok_and(|leader| leader.was_followed_since(then, min_insync_replicas))
     }
 
-    /// Reads whole batches from an offset on, so many bytes, and only below a high watermark that the caller has
-    /// seen. The log may have been cut since.
+    /// Reads complete batches from `offset`, up to `bytes_max`. Stops at the lower of the given and
+    /// the current high watermark, because the log may have been truncated since the caller's
+    /// snapshot.
     pub(crate) async fn read_committed(
         self: &Arc<Self>,
         offset: Offset,
@@ -70,7 +74,7 @@ impl Partition {
                 located.map_err(|fault| self.fault(&mut state, &fault))?
             };
             let bytes = self.read_slice(slice.clone(), offset).await?;
-            // A log that was cut meanwhile reads as if it were empty.
+            // A slice of a log that was truncated meanwhile reads as empty.
             if !slice.is_outdated() {
                 return Ok(bytes);
             }
@@ -82,13 +86,14 @@ impl Partition {
         }
     }
 
-    /// The largest batch that it takes.
+    /// The topic's `max.message.bytes`.
     pub(crate) fn batch_bytes_max(&self) -> usize {
         usize::try_from(self.state().config.max_message_bytes).unwrap_or(usize::MAX)
     }
 
-    /// Appends a batch if this broker still leads in that epoch, or queues it behind a roll. Returns where
-    /// the log ends with it: it is committed when the high watermark gets there.
+    /// Appends a batch, or queues it behind a roll, if this broker is still the leader in
+    /// `leader_epoch`. Returns the batch's end offset: it is committed once the high watermark
+    /// reaches that offset.
     pub(crate) fn append_in_epoch(
         self: &Arc<Self>,
         leader_epoch: LeaderEpoch,

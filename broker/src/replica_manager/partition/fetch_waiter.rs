@@ -1,10 +1,12 @@
-//! Fetches that wait for more bytes than there are (KIP-74's `min_bytes`).
+//! Fetches that wait until `min_bytes` are available. The counterpart of Kafka's `DelayedFetch`
+//! purgatory.
 //!
-//! A waiting fetch is known to each partition it reads. An append takes its bytes off the waiter's
-//! count; the one that brings it to zero wakes the fetch, which then reads anew. What decides is
-//! that reading: a wake-up too many costs time, never correctness.
+//! A waiter registers with each partition that it reads. Each append subtracts its size from the
+//! waiter's count, and wakes the fetch when the count reaches zero. The fetch then reads again and
+//! decides from that read, so a spurious wakeup costs only time.
 //!
-//! A follower's fetch also hears that the high watermark has moved. Its wait is then soon over, whatever it lacks.
+//! A follower's fetch is also notified when the high watermark moves. It then completes soon, even
+//! without `min_bytes`.
 
 use std::sync::{
     Arc, Weak,
@@ -13,8 +15,8 @@ use std::sync::{
 
 use tokio::sync::Notify;
 
-/// One waiting fetch, which owns it: partitions forget it when the fetch has dropped it, be it
-/// answered or given up.
+/// The wakeup state of one waiting fetch. The fetch owns it and partitions hold weak references, so
+/// it is gone once the fetch completes or is cancelled.
 #[derive(Debug)]
 pub(crate) struct FetchWaiter {
     missing_bytes: AtomicI64,
@@ -23,23 +25,23 @@ pub(crate) struct FetchWaiter {
 }
 
 impl FetchWaiter {
-    /// A fetch that has to see at least `missing_bytes` more.
+    /// A waiter that wakes after `missing_bytes` more bytes become readable.
     pub(crate) fn new(missing_bytes: i64) -> Arc<Self> {
         let missing_bytes = AtomicI64::new(missing_bytes);
         Arc::new(Self { missing_bytes, wake: Notify::new(), high_watermark_moved: Notify::new() })
     }
 
-    /// Returns once enough bytes became readable, or something else is worth a look.
+    /// Waits until enough bytes are readable, or a partition changes in another way.
     pub(crate) async fn woken(&self) {
         self.wake.notified().await;
     }
 
-    /// Returns once there is a high watermark that the follower doesn't know.
+    /// Waits until the high watermark is above the one that the follower knows.
     pub(crate) async fn outdated(&self) {
         self.high_watermark_moved.notified().await;
     }
 
-    /// There is one.
+    /// Signals that the high watermark is above the one that the follower knows.
     pub(crate) fn outdate(&self) {
         self.high_watermark_moved.notify_one();
     }
@@ -55,8 +57,8 @@ impl FetchWaiter {
 #[derive(Debug, Default)]
 pub(crate) struct FetchWaiters {
     waiters: Vec<Weak<FetchWaiter>>,
-    /// Those that are gone are cleared when the list has grown to this length, so that enrolling
-    /// stays cheap and the list at most twice what waits.
+    /// The length at which dropped waiters are purged. This keeps registration cheap, and the list
+    /// within twice the number of live waiters.
     clear_at: usize,
 }
 
@@ -71,21 +73,21 @@ impl FetchWaiters {
         self.waiters.push(Arc::downgrade(waiter));
     }
 
-    /// Bytes became readable.
+    /// Counts newly readable bytes towards each waiter.
     pub(crate) fn progress(&mut self, bytes: usize) {
-        let bytes = i64::try_from(bytes).expect("a batch's size");
+        let bytes = i64::try_from(bytes).expect("a byte count fits in an i64");
         self.waiters.retain(|waiter| {
             let waiter = waiter.upgrade();
             waiter.as_ref().inspect(|waiter| waiter.progress(bytes)).is_some()
         });
     }
 
-    /// The high watermark has moved. They go on waiting for bytes.
+    /// Notifies the waiters that the high watermark moved. They stay registered.
     pub(crate) fn outdate_all(&mut self) {
         self.waiters.retain(|waiter| waiter.upgrade().inspect(|waiter| waiter.outdate()).is_some());
     }
 
-    /// The partition changed in a way that every waiter has to hear of at once.
+    /// Wakes and removes all waiters, after a change that each must see at once.
     pub(crate) fn wake_all(&mut self) {
         for waiter in self.waiters.drain(..).filter_map(|waiter| waiter.upgrade()) {
             waiter.wake.notify_one();
@@ -100,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fetch_is_woken_by_the_append_that_brings_enough() {
+    fn waiter_wakes_when_min_bytes_is_reached() {
         let (mut waiters, waiter) = (FetchWaiters::default(), FetchWaiter::new(10));
         waiters.enroll(&waiter);
         waiters.progress(9);
@@ -110,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fetch_that_was_given_up_is_forgotten() {
+    fn dropped_waiters_are_purged() {
         let mut waiters = FetchWaiters::default();
         let waits = FetchWaiter::new(10);
         waiters.enroll(&waits);

@@ -1,4 +1,4 @@
-//! What a follower got from its leader, checked before it comes near the log.
+//! Validates the batches that a follower fetched, before they are appended.
 
 use bytes::Bytes;
 use protocol::{
@@ -7,30 +7,30 @@ use protocol::{
 };
 use replica::FetchPosition;
 
-/// Whole batches that follow each other and a position, none damaged on the way.
+/// Complete, valid batches with ascending offsets, starting at or after the fetch offset.
 #[derive(Debug)]
 pub(crate) struct FetchedBatches {
     bytes: Bytes,
     headers: Vec<BatchHeader>,
 }
 
-/// Why what was fetched can't be appended.
+/// A fetched batch that cannot be appended.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the batch at offset {at}, fetched from the leader: {reason}")]
+#[error("invalid fetched batch at offset {at}: {reason}")]
 pub(crate) struct UnusableBatch {
     at: Offset,
     reason: String,
 }
 
-/// Where the first of some batches begins, if there is one.
+/// The base offset of the first batch, if there is one.
 pub(super) fn first_base_offset(batches: &[u8]) -> Option<Offset> {
     Some(Batches::new(batches).next()?.ok()?.0.base_offset)
 }
 
 impl FetchedBatches {
-    /// Checks all batches: their checksums and all that `validate` looks at; that offsets ascend
-    /// from the position; and that no later leader wrote them than the one that was asked. A last
-    /// batch that is cut short is left out.
+    /// Checks that each batch passes `validate`, including its CRC; that offsets ascend from the
+    /// fetch offset; and that no batch has a leader epoch above that of the fetch. A partial last
+    /// batch is dropped.
     pub(crate) fn check(bytes: Bytes, asked: &FetchPosition) -> Result<Self, UnusableBatch> {
         let mut headers = Vec::new();
         let (mut end, mut len) = (asked.offset, 0);
@@ -41,11 +41,16 @@ impl FetchedBatches {
                 validate(batch).map_err(|error| unusable(error.to_string()))?;
             }
             if header.base_offset < end {
-                return Err(unusable(format!("starts at {}", header.base_offset)));
+                return Err(unusable(format!(
+                    "its base offset {} is below the expected offset",
+                    header.base_offset
+                )));
             }
             if header.partition_leader_epoch > asked.leader_epoch {
                 let epoch = header.partition_leader_epoch;
-                return Err(unusable(format!("has leader epoch {epoch}, which is yet to come")));
+                return Err(unusable(format!(
+                    "its leader epoch {epoch} is above the current leader epoch"
+                )));
             }
             end = header.next_offset();
             len += batch.len();
@@ -58,8 +63,8 @@ impl FetchedBatches {
         self.headers.is_empty()
     }
 
-    /// The batches in runs that are appended at once: each as long as `bytes_max` allows, and of
-    /// one batch at least.
+    /// Splits the batches into runs for one append each. A run has at most `bytes_max` bytes, but
+    /// at least one batch.
     pub(super) fn runs(&self, bytes_max: usize) -> impl Iterator<Item = (&[u8], &[BatchHeader])> {
         let (mut bytes, mut headers) = (&self.bytes[..], &self.headers[..]);
         std::iter::from_fn(move || {
@@ -107,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_are_taken_up_to_one_that_is_cut_short() {
+    fn partial_last_batch_is_dropped() {
         let mut bytes = [batch(10, 2), batch(12, 3), batch(14, 3)].concat();
         bytes.truncate(bytes.len() - 1);
         let fetched = FetchedBatches::check(bytes.into(), &ASKED).unwrap();
@@ -119,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_overlapping_and_future_batches_are_refused() {
+    fn corrupt_overlapping_and_future_epoch_batches_are_rejected() {
         let mut damaged = batch(10, 3);
         *damaged.last_mut().unwrap() ^= 1;
         for bytes in [damaged, batch(9, 3), [batch(10, 3), batch(11, 3)].concat(), batch(10, 4)] {

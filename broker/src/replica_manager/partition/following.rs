@@ -1,4 +1,4 @@
-//! A partition as a follower: where it fetches from, and what it does with what it gets.
+//! The follower side of a partition: its next fetch position, and the handling of fetch responses.
 
 use std::{ops::ControlFlow, sync::Arc};
 
@@ -14,36 +14,38 @@ use tracing::error;
 use super::{FetchedBatches, Partition, State, fetched_batches::first_base_offset, log_offsets};
 use crate::replica_manager::log_dirs::RoomFor;
 
-/// What a follower asks its leader for.
+/// The parameters of a follower's next fetch for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FollowerFetch {
     pub(crate) position: FetchPosition,
-    /// Of the last record before the offset, which may have been deleted; -1 = there was none.
+    /// The leader epoch of the last record before the fetch offset, even if that record was
+    /// deleted. -1 if there was none.
     pub(crate) last_fetched_epoch: LeaderEpoch,
     pub(crate) log_start_offset: Offset,
 }
 
-/// Why a follower asks nothing.
+/// The reason why a follower cannot fetch a partition now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NoFetch {
-    /// The device comes first: a sync of records that the fetch would acknowledge, or a truncation, during
-    /// which the replica's role may be out of date.
+    /// The replica waits for the device: for a sync of records that the fetch would acknowledge, or
+    /// for a truncation, during which its role may be out of date.
     Unsynced,
-    /// That leader isn't the one to ask, or nothing can be written down.
+    /// The replica does not follow that leader, or is offline.
     NotHere,
 }
 
-/// What came of an answer.
+/// The outcome of processing a partition's fetch response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Taken {
-    /// All of it was used, or something newer is known here than when it was asked for.
+    /// The response was applied completely, or was discarded as stale.
     Done,
-    /// Nothing came of it: to ask again at once would lead to the same.
+    /// The response could not be applied. An immediate retry would fail too, so the fetcher backs
+    /// off.
     Nothing,
 }
 
 impl Partition {
-    /// What to ask that leader for.
+    /// The parameters of the next fetch from `leader`.
     pub(crate) fn follower_fetch(&self, leader: BrokerId) -> Result<FollowerFetch, NoFetch> {
         let mut state = self.state();
         if self.log_dir.is_offline() {
@@ -53,7 +55,8 @@ impl Partition {
             return Err(NoFetch::Unsynced);
         }
         let position = state.replica.fetch_position().filter(|at| at.leader == leader);
-        // Both are found out in one moment: a sync may end in the next, and nobody would come back.
+        // Both checks run under one lock. If a sync finished between them, the fetcher would see
+        // `NotFollowing` and never retry.
         let position = position.ok_or_else(|| match state.holds_up_fetcher() {
             true => NoFetch::Unsynced,
             false => NoFetch::NotHere,
@@ -65,7 +68,8 @@ impl Partition {
         })
     }
 
-    /// Takes an answer without an error: records, or where the logs part.
+    /// Processes a fetch response without an error: appends its records, or truncates to its
+    /// diverging epoch. Kafka's `processPartitionData`.
     pub(crate) async fn take_fetched(
         self: &Arc<Self>,
         asked: &FetchPosition,
@@ -73,8 +77,8 @@ impl Partition {
         now: Timestamp,
     ) -> Taken {
         if data.diverging_epoch != EpochEndOffset::default() {
-            // The high watermark that came along is not looked at: what is here may be cut off
-            // below it (KAFKA-14704).
+            // Ignore the response's high watermark: the local records below it may be the ones that
+            // diverge (KAFKA-14704).
             let EpochEndOffset { epoch, end_offset } = data.diverging_epoch;
             let leader_start = data.log_start_offset;
             let decide = move |state: &State| {
@@ -84,18 +88,24 @@ impl Partition {
             return self.truncate(*asked, now, decide).await;
         }
         let mut records = data.records.take().unwrap_or_default();
-        // It goes on asking: what it's told of high watermark and log start lets it delete.
+        // On a full disk, drop the records but keep fetching: the leader's high watermark and log
+        // start offset let this replica delete segments.
         let has_room = records.is_empty() || self.log_dir.has_room_for() > RoomFor::Nobody;
         if !has_room {
             records.clear();
         }
         let first = first_base_offset(&records).filter(|first| *first < asked.offset);
         let mut position = FetchPosition { offset: first.unwrap_or(asked.offset), ..*asked };
-        // Checksums take their time: they are computed outside of the lock.
+        // Verify the CRCs outside the lock, because that is slow.
         let fetched = match FetchedBatches::check(records, &position) {
             Ok(fetched) => fetched,
             Err(unusable) => {
-                error!(partition = %self.name, leader = %asked.leader, error = %unusable, "not appended");
+                error!(
+                    partition = %self.name,
+                    leader = %asked.leader,
+                    error = %unusable,
+                    "fetched records are invalid; not appending them"
+                );
                 return Taken::Nothing;
             }
         };
@@ -177,7 +187,8 @@ impl Partition {
         ControlFlow::Continue(true)
     }
 
-    /// The leader doesn't have the offset that it was asked for.
+    /// Handles OFFSET_OUT_OF_RANGE from the leader. Restarts the log at the leader's log start
+    /// offset if this replica is behind it.
     pub(crate) async fn fetched_out_of_range(
         self: &Arc<Self>,
         asked: FetchPosition,
@@ -196,8 +207,8 @@ impl Partition {
         .await
     }
 
-    /// Asks for a sync, if what was appended may not be acknowledged before. Returns whether it may not. One
-    /// that found the disk full is tried again without being asked for.
+    /// Returns whether the next fetch must wait for a sync, and requests that sync. A sync that
+    /// found the disk full is not requested again, because it is retried periodically.
     pub(crate) fn needs_sync(self: &Arc<Self>) -> bool {
         let (is_needed, is_refused) = {
             let state = self.state();
@@ -209,7 +220,7 @@ impl Partition {
         is_needed
     }
 
-    /// Waits until all that was appended may be acknowledged, or nobody knows when.
+    /// Waits until the appended records are synced and may be acknowledged, or the sync has failed.
     pub(crate) async fn until_synced(&self) {
         let synced = Arc::clone(self.state().sync_ended());
         loop {

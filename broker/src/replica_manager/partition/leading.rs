@@ -1,4 +1,4 @@
-//! A partition as a leader: its followers' fetches, and who is in sync.
+//! The leader side of a partition: follower fetch state, and ISR shrink and expand.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,7 +9,7 @@ use tracing::debug;
 use super::Partition;
 use crate::runtime::witness::Event;
 
-/// A follower, as its fetch names it.
+/// A follower's broker id and broker epoch, from its Fetch request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Follower {
     pub(crate) broker: BrokerId,
@@ -17,7 +17,8 @@ pub(crate) struct Follower {
 }
 
 impl Partition {
-    /// What should be asked of the controller, if anything. It counts as asked from now on.
+    /// Returns an ISR shrink or expansion to send to the controller, if one is due, and marks it as
+    /// pending.
     pub(crate) fn propose_isr(&self, lag_time_max: Duration) -> Option<IsrProposal> {
         let mut state = self.state();
         let now = state.age();
@@ -31,7 +32,7 @@ impl Partition {
         Some(proposal)
     }
 
-    /// The controller refused the proposal for certain.
+    /// Handles the controller's definite rejection of a proposal.
     pub(crate) fn isr_refused(&self, proposal: &IsrProposal) {
         let mut state = self.state();
         let IsrProposal { leader_epoch, partition_epoch, .. } = *proposal;
@@ -39,7 +40,8 @@ impl Partition {
         state.advanced_by_others(advance);
     }
 
-    /// The controller told who is in sync: what the image of the cluster will say, but sooner.
+    /// Applies the ISR from an AlterPartition response, ahead of the metadata image that will
+    /// contain it.
     pub(crate) fn isr_decided(&self, proposal: &IsrProposal, committed: CommittedIsr) {
         if committed.is_unchanged(proposal) {
             return self.isr_refused(proposal);
@@ -52,8 +54,8 @@ impl Partition {
         }
     }
 
-    /// Which brokers are in service has changed. Returns whether a follower may become in sync by
-    /// that: it may have fetched sooner than its unfencing was heard of.
+    /// Updates the set of active brokers. Returns whether a follower may now join the ISR: it may
+    /// have caught up before this broker learned that it was unfenced.
     pub(crate) fn brokers_changed(&self, active: &Arc<ActiveBrokers>) -> bool {
         let mut state = self.state();
         let advance = state.replica.brokers_changed(Arc::clone(active));
@@ -61,7 +63,7 @@ impl Partition {
         state.replica.may_anyone_join_isr()
     }
 
-    /// Takes note of a follower's fetch. Returns whether the follower may become in sync by it.
+    /// Records a follower's fetch offset. Returns whether the follower may now join the ISR.
     pub(super) fn follower_fetched(
         state: &mut super::State,
         follower: Follower,

@@ -26,27 +26,28 @@ pub(crate) use validator::BatchValidator;
 /// The highest compression ratio at which a header's record count is plausible.
 const PLAUSIBLE_RATIO_MAX: usize = 64;
 
-/// The oldest that a header's maximum timestamp is plausible at, in milliseconds.
+/// The greatest age at which a header's maximum timestamp is plausible, in milliseconds.
 const PLAUSIBLE_AGE_MS_MAX: i64 = 60_000;
 
-/// The least that a record takes: its length, and six fields that are empty or 0.
+/// The size of the smallest record: its length, and six fields that are empty or 0.
 const RECORD_SIZE_MIN: usize = 7;
 
-/// A batch that may be appended: offset and leader epoch are still to be patched.
+/// A validated batch. Its base offset and leader epoch are set when it is appended.
 #[derive(Debug)]
 pub(crate) struct ProducedBatch {
     pub(crate) bytes: BytesMut,
     pub(crate) header: BatchHeader,
-    /// The timestamp that all its records got from the broker, if the topic says so.
+    /// The broker's timestamp for all its records, if the topic uses LogAppendTime.
     pub(crate) log_append_time: Option<Timestamp>,
 }
 
-/// Why a batch isn't appended, with the words that Kafka's clients log.
+/// The reason why a batch was refused, with the message that Kafka clients log.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct RefusedBatch {
     pub(crate) error: ErrorCode,
     pub(crate) message: Option<String>,
-    /// The invalid records (KIP-467). Empty if the batch is invalid as a whole, or they are too many.
+    /// The invalid records (KIP-467). Empty if the batch is invalid as a whole, or has too many of
+    /// them.
     pub(crate) records: Vec<RecordError>,
 }
 
@@ -69,8 +70,8 @@ impl From<BatchError> for RefusedBatch {
 }
 
 impl ProducedBatch {
-    /// Validates a batch on the calling thread, and rewrites it as the topic's configuration says.
-    /// Batches from clients go through the [`BatchValidator`].
+    /// Validates a batch on the calling thread, and rewrites it as the topic's configuration
+    /// requires. Batches from clients go through the [`BatchValidator`].
     pub(crate) fn check(
         bytes: BytesMut,
         config: &TopicConfig,
@@ -230,7 +231,7 @@ fn to_usize(bytes: u32) -> usize {
     usize::try_from(bytes).unwrap_or(usize::MAX)
 }
 
-/// The codec to store with, where it isn't the one that the batch came with.
+/// The codec and level to store a batch with, if the topic's codec differs from the batch's.
 fn target_codec(
     config: &TopicConfig,
     came_with: Compression,

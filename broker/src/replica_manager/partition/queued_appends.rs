@@ -17,7 +17,7 @@ const QUEUED_BYTES_MAX: usize = 8 << 20;
 /// The pause before a write that found the disk full is retried.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Batches that follow the log's end.
+/// The batches that will be appended next, in order.
 #[derive(Debug, Default)]
 pub(super) struct QueuedAppends {
     batches: VecDeque<(ProducedBatch, Timestamp)>,
@@ -34,7 +34,7 @@ impl QueuedAppends {
         self.batches.is_empty()
     }
 
-    /// Where a log that ends at `log_end_offset` will end with these batches.
+    /// The log end offset after these batches, for a log that now ends at `log_end_offset`.
     pub(super) fn end_offset(&self, log_end_offset: Offset) -> Offset {
         log_end_offset.plus(self.records)
     }
@@ -45,7 +45,7 @@ impl QueuedAppends {
 }
 
 impl Partition {
-    /// Queues a batch. Returns where the log will end with it.
+    /// Queues a batch. Returns its future end offset.
     ///
     /// Errors: REQUEST_TIMED_OUT if the queue is full, KAFKA_STORAGE_ERROR if it cannot be written.
     pub(super) fn queue_append(

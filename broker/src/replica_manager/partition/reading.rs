@@ -1,4 +1,4 @@
-//! Reading a partition: records from an offset, and offsets by name or by time.
+//! Reads from a partition: records for Fetch, and offsets for ListOffsets.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,10 +16,10 @@ use crate::{
     runtime::{blocking, witness::Event},
 };
 
-/// How often it's looked whether a record that was searched for is replicated.
+/// The interval at which ListOffsets checks whether the record that it found is committed yet.
 const REPLICATION_GLANCE: Duration = Duration::from_millis(10);
 
-/// How long a request waits for that, whatever it searches for.
+/// The longest that one ListOffsets request waits for that commit, over all its partitions.
 const REPLICATION_PATIENCE: Duration = Duration::from_millis(200);
 
 impl ServedBy {
@@ -32,17 +32,17 @@ impl ServedBy {
     }
 }
 
-/// How far a reader sees.
+/// The offset up to which a fetch may read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Isolation {
-    /// All there is: a replica.
+    /// The log end offset, for replicas.
     LogEnd,
     ReadUncommitted,
     ReadCommitted,
 }
 
 impl Isolation {
-    /// How far a request may see: -1 and below is a consumer, everyone else a replica.
+    /// The isolation of a request. A negative replica id is a consumer; any other is a replica.
     pub(crate) fn of(replica: BrokerId, isolation_level: i8) -> Self {
         match (replica >= BrokerId(0), isolation_level) {
             (true, _) => Self::LogEnd,
@@ -60,50 +60,52 @@ impl Isolation {
     }
 }
 
-/// What is to be read.
+/// The parameters of a read from one partition.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReadSpec {
     pub(crate) offset: Offset,
     pub(crate) bytes_max: usize,
-    /// Whether the first batch is read even if it's larger than that.
+    /// Whether the first batch is returned even if it exceeds `bytes_max`.
     pub(crate) first_whole: bool,
     pub(crate) isolation: Isolation,
     pub(crate) served_by: ServedBy,
-    /// Whose acknowledgement the read is.
+    /// The follower that sent the fetch, whose fetch offset acknowledges the records before it.
     pub(crate) follower: Option<Follower>,
-    /// Where its log begins.
+    /// The follower's log start offset.
     pub(crate) log_start_offset: Offset,
     pub(crate) current_leader_epoch: LeaderEpoch,
     pub(crate) last_fetched_epoch: LeaderEpoch,
 }
 
-/// Where the records are, and what was true of the partition at that moment.
+/// The located records, and the partition's offsets at the time of the read.
 #[derive(Debug)]
 pub(crate) struct Read {
     pub(crate) told: Told,
     pub(crate) readable_end: Offset,
-    /// The reader's log isn't this one's: its last epoch ends here at that offset (KIP-595).
+    /// The diverging epoch and its end offset, if the fetcher's log diverges from this one
+    /// (KIP-595).
     pub(crate) diverging: Option<(LeaderEpoch, Offset)>,
     pub(crate) aborted: Option<Vec<AbortedTransaction>>,
-    /// Whether the follower may become in sync.
+    /// Whether the follower may now join the ISR.
     pub(crate) may_join_isr: bool,
     pub(crate) slice: Option<Slice>,
 }
 
-/// Which offset somebody asks for.
+/// The offset that a ListOffsets request looks up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OffsetAt {
     Latest,
     Earliest,
     MaxTimestamp,
-    /// The first record at or after it.
+    /// The first record at or after this timestamp.
     Time(Timestamp),
-    /// Where tiered storage would end: there is none.
+    /// An offset in tiered storage, which is not supported. The lookup finds nothing.
     NoTier,
 }
 
 impl OffsetAt {
-    /// What a timestamp of ListOffsets means at a version.
+    /// Decodes the timestamp field of a ListOffsets request. Its special values depend on the
+    /// version.
     pub(crate) fn from_request(timestamp: Timestamp, version: i16) -> Result<Self, ErrorCode> {
         match (timestamp.0, version) {
             (-1, _) => Ok(Self::Latest),
@@ -116,7 +118,7 @@ impl OffsetAt {
     }
 }
 
-/// An offset that was asked for.
+/// The result of a ListOffsets lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OffsetFound {
     pub(crate) timestamp: Timestamp,
@@ -125,8 +127,8 @@ pub(crate) struct OffsetFound {
 }
 
 impl Partition {
-    /// Locates records, all bounds taken at the same moment. The bytes are read by
-    /// [`Partition::read_slice`].
+    /// Locates records and takes all offsets under one lock. [`Partition::read_slice`] reads the
+    /// bytes.
     pub(crate) fn read(self: &Arc<Self>, spec: &ReadSpec) -> Result<Read, ErrorCode> {
         let mut state = self.state();
         let is_replica = spec.isolation == Isolation::LogEnd;
@@ -162,7 +164,8 @@ impl Partition {
         }
         bounds.check(spec.offset)?;
         if let Some(follower) = spec.follower {
-            // Only now that its log is known to be this one's up to there (KAFKA-8400).
+            // Count the fetch offset only now that the follower's log is known not to diverge
+            // (KAFKA-8400).
             read.may_join_isr = Self::follower_fetched(&mut state, follower, spec.offset)?;
             state.replica.follower_begins_at(follower.broker, spec.log_start_offset);
             read.told.high_watermark = state.replica.high_watermark();
@@ -179,8 +182,7 @@ impl Partition {
         Ok(read)
     }
 
-    /// Reads what was located from an offset on: from memory here, from the disk on the blocking
-    /// pool.
+    /// Reads a located slice: inline if it is in the page cache, otherwise on the blocking pool.
     pub(crate) async fn read_slice(
         self: &Arc<Self>,
         slice: Slice,
@@ -192,11 +194,12 @@ impl Partition {
             Err(fault) => return Err(self.read_fault(&fault, offset)),
         }
         let read = blocking::begin(move || slice.read()).await;
-        read.expect("reading doesn't panic").map_err(|fault| self.read_fault(&fault, offset))
+        read.expect("reading a slice does not panic")
+            .map_err(|fault| self.read_fault(&fault, offset))
     }
 
-    /// Retention may delete what was located before it's read: then the offset is out of range by
-    /// now, and nothing is wrong.
+    /// Maps a read error to an error code. Retention may delete a segment between locating and
+    /// reading it, which is OFFSET_OUT_OF_RANGE and not a storage failure.
     fn read_fault(&self, fault: &storage::Error, offset: Offset) -> ErrorCode {
         let mut state = self.state();
         if fault.is_not_found() && offset < state.log.log_start_offset() {
@@ -205,20 +208,22 @@ impl Partition {
         self.fault(&mut state, fault)
     }
 
-    /// Where the log starts, if this broker leads it.
+    /// The log start offset, if this broker is the leader.
     pub(crate) fn leader_log_start_offset(&self) -> Option<Offset> {
         let state = self.state();
         state.replica.leader().ok().map(|_| state.replica.log().log_start_offset)
     }
 
-    /// Where every replica in service begins, or later. Kafka's low watermark.
+    /// The low watermark: the smallest log start offset among the replicas on active brokers
+    /// (KIP-107).
     pub(crate) fn low_watermark(&self) -> Result<Offset, ErrorCode> {
         self.state().replica.low_watermark()
     }
 
-    /// Lets a fetch wait for records here. Returns whether there are other ones already than those that were seen.
+    /// Registers a waiting fetch. Returns true instead if the fetch should read again now, because
+    /// the readable end is no longer `seen_end` or this broker is not the leader.
     ///
-    /// A replica also waits for a newer high watermark than the one that it knows.
+    /// A follower is also notified of a high watermark above `known_high_watermark`.
     pub(crate) fn enroll(
         &self,
         waiter: &Arc<FetchWaiter>,
@@ -240,8 +245,9 @@ impl Partition {
         false
     }
 
-    /// Whether a record may be shown that was found while this broker led in an epoch. The latest is often the last,
-    /// and about to be replicated; whoever asked a while ago waits no longer.
+    /// Waits briefly until a record found in leader epoch `found_in` is readable, and returns
+    /// whether it is. The record with the maximum timestamp is often the last one, and about to be
+    /// committed. The wait is counted from `received_at`, when the request arrived.
     async fn until_readable(
         &self,
         offset: Offset,
@@ -255,7 +261,7 @@ impl Partition {
                 let state = self.state();
                 served_by.check(&state)?;
                 let bounds = state.replica.read_bounds(isolation.up_to());
-                // By now another record may be there.
+                // After a leader change, the offset may hold a different record.
                 if bounds.leader_epoch != found_in {
                     return Err(ErrorCode::NotLeaderOrFollower);
                 }
@@ -270,7 +276,7 @@ impl Partition {
         }
     }
 
-    /// Finds an offset by name or time.
+    /// Looks up an offset for ListOffsets.
     pub(crate) async fn find_offset(
         self: &Arc<Self>,
         at: OffsetAt,
@@ -288,8 +294,8 @@ impl Partition {
                 let named = |offset, leader_epoch| {
                     Some(OffsetFound { timestamp: Timestamp(-1), offset, leader_epoch })
                 };
-                // A new leader learns from its followers' fetches how far the earlier one had got;
-                // until then its latest offset may lie before one that was told (KIP-207).
+                // Until a new leader's high watermark reaches the start of its epoch, it may be
+                // below an offset that the previous leader returned (KIP-207).
                 let leader = state.replica.leader();
                 let is_behind = isolation != Isolation::LogEnd
                     && leader.is_ok_and(|leader| bounds.high_watermark < leader.epoch_start());
@@ -312,7 +318,7 @@ impl Partition {
                 let _turn = self.log_dir.turn_to_search().await;
                 blocking::begin(move || search.run()).await
             };
-            match found.expect("searching doesn't panic") {
+            match found.expect("a timestamp lookup does not panic") {
                 Ok(found) => {
                     let is_readable = match &found {
                         Some(found) => {
@@ -332,7 +338,7 @@ impl Partition {
                     }));
                 }
                 Err(fault) => match self.read_fault(&fault, bounds.log_start_offset) {
-                    // Retention deleted what was searched: what is left is searched again.
+                    // Retention deleted the segment during the lookup. Search the remaining log.
                     ErrorCode::OffsetOutOfRange => {}
                     error => return Err(error),
                 },

@@ -8,22 +8,23 @@ use tracing::info;
 use super::{Partition, State};
 
 impl Partition {
-    /// Deletes old segments.
+    /// Deletes the segments that retention or the log start offset has made obsolete.
     pub(crate) async fn retain(self: &Arc<Self>, now: Timestamp) {
         let mut deleted = 0;
-        // Records appended meanwhile may be as old. They wait for the next check, so that this one ends.
+        // Records appended meanwhile may be expired too. Leaving them for the next check bounds
+        // this one.
         let end = self.state().replica.high_watermark();
-        // A few segments at a time, so that the log is synced in between.
+        // Delete a few segments at a time, so that syncs can run in between.
         let step = async move |partition: Arc<Self>| partition.delete_some(now, end).await;
         while let Some(segments @ 1..) = self.run_to_completion(step).await {
             deleted += segments;
         }
         if deleted > 0 {
-            info!(partition = %self.name, segments = deleted, "old segments deleted");
+            info!(partition = %self.name, segments = deleted, "deleted old segments");
         }
     }
 
-    /// Deletes a few of the old segments before `end`. Returns how many.
+    /// Deletes a few of the old segments before `end`. Returns how many it deleted.
     async fn delete_some(self: &Arc<Self>, now: Timestamp, end: Offset) -> Option<usize> {
         let _upkeep = self.upkeep.lock().await;
         let lookup = storage::Log::age_lookup_for_retention;

@@ -1,4 +1,5 @@
-//! What somebody who looks on is told of one replica. Nobody does in production.
+//! Reports a replica's events to the observer hooks, which the simulator's invariants use. In
+//! production the observer does nothing.
 
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ impl Sight {
         self.witness.saw(self.of, event);
     }
 
-    /// A producer is about to be told that its batch is there.
+    /// Reports that a produce request is about to be acknowledged.
     pub(super) fn saw_acknowledged(&self, replica: &Replica, wait: &ProduceWait) {
         let Ok(leader) = replica.leader() else { return };
         self.saw(&Event::Acknowledged {

@@ -1,4 +1,4 @@
-//! How a replica stands, for those who watch over the cluster.
+//! A replica's status and traffic counters, for metrics and the admin endpoints.
 
 use protocol::BrokerId;
 use replica::Role;
@@ -6,29 +6,29 @@ use replica::Role;
 use super::Partition;
 use crate::metrics::Traffic;
 
-/// How a replica stands at the moment.
+/// A snapshot of a replica's role and replication progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
     Leader {
-        /// How many replicas there are, this one included.
+        /// The replication factor.
         replicas: usize,
-        /// How many of them are in sync.
+        /// The size of the ISR.
         in_sync: usize,
-        /// The effective minimum.
+        /// The effective `min.insync.replicas`.
         min_in_sync: usize,
-        /// How many records each follower lacks. One that hasn't fetched since this leader was
-        /// elected isn't known to have any but those that are committed.
+        /// Each follower's lag in records. A follower that has not fetched since this leader's
+        /// election is assumed to be at the high watermark.
         lags: Vec<(BrokerId, u64)>,
     },
     Follower {
-        /// How many records it lacks of those that are committed, as its leader said last.
+        /// The lag in records behind the high watermark that the leader last sent.
         lag: u64,
     },
     Offline,
 }
 
 impl Standing {
-    /// How many committed records it lacks itself.
+    /// The number of committed records that this replica lacks.
     pub(crate) fn lag(&self) -> u64 {
         match self {
             Self::Follower { lag } => *lag,
@@ -38,12 +38,11 @@ impl Standing {
 }
 
 impl Partition {
-    /// How much of the disk its log takes.
+    /// The size of the log on disk.
     pub(crate) fn size_in_bytes(&self) -> u64 {
         self.state().log.size_in_bytes()
     }
 
-    /// How the replica here stands.
     pub(crate) fn standing(&self) -> Standing {
         let state = self.state();
         let end = state.replica.log().log_end_offset.0;
@@ -72,31 +71,31 @@ impl Partition {
         }
     }
 
-    /// What went through it.
+    /// The partition's traffic counters.
     pub(crate) fn traffic(&self) -> &Traffic {
         &self.traffic
     }
 
-    /// Batches of it are sent.
+    /// Counts bytes sent to a consumer or follower.
     pub(crate) fn count_sent(&self, bytes: usize, to_follower: bool) {
         self.traffic.sent(bytes, to_follower);
         self.metrics.traffic.sent(bytes, to_follower);
     }
 
-    /// A producer's batch was appended to it.
+    /// Counts a batch appended from a producer.
     pub(super) fn count_produced(&self, bytes: usize, records: i32) {
         self.traffic.produced(bytes, records);
         self.metrics.traffic.produced(bytes, records);
     }
 
-    /// A leader's batches were appended to it.
+    /// Counts bytes appended from the leader.
     pub(super) fn count_replicated(&self, bytes: usize) {
         self.traffic.replicated(bytes);
         self.metrics.traffic.replicated(bytes);
     }
 
-    /// The in-sync replicas have changed, as its leader learns. Counted where somebody stays in
-    /// charge: after nobody was in sync, whoever is elected hasn't joined anything.
+    /// Counts an ISR shrink or expansion on the leader. An election from an empty ISR is not an
+    /// expansion.
     pub(super) fn count_isr_change(&self, before: &[BrokerId], after: &[BrokerId]) {
         if before.is_empty() {
             return;

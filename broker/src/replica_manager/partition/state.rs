@@ -1,4 +1,4 @@
-//! What a partition's lock guards.
+//! The state under a partition's lock: the replica, the log and the waiting requests.
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,37 +24,37 @@ pub(crate) struct State {
     pub(crate) replica: Replica,
     pub(crate) log: Log,
     pub(crate) config: Arc<TopicConfig>,
-    /// What the controller decided last.
+    /// The latest assignment from the controller.
     pub(super) assignment: Option<Assignment>,
     /// The latest assignment that arrived during a truncation.
     pub(super) deferred_assignment: Option<Assignment>,
     pub(super) queued: QueuedAppends,
     pub(super) sight: Sight,
     pub(super) acks: AckQueue,
-    /// Consumers' fetches, which wait for the high watermark.
+    /// Consumer fetches, which wait for the high watermark to advance.
     pub(super) consumers: FetchWaiters,
-    /// Followers' fetches, which wait for the log's end, and to hear of a newer high watermark.
+    /// Follower fetches, which wait for appends and for a higher high watermark.
     pub(super) followers: FetchWaiters,
     unseen: UnseenBatches,
     opened_at: Instant,
     shown_high_watermark: Offset,
-    /// As a follower: what the leader has said last of its own.
+    /// On a follower: the high watermark in the leader's latest response.
     pub(super) leader_high_watermark: Option<Offset>,
-    /// Told when a sync has ended, or none will any more.
+    /// Notified when a sync ends, or the replica goes offline.
     sync_ended: Arc<Notify>,
-    /// The last sync found the disk full.
+    /// Whether the last sync failed, usually on a full disk.
     is_sync_refused: bool,
-    /// Since when there are records that no sync has begun for: `flush.ms` counts from then.
+    /// The time of the first append that no sync has started for. `flush.ms` counts from it.
     unsynced_since: Option<Instant>,
     jitter_draw: u64,
-    /// Where the log ended when producers were last looked at.
+    /// The log end offset at the last check for expired producers.
     pub(super) producers_expired_at: Offset,
-    /// The log was closed or deleted: its files are somebody else's now.
+    /// Whether the log was closed or deleted. Its file names may then belong to another log.
     is_retired: bool,
 }
 
 impl State {
-    /// The draw is that of [`log_config`], with which the log was opened.
+    /// `jitter_seed` is the one that was passed to [`log_config`] when the log was opened.
     pub(crate) fn new(
         replica: Replica,
         log: Log,
@@ -90,7 +90,7 @@ impl State {
         }
     }
 
-    /// How long ago the replica was opened: the time that its rules go by.
+    /// The time since the replica was opened, which is the clock of its state machine.
     pub(super) fn age(&self) -> Duration {
         self.opened_at.elapsed()
     }
@@ -110,7 +110,8 @@ impl State {
         self.log.begin_roll(now, self.replica.producers().entries().collect())
     }
 
-    /// Writes a producer's batch at the end of a log that [`Log::can_append`] it, and updates the replica.
+    /// Appends a producer's batch and updates the replica. [`Log::can_append`] must have allowed
+    /// it.
     pub(super) fn write(
         &mut self,
         batch: &[u8],
@@ -132,7 +133,7 @@ impl State {
         self.is_in_use() && !self.log.is_truncating() && self.replica.may_take(position)
     }
 
-    /// Writes fetched batches at the end of a log that [`Log::can_append`] them, and updates the replica.
+    /// Appends fetched batches and updates the replica. [`Log::can_append`] must have allowed them.
     pub(super) fn write_fetched(
         &mut self,
         bytes: &[u8],
@@ -158,7 +159,7 @@ impl State {
         self.leader_high_watermark = Some(data.high_watermark);
         let advance = self.replica.leader_high_watermark(data.high_watermark);
         self.advanced(advance);
-        // Records that the leader has deleted go here too, once they are known to be committed.
+        // Follow the leader's log start offset, but never past the local high watermark.
         let start = data.log_start_offset.min(self.replica.high_watermark());
         if start > self.log.log_start_offset() {
             self.log.advance_log_start_offset(start)?;
@@ -195,7 +196,8 @@ impl State {
         self.show_high_watermark();
     }
 
-    /// Deletes what is before an offset that is committed. Followers hear of it with their next answer.
+    /// Advances the log start offset to a committed offset. Followers learn it from their next
+    /// fetch response.
     pub(super) fn begin_at(&mut self, offset: Offset) -> Result<(), storage::Error> {
         self.log.advance_log_start_offset(offset)?;
         self.log_start_moved();
@@ -212,14 +214,14 @@ impl State {
         self.advanced(advance);
     }
 
-    /// Whether something that was appended may be acknowledged only after a sync.
+    /// Whether any appended record needs a sync before it may be acknowledged.
     pub(super) fn is_acknowledgement_pending(&self) -> bool {
         let pending = self.replica.acknowledged_end() < self.replica.log().log_end_offset;
         pending && self.is_in_use() && !self.is_offline()
     }
 
-    /// Whether the next fetch would acknowledge what isn't synced. A leader fetches nothing, and its producers may
-    /// always have something new.
+    /// Whether the next fetch must wait, because its offset would acknowledge unsynced records.
+    /// Always false on a leader, which does not fetch and may have unsynced records at any time.
     pub(super) fn holds_up_fetcher(&self) -> bool {
         self.replica.leader().is_err() && self.is_acknowledgement_pending()
     }
@@ -228,15 +230,14 @@ impl State {
         &self.sync_ended
     }
 
-    /// Whether what is unsynced has become too much (`flush.messages`), too old (`flush.ms`), or a
-    /// closed segment.
+    /// Whether a sync is due: by `flush.messages`, by `flush.ms`, or for a closed segment.
     pub(super) fn wants_sync(&self, now: Instant) -> bool {
         let unsynced = self.log.log_end_offset().0 - self.log.synced_end().0;
         let too_many = self
             .config
             .flush_messages
             .is_some_and(|max| u64::try_from(unsynced).is_ok_and(|unsynced| unsynced >= max));
-        // What is closed is synced soon, so that recovery never scans more than one segment.
+        // A closed segment is synced promptly, so that recovery never scans more than one segment.
         too_many || self.log.has_closed_unsynced() || self.is_overdue(now)
     }
 
@@ -248,19 +249,20 @@ impl State {
         now.saturating_duration_since(since) >= max
     }
 
-    /// Whether there are records that a power failure would take.
+    /// Whether the log has records that a power failure would lose.
     pub(super) fn has_unsynced(&self) -> bool {
         self.log.synced_end() < self.log.log_end_offset()
     }
 
-    /// Collects what a sync has to do.
+    /// Returns the sync job, if there is anything to sync.
     pub(super) fn begin_sync(&mut self) -> Option<SyncJob> {
         self.unsynced_since = None;
         self.is_sync_refused = false;
         self.log.begin_sync()
     }
 
-    /// The disk is full, or has failed. Nobody waits for the next try, which may take long to come.
+    /// Records a sync that failed on a full or broken disk. Wakes the waiters, because the retry
+    /// may be far off.
     pub(super) fn sync_refused(&mut self) {
         if !self.is_offline() {
             self.unsynced_since.get_or_insert_with(Instant::now);
@@ -273,7 +275,7 @@ impl State {
         self.is_sync_refused
     }
 
-    /// Takes note of a sync.
+    /// Updates the replica after a successful sync.
     pub(super) fn synced(&mut self) {
         let synced_end = self.log.synced_end();
         let advance = self.replica.synced(synced_end);
@@ -282,14 +284,14 @@ impl State {
         self.advanced(advance);
     }
 
-    /// Whether every replica is in sync, as far as is known.
+    /// Whether the latest assignment has all replicas in the ISR.
     pub(super) fn has_all_replicas(&self) -> bool {
         let assignment = self.assignment.as_ref();
         assignment.is_some_and(|assigned| assigned.isr.len() == assigned.replicas.len())
     }
 
-    /// Takes a decision of the controller: the role first, then the log's epochs, before anything
-    /// can be appended in the new one. Returns whether it's newer than what was known.
+    /// Applies an assignment: first the role, then the leader epoch cache, before any append in the
+    /// new epoch. Returns false if the assignment is not newer than the current one.
     pub(super) fn assign(&mut self, assignment: &Assignment) -> bool {
         let (known, leader_epoch) = (self.replica.partition_epoch(), self.replica.leader_epoch());
         let assigned = self.replica.assign(assignment, self.age());
@@ -305,7 +307,7 @@ impl State {
             self.queued.clear();
         }
         if assigned.transition != Transition::None {
-            // Whoever waits at a leader that is none any more has to look elsewhere.
+            // Waiting fetches must see the new role, as they may have to go to another leader.
             self.consumers.wake_all();
             self.followers.wake_all();
             self.leader_high_watermark = None;
@@ -321,8 +323,8 @@ impl State {
         self.advanced(advance);
     }
 
-    /// Where a leader epoch ends here; epoch and offset are -1 where the log can't tell. The
-    /// current epoch ends with the log, whether or not anything was appended in it.
+    /// The end offset of a leader epoch, or (-1, -1) if the log cannot determine it. The current
+    /// epoch ends at the log end offset, even if it has no records.
     pub(super) fn epoch_end_offset(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
         if epoch == self.replica.leader_epoch() {
             return (epoch, self.log.log_end_offset());
@@ -341,27 +343,27 @@ impl State {
         Ok(job)
     }
 
-    /// Whether the log's files may be changed. After a failure, only recovery understands them.
+    /// Whether the log's files may be changed. After a failure, only recovery may touch them.
     pub(super) fn is_writable(&self) -> bool {
         self.is_in_use() && !self.is_offline()
     }
 
-    /// Whether the log's files are still this partition's.
+    /// Whether the log is neither closed nor deleted.
     pub(super) fn is_in_use(&self) -> bool {
         !self.is_retired
     }
 
-    /// Whether the replica failed.
+    /// Whether the replica is offline: it has failed, or was closed or deleted.
     pub(super) fn is_offline(&self) -> bool {
         *self.replica.role() == Role::Offline
     }
 
-    /// The disk or a bug has ended this replica, until it's opened anew.
+    /// Takes the replica offline after a storage failure or a panic, until it is reopened.
     pub(super) fn take_offline(&mut self) {
         self.end(ErrorCode::KafkaStorageError);
     }
 
-    /// The log is out of use: whoever waits for it is told.
+    /// Marks the log as closed or deleted, and fails the waiting requests with `error`.
     pub(super) fn retire(&mut self, error: ErrorCode) {
         self.is_retired = true;
         self.end(error);
@@ -379,12 +381,13 @@ impl State {
         self.sync_ended.notify_waiters();
     }
 
-    /// Something that isn't an append here moved the high watermark, or may have.
+    /// Handles a possible high watermark advance that was not caused by a local append.
     pub(super) fn advanced_by_others(&mut self, advance: Option<Advance>) {
         self.advanced(advance);
     }
 
-    /// Consumers may see more, and followers are to know: those who wait are looked at.
+    /// Completes the waiting produce requests that can be, and notifies the waiting fetches if the
+    /// high watermark advanced.
     fn advanced(&mut self, advance: Option<Advance>) {
         let before = self.shown_high_watermark;
         if advance.is_some() {
@@ -403,7 +406,7 @@ impl State {
         }
         match self.unseen.seen(before, self.replica.high_watermark()) {
             Some(bytes) => self.consumers.progress(bytes),
-            // Who waits looks for itself.
+            // The byte count is unknown, so every waiter reads again.
             None => self.consumers.wake_all(),
         }
         self.followers.outdate_all();
@@ -419,7 +422,7 @@ impl State {
     }
 }
 
-/// The ends of a log, for its replica.
+/// The log's offsets, in the form that the replica takes.
 pub(crate) fn log_offsets(log: &Log) -> LogOffsets {
     LogOffsets {
         log_start_offset: log.log_start_offset(),
@@ -428,12 +431,13 @@ pub(crate) fn log_offsets(log: &Log) -> LogOffsets {
     }
 }
 
-/// What of a topic's configuration the log goes by. The draw, any number, decides how much earlier
-/// than `segment.ms` this log closes its segments, up to `segment.jitter.ms`.
+/// The log's part of a topic's configuration. `jitter_seed` is a random number that selects this
+/// log's roll jitter, from 0 to `segment.jitter.ms`.
 pub(crate) fn log_config(config: &TopicConfig, jitter_draw: u64) -> LogConfig {
     let jitter_max = config.segment_jitter_ms.min(config.segment_ms);
     let jitter_max = u64::try_from(jitter_max).unwrap_or(0).saturating_add(1);
-    let segment_jitter_ms = i64::try_from(jitter_draw % jitter_max).expect("at most an i64");
+    let segment_jitter_ms = i64::try_from(jitter_draw % jitter_max)
+        .expect("the jitter is at most segment.jitter.ms, an i64");
     LogConfig {
         segment_bytes: config.segment_bytes,
         segment_ms: config.segment_ms,
@@ -451,7 +455,7 @@ pub(crate) fn log_config(config: &TopicConfig, jitter_draw: u64) -> LogConfig {
     }
 }
 
-/// What of a topic's configuration the replica goes by.
+/// The replica's part of a topic's configuration.
 pub(crate) fn replica_config(config: &TopicConfig) -> ReplicaConfig {
     ReplicaConfig {
         min_insync_replicas: config.min_insync_replicas,

@@ -41,7 +41,8 @@ fn truncate_log(
 }
 
 impl Partition {
-    /// Truncates the log as `decide` says, if the replica is still at the position that it fetched from.
+    /// Runs the truncation that `decide` returns, if the replica is still at the position that it
+    /// fetched from.
     pub(super) async fn truncate(
         self: &Arc<Self>,
         position: FetchPosition,
@@ -56,12 +57,20 @@ impl Partition {
                     return Some(Taken::Done);
                 }
                 let Some(requested) = decide(&state) else {
-                    warn!(partition = %partition.name, ?position, "log diverges from the leader at an unknown offset");
+                    warn!(
+                        partition = %partition.name,
+                        ?position,
+                        "log diverges from the leader at an unknown offset"
+                    );
                     return Some(Taken::Nothing);
                 };
                 let truncation = match state.config.cleanup_policy.compact {
- true => requested.of_compacted_log(state.log.log_start_offset(), state.replica.high_watermark()),
- false => requested };
+                    true => requested.of_compacted_log(
+                        state.log.log_start_offset(),
+                        state.replica.high_watermark(),
+                    ),
+                    false => requested,
+                };
                 (requested, truncation, state.begin_truncation(truncation))
             };
             let job = move || (truncate_log(truncation, &mut log, position.leader_epoch, now), log);
@@ -94,7 +103,7 @@ impl Partition {
             Ok(producers) => state.truncated(producers),
             Err(Failure { fault, is_retriable }) => {
                 if !is_retriable {
-                    // Only recovery can tell how much of the log is left.
+                    // Only recovery can determine how much of the log is left.
                     state.take_offline();
                 }
                 self.fault(state, &fault);
@@ -119,7 +128,8 @@ impl Partition {
                 from = %offset,
                 to = %before.log_end_offset,
                 high_watermark = %high_watermark,
-                "records are lost that may have been acknowledged: the leader doesn't have them"
+                "records are lost: truncated possibly acknowledged records that the leader does \
+                 not have"
             );
         }
         Taken::Done

@@ -1,19 +1,19 @@
-//! The batches that consumers don't see yet: whoever waits for so many bytes is told how many there are more
-//! with each move of the high watermark, and reads when there are enough.
+//! Tracks the sizes of the batches above the high watermark. When it advances, waiting consumer
+//! fetches can count the newly readable bytes towards `min_bytes` without reading the log.
 
 use std::collections::VecDeque;
 
 use protocol::{Offset, records::BatchHeader};
 
-/// Beyond so many, the last ones are seen together.
+/// The most entries. Further batches are merged into the last entry.
 const BATCHES_MAX: usize = 1024;
 
-/// The sizes of the batches at the end of a log.
+/// The sizes of the batches at the end of a log, above its high watermark.
 #[derive(Debug, Default)]
 pub(super) struct UnseenBatches {
-    /// All from there on are known.
+    /// All batches from this offset on are tracked.
     from: Offset,
-    /// Where each ends, and how large it is.
+    /// The end offset and size of each batch.
     batches: VecDeque<(Offset, usize)>,
 }
 
@@ -31,7 +31,8 @@ impl UnseenBatches {
         }
     }
 
-    /// The high watermark has moved. Returns how many bytes consumers see more, if that is known.
+    /// Removes the batches below the new high watermark. Returns their total size, or `None` if it
+    /// is unknown or zero.
     pub(super) fn seen(&mut self, before: Offset, high_watermark: Offset) -> Option<usize> {
         let is_known = before >= self.from;
         let mut bytes = 0;
@@ -62,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_below_the_high_watermark_is_counted_once() {
+    fn committed_bytes_are_counted_once() {
         let mut unseen = UnseenBatches::default();
         let batches = [batch(0, 2), batch(2, 3), batch(5, 1)];
         batches.iter().for_each(|batch| unseen.appended(batch));
@@ -73,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_there_before_or_was_cut_off_is_not_known() {
+    fn untracked_and_truncated_batches_are_not_counted() {
         let mut unseen = UnseenBatches::default();
         unseen.appended(&batch(10, 2));
         assert_eq!(unseen.seen(Offset(7), Offset(12)), None);
@@ -83,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn however_many_wait_none_is_forgotten() {
+    fn batches_beyond_the_limit_are_merged() {
         let mut unseen = UnseenBatches::default();
         let count = i64::try_from(3 * BATCHES_MAX).unwrap();
         (0..count).for_each(|offset| unseen.appended(&batch(offset, 1)));

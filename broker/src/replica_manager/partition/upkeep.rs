@@ -1,8 +1,9 @@
-//! Syncing, closing and deleting a partition's log, and how all work that waits for the device is run.
+//! Syncing, closing and deleting a partition's log, and the helpers that run all jobs that wait for
+//! the device.
 //!
-//! One piece of upkeep runs at a time: a sync knows files by their names, and a topic that is deleted
-//! and created again has the same ones. Closing and deletion wait for it, and afterwards nothing here
-//! touches the files.
+//! One maintenance job runs at a time, because a sync opens files by name, and a recreated topic
+//! has the same file names. Closing and deletion wait for the running job, and no job touches the
+//! files after them.
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -17,7 +18,7 @@ use tracing::{error, info};
 use super::{Partition, State};
 use crate::runtime::blocking;
 
-/// A sync that has begun. No other upkeep of the partition begins before it is finished.
+/// A sync in progress. It holds the partition's `maintenance_lock` until it is finished.
 pub(crate) struct Sync {
     partition: Arc<Partition>,
     job: SyncJob,
@@ -30,7 +31,7 @@ impl Sync {
         self.job.run()
     }
 
-    /// Tells the partition what came of it.
+    /// Applies the sync's result to the partition.
     pub(crate) fn finish(self, done: Result<(), storage::Error>) {
         let Self { partition, job, _turn } = self;
         let mut state = partition.state();
@@ -48,8 +49,9 @@ impl Sync {
 }
 
 impl Partition {
-    /// Begins to sync the appended records. `None` if there are none to sync, or if other upkeep is in
-    /// progress: the partition then syncs by itself afterwards, and holds up no other partition's sync.
+    /// Starts a sync of the appended records. Returns `None` if there are none, or if another
+    /// maintenance job is running. In that case the partition syncs on its own task afterwards, so
+    /// that it delays no other partition.
     pub(crate) fn try_begin_sync(self: &Arc<Self>) -> Option<Sync> {
         if let Ok(upkeep) = Arc::clone(&self.upkeep).try_lock_owned() {
             return self.begin_sync(upkeep);
@@ -80,7 +82,7 @@ impl Partition {
         Some(Sync { partition: Arc::clone(self), job, _turn: upkeep })
     }
 
-    /// Takes the log out of use and closes it: everything is synced. Returns whether opening it
+    /// Takes the log out of use, syncs it and closes it. Returns whether it closed cleanly and
     /// needs no recovery.
     pub(crate) async fn close(self: &Arc<Self>) -> bool {
         let closed = self.run_to_completion(async |partition: Arc<Self>| {
@@ -96,7 +98,7 @@ impl Partition {
             };
             let closed = partition.on_pool(move || log.close(&producers)).await?;
             let log_error = |fault: &storage::Error| {
-                error!(partition = %partition.name, error = %fault, "log not closed");
+                error!(partition = %partition.name, error = %fault, "failed to close the log");
             };
             closed.inspect_err(log_error).ok()
         });
@@ -115,11 +117,11 @@ impl Partition {
             let (log_dir, name) = (Arc::clone(&partition.log_dir), partition.name.clone());
             match partition.on_pool(move || log_dir.delete(&name, unique)).await? {
                 Ok(removal) => {
-                    info!(partition = %partition.name, "deleted");
+                    info!(partition = %partition.name, "log deleted");
                     Some(removal)
                 }
                 Err(fault) => {
-                    error!(partition = %partition.name, error = %fault, "log not deleted");
+                    error!(partition = %partition.name, error = %fault, "failed to delete the log");
                     None
                 }
             }
@@ -127,8 +129,8 @@ impl Partition {
         deleted.await
     }
 
-    /// Notes the high watermark for the next checkpoint. Not for a deleted log, whose name may be another
-    /// topic's by then; nor during a truncation, which lowers the checkpoint.
+    /// Sets the high watermark for the next checkpoint. Skips a deleted log, whose name another
+    /// topic may reuse, and a log under truncation, which lowers the checkpoint.
     pub(crate) fn note_high_watermark(&self) {
         let state = self.state();
         if state.is_in_use() && !state.log.is_truncating() {
@@ -136,7 +138,7 @@ impl Partition {
         }
     }
 
-    /// Forgets producers that were idle for too long.
+    /// Removes the producers that were idle for longer than `producer.id.expiration.ms`.
     pub(crate) fn expire_producers(&self, now: Timestamp, expiration_ms: i64) {
         let mut state = self.state();
         let end = state.replica.log().log_end_offset;
@@ -144,14 +146,14 @@ impl Partition {
         state.replica.expire_producers(now, expiration_ms, busy_from);
     }
 
-    /// Whether records wait longer for a sync than `flush.ms` allows, or somebody may still wait for one
-    /// that found the disk full.
+    /// Whether records have been unsynced for longer than `flush.ms`, or an acknowledgement waits
+    /// for a sync, which may have failed on a full disk.
     pub(crate) fn is_sync_overdue(&self, now: Instant) -> bool {
         let state = self.state();
         state.is_overdue(now) || state.is_acknowledgement_pending()
     }
 
-    /// Waits until no other job works on the log, and keeps it so.
+    /// Takes both job locks, so that no other job works on the log while the guards live.
     pub(super) async fn exclusive(&self) -> [MutexGuard<'_, ()>; 2] {
         [self.upkeep.lock().await, self.rolling.lock().await]
     }
@@ -176,9 +178,10 @@ impl Partition {
         self.or_offline(blocking::begin(work).await)
     }
 
-    /// A panic takes this replica offline and nothing else: then there is no result.
+    /// Returns a job's result. If the job panicked, takes only this replica offline and returns
+    /// `None`.
     fn or_offline<T, Panic>(&self, joined: Result<T, Panic>) -> Option<T> {
-        joined.inspect_err(|_| self.bug("a job on its log panicked")).ok()
+        joined.inspect_err(|_| self.bug("a background job on the log panicked")).ok()
     }
 
     /// Reports a storage error, and returns `None` for it.
@@ -186,8 +189,9 @@ impl Partition {
         result.map_err(|fault| self.fault(&mut self.state(), &fault)).ok()
     }
 
-    /// Calls `decide` under the state lock, once the segment ages that `lookup` selects are in memory.
-    /// `None` after a failure, or if the log is out of use. The caller holds `upkeep`.
+    /// Calls `decide` under the state lock, once the segment ages that `lookup` selects are in
+    /// memory. `None` after a failure, or if the log is out of use. The caller holds
+    /// `maintenance_lock`.
     pub(super) async fn with_segment_ages<T>(
         &self,
         lookup: fn(&Log) -> Option<AgeLookup>,

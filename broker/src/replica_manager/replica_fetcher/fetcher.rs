@@ -1,14 +1,15 @@
-//! One fetcher: everything that this broker follows one other broker in, through one session with
-//! one fetch under way (KIP-227).
+//! A replica fetcher: fetches all partitions that this broker follows from one leader, in one fetch
+//! session with one request in flight (KIP-227). Kafka's `ReplicaFetcherThread`.
 //!
-//! A fetch offset acknowledges, so a fetch is sent only after what the one before brought was
-//! appended, and synced where that's asked for. The leader holds a fetch until it has records or a
-//! newer high watermark. A partition that joins in the meantime doesn't wait for that: the fetch is
-//! given up, with its connection. But never two in a row, or those who follow already would get nothing
+//! A fetch offset is an acknowledgement, so a fetch is sent only after the previous response was
+//! appended, and synced if the topic requires it. The leader holds a fetch until it has records or
+//! a higher high watermark. When a partition is added meanwhile, the fetcher cancels the fetch and
+//! closes its connection. It never cancels two in a row, or the existing partitions would starve
 //! while many topics are created.
 //!
-//! A partition that cannot append what it fetched, or sync it, is reported as stalled in the next request and again
-//! after each retry. A leader that does not know the field falls back on `replica.lag.time.max.ms`.
+//! A partition that cannot append or sync its fetched records is reported as stalled in the next
+//! request, and again after each retry. A leader that does not know the field falls back on
+//! `replica.lag.time.max.ms`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,12 +31,12 @@ use crate::{
     runtime::Turn,
 };
 
-/// How long to wait after a first failure. Often it's only that the leader hears of its election
-/// later than its followers do. `replica.fetch.backoff.ms` is what it grows to.
+/// The backoff after a first failure. It is short because a leader often learns of its election
+/// just after its followers. It doubles up to `replica.fetch.backoff.ms`.
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
 
-/// Since then followers name topics by their ids, and themselves with their epochs. A leader that
-/// knows no such fetch would take this one for a consumer's.
+/// The first Fetch version that has both topic ids and the follower's broker epoch (KIP-903). At an
+/// older version, the leader would treat the request as a consumer's.
 const FETCH_VERSION_MIN: i16 = 15;
 
 /// Fetches from one leader.
@@ -45,16 +46,16 @@ pub(super) struct Fetcher {
     roster: Arc<Roster>,
     connection: Option<Connection>,
     session: Session,
-    /// The last fetch, for somebody who had joined.
+    /// Whether the last fetch was cancelled because a partition was added.
     has_given_up: bool,
-    /// In a row, of the connection or of whole fetches.
+    /// The number of consecutive connection or request failures.
     failures: u32,
     warnings: Warnings,
-    /// Partitions that are left alone for a while.
+    /// The partitions that are backing off after an error.
     held_back: BTreeMap<Key, HeldBack>,
-    /// To be reported with the next request.
+    /// The stalls to report in the next request.
     stalls: BTreeMap<Key, Stall>,
-    /// Their partitions are left out of fetches.
+    /// The responses that are still being written. Their partitions are left out of fetches.
     pending: PendingWrites<Fetched>,
 }
 
@@ -66,12 +67,12 @@ struct Fetched {
     is_served: bool,
 }
 
-/// A partition whose last fetch came to nothing.
+/// The backoff of a partition whose last fetch failed.
 #[derive(Clone, Copy, Debug)]
 struct HeldBack {
     until: Instant,
     failures: u32,
-    /// A new leader epoch is a new try.
+    /// The backoff applies only within this leader epoch.
     leader_epoch: LeaderEpoch,
 }
 
@@ -101,7 +102,7 @@ impl Fetcher {
         }
     }
 
-    /// Goes on for ever.
+    /// The fetch loop. Never returns.
     pub(super) async fn run(mut self) {
         loop {
             for (key, fetched, taken) in self.pending.finished().await {
@@ -123,13 +124,13 @@ impl Fetcher {
         }
     }
 
-    /// What to fetch now, and when the first of those that are held back is to be tried again.
+    /// The partitions to fetch now, and the earliest time at which a delayed partition is retried.
     fn wanted(&mut self) -> (Wanted, Option<Instant>) {
         let now = Instant::now();
         let (mut wanted, mut tries) = (Wanted::new(), Vec::new());
         let roster = self.roster.all();
         if self.held_back.len() > roster.len() {
-            self.held_back.clear(); // Of partitions that have left, mostly.
+            self.held_back.clear(); // Mostly entries of removed partitions.
         }
         for (key, partition) in roster {
             if self.pending.contains(&key) {
@@ -168,7 +169,7 @@ impl Fetcher {
         }
     }
 
-    /// One fetch, and all that comes of it.
+    /// Sends one fetch and processes its response.
     async fn fetch(&mut self, wanted: &Wanted, next_try: Option<Instant>) {
         let request = self.request(wanted, next_try);
         let roster = Arc::clone(&self.roster);
@@ -177,7 +178,7 @@ impl Fetcher {
             biased;
             answered = self.call(&request) => answered,
             () = roster.joined(), if may_give_up => {
-                // Who joined is not to wait until this fetch is answered.
+                // Cancel the fetch, so that the added partition need not wait for its response.
                 self.disconnect();
                 self.has_given_up = true;
                 return;
@@ -198,9 +199,9 @@ impl Fetcher {
             }
             Err(reason) => {
                 if self.warnings.are_due() {
-                    warn!(leader = %self.leader, reason, "fetching failed");
+                    warn!(leader = %self.leader, reason, "replica fetch failed; retrying");
                 } else {
-                    debug!(leader = %self.leader, reason, "fetching failed");
+                    debug!(leader = %self.leader, reason, "replica fetch failed; retrying");
                 }
                 let pause = self.backoff(self.failures);
                 self.failures = self.failures.saturating_add(1);
@@ -212,7 +213,8 @@ impl Fetcher {
     fn request(&mut self, wanted: &Wanted, next_try: Option<Instant>) -> FetchRequest {
         let config = &self.context.config;
         let bytes = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
-        // Those that are held back don't wait for those that have nothing to say.
+        // Shorten the long poll, so that idle partitions do not postpone the retry of a delayed
+        // one.
         let until_next_try = next_try.map(|at| at.saturating_duration_since(Instant::now()));
         let max_wait = config.replica_fetch_wait_max.min(until_next_try.unwrap_or(Duration::MAX));
         let stalled = |((topic_id, partition), Stall { leader_epoch, offset })| StalledPartition {
@@ -267,19 +269,23 @@ impl Fetcher {
         let registration = image.brokers().get(self.leader);
         let endpoint =
             registration.and_then(|leader| leader.endpoint(&config.inter_broker_listener_name));
-        let endpoint = endpoint.ok_or("the leader isn't registered, as far as is known")?;
+        let endpoint = endpoint.ok_or(
+            "the leader is not registered, or has no inter-broker listener, in this broker's \
+             metadata",
+        )?;
         let net = &*self.context.net;
         let opened = Connection::open(net, &endpoint.host, endpoint.port, &options).await;
         opened.map_err(|error| error.to_string())
     }
 
-    /// The last fetch has no answer, or nobody waits for it.
+    /// Closes the connection and resets the session, after a failed or cancelled fetch.
     fn disconnect(&mut self) {
         self.connection = None;
         self.session.lost();
     }
 
-    /// Appends and cuts as the answers say, and syncs what may be acknowledged only then.
+    /// Appends or truncates for each partition in a response, then waits for the syncs that the
+    /// next fetch depends on.
     async fn take(&mut self, wanted: &Wanted, answers: Vec<(Key, FollowerFetch, PartitionData)>) {
         let mut unsynced = Vec::new();
         let mut turn = Turn::begin();
@@ -287,7 +293,7 @@ impl Fetcher {
         for (key, asked, data) in answers {
             let Some((partition, _)) = wanted.get(&key) else { continue };
             if !answered.insert(key) {
-                continue; // Whoever answers twice is heard once.
+                continue; // Ignore a partition that the response repeats.
             }
             turn.give_way().await;
             let fetched = Fetched {
@@ -316,7 +322,7 @@ impl Fetcher {
             Taken::Done => drop(self.held_back.remove(&key)),
             Taken::Nothing => {
                 self.hold_back(key, leader_epoch);
-                // After an error of the leader's, the fault is not this replica's.
+                // An error from the leader is not a stall of this replica.
                 if is_served {
                     self.stalls.insert(key, partition.append_stall(leader_epoch));
                 }
@@ -336,9 +342,14 @@ impl Fetcher {
             ErrorCode::OffsetOutOfRange => {
                 partition.fetched_out_of_range(asked.position, data.log_start_offset, now).await
             }
-            // One of the two hasn't heard of an election yet, or the leader is in trouble.
+            // One of the two brokers has stale metadata, or the leader has a failure.
             error => {
-                debug!(partition = %partition.name(), leader = %asked.position.leader, %error, "not fetched");
+                debug!(
+                    partition = %partition.name(),
+                    leader = %asked.position.leader,
+                    %error,
+                    "leader returned an error for the partition; backing off"
+                );
                 Taken::Nothing
             }
         }

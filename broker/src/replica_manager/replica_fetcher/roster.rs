@@ -1,4 +1,4 @@
-//! The partitions that follow one leader.
+//! The set of partitions that one replica fetcher fetches.
 
 use std::{
     collections::BTreeMap,
@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use super::Key;
 use crate::replica_manager::partition::Partition;
 
-/// Changed as the controller decides, and read by the fetcher before each of its fetches.
+/// Updated when the metadata changes, and read by the fetcher before each fetch.
 #[derive(Debug, Default)]
 pub(super) struct Roster {
     partitions: Mutex<BTreeMap<Key, Arc<Partition>>>,
@@ -19,26 +19,28 @@ pub(super) struct Roster {
 }
 
 impl Roster {
-    /// Partitions come, or have a leader of a new epoch: they are to be fetched soon.
+    /// Adds partitions that are new or have a new leader epoch, and wakes the fetcher.
     pub(super) fn join(&self, joining: Vec<Arc<Partition>>) {
         let joining = joining.into_iter().map(|partition| (partition.key(), partition));
         self.partitions().extend(joining);
         self.joined.notify_one();
     }
 
-    /// A partition goes. What was asked for it may still be answered, in vain.
+    /// Removes a partition. A fetch in flight may still return data for it, which is then
+    /// discarded.
     pub(super) fn leave(&self, key: Key) {
         self.partitions().remove(&key);
     }
 
-    /// All of them now. Who has joined before is among them.
+    /// The current partitions. Clears the pending wakeup, since the result includes all additions.
     pub(super) fn all(&self) -> Vec<(Key, Arc<Partition>)> {
         let _joined_before = self.joined().now_or_never();
         let partitions = self.partitions();
         partitions.iter().map(|(key, partition)| (*key, Arc::clone(partition))).collect()
     }
 
-    /// Returns when a partition has joined since this returned the last time, or [`Roster::all`].
+    /// Waits until a partition is added after the last call of this method or
+    /// [`FetcherPartitions::all`].
     pub(super) async fn joined(&self) {
         self.joined.notified().await;
     }

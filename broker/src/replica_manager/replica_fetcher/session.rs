@@ -1,7 +1,8 @@
-//! The fetch session with one leader, as its follower keeps it (KIP-227): the leader remembers what
-//! is fetched, so that a request names only what changed, and an answer only what has news.
+//! The follower's side of a fetch session (KIP-227), like Kafka's `FetchSessionHandler`. The leader
+//! caches the fetched partitions, so that requests and responses carry only the changes.
 //!
-//! A pure machine. It counts on one request at a time: each is answered, or lost, before the next.
+//! This is a state machine without I/O. It assumes one request at a time: each gets a response, or
+//! is declared lost, before the next.
 
 use std::collections::BTreeMap;
 
@@ -17,20 +18,20 @@ use crate::replica_manager::partition::FollowerFetch;
 
 const EPOCH_INITIAL: i32 = 0;
 
-/// What both sides know of the session.
+/// The session state that the follower and the leader share.
 #[derive(Debug, Default)]
 pub(super) struct Session {
-    /// 0 = none.
+    /// The session id, or 0 for no session.
     id: i32,
-    /// Of the next request; 0 = it opens a session.
+    /// The epoch of the next request. 0 creates a session.
     epoch: i32,
-    /// What the leader remembers, once the last request has reached it.
+    /// The leader's cached partitions, once it has received the last request.
     asked: BTreeMap<Key, FollowerFetch>,
 }
 
 impl Session {
-    /// Puts into a request what the leader needs to be told, if these partitions are wanted and no
-    /// others.
+    /// Fills in the session fields of a request, and the changes that make the leader's cache equal
+    /// to `partitions`.
     pub(super) fn ask(
         &mut self,
         wanted: BTreeMap<Key, FollowerFetch>,
@@ -44,7 +45,8 @@ impl Session {
         request.session_epoch = self.epoch;
         for (key, fetch) in &wanted {
             let known = self.asked.get(key);
-            // The leader knows by itself which high watermark it has told.
+            // A changed high watermark alone is not sent: the leader caches the one that it
+            // returned.
             if known.is_none_or(|known| !is_same(known, fetch)) {
                 name(&mut request.topics, *key, fetch, partition_bytes_max);
             }
@@ -55,11 +57,12 @@ impl Session {
         self.asked = wanted;
     }
 
-    /// Takes in the answer: what it says, partition by partition, and to which question. What it
-    /// leaves out has no news.
+    /// Advances the session, and pairs each partition in the response with its fetch parameters.
+    /// Omitted partitions are unchanged.
     ///
     /// # Errors
-    /// The leader's, or one for an answer to something else. Everything is asked anew then.
+    /// The response's top-level error, or INVALID_FETCH_SESSION_EPOCH for a response of another
+    /// session. The next request is then a full fetch.
     pub(super) fn answered(
         &mut self,
         response: FetchResponse,
@@ -77,7 +80,7 @@ impl Session {
         }
         self.id = response.session_id;
         self.epoch = match response.session_id {
-            // The leader has no session to give, or none any more.
+            // The leader created no session, or has closed it.
             0 => EPOCH_INITIAL,
             _ => self.epoch.checked_add(1).unwrap_or(1),
         };
@@ -93,8 +96,8 @@ impl Session {
         Ok(answers)
     }
 
-    /// The last request, or its answer, got lost: who knows what the leader remembers. The next
-    /// request opens another session, in this one's place.
+    /// Resets the session after a lost request or response, which leaves the leader's cache
+    /// unknown. The next request is a full fetch that replaces the session.
     pub(super) fn lost(&mut self) {
         self.epoch = EPOCH_INITIAL;
     }
@@ -158,7 +161,7 @@ mod tests {
         }
     }
 
-    /// What a request names, and what it forgets.
+    /// Builds a request. Returns it with the indexes of the partitions that it lists.
     fn ask(session: &mut Session, wanted: &[(i32, FollowerFetch)]) -> (FetchRequest, Vec<i32>) {
         let mut request = FetchRequest::default();
         let wanted = wanted.iter().map(|(index, fetch)| (key(*index), *fetch)).collect();
@@ -182,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_names_what_changed_and_forgets_what_left() {
+    fn incremental_request_lists_changed_and_forgotten_partitions() {
         let mut session = Session::default();
         let both = [(0, fetch(5, 1)), (1, fetch(5, 1))];
         let (request, named) = ask(&mut session, &both);
@@ -193,7 +196,7 @@ mod tests {
 
         let (request, named) = ask(&mut session, &[(0, fetch(5, 3)), (1, fetch(6, 3))]);
         assert_eq!((request.session_id, request.session_epoch), (9, 1));
-        assert_eq!(named, [1], "a high watermark alone is no news: the leader told it");
+        assert_eq!(named, [1], "a changed high watermark alone is not sent");
         session.answered(answer(9, &[])).unwrap();
 
         let (request, named) = ask(&mut session, &[(0, fetch(5, 3))]);
@@ -202,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_lost_answer_another_session_takes_the_place_of_this_one() {
+    fn lost_response_replaces_the_session() {
         let mut session = Session::default();
         ask(&mut session, &[(0, fetch(5, 1))]);
         session.answered(answer(9, &[0])).unwrap();
@@ -213,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_and_foreign_answers_end_the_session() {
+    fn error_or_wrong_session_id_resets_the_session() {
         let mut session = Session::default();
         for (response, id_after) in [
             (
@@ -235,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_asked_for_is_not_heard() {
+    fn unrequested_partition_is_ignored() {
         let mut session = Session::default();
         ask(&mut session, &[(0, fetch(5, 1))]);
         assert!(session.answered(answer(9, &[3])).unwrap().is_empty());

@@ -1,3 +1,4 @@
+//! Tests of reading offsets and groups from the offsets view.
 use coordinator::Groups;
 use protocol::{
     Offset, PartitionIndex, TopicName,
@@ -43,7 +44,7 @@ fn names(groups: &Groups) -> Vec<String> {
 }
 
 #[test]
-fn the_latest_commit_of_each_partition_is_there() {
+fn latest_commit_of_each_partition_wins() {
     let view = view();
     apply(&view, 3, &[commit("a", &at("t", 0), Some(1)), commit("a", &at("t", 1), Some(5))]);
     apply(&view, 5, &[commit("a", &at("t", 0), Some(2)), commit("a", &at("t", 1), None)]);
@@ -54,7 +55,7 @@ fn the_latest_commit_of_each_partition_is_there() {
 }
 
 #[test]
-fn groups_whose_names_begin_alike_are_told_apart() {
+fn group_ids_with_a_common_prefix_stay_separate() {
     let view = view();
     let records =
         ["a", "ab", "a\u{0}", "", "\u{ff}"].map(|group| commit(group, &at("t", 0), Some(7)));
@@ -66,7 +67,7 @@ fn groups_whose_names_begin_alike_are_told_apart() {
 }
 
 #[test]
-fn a_group_is_found_by_its_record_or_by_any_of_its_offsets() {
+fn group_loads_from_its_metadata_or_any_offset() {
     let view = view();
     let many =
         (0..i32::try_from(2 * SCAN_MAX).unwrap() + 1).map(|i| commit("a", &at("t", i), Some(1)));

@@ -1,4 +1,5 @@
-//! The rules of a topic that single records can break, and the errors that name them (KIP-467).
+//! Per-record validation against the topic's configuration, and the resulting record errors
+//! (KIP-467).
 
 use std::ops::RangeInclusive;
 
@@ -7,16 +8,16 @@ use protocol::{ErrorCode, Timestamp, records::RecordInfo};
 
 use super::RefusedBatch;
 
-/// How many invalid records of a batch are named. A small batch may decompress to millions.
+/// The most invalid records that a response lists. A small batch may decompress to millions.
 pub(super) const RECORD_ERRORS_MAX: usize = 1000;
 
-/// How many of them get a message of their own. Clients show the batch's for the others.
+/// How many record errors get their own message. Clients show the batch's message for the rest.
 const RECORD_MESSAGES_MAX: usize = 10;
 
 /// An invalid record of a refused batch.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct RecordError {
-    /// Its index in the batch.
+    /// The record's index in the batch.
     pub(crate) index: i32,
     pub(crate) message: Option<String>,
 }
@@ -50,7 +51,7 @@ impl RecordRules {
         Self { needs_keys, timestamps, cause: None, errors: Vec::new() }
     }
 
-    /// Whether a record may have this timestamp. It may always have none.
+    /// Whether a record may have this timestamp. -1, for no timestamp, is always allowed.
     pub(super) fn allows(&self, timestamp: Timestamp) -> bool {
         timestamp == Timestamp(-1) || self.timestamps.contains(&timestamp.0)
     }
@@ -76,7 +77,7 @@ impl RecordRules {
         }
     }
 
-    /// The verdict on the batch.
+    /// Returns the batch's error, if any record was invalid.
     pub(super) fn finish(self) -> Result<(), RefusedBatch> {
         let Some(cause) = self.cause else { return Ok(()) };
         let error = match cause {

@@ -1,3 +1,4 @@
+//! Tests of produced batch validation.
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -32,7 +33,10 @@ fn check(batch: &BytesMut, settings: &[(&str, &str)]) -> Result<ProducedBatch, R
 
 fn error(checked: Result<ProducedBatch, RefusedBatch>) -> ErrorCode {
     let refused = checked.map(|_| ()).unwrap_err();
-    assert!(refused.message.is_some_and(|message| !message.contains('\n')), "people read it");
+    assert!(
+        refused.message.is_some_and(|message| !message.contains('\n')),
+        "a refusal has a one-line message"
+    );
     refused.error
 }
 
@@ -40,22 +44,22 @@ fn indexes(refused: &RefusedBatch) -> Vec<i32> {
     refused.records.iter().map(|record| record.index).collect()
 }
 
-/// A batch of one record with so many zeros as its value.
+/// A batch of one record whose value is `size` zero bytes.
 fn zeros(size: usize, compression: Compression) -> BytesMut {
     let mut builder = BatchBuilder::new();
     builder.append(NOW, Some(b"key"), Some(&vec![0; size]), &[]);
     BytesMut::from(builder.finish(&BatchOptions { compression, ..Default::default() }))
 }
 
-// KIP-467.
+// The response lists the index of each invalid record (KIP-467).
 #[test]
-fn the_invalid_records_of_a_batch_are_named() {
+fn invalid_records_are_listed_by_index() {
     let early = NOW.0 - 5000;
     let settings = [("message.timestamp.before.max.ms", "1000")];
     let sent = batch(&[NOW.0, early, NOW.0, early], &BatchOptions::default());
     assert_eq!(indexes(&check(&sent, &settings).unwrap_err()), [1, 3]);
     let sent = batch(&[early; RECORD_ERRORS_MAX + 1], &BatchOptions::default());
-    assert!(check(&sent, &settings).unwrap_err().records.is_empty(), "too many to name");
+    assert!(check(&sent, &settings).unwrap_err().records.is_empty(), "too many to list");
 
     let mut builder = BatchBuilder::new();
     for key in [Some(&b"key"[..]), None, Some(b"key"), None] {
@@ -87,7 +91,7 @@ fn every_record_is_checked_and_a_timestamp_error_takes_precedence() {
 }
 
 #[test]
-fn a_good_batch_passes_untouched() {
+fn valid_batch_is_unchanged() {
     for compression in Compression::ALL {
         let sent = batch(&[NOW.0, NOW.0 + 5], &BatchOptions { compression, ..Default::default() });
         let checked = check(&sent, &[]).unwrap();
@@ -97,32 +101,33 @@ fn a_good_batch_passes_untouched() {
     }
 }
 
-/// A producer that says less than the truth would hide its records from the time index.
+/// An understated maximum timestamp would hide records from the time index.
 #[test]
-fn the_largest_timestamp_is_what_the_records_say_and_not_the_header() {
+fn max_timestamp_comes_from_the_records() {
     let mut sent = batch(&[NOW.0, NOW.0 + 5], &BatchOptions::default());
     set_max_timestamp(&mut sent, Stamped::CreateTime, Timestamp(3));
     let checked = check(&sent, &[]).unwrap();
     assert_eq!(checked.header.max_timestamp, Timestamp(NOW.0 + 5));
-    assert!(protocol::records::validate(&checked.bytes).is_ok(), "the checksum fits");
+    assert!(protocol::records::validate(&checked.bytes).is_ok(), "the CRC is updated");
 }
 
-/// Sarama's said -1 until 2025.
+/// Sarama sent a maximum timestamp of -1 until 2025.
 #[test]
-fn a_largest_timestamp_that_cannot_be_true_is_corrected() {
+fn missing_max_timestamp_is_corrected() {
     for compression in Compression::ALL {
         let options = BatchOptions { compression, ..BatchOptions::default() };
         let mut sent = batch(&[NOW.0, NOW.0 + 5, NOW.0 + 1], &options);
         set_max_timestamp(&mut sent, Stamped::CreateTime, Timestamp(-1));
         let checked = check(&sent, &[]).unwrap();
         assert_eq!(checked.header.max_timestamp, Timestamp(NOW.0 + 5), "{compression:?}");
-        assert!(protocol::records::validate(&checked.bytes).is_ok(), "the checksum fits");
+        assert!(protocol::records::validate(&checked.bytes).is_ok(), "the CRC is updated");
     }
 }
 
-/// KafkaJS takes the largest of those that the application gave, and leaves out the records that it stamped itself.
+/// KafkaJS computes the maximum from the application's timestamps only, and ignores those that it
+/// assigned itself.
 #[test]
-fn a_largest_timestamp_that_has_long_passed_is_checked() {
+fn old_max_timestamp_is_corrected() {
     let old = NOW.0 - 10 * 24 * 3_600_000;
     for compression in Compression::ALL {
         let options = BatchOptions { compression, ..BatchOptions::default() };
@@ -134,7 +139,7 @@ fn a_largest_timestamp_that_has_long_passed_is_checked() {
 }
 
 #[test]
-fn under_log_append_time_the_producers_times_are_nobodys_business() {
+fn log_append_time_ignores_producer_timestamps() {
     let sent = batch(&[0, i64::MAX], &BatchOptions::default());
     let checked = check(&sent, &[("message.timestamp.type", "LogAppendTime")]).unwrap();
     assert_eq!(checked.log_append_time, Some(NOW));
@@ -143,7 +148,7 @@ fn under_log_append_time_the_producers_times_are_nobodys_business() {
 }
 
 #[test]
-fn the_bounds_of_timestamps_are_exact() {
+fn timestamp_bounds_are_exact() {
     let bounds =
         [("message.timestamp.before.max.ms", "1000"), ("message.timestamp.after.max.ms", "500")];
     let at = |delta: i64| check(&batch(&[NOW.0, NOW.0 + delta], &BatchOptions::default()), &bounds);
@@ -153,16 +158,16 @@ fn the_bounds_of_timestamps_are_exact() {
 }
 
 #[test]
-fn the_limit_of_sizes_is_exact_and_counts_what_was_sent() {
+fn size_limit_is_exact_and_applies_to_the_sent_batch() {
     let sent = batch(&[NOW.0], &BatchOptions::default());
     let limit = |size: usize| check(&sent, &[("max.message.bytes", &size.to_string())]);
     assert!(limit(sent.len()).is_ok());
     assert_eq!(error(limit(sent.len() - 1)), ErrorCode::MessageTooLarge);
 }
 
-/// What fits compressed may not fit with the codec that the topic wants.
+/// A batch that fits with the producer's codec may not fit with the topic's.
 #[test]
-fn a_batch_that_grows_beyond_the_limit_when_recompressed_is_refused() {
+fn batch_too_large_after_recompression_is_refused() {
     let timestamps = [NOW.0; 100];
     let gzip = BatchOptions { compression: Compression::Gzip, ..Default::default() };
     let sent = batch(&timestamps, &gzip);
@@ -172,7 +177,7 @@ fn a_batch_that_grows_beyond_the_limit_when_recompressed_is_refused() {
 }
 
 #[test]
-fn recompression_changes_the_codec_and_nothing_else() {
+fn recompression_changes_only_the_codec() {
     let options = BatchOptions {
         compression: Compression::Gzip,
         producer_id: ProducerId(7),
@@ -203,7 +208,7 @@ fn recompression_changes_the_codec_and_nothing_else() {
 }
 
 #[test]
-fn zstd_is_refused_where_the_request_is_too_old_for_it() {
+fn zstd_is_refused_in_old_request_versions() {
     let zstd = BatchOptions { compression: Compression::Zstd, ..Default::default() };
     let sent = batch(&[NOW.0], &zstd);
     let refused = ProducedBatch::check(sent, &config(&[]), false, NOW);
@@ -230,9 +235,9 @@ fn skipping_validation_applies_only_where_the_records_are_not_needed() {
     assert_eq!(error(skipping(&sent, &[])), ErrorCode::InvalidRecord, "an implausible header");
 }
 
-/// A few bytes would fill one segment after the other.
+/// With an inflated record count, each tiny batch would use up a segment's offset range.
 #[test]
-fn a_count_of_records_that_cannot_be_true_is_found_out() {
+fn inflated_record_count_is_refused() {
     let gzip = BatchOptions { compression: Compression::Gzip, ..Default::default() };
     let claiming = |records: i32| {
         let mut sent = batch(&[NOW.0], &gzip);
@@ -247,9 +252,9 @@ fn a_count_of_records_that_cannot_be_true_is_found_out() {
 }
 
 proptest! {
-    /// Whatever a producer sends: refused, or one valid batch that starts at offset 0.
+    /// Any input is either refused or yields one valid batch with base offset 0.
     #[test]
-    fn what_passes_is_one_valid_batch(
+    fn accepted_input_is_one_valid_batch(
         damage in proptest::collection::vec((0_usize..100, any::<u8>()), 0..4),
         repair in any::<bool>(),
         codec in 0..5_usize,
@@ -276,13 +281,13 @@ proptest! {
 }
 
 #[test]
-fn the_compression_ratio_is_not_limited() {
+fn compression_ratio_is_not_limited() {
     let sent = zeros(4 << 20, Compression::Zstd);
     assert!(check(&sent, &[("max.message.bytes", "1024"), ("cleanup.policy", "compact")]).is_ok());
 }
 
 #[test]
-fn the_limit_of_decompressed_records_is_exact_and_named() {
+fn decompressed_record_limit_is_exact_and_named_in_the_error() {
     // Besides the value, the record has 3 bytes of key and 7 of other fields.
     let limit = [("max.decompressed.message.bytes", "1000")];
     for compression in Compression::ALL.into_iter().skip(1) {
@@ -295,7 +300,7 @@ fn the_limit_of_decompressed_records_is_exact_and_named() {
 }
 
 #[test]
-fn a_batch_that_decompresses_to_much_leaves_the_async_worker() {
+fn large_decompression_moves_to_the_blocking_pool() {
     let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build();
     runtime.unwrap().block_on(async {
         let (release, held) = std::sync::mpsc::channel::<()>();
@@ -307,7 +312,7 @@ fn a_batch_that_decompresses_to_much_leaves_the_async_worker() {
         };
         assert!(check(1000).now_or_never().unwrap().is_ok());
         let mut large = check(1 << 20);
-        assert!((&mut large).now_or_never().is_none(), "it waits for the blocking pool");
+        assert!((&mut large).now_or_never().is_none(), "validation waits for the blocking pool");
         drop(release);
         assert!(large.await.is_ok());
     });
