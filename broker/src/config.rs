@@ -1,10 +1,10 @@
-//! A node's configuration: Kafka's keys, from the `server.properties` that Kafka's users have.
+//! A node's configuration, read from Kafka's `server.properties` with Kafka's keys.
 //!
-//! One typed table (`keys`) drives parsing, defaults, documentation, DescribeConfigs and
-//! validation. Settings come from the file, over it from the environment, over it from the command
-//! line. What comes out is [`BrokerConfig`], which has everything parsed and nothing unchecked.
-//! [`Sources`] brings the file's text and the environment. Only config providers and host names in
-//! `max.connections.per.ip.overrides` make loading call the operating system.
+//! One typed table (`keys`) drives parsing, defaults, validation, DescribeConfigs and
+//! `docs/configuration.md`. The environment overrides the file, and the command line overrides
+//! both. The result is a fully parsed and validated [`BrokerConfig`]. The caller supplies the
+//! file's text and the environment in [`Sources`], so loading calls the operating system only for
+//! config providers and for host names in `max.connections.per.ip.overrides`.
 
 mod cluster_id;
 mod defaults;
@@ -24,6 +24,8 @@ mod sources;
 mod system;
 pub(crate) mod topic_config;
 
+#[cfg(test)]
+pub(crate) mod generated_page;
 #[cfg(test)]
 mod tests;
 
@@ -50,175 +52,176 @@ pub(crate) use system::read_text;
 use endpoints::Endpoints;
 use sources::{FOREVER, Settings};
 
-/// How many signs of life must be lost before a voter misses its leader.
+/// The number of Raft heartbeats that a voter must miss before it starts an election.
 const HEARTBEATS_PER_ELECTION_TIMEOUT: u32 = 4;
 
-/// What `queued.max.request.bytes=-1` means here: every buffer has a bound.
+/// The limit that applies for `queued.max.request.bytes=-1`. Unlike in Kafka, it is never
+/// unbounded.
 const REQUEST_MEMORY_BYTES_DEFAULT: usize = 512 << 20;
 
-/// Everything a node needs to know to start. Times that mean "never" in Kafka are a hundred years,
-/// or `None` where nothing is to be done.
+/// A node's validated configuration. A duration that Kafka treats as infinite is a hundred years
+/// here, or `None` if it disables a periodic task.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BrokerConfig {
-    /// This node's number in the cluster.
+    /// This node's id.
     pub node_id: BrokerId,
-    /// What it does there.
+    /// `process.roles`.
     pub roles: Roles,
-    /// Where it stands.
+    /// `broker.rack`.
     pub rack: Option<String>,
 
-    /// Where it tells its metrics.
+    /// The address of the admin port, which serves metrics.
     pub admin_listener: Option<Address>,
-    /// Where it listens.
+    /// The listeners to bind.
     pub listeners: Vec<Listener>,
-    /// What it tells clients and brokers about that.
+    /// The endpoints advertised to clients and other brokers.
     pub advertised_listeners: Vec<Listener>,
-    /// What it tells about its listeners as a controller.
+    /// The endpoints advertised for this node's controller listeners.
     pub advertised_controller_listeners: Vec<Listener>,
-    /// The listener that brokers use among themselves.
+    /// The listener for traffic between brokers.
     pub inter_broker_listener_name: String,
-    /// The listeners that controllers use. A node that is no controller dials the first.
+    /// The names of the controller listeners. A broker-only node connects to the first.
     pub controller_listener_names: Vec<String>,
-    /// The controllers that it's told of.
+    /// The configured voters or bootstrap servers.
     pub quorum: Quorum,
-    /// Whether it is all of the quorum.
+    /// Whether this node is the quorum's only voter.
     pub is_quorum_of_one: bool,
-    /// Whether it formats its directories itself: alone, and without a file, as on a first try. Elsewhere an empty
-    /// directory may be a disk that isn't mounted.
+    /// Whether the node formats its empty directories at start. Only a sole voter without a
+    /// configuration file does: on other nodes an empty directory may be an unmounted disk.
     pub formats_itself: bool,
-    /// The cluster id that the environment gives. Empty directories are formatted with it.
+    /// The cluster id from the environment. Empty directories are formatted with it.
     pub cluster_id: Option<ClusterId>,
     /// The voters of Bitnami's `KAFKA_INITIAL_CONTROLLERS`, if this controller is one of them.
     pub initial_voters: Vec<Voter>,
 
-    /// The directories of the partitions' logs.
+    /// The directories that hold partition logs.
     pub log_dirs: Vec<PathBuf>,
-    /// The directory of the controllers' log: one of `log_dirs` or one of its own.
+    /// The directory of the metadata log. It may be one of `log_dirs`.
     pub metadata_log_dir: PathBuf,
-    /// How little space may be left on a disk before produce requests are refused.
+    /// The free disk space below which produce requests are rejected.
     pub log_dir_free_bytes_min: u64,
-    /// After how many entries of the metadata log a controller makes a snapshot.
+    /// The number of metadata log entries between two snapshots.
     pub metadata_snapshot_entries: u64,
-    /// How many entries are kept although a snapshot holds them.
+    /// The number of metadata log entries retained behind a snapshot.
     pub metadata_log_entries_kept: u64,
-    /// How many logs of one directory are recovered at a time.
+    /// The number of logs recovered concurrently in each directory.
     pub recovery_threads_per_data_dir: usize,
-    /// How often logs are searched for segments to drop.
+    /// The interval between retention checks.
     pub log_retention_check_interval: Duration,
-    /// How often logs are searched for records to sync. `None` = never.
+    /// The interval between checks for logs that need a flush. `None` disables them.
     pub log_flush_scheduler_interval: Option<Duration>,
-    /// How often recovery points are written down.
+    /// The interval between recovery point checkpoints.
     pub recovery_point_checkpoint_interval: Duration,
     /// Whether the records of compressed batches are validated.
     pub compressed_batch_validation_enable: bool,
-    /// Whether compacted topics are cleaned.
+    /// Whether log compaction runs.
     pub log_cleaner_enable: bool,
-    /// How many logs are cleaned at a time.
+    /// The number of logs compacted concurrently.
     pub log_cleaner_threads: usize,
-    /// The memory for telling keys apart, in bytes, of all cleaners together.
+    /// The total size of all cleaners' offset maps, in bytes.
     pub log_cleaner_dedupe_buffer_size: usize,
-    /// How fast all cleaners together read and write.
+    /// The limit on all cleaners' combined I/O.
     pub log_cleaner_io_bytes_per_second_max: f64,
-    /// How long a cleaner sleeps when nothing is to be cleaned.
+    /// How long a cleaner sleeps when no log needs compaction.
     pub log_cleaner_backoff: Duration,
     /// How long an idle producer's state is kept.
     pub producer_id_expiration: Duration,
-    /// How often producers are searched for idle ones.
+    /// The interval between checks for expired producer ids.
     pub producer_id_expiration_check_interval: Duration,
 
-    /// The largest request that is read.
+    /// The size limit of a request.
     pub socket_request_bytes_max: usize,
-    /// How many connections it holds.
+    /// The connection limit of each listener.
     pub connections_max: usize,
-    /// How many of one address.
+    /// The connection limit of each IP address.
     pub connections_per_ip_max: usize,
-    /// Other limits for single addresses.
+    /// Per-address overrides of `connections_per_ip_max`.
     pub connections_per_ip_overrides: BTreeMap<IpAddr, usize>,
-    /// How long a connection may be silent.
+    /// The idle time after which a connection is closed.
     pub connections_max_idle: Duration,
-    /// How many bytes of requests it holds.
+    /// The memory limit for buffered requests.
     pub request_bytes_queued_max: usize,
-    /// The most that one fetch is answered with.
+    /// The size limit of a Fetch response.
     pub fetch_bytes_max: usize,
-    /// How many incremental fetch sessions it remembers.
+    /// The capacity of the incremental fetch session cache.
     pub fetch_sessions_max: usize,
-    /// How long a request to another node may take.
+    /// The timeout of a request to another node.
     pub request_timeout: Duration,
-    /// How long a connection to another node may take to open at first.
+    /// The initial timeout for connecting to another node.
     pub connection_setup_timeout: Duration,
 
-    /// Whether asking for a topic creates it.
+    /// Whether a Metadata request may create a missing topic.
     pub auto_create_topics_enable: bool,
     /// Whether topics can be deleted.
     pub delete_topic_enable: bool,
-    /// How many partitions a topic gets by default.
+    /// The default partition count of a new topic.
     pub num_partitions: i32,
-    /// How many replicas a partition gets by default.
+    /// The default replication factor of a new topic.
     pub default_replication_factor: i16,
 
-    /// What consumer groups go by.
+    /// The group coordinator's settings.
     pub groups: GroupConfig,
-    /// Whether `group.coordinator.rebalance.protocols` has the consumer protocol.
+    /// Whether `group.coordinator.rebalance.protocols` includes `consumer` (KIP-848).
     pub serves_consumer_protocol: bool,
-    /// How the topic is created that holds what they have committed.
+    /// The settings with which `__consumer_offsets` is created.
     pub offsets_topic: OffsetsTopic,
-    /// How long a commit may wait for the replicas.
+    /// How long an offset commit may wait for replication.
     pub offsets_commit_timeout: Duration,
 
-    /// Whether a node that stops hands its partitions to others first.
+    /// Whether a broker moves its leaderships to other replicas before it stops.
     pub controlled_shutdown_enable: bool,
-    /// How long that may take before it stops all the same.
+    /// The timeout of a controlled shutdown, after which the broker stops anyway.
     pub controlled_shutdown_time_max: Duration,
-    /// How often it tells the controller that it lives.
+    /// The interval between a broker's heartbeats to the controller.
     pub broker_heartbeat_interval: Duration,
-    /// How long a broker may be silent before it is fenced.
+    /// The time without a heartbeat after which a broker is fenced.
     pub broker_session_timeout: Duration,
-    /// How long the first registration may take.
+    /// The timeout of the first registration with the controller.
     pub initial_broker_registration_timeout: Duration,
-    /// How long starting may take.
+    /// The timeout of the whole startup.
     pub startup_time_max: Duration,
 
-    /// How long a follower may lag before it is out of sync.
+    /// How long a follower may lag before it is removed from the ISR.
     pub replica_lag_time_max: Duration,
-    /// How long a fetch from the leader may take.
+    /// The timeout of a follower's Fetch request.
     pub replica_socket_timeout: Duration,
-    /// The most that is fetched of one partition at once.
+    /// The per-partition size limit of a follower's fetch.
     pub replica_fetch_bytes_max: usize,
-    /// How long a fetch from the leader waits for records.
+    /// How long the leader may delay a follower's fetch while waiting for records.
     pub replica_fetch_wait_max: Duration,
-    /// How long to wait after a failed fetch.
+    /// The backoff after a failed fetch.
     pub replica_fetch_backoff: Duration,
-    /// The least that a fetch from the leader is answered with until it has waited long enough.
+    /// The bytes that a follower's fetch waits for, up to `replica_fetch_wait_max`.
     pub replica_fetch_bytes_min: usize,
-    /// The most that is fetched from the leader at once.
+    /// The total size limit of a follower's fetch.
     pub replica_fetch_response_bytes_max: usize,
-    /// How often high watermarks are written down.
+    /// The interval between high watermark checkpoints.
     pub high_watermark_checkpoint_interval: Duration,
-    /// Whether leadership returns to the preferred replicas by itself.
+    /// Whether the controller moves leadership back to preferred replicas.
     pub auto_leader_rebalance_enable: bool,
-    /// How often it's checked whether leadership is where it should be.
+    /// The interval between checks for preferred leader elections.
     pub leader_imbalance_check_interval: Duration,
 
-    /// How long a controller waits for a silent leader.
+    /// The Raft election timeout.
     pub quorum_election_timeout: Duration,
-    /// How often a leading controller gives a sign of life.
+    /// The interval between the Raft leader's heartbeats.
     pub quorum_heartbeat_interval: Duration,
 
-    /// Every key that was set, as it was written: the static layer under topics' configuration.
+    /// Every key that was set, as text: the static layer under dynamic and topic configuration.
     pub static_overrides: Overrides,
 }
 
-/// A configuration, and what its operator should hear about it.
+/// A loaded configuration and its warnings.
 #[derive(Debug, Clone)]
 pub struct Loaded {
     /// The configuration.
     pub config: BrokerConfig,
-    /// A line each, to be logged.
+    /// Warnings to log, one line each.
     pub warnings: Vec<String>,
 }
 
 impl BrokerConfig {
-    /// Puts the sources together and checks everything.
+    /// Merges the sources and validates the result.
     ///
     /// # Errors
     /// One line that names the key, its value, where it was set, and what to do.
@@ -239,7 +242,7 @@ impl BrokerConfig {
         let log_dirs = log_dirs(settings)?;
         let metadata_log_dir = match settings.text("metadata.log.dir") {
             Some(dir) => PathBuf::from(dir),
-            None => log_dirs.first().expect("checked above").clone(),
+            None => log_dirs.first().expect("log_dirs is not empty").clone(),
         };
         let initial_voters = match roles.controller && quorum.voters.is_empty() {
             true => quorum::initial_voters(&sources.environment, node_id)?,
@@ -321,11 +324,11 @@ impl BrokerConfig {
             auto_create_topics_enable: settings.boolean("auto.create.topics.enable"),
             delete_topic_enable: settings.boolean("delete.topic.enable"),
             num_partitions: i32::try_from(settings.number("num.partitions"))
-                .expect("the key is of type int"),
+                .expect("the key's type is int"),
             default_replication_factor: i16::try_from(
                 settings.number("default.replication.factor"),
             )
-            .expect("a rule has checked it"),
+            .expect("rules::check validated the range"),
 
             groups: groups::group_config(settings)?,
             serves_consumer_protocol: groups::serves_consumer_protocol(settings)?,
@@ -360,19 +363,19 @@ impl BrokerConfig {
         })
     }
 
-    /// The listeners on which clients and brokers are served.
+    /// The listeners that serve clients and other brokers.
     pub fn broker_listeners(&self) -> impl Iterator<Item = &Listener> {
         self.listeners.iter().filter(|listener| !self.is_controller_listener(&listener.name))
     }
 
-    /// The voters that the configuration lists by address. They learn each other's directory ids
-    /// when they found the quorum.
+    /// The voters that the configuration lists by address. They exchange their directory ids when
+    /// they bootstrap the quorum.
     #[must_use]
     pub fn listed_voters(&self) -> &[Voter] {
         if self.quorum.voters.is_empty() { &self.initial_voters } else { &self.quorum.voters }
     }
 
-    /// The controllers to begin with: host and port of each.
+    /// The host and port of each controller to contact first.
     #[must_use]
     pub fn controllers(&self) -> Vec<(String, u16)> {
         let voters = self.quorum.voters.iter().map(|voter| &voter.address);
@@ -384,14 +387,14 @@ impl BrokerConfig {
         addresses.into_iter().map(|address| (address.host.clone(), address.port)).collect()
     }
 
-    /// Where this node is reached as a controller, if it's one.
+    /// This node's advertised controller address, if it is a controller.
     #[must_use]
     pub fn own_controller_address(&self) -> Option<(String, u16)> {
         let own = self.advertised_controller_listeners.first()?;
         Some((own.host.clone(), own.port))
     }
 
-    /// Whether a listener is one of the controllers'.
+    /// Whether `name` is in `controller.listener.names`.
     #[must_use]
     pub fn is_controller_listener(&self, name: &str) -> bool {
         self.controller_listener_names.iter().any(|own| own == name)
@@ -399,7 +402,7 @@ impl BrokerConfig {
 }
 
 fn positive(settings: &Settings, name: &str) -> u64 {
-    u64::try_from(settings.number(name)).expect("the table refuses negative ones")
+    u64::try_from(settings.number(name)).expect("the key's range excludes negative values")
 }
 
 /// `log.dirs`, or `log.dir` where it isn't set.
@@ -408,14 +411,14 @@ fn log_dirs(settings: &mut Settings) -> Result<Vec<PathBuf>, ConfigError> {
     let mut dirs: Vec<PathBuf> = Vec::new();
     for dir in settings.list(key).into_iter().map(PathBuf::from) {
         if dirs.contains(&dir) {
-            settings.warn(key, "a directory is named twice, and is used once");
+            settings.warn(key, "a directory is listed twice; the duplicate is ignored");
         } else {
             dirs.push(dir);
         }
     }
     if dirs.is_empty() {
         return Err(ConfigError::Rule(format!(
-            "{}: name at least one directory, as log.dirs=/var/lib/ottla",
+            "{}: list at least one directory, such as log.dirs=/var/lib/ottla",
             settings.blame(key)
         )));
     }

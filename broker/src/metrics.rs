@@ -11,20 +11,20 @@ use std::{
 
 use protocol::{ApiKey, PartitionIndex, TopicId};
 
-/// What has happened since the node's process started.
+/// Event counts since the process started.
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
-    /// How often replicas left the in-sync replicas of a partition that this broker leads.
+    /// ISR shrinks of the partitions that this broker leads.
     pub(crate) isr_shrinks: Counter,
-    /// How often replicas joined them.
+    /// ISR expansions of the partitions that this broker leads.
     pub(crate) isr_expands: Counter,
     pub(crate) traffic: Traffic,
     pub(crate) requests: Requests,
-    /// Logs whose compaction has failed: they grow until the next start.
+    /// Logs whose compaction has failed. They grow until the next restart.
     pub(crate) uncleanable: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
 }
 
-/// What went through a partition, or through all of them.
+/// Traffic counters of one partition, or of the whole broker.
 #[derive(Debug, Default)]
 pub(crate) struct Traffic {
     pub(crate) messages_in: Counter,
@@ -35,36 +35,35 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    /// A producer's batch was appended.
+    /// Counts a batch appended from a producer.
     pub(crate) fn produced(&self, bytes: usize, records: i32) {
         self.bytes_in.add(count(bytes));
         self.messages_in.add(u64::try_from(records).unwrap_or(0));
     }
 
-    /// A leader's batches were appended.
+    /// Counts batches replicated from the leader.
     pub(crate) fn replicated(&self, bytes: usize) {
         self.replication_bytes_in.add(count(bytes));
     }
 
-    /// Batches are sent: to a follower, or to a consumer.
+    /// Counts batches sent to a follower or a consumer.
     pub(crate) fn sent(&self, bytes: usize, to_follower: bool) {
         let out = if to_follower { &self.replication_bytes_out } else { &self.bytes_out };
         out.add(count(bytes));
     }
 }
 
-/// Counts up.
+/// A monotonic counter.
 #[derive(Debug, Default)]
 pub(crate) struct Counter(AtomicU64);
 
 impl Counter {
-    /// One more.
     pub(crate) fn one(&self) {
         self.add(1);
     }
 
     fn add(&self, more: u64) {
-        // Nothing else is concluded from it, so the order doesn't matter.
+        // Relaxed is enough: no other memory access depends on the count.
         self.0.fetch_add(more, Ordering::Relaxed);
     }
 
@@ -73,7 +72,7 @@ impl Counter {
     }
 }
 
-/// Requests, by their API.
+/// Request counters, one per API.
 #[derive(Debug)]
 pub(crate) struct Requests {
     pub(crate) by_api: BTreeMap<ApiKey, Counter>,
@@ -86,7 +85,7 @@ impl Default for Requests {
 }
 
 impl Requests {
-    /// One of these has come.
+    /// Counts a received request.
     pub(crate) fn count(&self, key: ApiKey) {
         if let Some(counter) = self.by_api.get(&key) {
             counter.one();
@@ -94,7 +93,7 @@ impl Requests {
     }
 }
 
-/// A number of things, as it's shown.
+/// Converts a length to a metric value.
 pub(crate) fn count(things: usize) -> u64 {
-    u64::try_from(things).expect("a usize has no more than 64 bits")
+    u64::try_from(things).expect("a usize fits in 64 bits")
 }

@@ -1,7 +1,6 @@
 //! Collects a node's metrics for a scrape.
 //!
-//! Gauges such as leadership and lag are computed on demand. A metric that Kafka has carries the name
-//! that the JMX exporter gives it, so that existing dashboards show it; others start with `ottla_`.
+//! Gauges such as leadership and lag are computed on demand. The metrics are declared in `catalog`.
 
 mod controllers;
 mod groups;
@@ -9,18 +8,24 @@ mod replicas;
 
 use protocol::BrokerId;
 
-use super::exposition::{Exposition, Format};
+use super::{
+    catalog,
+    exposition::{Exposition, Format},
+};
 use crate::api::Broker;
-use groups::Groups;
-pub(super) use groups::Leaders;
+pub(super) use groups::EndOffsetClient;
+use groups::GroupMetrics;
 
-/// All of a node's metrics, now.
-pub(super) async fn page(broker: &Broker, leaders: &Leaders, format: Format) -> String {
-    let groups = Groups::of(broker, leaders).await;
+/// Collects all of the node's metrics, and renders them in `format`.
+pub(super) async fn scrape(
+    broker: &Broker,
+    end_offsets: &EndOffsetClient,
+    format: Format,
+) -> String {
+    let groups = GroupMetrics::collect(broker, end_offsets).await;
     let mut page = Exposition::new(format);
     let BrokerId(id) = broker.id();
-    page.gauge("ottla_build_info", "The version of ottla, and the node that runs it.")
-        .sample(&[("version", env!("CARGO_PKG_VERSION")), ("node_id", &id.to_string())], 1_u64);
+    page.family(&catalog::BUILD_INFO).sample(&[env!("CARGO_PKG_VERSION"), &id.to_string()], 1_u64);
     if broker.config.roles.broker {
         replicas::write(broker, &mut page);
         groups.write(&mut page);
@@ -28,10 +33,9 @@ pub(super) async fn page(broker: &Broker, leaders: &Leaders, format: Format) -> 
     if let Ok(controller) = broker.controller() {
         controllers::write(controller, &mut page);
     }
-    let name = "kafka_network_requestmetrics_requests";
-    let mut requests = page.counter(name, "Requests that have come, by their API.");
+    let mut requests = page.family(&catalog::REQUESTS);
     for (key, counter) in &broker.metrics.requests.by_api {
-        requests.sample(&[("request", key.name())], counter.get());
+        requests.sample(&[key.name()], counter.get());
     }
     page.finish()
 }

@@ -1,11 +1,13 @@
-//! Prometheus' text format 0.0.4, and OpenMetrics 1.0 for who asks for it. They differ in what a
-//! counter's family is called, and in the last line.
+//! Writes Prometheus' text format 0.0.4 and OpenMetrics 1.0. The two differ only in the name of a
+//! counter's family and in the final `# EOF` line.
 //!
-//! The crates that there are write one of the two; what is the same in both is a line for a number.
+//! The available crates each write only one of the formats, and the shared part is small.
 
 use std::fmt::Write as _;
 
-/// What is written.
+const INFALLIBLE: &str = "writing to a String cannot fail";
+
+/// An exposition format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Format {
     Text,
@@ -13,8 +15,8 @@ pub(super) enum Format {
 }
 
 impl Format {
-    /// The one that a request's `Accept` asks for. Whoever names OpenMetrics reads it.
-    pub(super) fn accepted(accept: &str) -> Self {
+    /// Chooses OpenMetrics if the `Accept` header lists it at all, and the text format otherwise.
+    pub(super) fn negotiate(accept: &str) -> Self {
         if accept.contains("application/openmetrics-text") { Self::OpenMetrics } else { Self::Text }
     }
 
@@ -26,18 +28,55 @@ impl Format {
     }
 }
 
-/// A page in the making.
+/// The type of a metric.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Gauge,
+    Counter,
+}
+
+impl Kind {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Gauge => "gauge",
+            Self::Counter => "counter",
+        }
+    }
+}
+
+/// The descriptor of a metric. All of them are declared in `catalog`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Metric {
+    /// The name, without a counter's `_total` suffix.
+    pub(super) name: &'static str,
+    pub(super) kind: Kind,
+    pub(super) labels: &'static [&'static str],
+    pub(super) help: &'static str,
+}
+
+impl Metric {
+    /// The name that its samples carry.
+    pub(super) fn sample_name(&self) -> String {
+        match self.kind {
+            Kind::Gauge => self.name.to_owned(),
+            Kind::Counter => format!("{}_total", self.name),
+        }
+    }
+}
+
+/// Builds the body of a scrape response.
 #[derive(Debug)]
 pub(super) struct Exposition {
     format: Format,
     text: String,
 }
 
-/// One metric: numbers of the same name, told apart by their labels.
+/// Writes the samples of one metric.
 #[derive(Debug)]
 pub(super) struct Family<'a> {
     text: &'a mut String,
     name: String,
+    labels: &'static [&'static str],
 }
 
 impl Exposition {
@@ -45,21 +84,13 @@ impl Exposition {
         Self { format, text: String::new() }
     }
 
-    /// What goes up and down.
-    pub(super) fn gauge(&mut self, name: &str, help: &str) -> Family<'_> {
-        self.family(name, name, "gauge", help)
-    }
-
-    /// What goes up. `_total` is put to its name.
-    pub(super) fn counter(&mut self, name: &str, help: &str) -> Family<'_> {
-        let sample = format!("{name}_total");
-        let family = if self.format == Format::OpenMetrics { name } else { &sample };
-        self.family(family, &sample, "counter", help)
-    }
-
-    fn family(&mut self, family: &str, sample: &str, kind: &str, help: &str) -> Family<'_> {
-        write!(self.text, "# HELP {family} {help}\n# TYPE {family} {kind}\n").expect("it's memory");
-        Family { text: &mut self.text, name: sample.to_owned() }
+    /// Starts a metric with its `HELP` and `TYPE` lines.
+    pub(super) fn family(&mut self, metric: &Metric) -> Family<'_> {
+        let name = metric.sample_name();
+        let family = if self.format == Format::OpenMetrics { metric.name } else { &name };
+        let (help, kind) = (metric.help, metric.kind.name());
+        write!(self.text, "# HELP {family} {help}\n# TYPE {family} {kind}\n").expect(INFALLIBLE);
+        Family { text: &mut self.text, name, labels: metric.labels }
     }
 
     pub(super) fn finish(mut self) -> String {
@@ -71,23 +102,27 @@ impl Exposition {
 }
 
 impl Family<'_> {
-    /// One of its numbers.
-    pub(super) fn sample(&mut self, labels: &[(&str, &str)], value: impl Into<i128>) -> &mut Self {
+    /// Writes a sample, with one value for each of the metric's labels, in their declared order.
+    pub(super) fn sample(&mut self, label_values: &[&str], value: impl Into<i128>) {
+        debug_assert_eq!(label_values.len(), self.labels.len(), "labels of {}", self.name);
+        self.write_sample(label_values, value.into());
+    }
+
+    /// Writes a sample without labels: the metric's only value, or its total.
+    pub(super) fn value(&mut self, value: impl Into<i128>) {
+        self.write_sample(&[], value.into());
+    }
+
+    fn write_sample(&mut self, label_values: &[&str], value: i128) {
         self.text.push_str(&self.name);
-        for (index, (label, text)) in labels.iter().enumerate() {
+        for (index, (label, text)) in self.labels.iter().zip(label_values).enumerate() {
             let before = if index == 0 { '{' } else { ',' };
-            write!(self.text, "{before}{label}=\"").expect("it's memory");
+            write!(self.text, "{before}{label}=\"").expect(INFALLIBLE);
             self.push_escaped(text);
             self.text.push('"');
         }
-        let after = if labels.is_empty() { "" } else { "}" };
-        writeln!(self.text, "{after} {}", value.into()).expect("it's memory");
-        self
-    }
-
-    /// Its only number.
-    pub(super) fn value(&mut self, value: impl Into<i128>) {
-        self.sample(&[], value);
+        let after = if label_values.is_empty() { "" } else { "}" };
+        writeln!(self.text, "{after} {value}").expect(INFALLIBLE);
     }
 
     fn push_escaped(&mut self, text: &str) {
@@ -106,32 +141,37 @@ impl Family<'_> {
 mod tests {
     use super::*;
 
-    fn written(format: Format) -> String {
+    fn render(format: Format) -> String {
         let mut page = Exposition::new(format);
-        page.gauge("a_lag", "How far.").sample(&[("topic", "t\\\"\n"), ("b", "")], -1_i64);
-        page.counter("b", "How often.").sample(&[], 2_u64).sample(&[("c", "d")], 3_u64);
+        let gauge =
+            Metric { name: "a_lag", kind: Kind::Gauge, labels: &["topic", "b"], help: "How far." };
+        page.family(&gauge).sample(&["t\\\"\n", ""], -1_i64);
+        let counter = Metric { name: "b", kind: Kind::Counter, labels: &["c"], help: "How often." };
+        let mut family = page.family(&counter);
+        family.value(2_u64);
+        family.sample(&["d"], 3_u64);
         page.finish()
     }
 
     #[test]
-    fn a_counters_family_is_called_differently_in_the_two_formats() {
+    fn formats_differ_in_counter_family_name_and_eof() {
         assert_eq!(
-            written(Format::Text),
+            render(Format::Text),
             "# HELP a_lag How far.\n# TYPE a_lag gauge\na_lag{topic=\"t\\\\\\\"\\n\",b=\"\"} -1\n\
              # HELP b_total How often.\n# TYPE b_total counter\nb_total 2\nb_total{c=\"d\"} 3\n"
         );
         assert_eq!(
-            written(Format::OpenMetrics),
+            render(Format::OpenMetrics),
             "# HELP a_lag How far.\n# TYPE a_lag gauge\na_lag{topic=\"t\\\\\\\"\\n\",b=\"\"} -1\n\
              # HELP b How often.\n# TYPE b counter\nb_total 2\nb_total{c=\"d\"} 3\n# EOF\n"
         );
     }
 
     #[test]
-    fn who_names_openmetrics_gets_it() {
+    fn accept_header_selects_the_format() {
         let prometheus = "application/openmetrics-text;version=1.0.0;q=0.6,text/plain;q=0.3";
-        assert_eq!(Format::accepted(prometheus), Format::OpenMetrics);
-        assert_eq!(Format::accepted("*/*"), Format::Text);
-        assert_eq!(Format::accepted(""), Format::Text);
+        assert_eq!(Format::negotiate(prometheus), Format::OpenMetrics);
+        assert_eq!(Format::negotiate("*/*"), Format::Text);
+        assert_eq!(Format::negotiate(""), Format::Text);
     }
 }

@@ -1,7 +1,7 @@
-//! The admin port: `GET /metrics`, in just enough HTTP/1.1.
+//! The admin port: a minimal HTTP/1.1 server for `GET /metrics`.
 //!
-//! httparse reads the request; the rest is a bound on everything. Each connection gets one answer
-//! and is closed.
+//! httparse parses the request. Connections, request size and time are all bounded. Each connection
+//! gets one response and is then closed.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,40 +14,40 @@ use tokio::{
 use tracing::{debug, info, warn};
 
 use super::{
-    collectors::{Leaders, page},
+    collectors::{EndOffsetClient, scrape},
     exposition::Format,
 };
-use crate::{api::Broker, runtime::Shutdown};
+use crate::{api::Broker, metrics::count, runtime::Shutdown};
 
-/// Connections that are served at a time; others wait in the system's queue.
+/// The limit on concurrent connections. Further ones wait in the kernel's accept queue.
 const CONNECTIONS_MAX: usize = 16;
 
-/// How long a connection may take, from its request's first byte to its answer's last.
+/// The timeout for a whole connection: reading the request and writing the response.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// How many bytes a request may have, with its headers; whatever comes after these isn't read.
+/// The size limit of the request line and headers. A request body is never read.
 const REQUEST_BYTES_MAX: usize = 8 << 10;
 
-/// How many headers it may have.
+/// The limit on the number of request headers.
 const HEADERS_MAX: usize = 64;
 
-/// After a failed accept the listener pauses, so as not to spin.
+/// The backoff after a failed accept, which prevents a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// A bound port that doesn't answer yet.
+/// The admin port, bound but not yet serving.
 pub(crate) struct AdminListener(pub(crate) Box<dyn Listener>);
 
 impl AdminListener {
-    /// Answers until shutdown is requested.
+    /// Serves requests until shutdown is requested.
     pub(crate) async fn run(mut self, broker: Arc<Broker>, shutdown: Shutdown) {
         let free = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        let leaders = Arc::<Leaders>::default();
+        let end_offsets = Arc::<EndOffsetClient>::default();
         info!("metrics are on http://{}/metrics", self.0.local_addr());
         loop {
             let permit = tokio::select! {
                 biased;
                 () = shutdown.requested() => return,
-                permit = Arc::clone(&free).acquire_owned() => permit.expect("never closed"),
+                permit = Arc::clone(&free).acquire_owned() => permit.expect("the semaphore is never closed"),
             };
             let accepted = tokio::select! {
                 biased;
@@ -63,14 +63,14 @@ impl AdminListener {
                 }
             };
             let (broker, shutdown) = (Arc::clone(&broker), shutdown.clone());
-            let leaders = Arc::clone(&leaders);
+            let end_offsets = Arc::clone(&end_offsets);
             tokio::spawn(async move {
-                let serving = timeout(CONNECTION_TIME_MAX, serve(stream, &broker, &leaders));
+                let serving = timeout(CONNECTION_TIME_MAX, serve(stream, &broker, &end_offsets));
                 tokio::select! {
                     biased;
                     () = shutdown.requested() => {}
                     served = serving => if !matches!(served, Ok(Ok(()))) {
-                        debug!(%peer, "a request on the admin port wasn't answered");
+                        debug!(%peer, "admin request failed or timed out");
                     },
                 }
                 drop(permit);
@@ -79,7 +79,11 @@ impl AdminListener {
     }
 }
 
-async fn serve(mut stream: Stream, broker: &Broker, leaders: &Leaders) -> std::io::Result<()> {
+async fn serve(
+    mut stream: Stream,
+    broker: &Broker,
+    end_offsets: &EndOffsetClient,
+) -> std::io::Result<()> {
     let mut request = Vec::new();
     let wanted = loop {
         match read(&request) {
@@ -90,27 +94,23 @@ async fn serve(mut stream: Stream, broker: &Broker, leaders: &Leaders) -> std::i
             None => {}
         }
         let room = REQUEST_BYTES_MAX - request.len();
-        if (&mut stream).take(count_of(room)).read_buf(&mut request).await? == 0 {
+        if (&mut stream).take(count(room)).read_buf(&mut request).await? == 0 {
             return Err(std::io::ErrorKind::UnexpectedEof.into());
         }
     };
     let response = match wanted {
-        Ok(wanted) => wanted.response(page(broker, leaders, wanted.format).await),
+        Ok(wanted) => wanted.response(scrape(broker, end_offsets, wanted.format).await),
         Err(refusal) => refusal,
     };
     stream.write_all(&response.into_bytes()).await?;
     stream.shutdown().await
 }
 
-fn count_of(room: usize) -> u64 {
-    crate::metrics::count(room)
-}
-
-/// The metrics, as they are asked for.
+/// A valid request for the metrics.
 #[derive(Clone, Copy, Debug)]
 struct Wanted {
     format: Format,
-    /// Off where only the headers were asked for.
+    /// False for a HEAD request.
     has_body: bool,
 }
 
@@ -121,7 +121,7 @@ impl Wanted {
     }
 }
 
-/// What a request asks for, or why it gets nothing; none while it isn't all there.
+/// Parses a request, or returns the error response for it. `None` if the request is incomplete.
 fn read(request: &[u8]) -> Option<Result<Wanted, Response>> {
     let refuse = |status| Some(Err(Response::refusal(status)));
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
@@ -137,24 +137,24 @@ fn read(request: &[u8]) -> Option<Result<Wanted, Response>> {
     let (method, target) = (parsed.method.unwrap_or_default(), parsed.path.unwrap_or_default());
     let path = target.split('?').next().unwrap_or_default();
     if path != "/metrics" {
-        return refuse("404 Not Found: there is /metrics");
+        return refuse("404 Not Found: the only path is /metrics");
     }
     if !matches!(method, "GET" | "HEAD") {
         return refuse("405 Method Not Allowed");
     }
     let accept = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case("accept"));
     let accept = accept.and_then(|header| std::str::from_utf8(header.value).ok());
-    let format = Format::accepted(accept.unwrap_or_default());
+    let format = Format::negotiate(accept.unwrap_or_default());
     Some(Ok(Wanted { format, has_body: method == "GET" }))
 }
 
-/// One answer.
+/// An HTTP response.
 #[derive(Debug, PartialEq, Eq)]
 struct Response {
     status: &'static str,
     content_type: &'static str,
     body: String,
-    /// Off where only the headers were asked for.
+    /// False for a HEAD request.
     has_body: bool,
 }
 
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn metrics_are_answered_in_the_format_that_is_accepted() {
+    fn metrics_are_served_in_the_accepted_format() {
         let text = answered("GET /metrics HTTP/1.1\r\nHost: h\r\n\r\n").unwrap();
         assert_eq!(
             text,
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_refused() {
+    fn invalid_requests_get_error_statuses() {
         let status =
             |request: &str| answered(request).map(|text| text.lines().next().unwrap().to_owned());
         let is = |status: &str| Some(format!("HTTP/1.1 {status}"));
@@ -222,7 +222,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn no_bytes_make_it_panic(bytes in proptest::collection::vec(0_u8.., 0..200)) {
+        fn arbitrary_bytes_never_panic_the_parser(bytes in proptest::collection::vec(0_u8.., 0..200)) {
             let _ = read(&bytes);
         }
     }

@@ -1,25 +1,25 @@
-//! The cluster id that the environment gives, with which a node formats its empty directories.
+//! The cluster id from the environment, with which a node formats its empty directories.
 
 use super::{ConfigError, Origin, sources::Settings};
 
-/// The variables that name the cluster, in order of precedence: ours, Bitnami's new and old one,
-/// and that of apache/kafka and cp-kafka.
+/// The variables that set the cluster id, in order of precedence: Ottla's, Bitnami's new and old
+/// one, and that of apache/kafka and cp-kafka.
 const VARIABLES: [&str; 4] =
     ["OTTLA_CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "CLUSTER_ID"];
 
 /// The id that the apache/kafka image uses when `CLUSTER_ID` isn't set.
 const IMAGE_DEFAULT: &str = "5L6g3nShT-eMCtK--X86sw";
 
-/// The longest string of the wire protocol.
+/// The length limit of a string in the wire protocol.
 const BYTES_MAX: usize = 32_767;
 
-/// A cluster id, and where it comes from.
+/// A cluster id and its origin.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClusterId {
     /// The id: any text, as in Kafka.
     pub id: String,
-    /// The variable that gives it, or [`Origin::Default`] for the apache/kafka image's default.
+    /// The variable that set it, or [`Origin::Default`] for the apache/kafka image's default.
     pub origin: Origin,
 }
 
@@ -33,7 +33,7 @@ impl ClusterId {
             Some((variable, id.trim())).filter(|(_, id)| !id.is_empty())
         });
         let Some((variable, id)) = given.next() else {
-            // The nodes of such a cluster have no other way to agree on an id.
+            // Nodes configured for the apache/kafka image have no other way to agree on an id.
             let is_from = |key, variable: &str| {
                 settings.origin(key) == Some(&Origin::Environment(variable.to_owned()))
             };
@@ -45,12 +45,14 @@ impl ClusterId {
         };
         Self::check(id).map_err(|reason| ConfigError::Rule(format!("{variable}: {reason}")))?;
         for (other, _) in given.filter(|(_, other)| *other != id) {
-            settings.warnings.push(format!("{other} has no effect: {variable} names the cluster"));
+            settings
+                .warnings
+                .push(format!("{other} has no effect: {variable} sets the cluster id"));
         }
         Ok(Some(Self { id: id.to_owned(), origin: Origin::Environment(variable.to_owned()) }))
     }
 
-    /// Checks that a text can be a cluster id. An empty one is most likely an unset shell variable.
+    /// Validates a cluster id. An empty one is most likely an unset shell variable.
     pub(crate) fn check(id: &str) -> Result<(), String> {
         if id.trim().is_empty() {
             return Err("the cluster id is empty: generate one with `ottla random-uuid`".to_owned());

@@ -16,7 +16,7 @@ const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
-/// The keys that ask for several replicas of an internal topic.
+/// The keys that default to several replicas of an internal topic.
 const REPLICA_COUNTS: [&str; 5] = [
     "offsets.topic.replication.factor",
     "transaction.state.log.replication.factor",
@@ -73,7 +73,7 @@ fn complete_listeners(
     let roles = settings.list("process.roles");
     let has_role = |role: &str| roles.iter().any(|own| own == role);
     let is_from_environment = |key| matches!(settings.origin(key), Some(Origin::Environment(_)));
-    // An environment that names a quorum is a container's, and the images listen everywhere.
+    // A quorum set in the environment implies a container, and Kafka's images bind every interface.
     let host = if [VOTERS, SERVERS].into_iter().any(is_from_environment) { "" } else { LOOPBACK };
     if !settings.is_set("listeners") {
         let listeners =
@@ -118,7 +118,7 @@ fn broker_listeners(settings: &Settings, host: &str) -> String {
     format!("PLAINTEXT://{host}:{CLIENT_PORT}")
 }
 
-/// The port of this node's entry in the voters, or else 9093, or else the next that is unused.
+/// The port of this node's voter entry, or else the first unused port from 9093 on.
 fn controller_port(settings: &Settings, listeners: &[(String, Address)]) -> u16 {
     let admin = settings.text("ottla.admin.listener").and_then(|text| Address::parse(&text));
     let is_unused = |port: &u16| {
@@ -128,7 +128,7 @@ fn controller_port(settings: &Settings, listeners: &[(String, Address)]) -> u16 
     listed.into_iter().chain(CONTROLLER_PORT..=u16::MAX).find(is_unused).unwrap_or(CONTROLLER_PORT)
 }
 
-/// The text behind the `@` of this node's entry in `controller.quorum.voters`.
+/// The address after the `@` in this node's entry of `controller.quorum.voters`.
 fn own_voter_address(settings: &Settings) -> Option<String> {
     let node_id =
         settings.value("node.id").map_or_else(|| settings.number("broker.id"), |id| id.number());

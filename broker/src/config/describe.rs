@@ -1,4 +1,4 @@
-//! A broker's configuration as DescribeConfigs shows it.
+//! A broker's configuration as DescribeConfigs reports it.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use metadata::config::{
 
 use super::keys;
 
-/// Every key of one broker, by name.
+/// Describes every public key of one broker, sorted by name.
 #[must_use]
 pub fn describe_broker(layers: &Layers<'_>) -> Vec<ConfigEntry> {
     let mut entries: Vec<ConfigEntry> = keys::all()
@@ -27,7 +27,7 @@ pub fn describe_broker(layers: &Layers<'_>) -> Vec<ConfigEntry> {
     entries
 }
 
-/// What was set for all brokers while running, by name.
+/// Describes the cluster-wide dynamic defaults, sorted by name.
 #[must_use]
 pub fn describe_cluster_default(layers: &Layers<'_>) -> Vec<ConfigEntry> {
     layers
@@ -45,8 +45,8 @@ pub fn describe_cluster_default(layers: &Layers<'_>) -> Vec<ConfigEntry> {
         .collect()
 }
 
-/// The places that set a key, from the first that sets it under this very name: what a stronger
-/// synonym in another unit says isn't this key's value.
+/// The sources that set a key, starting at the first that uses this exact name. A synonym with
+/// higher precedence is left out, because its value may be in another unit.
 fn synonyms(def: &'static ConfigDef, layers: &Layers<'_>) -> Vec<SynonymEntry> {
     let names: Vec<_> = keys::synonyms(def.name)
         .into_iter()

@@ -1,5 +1,4 @@
-//! Where a node listens and what it advertises, with Kafka's rules for which listener may be used
-//! for what.
+//! A node's listeners and advertised listeners, validated by Kafka's rules.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +13,7 @@ use super::{
 
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
-/// A node's listeners, and which of them serves what.
+/// A node's listeners and their roles.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Endpoints {
     pub(super) listeners: Vec<Listener>,
@@ -32,7 +31,7 @@ impl Endpoints {
             .collect();
         if controller_listeners.is_empty() {
             return rule(format!(
-                "{}: every node must know it, usually as controller.listener.names=CONTROLLER",
+                "{}: every node needs this key, usually controller.listener.names=CONTROLLER",
                 settings.blame("controller.listener.names")
             ));
         }
@@ -54,7 +53,7 @@ impl Endpoints {
         self.controller_listeners.contains(&listener.name)
     }
 
-    /// Where metrics are told: a port that no other listener has.
+    /// Parses `ottla.admin.listener`, whose port no other listener may use.
     pub(super) fn admin_listener(
         &self,
         settings: &Settings,
@@ -62,12 +61,12 @@ impl Endpoints {
         let Some(text) = settings.text("ottla.admin.listener") else { return Ok(None) };
         let blame = settings.blame("ottla.admin.listener");
         let Some(address) = Address::parse(text.trim()) else {
-            return rule(format!("{blame}: write host:port, as 127.0.0.1:9644"));
+            return rule(format!("{blame}: expected host:port, such as 127.0.0.1:9644"));
         };
         let clash = self.listeners.iter().find(|own| own.port == address.port && own.port != 0);
         match clash {
             Some(other) => rule(format!(
-                "{blame}: listener {} has port {} already, give it a port of its own",
+                "{blame}: listener {} already uses port {}; choose another port",
                 other.name, other.port
             )),
             None => Ok(Some(address)),
@@ -77,13 +76,13 @@ impl Endpoints {
     fn check_listeners(&self, settings: &Settings) -> Result<(), ConfigError> {
         let blame = settings.blame("listeners");
         if self.listeners.is_empty() {
-            return rule(format!("{blame}: name at least one, as PLAINTEXT://:9092"));
+            return rule(format!("{blame}: list at least one listener, such as PLAINTEXT://:9092"));
         }
         for (index, listener) in self.listeners.iter().enumerate() {
             for other in &self.listeners[..index] {
                 if other.name == listener.name {
                     return rule(format!(
-                        "{blame}: two listeners are called {}, give each a name of its own",
+                        "{blame}: two listeners are named {}; listener names must be unique",
                         listener.name
                     ));
                 }
@@ -92,14 +91,14 @@ impl Endpoints {
                     && !are_families(other, listener)
                 {
                     return rule(format!(
-                        "{blame}: {} and {} share port {}, give each a port of its own",
+                        "{blame}: {} and {} share port {}; give each its own port",
                         other.name, listener.name, listener.port
                     ));
                 }
             }
             if listener.protocol != SecurityProtocol::Plaintext {
                 return rule(format!(
-                    "{blame}: listener {} speaks {}, which isn't supported yet; use PLAINTEXT",
+                    "{blame}: listener {} uses {}, which isn't supported yet; use PLAINTEXT",
                     listener.name, listener.protocol
                 ));
             }
@@ -113,12 +112,12 @@ impl Endpoints {
         if roles.controller {
             if let Some(name) = self.controller_listeners.iter().find(|name| !listens(name)) {
                 return rule(format!(
-                    "{blame}: a controller must listen on {name}, add {name}://:9093 to listeners"
+                    "{blame}: a controller must listen on {name}; add {name}://:9093 to listeners"
                 ));
             }
         } else if let Some(name) = self.controller_listeners.iter().find(|name| listens(name)) {
             return rule(format!(
-                "{blame}: this node is no controller, remove {name} from listeners or add \
+                "{blame}: this node is not a controller; remove {name} from listeners or add \
                  controller to process.roles"
             ));
         }
@@ -126,8 +125,8 @@ impl Endpoints {
             && let Some(other) = self.listeners.iter().find(|l| !self.is_of_controller(l))
         {
             return rule(format!(
-                "{}: this node is a controller only, remove {other} from listeners or add broker \
-                 to process.roles",
+                "{}: this node is only a controller; remove {other} from listeners or add \
+                 broker to process.roles",
                 settings.blame("listeners")
             ));
         }
@@ -144,14 +143,14 @@ impl Endpoints {
         for listener in &self.advertised {
             if is_nowhere(&listener.host) {
                 return rule(format!(
-                    "{blame}: nobody can connect to {}, set advertised.listeners to an address \
-                     that others reach, as {}://HOST:{}",
+                    "{blame}: cannot advertise the wildcard address {}; set \
+                     advertised.listeners to a reachable address, such as {}://HOST:{}",
                     listener.host, listener.name, listener.port
                 ));
             }
             if !self.listeners.iter().any(|own| own.name == listener.name) {
                 return rule(format!(
-                    "{blame}: {} isn't in listeners, add it there or remove it here",
+                    "{blame}: {} isn't in listeners; add it there or remove it here",
                     listener.name
                 ));
             }
@@ -168,7 +167,7 @@ impl Endpoints {
             .collect();
         if serving.is_empty() {
             return rule(format!(
-                "{}: a broker needs a listener that isn't one of controller.listener.names, add \
+                "{}: a broker needs a listener that isn't one of controller.listener.names; add \
                  PLAINTEXT://:9092",
                 settings.blame("listeners")
             ));
@@ -180,7 +179,7 @@ impl Endpoints {
                 "security.inter.broker.protocol"
             };
             return rule(format!(
-                "{}: brokers talk on listener {}, which isn't advertised; set \
+                "{}: the inter-broker listener {} isn't advertised; set \
                  inter.broker.listener.name to one of {}",
                 settings.blame(key),
                 self.inter_broker_listener,
@@ -195,14 +194,14 @@ fn rule<T>(sentence: String) -> Result<T, ConfigError> {
     Err(ConfigError::Rule(sentence))
 }
 
-/// Whether two listeners are one of IPv4 and one of IPv6, which may share a port.
+/// Whether one listener is IPv4 and the other IPv6, in which case they may share a port.
 fn are_families(a: &Listener, b: &Listener) -> bool {
     let v4 = |listener: &Listener| listener.host.parse::<Ipv4Addr>().is_ok();
     let v6 = |listener: &Listener| listener.host.parse::<Ipv6Addr>().is_ok();
     v4(a) && v6(b) || v6(a) && v4(b)
 }
 
-/// Which protocol a listener speaks, by its name, and which names are the controllers'.
+/// The security protocol of each listener name, and the names of the controller listeners.
 struct Protocols {
     map: BTreeMap<String, SecurityProtocol>,
     controllers: BTreeSet<String>,
@@ -215,7 +214,7 @@ impl Protocols {
             ConfigError::Rule(format!("{}: {reason}", settings.blame(PROTOCOL_MAP)))
         })?;
         let controllers: BTreeSet<_> = controllers.iter().cloned().collect();
-        // As long as nobody wrote a map, the controllers' listeners needn't be in it.
+        // Unless the map is set explicitly, controller listeners default to PLAINTEXT.
         if !settings.is_set(PROTOCOL_MAP) {
             for name in &controllers {
                 map.entry(name.clone()).or_insert(SecurityProtocol::Plaintext);
@@ -224,7 +223,7 @@ impl Protocols {
         Ok(Self { map, controllers })
     }
 
-    /// The listeners of a key.
+    /// Parses the listeners that `key` lists.
     fn endpoints(&self, settings: &Settings, key: &str) -> Result<Vec<Listener>, ConfigError> {
         let blame = || settings.blame(key);
         let mut listeners = Vec::new();
@@ -233,7 +232,7 @@ impl Protocols {
                 .map_err(|reason| ConfigError::Rule(format!("{}: {reason}", blame())))?;
             let Some(protocol) = self.map.get(&name).copied() else {
                 return rule(format!(
-                    "{}: which protocol {name} speaks isn't known, add {name}:PLAINTEXT to \
+                    "{}: listener {name} has no security protocol; add {name}:PLAINTEXT to \
                      {PROTOCOL_MAP}",
                     blame()
                 ));
@@ -244,13 +243,13 @@ impl Protocols {
     }
 }
 
-/// Whether an address stands for all of a machine's, so that nobody can connect to it.
+/// Whether a host is `0.0.0.0` or `::`, which can be bound but not advertised.
 fn is_nowhere(host: &str) -> bool {
     host.parse() == Ok(Ipv4Addr::UNSPECIFIED) || host.parse() == Ok(Ipv6Addr::UNSPECIFIED)
 }
 
-/// What others are told: `advertised.listeners`, and for whatever it leaves out of the controllers'
-/// listeners, or altogether where it isn't set, the listeners themselves.
+/// The advertised listeners: `advertised.listeners` plus the controller listeners that it omits, or
+/// all of `listeners` if it isn't set.
 fn advertised(
     settings: &Settings,
     roles: Roles,
@@ -265,7 +264,8 @@ fn advertised(
         let is_needed = !is_set || is_controllers;
         if is_needed && !advertised.iter().any(|own| own.name == listener.name) {
             let mut listener = listener.clone();
-            // KAFKA-18281: controllers' listeners needn't be advertised, and may be everywhere.
+            // KAFKA-18281: a controller listener may bind the wildcard address without an
+            // advertised one.
             if is_controllers && is_nowhere(&listener.host) {
                 listener.host.clear();
             }
@@ -284,7 +284,7 @@ fn inter_broker_listener(settings: &Settings) -> Result<String, ConfigError> {
     let by_name = settings.text("inter.broker.listener.name");
     if by_name.is_some() && settings.is_set("security.inter.broker.protocol") {
         return rule(format!(
-            "{} and {}: only one of the two may be set, drop the second",
+            "{} and {}: only one of the two may be set; remove the second",
             settings.blame("inter.broker.listener.name"),
             settings.blame("security.inter.broker.protocol")
         ));

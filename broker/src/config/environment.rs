@@ -4,16 +4,15 @@
 /// The prefix of Bitnami's variables. Unlike `KAFKA_`, it is used for keys only.
 pub(super) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 
-/// Of two variables that set one key, the one with the higher number counts.
+/// Of two variables that set the same key, the one with the higher precedence wins.
 pub(super) fn precedence(variable: &str) -> u8 {
     2 * u8::from(variable.starts_with("OTTLA_")) + u8::from(variable.starts_with(BITNAMI_PREFIX))
 }
 
-/// The keys that a variable may mean: behind the prefix, one underscore stands for a dot,
-/// two for an underscore and three for a dash. `OTTLA_ADMIN_LISTENER` may mean `ottla.admin.listener` too.
+/// The keys that a variable may stand for. After the prefix, one underscore is a dot, two are an
+/// underscore and three are a dash. `OTTLA_ADMIN_LISTENER` may also be `ottla.admin.listener`.
 ///
-/// Whether there is such a key is the caller's question: `KAFKA_HEAP_OPTS` and many more have the
-/// prefix too.
+/// The caller checks whether the key exists: `KAFKA_HEAP_OPTS` and many others share the prefix.
 pub(crate) fn keys_of(variable: &str) -> Vec<String> {
     let key = |name: &str| {
         let name = name.to_lowercase().replace("___", "-").replace("__", "\0");
@@ -33,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn underscores_become_what_they_stand_for() {
+    fn variable_names_map_to_keys() {
         let table = [
             ("KAFKA_LOG_DIRS", &["log.dirs"][..]),
             ("OTTLA_LOG_DIRS", &["log.dirs", "ottla.log.dirs"]),

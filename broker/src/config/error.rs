@@ -1,11 +1,10 @@
-//! Why a node can't start with the configuration that it was given: always one line that names
-//! the key, the value and what to do.
+//! Configuration errors. Each is one line that names the key, the value and the fix.
 
 use std::{fmt, io, path::PathBuf};
 
 use metadata::config::InvalidConfig;
 
-/// Why a configuration is refused.
+/// The reason why a configuration is rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file can't be read.
@@ -13,7 +12,7 @@ pub enum ConfigError {
     Read {
         /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The I/O error.
         source: io::Error,
     },
     /// The file isn't in Java's properties format.
@@ -24,23 +23,23 @@ pub enum ConfigError {
         /// The line, counted from one.
         line: usize,
     },
-    /// A command line's setting has no `=`.
+    /// A `--set` argument has no `=`.
     #[error("--set {0}: write it as --set key=value")]
     NoValue(String),
-    /// A key is unknown, and looks like a known one or was asked to be an error.
+    /// A key is unknown, and either resembles a known key or `--strict` is on.
     #[error("unknown key {key} ({origin}){}", hint(.meant))]
     UnknownKey {
         /// The key as written.
         key: String,
         /// Where it was set.
         origin: Origin,
-        /// The known key that it looks like.
+        /// The known key that it resembles.
         meant: Option<&'static str>,
     },
-    /// A key doesn't accept its value.
+    /// A value is invalid for its key.
     #[error("{invalid} ({origin})")]
     Invalid {
-        /// What is wrong.
+        /// The validation error.
         invalid: InvalidConfig,
         /// Where it was set.
         origin: Origin,
@@ -66,9 +65,9 @@ pub enum Origin {
     Environment(String),
     /// By `--set`.
     CommandLine,
-    /// By nobody: what a node without a file starts with.
+    /// Not set: the default of a node without a configuration file.
     SingleNode,
-    /// By nobody: the key's default.
+    /// Not set: the key's default.
     Default,
 }
 

@@ -1,4 +1,4 @@
-//! What consumer groups and their offsets go by.
+//! The group coordinator's settings and those of the offsets topic.
 
 use std::time::Duration;
 
@@ -6,12 +6,12 @@ use coordinator::{Assignor, GroupConfig, MigrationPolicy};
 
 use super::{ConfigError, sources::Settings};
 
-/// How the topic is created that holds what groups have committed.
+/// The settings with which `__consumer_offsets` is created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OffsetsTopic {
     /// `offsets.topic.num.partitions`.
     pub partitions: i32,
-    /// `offsets.topic.replication.factor`: exactly as many replicas, or there is no topic.
+    /// `offsets.topic.replication.factor`. The topic is never created with fewer replicas.
     pub replication_factor: i16,
     /// `offsets.topic.segment.bytes`.
     pub segment_bytes: i64,
@@ -21,9 +21,9 @@ impl OffsetsTopic {
     pub(super) fn of(settings: &Settings) -> Self {
         Self {
             partitions: i32::try_from(settings.number("offsets.topic.num.partitions"))
-                .expect("the key is of type int"),
+                .expect("the key's type is int"),
             replication_factor: i16::try_from(settings.number("offsets.topic.replication.factor"))
-                .expect("the key is of type short"),
+                .expect("the key's type is short"),
             segment_bytes: settings.number("offsets.topic.segment.bytes"),
         }
     }
@@ -37,7 +37,7 @@ pub(super) fn group_config(settings: &Settings) -> Result<GroupConfig, ConfigErr
         initial_rebalance_delay: settings.millis("group.initial.rebalance.delay.ms")?,
         max_size: settings.count("group.max.size")?,
         offset_metadata_max: settings.count("offset.metadata.max.bytes")?,
-        offsets_retention: Duration::from_mins(retention_minutes.expect("the table refuses 0")),
+        offsets_retention: Duration::from_mins(retention_minutes.expect("the key's minimum is 1")),
         offsets_retention_check_interval: settings.millis("offsets.retention.check.interval.ms")?,
         consumer_session_timeout: settings.millis("group.consumer.session.timeout.ms")?,
         consumer_heartbeat_interval: settings.millis("group.consumer.heartbeat.interval.ms")?,
@@ -47,13 +47,13 @@ pub(super) fn group_config(settings: &Settings) -> Result<GroupConfig, ConfigErr
     })
 }
 
-/// Whether groups of the consumer protocol are coordinated (KIP-848), as far as this broker has a say.
+/// Whether this broker's configuration enables the consumer protocol (KIP-848).
 pub(super) fn serves_consumer_protocol(settings: &Settings) -> Result<bool, ConfigError> {
     const KEY: &str = "group.coordinator.rebalance.protocols";
     let protocols = settings.list(KEY);
     if !protocols.iter().any(|protocol| protocol == "classic") {
         let blame = settings.blame(KEY);
-        return Err(ConfigError::Rule(format!("{blame}: it can't do without classic")));
+        return Err(ConfigError::Rule(format!("{blame}: the list must include classic")));
     }
     Ok(protocols.iter().any(|protocol| protocol == "consumer"))
 }
@@ -66,7 +66,7 @@ fn assignors(settings: &Settings) -> Result<&'static [Assignor], ConfigError> {
         &[Assignor::Uniform],
         &[Assignor::Range],
     ];
-    // Kafka 4.0 documents the names of its classes.
+    // Kafka 4.0's documentation gives the assignors as class names.
     let name = |given: String| match given.rsplit('.').next() {
         Some("UniformAssignor") => Assignor::Uniform.name().to_owned(),
         Some("RangeAssignor") => Assignor::Range.name().to_owned(),
@@ -77,12 +77,14 @@ fn assignors(settings: &Settings) -> Result<&'static [Assignor], ConfigError> {
         |choice: &&[Assignor]| choice.iter().map(|assignor| assignor.name()).eq(names.iter());
     CHOICES.into_iter().find(is_meant).ok_or_else(|| {
         let blame = settings.blame(KEY);
-        ConfigError::Rule(format!("{blame}: there are uniform and range, each to be named once"))
+        ConfigError::Rule(format!(
+            "{blame}: the supported assignors are uniform and range; list each at most once"
+        ))
     })
 }
 
 fn migration_policy(settings: &Settings) -> MigrationPolicy {
     let name = settings.text("group.consumer.migration.policy").unwrap_or_default();
     let is_meant = |policy: &&MigrationPolicy| policy.name().eq_ignore_ascii_case(&name);
-    *MigrationPolicy::ALL.iter().find(is_meant).expect("the table refuses others")
+    *MigrationPolicy::ALL.iter().find(is_meant).expect("the key accepts only these policies")
 }

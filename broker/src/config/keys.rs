@@ -1,4 +1,4 @@
-//! Every key of a broker or controller: all of Kafka 4.4's, two internal ones of 4.2, and a few of our own.
+//! Every broker and controller key: all of Kafka 4.4's, two internal ones of 4.2, and Ottla's own.
 
 mod group;
 mod log;
@@ -15,72 +15,73 @@ mod transaction;
 
 use metadata::config::ConfigDef;
 
-const TABLES: [&[ConfigDef]; 12] = [
-    server::SERVER,
-    network::NETWORK,
-    log::LOG,
-    replication::REPLICATION,
-    quorum::QUORUM,
-    group::GROUP,
-    transaction::TRANSACTION,
-    share::SHARE,
-    security::SECURITY,
-    quota::QUOTA,
-    remote::REMOTE,
-    ottla::OTTLA,
+/// The tables of keys, each with its heading in `docs/configuration.md`.
+pub(super) const TABLES: [(&str, &[ConfigDef]); 12] = [
+    ("Node", server::SERVER),
+    ("Network", network::NETWORK),
+    ("Log storage and topic defaults", log::LOG),
+    ("Replication", replication::REPLICATION),
+    ("Controller quorum", quorum::QUORUM),
+    ("Consumer groups", group::GROUP),
+    ("Transactions", transaction::TRANSACTION),
+    ("Share groups", share::SHARE),
+    ("Security", security::SECURITY),
+    ("Quotas", quota::QUOTA),
+    ("Tiered storage", remote::REMOTE),
+    ("Ottla's own keys", ottla::OTTLA),
 ];
 
-/// What is known about a name that somebody set.
+/// The classification of a recognized key name.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Known {
     /// A key of the tables.
     Key(&'static ConfigDef),
-    /// A key of the tables for one listener alone: `listener.name.internal.ssl.client.auth`.
+    /// A key of the tables, prefixed for one listener: `listener.name.internal.ssl.client.auth`.
     OfListener(&'static ConfigDef),
     /// The class or a parameter of a config provider.
     OfProvider,
     /// A key that only a plugin would read.
     OfPlugin,
-    /// A key that Kafka had once.
+    /// A key that Kafka 4 removed, with the reason.
     Removed(&'static str),
 }
 
-/// Keys that are read by plugins, by their beginning.
+/// The prefixes of keys that plugins read.
 const PLUGINS: [&str; 2] = ["rlmm.config.", "rsm.config."];
 
-/// Keys that Kafka 4 doesn't have any more, by their beginning, and what became of them.
-const REMOVED: [(&str, &str); 11] = [
-    ("broker.id.generation.enable", "every node names its node.id"),
-    ("control.plane.listener.name", "controllers have listeners of their own"),
-    ("inter.broker.protocol.version", "the feature metadata.version took its place"),
+/// The prefixes of keys that Kafka 4 removed, each with the reason.
+pub(super) const REMOVED: [(&str, &str); 11] = [
+    ("broker.id.generation.enable", "every node sets its node.id"),
+    ("control.plane.listener.name", "controllers have their own listeners"),
+    ("inter.broker.protocol.version", "the metadata.version feature replaces it"),
     (
         "leader.imbalance.per.broker.percentage",
         "leadership always returns to the preferred replica",
     ),
-    ("log.message.downconversion.enable", "old record formats are gone"),
-    ("log.message.format.version", "old record formats are gone"),
+    ("log.message.downconversion.enable", "old record formats are not supported"),
+    ("log.message.format.version", "old record formats are not supported"),
     (
         "log.message.timestamp.difference.max.ms",
-        "log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms took its place",
+        "log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms replace it",
     ),
     ("offsets.commit.required.acks", "commits always wait for all replicas"),
-    ("password.encoder.", "passwords aren't kept encoded any more"),
-    ("reserved.broker.max.id", "every node names its node.id"),
-    ("zookeeper.", "the controllers' quorum took ZooKeeper's place"),
+    ("password.encoder.", "passwords are no longer stored encoded"),
+    ("reserved.broker.max.id", "every node sets its node.id"),
+    ("zookeeper.", "the controller quorum replaces ZooKeeper"),
 ];
 
 /// All keys.
 pub(crate) fn all() -> impl Iterator<Item = &'static ConfigDef> {
-    TABLES.into_iter().flatten()
+    TABLES.into_iter().flat_map(|(_, table)| table)
 }
 
-/// The key of that name, if a broker or controller has it.
+/// Looks up a broker or controller key by name.
 #[must_use]
 pub fn key(name: &str) -> Option<&'static ConfigDef> {
     all().find(|def| def.name == name)
 }
 
-/// What is known about a name.
+/// Classifies a key name. `None` if it is unknown.
 pub(crate) fn lookup(name: &str) -> Option<Known> {
     if let Some(def) = key(name) {
         return Some(Known::Key(def));
@@ -105,8 +106,7 @@ pub(crate) fn lookup(name: &str) -> Option<Known> {
     removed.map(|(_, instead)| Known::Removed(instead))
 }
 
-/// A key together with those that say the same in another unit or under an older name, the
-/// strongest first.
+/// A key and its synonyms (another unit or an older name), highest precedence first.
 pub(crate) fn synonyms(name: &'static str) -> Vec<&'static str> {
     const SAME: [&[&str]; 4] = [
         &["log.roll.ms", "log.roll.hours"],
@@ -114,7 +114,7 @@ pub(crate) fn synonyms(name: &'static str) -> Vec<&'static str> {
         &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
         &["node.id", "broker.id"],
     ];
-    // The scheduler's interval has a meaning of its own and is a default besides.
+    // The scheduler interval is a setting of its own, and also this key's default.
     if name == "log.flush.interval.ms" {
         return vec![name, "log.flush.scheduler.interval.ms"];
     }

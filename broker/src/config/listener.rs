@@ -1,21 +1,21 @@
-//! Listeners: where a node listens, and what it tells others about that.
+//! Listeners, addresses and security protocols, and their parsers.
 
 use std::{collections::BTreeMap, fmt};
 
-/// One named address.
+/// A named endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listener {
-    /// Its name, in capitals.
+    /// The name, in upper case.
     pub name: String,
-    /// What it speaks.
+    /// The security protocol.
     pub protocol: SecurityProtocol,
-    /// The host or address. Empty = every address of the machine, in `listeners` only.
+    /// The host name or address. In `listeners`, an empty host means every interface.
     pub host: String,
-    /// The port. 0 = one that the system chooses.
+    /// The port. With 0, the operating system chooses one.
     pub port: u16,
 }
 
-/// What a listener speaks.
+/// A listener's security protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SecurityProtocol {
     /// Neither encrypted nor authenticated.
@@ -42,7 +42,7 @@ impl SecurityProtocol {
         }
     }
 
-    /// The number that stands for it in a broker's registration.
+    /// The protocol's id in a broker registration.
     #[must_use]
     pub fn code(self) -> i16 {
         match self {
@@ -53,7 +53,7 @@ impl SecurityProtocol {
         }
     }
 
-    /// The protocol of that name.
+    /// Looks up a protocol by name, ignoring case.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|protocol| protocol.name().eq_ignore_ascii_case(name))
@@ -82,13 +82,13 @@ pub struct Address {
 }
 
 impl Address {
-    /// That host and port.
+    /// Creates an address.
     #[must_use]
     pub fn new(host: &str, port: u16) -> Self {
         Self { host: host.to_owned(), port }
     }
 
-    /// Reads `host:port`, an IPv6 address in brackets. The host may be empty.
+    /// Parses `host:port`, with an IPv6 address in brackets. The host may be empty.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (host, port) = text.rsplit_once(':')?;
@@ -112,7 +112,7 @@ impl fmt::Display for Address {
     }
 }
 
-/// Reads one `NAME://host:port`. The error says what is wrong with it.
+/// Parses one `NAME://host:port`.
 pub(crate) fn parse_endpoint(text: &str) -> Result<(String, Address), String> {
     let shape = || format!("{text} isn't of the form NAME://host:port");
     let (name, address) = text.split_once("://").ok_or_else(shape)?;
@@ -123,7 +123,7 @@ pub(crate) fn parse_endpoint(text: &str) -> Result<(String, Address), String> {
     Ok((name.to_ascii_uppercase(), address))
 }
 
-/// Reads `NAME:PROTOCOL,..`. The error says what is wrong with it.
+/// Parses `NAME:PROTOCOL,..`.
 pub(crate) fn parse_protocols(text: &str) -> Result<BTreeMap<String, SecurityProtocol>, String> {
     let mut map = BTreeMap::new();
     for pair in text.split(',').map(str::trim).filter(|pair| !pair.is_empty()) {
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_read_and_written() {
+    fn addresses_round_trip() {
         for text in ["localhost:9092", "127.0.0.1:0", "[::1]:9092", ":9092", "my-host_1.x:65535"] {
             assert_eq!(Address::parse(text).unwrap().to_string(), text);
         }
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endpoint_has_a_name() {
+    fn endpoint_requires_a_listener_name() {
         let (name, address) = parse_endpoint("plaintext://:9092").unwrap();
         assert_eq!((name.as_str(), address), ("PLAINTEXT", Address::new("", 9092)));
         for text in ["localhost:9092", "://h:1", "X://h", "X:/h:1"] {

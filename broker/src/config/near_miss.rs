@@ -1,6 +1,6 @@
-//! Whether a name that nobody knows is a known one, misspelt.
+//! Spelling suggestions for unknown names.
 
-/// The known name that is meant, if one is near enough: the shorter the name, the fewer edits.
+/// The closest known name, if one is close enough. Shorter names allow fewer edits.
 pub(crate) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let plain = plain(name);
     let edits_max = match name.len() {
@@ -17,12 +17,12 @@ pub(crate) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> O
         .map(|(_, _, candidate)| candidate)
 }
 
-/// A name without the differences that people most often get wrong: case and separators.
+/// Removes the most common mistakes from a name: case and separators.
 fn plain(name: &str) -> String {
     name.to_ascii_lowercase().replace(['_', '-'], ".")
 }
 
-/// The edit distance, with a swap of neighbors counting once. `None` if it exceeds `most`.
+/// The edit distance, with a transposition counting as one edit. `None` if it exceeds `limit`.
 fn edits(a: &str, b: &str, most: usize) -> Option<usize> {
     // The length check bounds the work for a very long name.
     (a.len().abs_diff(b.len()) <= most)
@@ -38,7 +38,7 @@ mod tests {
         ["log.dirs", "log.dir", "node.id", "num.partitions", "log.retention.hours"];
 
     #[test]
-    fn a_misspelt_name_is_recognised() {
+    fn misspelled_name_gets_a_suggestion() {
         let table = [
             ("num.partition", Some("num.partitions")),
             ("num.partitons", Some("num.partitions")),
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn swapped_neighbours_count_once() {
+    fn transposition_counts_as_one_edit() {
         assert_eq!(edits("abcd", "abdc", 4), Some(1));
         assert_eq!(edits("abc", "abc", 4), Some(0));
         assert_eq!(edits("", "abc", 4), Some(3));

@@ -1,4 +1,4 @@
-//! The controllers that a node is told of.
+//! The configured controller quorum: static voters or bootstrap servers.
 
 use std::net::IpAddr;
 
@@ -9,24 +9,24 @@ use super::{Address, ConfigError, Listener, Roles, endpoints::Endpoints, sources
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
 
-/// A larger quorum is slower, and hardly safer.
+/// A larger quorum is slower and hardly safer, so it causes a warning.
 const VOTERS_ADVISED_MAX: usize = 7;
 
-/// One controller of a quorum that never changes.
+/// A voter of a static quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Voter {
     /// Its node id.
     pub id: BrokerId,
-    /// Where it listens.
+    /// The address of its controller listener.
     pub address: Address,
 }
 
-/// The controllers that a node is told of: the voters themselves, or some addresses to ask.
+/// The configured controllers: the voters themselves, or bootstrap servers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Quorum {
-    /// All controllers, where the quorum never changes.
+    /// All voters of a static quorum.
     pub voters: Vec<Voter>,
-    /// Controllers to ask for the others, where the quorum may change.
+    /// The controllers from which a dynamic quorum is discovered.
     pub bootstrap_servers: Vec<Address>,
 }
 
@@ -42,13 +42,13 @@ impl Quorum {
             bootstrap_servers: bootstrap_servers(settings)?,
         };
         if quorum.voters.is_empty() && quorum.bootstrap_servers.is_empty() {
-            // A node without a file that says nothing about others is alone.
+            // A node with no file and no quorum settings is a single-node cluster.
             match own_address(endpoints) {
                 Some(own) if settings.is_single_node && roles.controller => {
                     if own.port == 0 {
                         return Err(ConfigError::Rule(format!(
-                            "{}: a controller can't leave its port to the system, since its \
-                             brokers wouldn't find it: write a port, as CONTROLLER://localhost:9093",
+                            "{}: the controller listener can't use port 0, because brokers \
+                             could not find it; set a port, such as CONTROLLER://localhost:9093",
                             settings.blame("listeners")
                         )));
                     }
@@ -57,7 +57,7 @@ impl Quorum {
                 }
                 _ => {
                     return Err(ConfigError::Rule(format!(
-                        "neither {SERVERS} nor {VOTERS} is set: name the controllers, as \
+                        "neither {SERVERS} nor {VOTERS} is set: list the controllers, such as \
                          {SERVERS}=localhost:9093"
                     )));
                 }
@@ -81,11 +81,11 @@ impl Quorum {
         let complaint = if self.voters.is_empty() {
             None
         } else if roles.controller && !is_voter {
-            Some(format!("this node is a controller with node.id={node}, add {node}@host:port"))
+            Some(format!("this node is a controller with node.id={node}; add {node}@host:port"))
         } else if !roles.controller && is_voter {
             Some(format!(
-                "it names this node, node.id={node}, which is no controller: give the node another \
-                 id, or add controller to process.roles"
+                "the list includes this node, node.id={node}, which is not a controller; give \
+                 the node another id, or add controller to process.roles"
             ))
         } else {
             None
@@ -96,7 +96,7 @@ impl Quorum {
         }
     }
 
-    /// Whether this node is all of the quorum: the only voter, or the only server to ask.
+    /// Whether this node is the whole quorum: the only voter, or the only bootstrap server.
     pub(super) fn is_alone(
         &self,
         settings: &Settings,
@@ -115,7 +115,7 @@ impl Quorum {
     }
 }
 
-/// What this node advertises as a controller.
+/// This node's advertised controller listener.
 fn own_address(endpoints: &Endpoints) -> Option<&Listener> {
     endpoints.advertised.iter().find(|listener| endpoints.is_of_controller(listener))
 }
@@ -124,7 +124,7 @@ fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
-/// Reads `host:port`. Like Kafka, it skips a leading `NAME://`.
+/// Parses `host:port`. Like Kafka, it skips a leading `NAME://`.
 fn parse_address(text: &str) -> Option<Address> {
     Address::parse(text.split_once("://").map_or(text, |(_, address)| address))
 }
@@ -150,7 +150,7 @@ pub(super) fn initial_voters(
         };
         let voter = read().ok_or_else(|| {
             ConfigError::Rule(format!(
-                "{VARIABLE}: {text} isn't of the form id@host:port:directory-id, with an id of its own"
+                "{VARIABLE}: {text} isn't of the form id@host:port:directory-id with a unique id"
             ))
         })?;
         voters.push(voter);
@@ -172,9 +172,9 @@ fn voters(settings: &Settings, node: BrokerId) -> Result<Vec<Voter>, ConfigError
         let mut address = parse_address(address).ok_or_else(shape)?;
         if matches!(address.host.as_str(), "" | "0.0.0.0") {
             if !is_sole_voter || id != node {
-                return Err(refuse("can't be reached: write the controller's own address"));
+                return Err(refuse("can't be reached; use the controller's own address"));
             }
-            // Only this node dials it, and connecting to the wildcard address reaches loopback.
+            // Only this node connects to it, and the wildcard address reaches loopback.
             "127.0.0.1".clone_into(&mut address.host);
         }
         if voters.iter().any(|voter| voter.id == id) {

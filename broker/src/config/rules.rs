@@ -1,4 +1,4 @@
-//! Rules between numbers, most of them Kafka's own.
+//! Validation across keys. Most of the rules are Kafka's.
 
 use std::{collections::BTreeMap, io, net::IpAddr};
 
@@ -6,20 +6,21 @@ use metadata::config::{Layers, validate_topic};
 
 use super::{ConfigError, sources::Settings};
 
-/// A shorter one is over before a voter's answer is there.
+/// A shorter election timeout would expire before a vote response can arrive.
 const ELECTION_TIMEOUT_MS_MIN: i64 = 20;
 
-/// Checks what no key can check by itself.
+/// Checks the constraints that a key's own type and range can't express.
 pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     if settings.number("controller.quorum.election.timeout.ms") < ELECTION_TIMEOUT_MS_MIN {
         return Err(ConfigError::Rule(format!(
-            "{}: it must be at least {ELECTION_TIMEOUT_MS_MIN}, or elections never end",
+            "{}: the value must be at least {ELECTION_TIMEOUT_MS_MIN}, or elections never finish",
             settings.blame("controller.quorum.election.timeout.ms")
         )));
     }
     if settings.text("authorizer.class.name").is_some() {
         return Err(ConfigError::Rule(format!(
-            "{}: there are no ACLs yet, and everybody may do everything: remove it if that is right",
+            "{}: ACLs are not supported yet, so every client has full access; remove the key if \
+             that is acceptable",
             settings.blame("authorizer.class.name")
         )));
     }
@@ -34,15 +35,18 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     let replicas = settings.number("default.replication.factor");
     if !(1..=i64::from(i16::MAX)).contains(&replicas) {
         let blame = settings.blame("default.replication.factor");
-        return Err(ConfigError::Rule(format!("{blame}: it must be from 1 to {}", i16::MAX)));
+        return Err(ConfigError::Rule(format!(
+            "{blame}: the value must be from 1 to {}",
+            i16::MAX
+        )));
     }
     let static_broker = &settings.overrides();
     validate_topic(&Layers { static_broker, ..Layers::default() }).map_err(|conflict| {
-        ConfigError::Rule(format!("the defaults of topics contradict each other: {conflict}"))
+        ConfigError::Rule(format!("the topic defaults contradict each other: {conflict}"))
     })
 }
 
-/// Checks that one number isn't larger than another, unless the second means "no limit".
+/// Checks that the value of `less` doesn't exceed that of `more`. A negative `more` means no limit.
 fn check_ordered(settings: &Settings, less: &str, more: &str) -> Result<(), ConfigError> {
     let (small, large) = (settings.number(less), settings.number(more));
     if large < 0 || small <= large {
@@ -52,14 +56,14 @@ fn check_ordered(settings: &Settings, less: &str, more: &str) -> Result<(), Conf
     Err(ConfigError::Rule(format!("{less} must not be more than {more}")))
 }
 
-/// Checks that a time of consumer groups is within the bounds that are set for it.
+/// Checks that a `group.consumer.` duration lies between its `min.` and `max.` keys.
 fn check_within(settings: &Settings, time: &str) -> Result<(), ConfigError> {
     let key = |bound: &str| format!("group.consumer.{bound}{time}");
     check_ordered(settings, &key("min."), &key(""))?;
     check_ordered(settings, &key(""), &key("max."))
 }
 
-/// Reads `host:limit,..`. A host name is resolved once, and each of its addresses gets the limit.
+/// Parses `host:limit,..`. A host name is resolved once, and each of its addresses gets the limit.
 pub(super) fn connections_per_ip(
     settings: &mut Settings,
     resolve: impl Fn(&str) -> io::Result<Vec<IpAddr>>,
@@ -86,7 +90,7 @@ pub(super) fn connections_per_ip(
     }
     if settings.number("max.connections.per.ip") == 0 && limits.is_empty() {
         return Err(ConfigError::Rule(format!(
-            "{}: nobody could connect, set {KEY} too",
+            "{}: no client could connect; also set {KEY}",
             settings.blame("max.connections.per.ip")
         )));
     }

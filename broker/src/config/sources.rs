@@ -1,5 +1,5 @@
-//! Where settings come from, and how they're put together: the file first, over it the
-//! environment, over it the command line.
+//! Merges the sources of settings. In rising precedence: the file, the environment, the command
+//! line.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,11 +18,10 @@ use super::{
     providers::Providers,
 };
 
-/// What an operator gave.
+/// The inputs from which a configuration is loaded.
 #[derive(Debug, Clone, Default)]
 pub struct Sources {
-    /// `server.properties`: its path and its text. Without one a node stands alone, with defaults
-    /// of its own.
+    /// The path and text of `server.properties`. Without a file, a node gets single-node defaults.
     pub file: Option<(PathBuf, String)>,
     /// The process's environment.
     pub environment: Vec<(String, String)>,
@@ -30,14 +29,18 @@ pub struct Sources {
     pub sets: Vec<String>,
     /// Whether an unknown key is an error rather than a warning.
     pub strict: bool,
-    /// The machine's name, which is advertised where a listener has no host.
+    /// The machine's host name, which is advertised for a listener without a host.
     pub hostname: String,
 }
 
-/// The longest that anything waits: Kafka's "never", as a time that can still be added to another.
+/// The cap on every duration. It stands for Kafka's "never", and can be added to an instant without
+/// overflow.
 pub(crate) const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
-/// One `key=value` as it was written, not checked yet.
+/// The reason why a key that names a Java class has no effect.
+pub(super) const PLUGINS_UNSUPPORTED: &str = "Java classes can't be loaded";
+
+/// One `key=value` as written, before validation.
 #[derive(Debug, Clone)]
 pub(super) struct Assignment {
     pub(super) key: String,
@@ -57,7 +60,7 @@ impl fmt::Display for Assignment {
     }
 }
 
-/// A checked value.
+/// A validated value.
 #[derive(Debug, Clone)]
 struct Setting {
     written: Assignment,
@@ -89,13 +92,13 @@ impl Setting {
     }
 }
 
-/// All that was set, each value checked by its own key.
+/// The merged settings, each validated against its key's type and range.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Settings {
     settings: BTreeMap<&'static str, Setting>,
-    /// What the operator should know, a line each.
+    /// Warnings for the operator, one line each.
     pub(crate) warnings: Vec<String>,
-    /// Whether there was no file.
+    /// Whether the node has no configuration file.
     pub(crate) is_single_node: bool,
     strict: bool,
 }
@@ -141,7 +144,8 @@ impl Settings {
         for property in &properties {
             if let Some(earlier) = seen.insert(&property.key, property.line) {
                 self.warnings.push(format!(
-                    "{} is set on line {earlier} and again on line {} of {}; the last one counts",
+                    "{} is set on line {earlier} and again on line {} of {}; the last value is \
+                     used",
                     property.key,
                     property.line,
                     path.display()
@@ -168,20 +172,20 @@ impl Settings {
                 ));
             } else if let Some(meant) = meant.iter().find_map(nearest) {
                 self.warnings.push(format!(
-                    "environment variable {variable} sets nothing: did you mean the key {meant}?"
+                    "environment variable {variable} is ignored: did you mean the key {meant}?"
                 ));
             } else if variable.starts_with(environment::BITNAMI_PREFIX)
                 && let Some(key) = meant.first()
             {
                 self.warnings.push(format!(
-                    "environment variable {variable} sets nothing: there is no key {key}"
+                    "environment variable {variable} is ignored: there is no key {key}"
                 ));
             }
         }
         assignments
     }
 
-    /// Checks an assignment, and keeps it if its key is in the tables.
+    /// Validates an assignment, and stores it if its key is in the tables.
     fn set(
         &mut self,
         assignment: &Assignment,
@@ -206,7 +210,7 @@ impl Settings {
                 match def.effect {
                     Effect::Ignored(reason) if changes => reason.to_owned(),
                     Effect::Plugin if changes && !text.trim().is_empty() => {
-                        "Java classes can't be loaded".to_owned()
+                        PLUGINS_UNSUPPORTED.to_owned()
                     }
                     _ => return Ok(()),
                 }
@@ -215,14 +219,14 @@ impl Settings {
                 if let Ok(resolved) = providers.resolve(text) {
                     Setting::parse(def, assignment.clone(), resolved)?;
                 }
-                "listeners have no settings of their own yet".to_owned()
+                "per-listener settings are not supported yet".to_owned()
             }
             Some(Known::OfProvider) => {
                 "no file, directory or environment provider in config.providers reads it".to_owned()
             }
             Some(Known::OfPlugin) => "plugins can't be loaded".to_owned(),
             Some(Known::Removed(instead)) if !self.strict => {
-                format!("Kafka 4 removed it, {instead}")
+                format!("Kafka 4 removed it; {instead}")
             }
             Some(Known::Removed(_)) | None => {
                 let meant = near_miss::nearest(key, keys::all().map(|def| def.name));
@@ -283,12 +287,12 @@ impl Settings {
         }
     }
 
-    /// Where a key was set.
+    /// The source that set a key.
     pub(super) fn origin(&self, name: &str) -> Option<&Origin> {
         self.settings.get(name).map(|setting| &setting.written.origin)
     }
 
-    /// Everything that was set, with variables resolved.
+    /// Every key that was set, with config provider variables resolved.
     pub(crate) fn overrides(&self) -> Overrides {
         self.settings
             .iter()
@@ -296,12 +300,12 @@ impl Settings {
             .collect()
     }
 
-    /// Whether somebody set that key.
+    /// Whether a source, or a single-node default, set the key.
     pub(crate) fn is_set(&self, name: &str) -> bool {
         self.settings.contains_key(name)
     }
 
-    /// The key, its value and where it was set, for an error's sentence.
+    /// Formats the key, its value and its origin for an error or a warning.
     pub(crate) fn blame(&self, name: &str) -> String {
         match self.settings.get(name) {
             Some(setting) => setting.written.to_string(),
@@ -312,10 +316,10 @@ impl Settings {
         }
     }
 
-    /// The value in force, `None` where there is none.
+    /// The effective value: the setting, or else the key's default.
     ///
     /// # Panics
-    /// When no table has the key: a bug at the caller, as in the other accessors.
+    /// If no table has the key, which is a bug in the caller. The other accessors panic likewise.
     pub(crate) fn value(&self, name: &str) -> Option<ConfigValue> {
         match self.settings.get(name) {
             Some(setting) => Some(setting.value.clone()),
@@ -339,35 +343,35 @@ impl Settings {
         self.needed(name).double()
     }
 
-    /// A text; `None` where it's empty or there is none.
+    /// A string value. `None` if it is empty or unset.
     pub(crate) fn text(&self, name: &str) -> Option<String> {
         self.value(name).map(|value| value.text().to_owned()).filter(|text| !text.is_empty())
     }
 
-    /// A list; empty where there is none.
+    /// A list value. Empty if it is unset.
     pub(crate) fn list(&self, name: &str) -> Vec<String> {
         self.value(name).map(|value| value.list().to_vec()).unwrap_or_default()
     }
 
-    /// A number that can't be negative.
+    /// A non-negative number.
     pub(crate) fn count(&self, name: &str) -> Result<usize, ConfigError> {
         usize::try_from(self.number(name)).map_err(|_| self.negative(name))
     }
 
-    /// A time in milliseconds that can't be negative.
+    /// A non-negative duration, given in milliseconds.
     pub(crate) fn millis(&self, name: &str) -> Result<Duration, ConfigError> {
         let ms = u64::try_from(self.number(name)).map_err(|_| self.negative(name))?;
         Ok(Duration::from_millis(ms).min(FOREVER))
     }
 
-    /// A time in seconds that can't be negative.
+    /// A non-negative duration, given in seconds.
     pub(crate) fn seconds(&self, name: &str) -> Result<Duration, ConfigError> {
         let seconds = u64::try_from(self.number(name)).map_err(|_| self.negative(name))?;
         Ok(Duration::from_secs(seconds).min(FOREVER))
     }
 
     fn negative(&self, name: &str) -> ConfigError {
-        ConfigError::Rule(format!("{}: it can't be negative", self.blame(name)))
+        ConfigError::Rule(format!("{}: the value can't be negative", self.blame(name)))
     }
 }
 

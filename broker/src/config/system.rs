@@ -11,21 +11,21 @@ use std::{
 
 use storage::properties;
 
-/// The largest configuration or secret file that is read.
+/// The size limit of a configuration or secret file.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// Reads a text file in any encoding that [`properties::decode`] knows.
+/// Reads a text file in any encoding that [`properties::decode`] supports.
 pub(crate) fn read_text(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     let length = File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if length as u64 > FILE_BYTES_MAX {
-        let message = format!("it is larger than the limit of {FILE_BYTES_MAX} bytes");
+        let message = format!("the file is larger than the limit of {FILE_BYTES_MAX} bytes");
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
     Ok(properties::decode(&bytes))
 }
 
-/// Every address of a host.
+/// Resolves a host name to all of its addresses.
 pub(super) fn resolve_host(host: &str) -> io::Result<Vec<IpAddr>> {
     Ok((host, 0).to_socket_addrs()?.map(|address| address.ip()).collect())
 }

@@ -1,3 +1,4 @@
+mod docs;
 mod images;
 mod providers;
 
@@ -75,12 +76,12 @@ fn kafkas_server_properties_start_unchanged() {
     assert_eq!(names(&config.advertised_controller_listeners), ["CONTROLLER://localhost:9093"]);
     assert_eq!(config.log_dirs, [Path::new("/tmp/kraft-combined-logs")]);
     assert_eq!(config.metadata_log_dir, Path::new("/tmp/kraft-combined-logs"));
-    // Only what differs from the default and has no effect is worth a line.
-    assert!(warnings.iter().all(|line| line.contains("come later")), "{warnings:#?}");
+    // Only an ignored key that differs from its default causes a warning.
+    assert!(warnings.iter().all(|line| line.contains("are not supported yet")), "{warnings:#?}");
 }
 
 #[test]
-fn a_node_without_a_file_keeps_one_copy_only_where_it_is_alone() {
+fn offsets_topic_defaults_to_one_replica_only_on_a_single_node() {
     let copies = |sets: &[&str]| from_sets(sets).unwrap().config.offsets_topic.replication_factor;
     assert_eq!(copies(&[]), 1);
     let voters = "controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093";
@@ -89,7 +90,7 @@ fn a_node_without_a_file_keeps_one_copy_only_where_it_is_alone() {
 }
 
 #[test]
-fn a_node_without_a_file_keeps_its_own_controller_whoever_its_clients_are() {
+fn controller_listener_is_added_to_custom_listeners_without_a_file() {
     let listeners = |sets: &[&str]| {
         let config = from_sets(sets).unwrap().config;
         config.listeners.iter().map(|listener| listener.name.clone()).collect::<Vec<_>>()
@@ -101,7 +102,7 @@ fn a_node_without_a_file_keeps_its_own_controller_whoever_its_clients_are() {
 }
 
 #[test]
-fn the_old_key_of_log_directories_counts_without_a_file_too() {
+fn log_dir_applies_without_a_file() {
     let dirs = |sets: &[&str]| from_sets(sets).unwrap().config.log_dirs;
     assert_eq!(dirs(&["log.dir=/a"]), [Path::new("/a")]);
     assert_eq!(dirs(&["log.dir=/a", "log.dirs=/b,/c"]), [Path::new("/b"), Path::new("/c")]);
@@ -151,7 +152,7 @@ fn kafkas_controller_properties_start_unchanged() {
 }
 
 #[test]
-fn a_node_without_a_file_stands_alone() {
+fn node_without_a_file_is_a_single_node_cluster() {
     let Loaded { config, warnings } = from_sets(&[]).unwrap();
     assert_eq!(config.node_id, BrokerId(1));
     assert!(config.is_quorum_of_one && config.formats_itself);
@@ -175,7 +176,7 @@ fn a_node_without_a_file_stands_alone() {
 }
 
 #[test]
-fn the_command_line_beats_the_environment_beats_the_file() {
+fn command_line_overrides_environment_overrides_file() {
     let mut sources = Sources {
         environment: [("KAFKA_NUM_PARTITIONS", "3"), ("KAFKA_HEAP_OPTS", "-Xmx1G"), ("PATH", "/")]
             .map(|(variable, value)| (variable.to_owned(), value.to_owned()))
@@ -198,7 +199,7 @@ fn the_command_line_beats_the_environment_beats_the_file() {
 }
 
 #[test]
-fn unknown_keys_are_judged_by_what_they_look_like() {
+fn unknown_keys_fail_if_misspelled_and_warn_otherwise() {
     assert_eq!(
         refusal(&["num.partition=3"]),
         "unknown key num.partition (--set): did you mean num.partitions?"
@@ -213,8 +214,8 @@ fn unknown_keys_are_judged_by_what_they_look_like() {
         ("rsm.config.bucket=b", "rsm.config.bucket has no effect: plugins can't be loaded (--set)"),
         (
             "zookeeper.connect=localhost:2181",
-            "zookeeper.connect has no effect: Kafka 4 removed it, the controllers' quorum took \
-             ZooKeeper's place (--set)",
+            "zookeeper.connect has no effect: Kafka 4 removed it; the controller quorum replaces \
+             ZooKeeper (--set)",
         ),
         (
             "create.topic.policy.class.name=org.example.Policy",
@@ -226,8 +227,8 @@ fn unknown_keys_are_judged_by_what_they_look_like() {
         ),
         (
             "listener.name.plaintext.ssl.client.auth=required",
-            "listener.name.plaintext.ssl.client.auth has no effect: listeners have no settings of \
-             their own yet (--set)",
+            "listener.name.plaintext.ssl.client.auth has no effect: per-listener settings are not \
+             supported yet (--set)",
         ),
     ];
     for (set, warning) in table {
@@ -241,14 +242,14 @@ fn unknown_keys_are_judged_by_what_they_look_like() {
 }
 
 #[test]
-fn misspelt_variables_and_repeated_keys_are_warned_of() {
+fn misspelled_variables_and_repeated_keys_warn() {
     let sources = Sources {
         environment: vec![("KAFKA_NUM_PARTITION".to_owned(), "3".to_owned())],
         ..Sources::default()
     };
     assert_eq!(
         BrokerConfig::load(&sources).unwrap().warnings,
-        ["environment variable KAFKA_NUM_PARTITION sets nothing: did you mean the key \
+        ["environment variable KAFKA_NUM_PARTITION is ignored: did you mean the key \
              num.partitions?"]
     );
     let file = "process.roles=broker,controller\nnode.id=1\nnode.id=2\n\
@@ -258,14 +259,16 @@ fn misspelt_variables_and_repeated_keys_are_warned_of() {
     assert_eq!(config.node_id, BrokerId(2));
     assert_eq!(
         warnings,
-        ["node.id is set on line 2 and again on line 3 of server.properties; the last one counts"]
+        [
+            "node.id is set on line 2 and again on line 3 of server.properties; the last value is used"
+        ]
     );
-    // The machine's own name is advertised where a listener has none.
+    // A listener without a host advertises the machine's host name.
     assert_eq!(names(&config.advertised_listeners), ["PLAINTEXT://here:9092"]);
 }
 
 #[test]
-fn a_container_listens_everywhere_and_advertises_brokers_alone() {
+fn wildcard_controller_listener_needs_no_advertised_address() {
     let file = "process.roles=broker,controller\nnode.id=1\n\
         listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://0.0.0.0:9093\n\
         advertised.listeners=PLAINTEXT://kafka:9092\ncontroller.listener.names=CONTROLLER\n\
@@ -277,7 +280,7 @@ fn a_container_listens_everywhere_and_advertises_brokers_alone() {
 }
 
 #[test]
-fn every_rule_says_what_is_wrong_and_what_to_do() {
+fn validation_errors_name_the_problem_and_the_fix() {
     let table: &[(&[&str], &str)] = &[
         (&["num.partitions=0"], "Value must be at least 1 (--set)"),
         (&["num.partitions=many"], "Invalid value many for configuration num.partitions: Not a"),
@@ -286,30 +289,27 @@ fn every_rule_says_what_is_wrong_and_what_to_do() {
         (&["process.roles=leader"], "String must be one of: broker, controller"),
         (&["node.id=-1"], "Value must be at least 0"),
         (&["node.id=1", "broker.id=2"], "and broker.id=2 (--set) differ"),
-        (&["listeners="], "listeners= (--set): name at least one"),
+        (&["listeners="], "listeners= (--set): list at least one"),
         (&["listeners=localhost:9092"], "isn't of the form NAME://host:port"),
-        (&["listeners=PLAINTEXT://:9092,PLAINTEXT://:9094"], "two listeners are called PLAINTEXT"),
+        (&["listeners=PLAINTEXT://:9092,PLAINTEXT://:9094"], "two listeners are named PLAINTEXT"),
         (&["listeners=PLAINTEXT://:9092,CONTROLLER://:9092"], "share port 9092"),
         (&["listeners=INSIDE://:9092,CONTROLLER://:9093"], "add INSIDE:PLAINTEXT to"),
-        (&["listeners=SSL://:9092,CONTROLLER://:9093"], "speaks SSL, which isn't supported yet"),
+        (&["listeners=SSL://:9092,CONTROLLER://:9093"], "uses SSL, which isn't supported yet"),
         (
             &["listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL"],
-            "listener CONTROLLER speaks SASL_SSL, which isn't supported yet",
+            "listener CONTROLLER uses SASL_SSL, which isn't supported yet",
         ),
         (&["listener.security.protocol.map=PLAINTEXT:TLS"], "TLS isn't one of PLAINTEXT, SSL"),
         (
             &["listeners=PLAINTEXT://:9092", "process.roles=broker,controller"],
-            "a controller must listen on CONTROLLER, add",
+            "a controller must listen on CONTROLLER; add",
         ),
         (
             &["listeners=CONTROLLER://:9093", "process.roles=broker,controller"],
             "a broker needs a listener that isn't one of",
         ),
-        (
-            &["listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://:9093"],
-            "nobody can connect to 0.0.0.0",
-        ),
-        (&["listeners=PLAINTEXT://[::]:9092,CONTROLLER://:9093"], "nobody can connect to ::, set"),
+        (&["listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://:9093"], "wildcard address 0.0.0.0"),
+        (&["listeners=PLAINTEXT://[::]:9092,CONTROLLER://:9093"], "wildcard address ::; set"),
         (&["advertised.listeners=OUTSIDE://h:1"], "add OUTSIDE:PLAINTEXT to"),
         (
             &[
@@ -323,12 +323,12 @@ fn every_rule_says_what_is_wrong_and_what_to_do() {
             &["inter.broker.listener.name=INSIDE"],
             "set inter.broker.listener.name to one of PLAINTEXT",
         ),
-        (&["inter.broker.listener.name=CONTROLLER"], "which isn't advertised"),
+        (&["inter.broker.listener.name=CONTROLLER"], "CONTROLLER isn't advertised"),
         (
             &["inter.broker.listener.name=PLAINTEXT", "security.inter.broker.protocol=PLAINTEXT"],
             "only one of the two may be set",
         ),
-        (&["controller.listener.names="], "every node must know it"),
+        (&["controller.listener.names="], "every node needs this key"),
         (
             &["process.roles=broker", "listeners=PLAINTEXT://:9092,CONTROLLER://:9093"],
             "remove CONTROLLER from listeners or add",
@@ -339,13 +339,13 @@ fn every_rule_says_what_is_wrong_and_what_to_do() {
         ),
         (
             &["process.roles=controller", "listeners=PLAINTEXT://127.0.0.1:1,CONTROLLER://:2"],
-            "this node is a controller only, remove PLAINTEXT://127",
+            "this node is only a controller; remove PLAINTEXT://127",
         ),
         (
             &["listeners=PLAINTEXT://h:0,CONTROLLER://h:0"],
-            "a controller can't leave its port to the system",
+            "the controller listener can't use port 0",
         ),
-        (&["controller.quorum.voters=2@h:9093"], "node.id=1, add 1@host:port"),
+        (&["controller.quorum.voters=2@h:9093"], "node.id=1; add 1@host:port"),
         (&["controller.quorum.voters=1@h"], "1@h isn't of the form id@host:port"),
         (&["controller.quorum.voters=1@0.0.0.0:9093,2@h:9093"], "can't be reached"),
         (&["controller.quorum.voters=1@h:1,1@h:2"], "has the id of another voter"),
@@ -355,10 +355,10 @@ fn every_rule_says_what_is_wrong_and_what_to_do() {
                 "listeners=PLAINTEXT://h:9092",
                 "controller.quorum.voters=1@h:9093",
             ],
-            "names this node, node.id=1, which is no controller",
+            "includes this node, node.id=1, which is not a controller",
         ),
         (&["controller.quorum.bootstrap.servers=h"], "h isn't of the form host:port"),
-        (&["log.dirs="], "name at least one directory"),
+        (&["log.dirs="], "list at least one directory"),
         (
             &["log.retention.ms=0"],
             "for configuration log.retention.ms: Value must be at least 1, or unlimited",
@@ -373,45 +373,51 @@ fn every_rule_says_what_is_wrong_and_what_to_do() {
             &["broker.session.timeout.ms=100"],
             "broker.heartbeat.interval.ms=2000 (default) must not",
         ),
-        (&["controller.quorum.election.timeout.ms=5"], "it must be at least 20, or elections"),
-        (&["default.replication.factor=0"], "it must be from 1 to 32767"),
-        (&["authorizer.class.name=org.example.Authorizer"], "everybody may do everything"),
-        (&["request.timeout.ms=-5"], "request.timeout.ms=-5 (--set): it can't be negative"),
-        (&["max.connections.per.ip=0"], "nobody could connect, set max.connections.per.ip.over"),
+        (
+            &["controller.quorum.election.timeout.ms=5"],
+            "the value must be at least 20, or elections",
+        ),
+        (&["default.replication.factor=0"], "the value must be from 1 to 32767"),
+        (&["authorizer.class.name=org.example.Authorizer"], "every client has full access"),
+        (&["request.timeout.ms=-5"], "request.timeout.ms=-5 (--set): the value can't be negative"),
+        (
+            &["max.connections.per.ip=0"],
+            "no client could connect; also set max.connections.per.ip.over",
+        ),
         (&["max.connections.per.ip.overrides=x"], "x isn't of the form host:limit"),
         (
             &["log.cleaner.min.compaction.lag.ms=9", "log.cleaner.max.compaction.lag.ms=5"],
-            "the defaults of topics contradict each other",
+            "the topic defaults contradict each other",
         ),
     ];
     for (sets, expected) in table {
         let error = refusal(sets);
         assert!(error.contains(expected), "{sets:?}\n  {error}");
-        assert!(!error.contains('\n'), "one line: {error}");
+        assert!(!error.contains('\n'), "the error spans several lines: {error}");
     }
     let bad = from_file("a=1\nlog.dirs=\\u12").unwrap_err().to_string();
     assert_eq!(bad, "server.properties, line 2: a \\u needs four hexadecimal digits");
 }
 
 #[test]
-fn the_admin_port_is_off_until_somebody_says_where() {
+fn admin_port_is_off_unless_configured() {
     let admin = |sets: &[&str]| from_sets(sets).unwrap().config.admin_listener;
     assert_eq!(admin(&[]), None);
     let listener = admin(&["ottla.admin.listener=[::1]:9644"]).unwrap();
     assert_eq!((listener.host.as_str(), listener.port), ("::1", 9644));
     assert_eq!(
         refusal(&["ottla.admin.listener=9644"]),
-        "ottla.admin.listener=9644 (--set): write host:port, as 127.0.0.1:9644"
+        "ottla.admin.listener=9644 (--set): expected host:port, such as 127.0.0.1:9644"
     );
     assert_eq!(
         refusal(&["ottla.admin.listener=127.0.0.1:9092"]),
-        "ottla.admin.listener=127.0.0.1:9092 (--set): listener PLAINTEXT has port 9092 already, \
-         give it a port of its own"
+        "ottla.admin.listener=127.0.0.1:9092 (--set): listener PLAINTEXT already uses port 9092; \
+         choose another port"
     );
 }
 
 #[test]
-fn an_address_family_may_share_its_port_with_the_other() {
+fn ipv4_and_ipv6_listeners_may_share_a_port() {
     let sets = [
         "listeners=V4://127.0.0.1:9092,V6://[::1]:9092,CONTROLLER://:9093",
         "listener.security.protocol.map=V4:PLAINTEXT,V6:PLAINTEXT,CONTROLLER:PLAINTEXT",
@@ -420,7 +426,7 @@ fn an_address_family_may_share_its_port_with_the_other() {
     let config = from_sets(&sets).unwrap().config;
     assert_eq!(config.inter_broker_listener_name, "V4");
     assert_eq!(config.listeners[1].to_string(), "V6://[::1]:9092");
-    // Port 0 is another one each time.
+    // Port 0 never conflicts: each listener gets a different port.
     from_sets(&[
         "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0",
         "controller.quorum.voters=1@127.0.0.1:9093",
@@ -429,7 +435,7 @@ fn an_address_family_may_share_its_port_with_the_other() {
 }
 
 #[test]
-fn never_becomes_a_hundred_years_or_nothing() {
+fn unlimited_values_map_to_finite_limits_or_none() {
     let config = from_sets(&[
         "connections.max.idle.ms=-1",
         "max.connections.per.ip.overrides=127.0.0.1:5,[::1]:6",
@@ -444,7 +450,7 @@ fn never_becomes_a_hundred_years_or_nothing() {
 }
 
 #[test]
-fn the_brokers_settings_are_topics_defaults() {
+fn broker_settings_supply_topic_defaults() {
     let config = from_sets(&["log.retention.minutes=10", "message.max.bytes=2000"]).unwrap().config;
     let static_broker = &config.static_overrides;
     let topic = TopicConfig::resolve(&Layers { static_broker, ..Layers::default() });
@@ -453,20 +459,20 @@ fn the_brokers_settings_are_topics_defaults() {
 }
 
 #[test]
-fn every_key_is_named_once_with_a_valid_default_and_a_sentence() {
+fn keys_are_unique_with_valid_defaults_and_docs() {
     let mut seen = BTreeSet::new();
     for def in keys::all() {
-        assert!(seen.insert(def.name), "{} is there twice", def.name);
+        assert!(seen.insert(def.name), "{} is declared twice", def.name);
         let _ = def.default_value();
         assert!(def.doc().ends_with('.'), "{}", def.name);
         assert!(def.synonyms.is_empty(), "{}", def.name);
     }
     let of_kafka = seen.iter().filter(|name| !name.starts_with("ottla.")).count();
-    assert_eq!(of_kafka, 379 + 2, "those of Apache Kafka 4.4.0, and two that it dropped");
+    assert_eq!(of_kafka, 379 + 2, "the keys of Apache Kafka 4.4.0, and two that it dropped");
 }
 
 #[test]
-fn topics_name_their_broker_keys_rightly() {
+fn topic_keys_agree_with_their_broker_synonyms() {
     for topic in TOPIC_KEYS {
         for synonym in topic.synonyms {
             let broker = keys::key(synonym.0).unwrap_or_else(|| panic!("{}", synonym.0));
@@ -494,7 +500,12 @@ fn describe_shows_every_public_key_with_its_source() {
     let ms = entry("log.retention.ms");
     assert_eq!(ms.value.as_deref(), Some("5"));
     assert_eq!((ms.source, ms.is_read_only), (ConfigSource::DynamicDefaultBroker, false));
-    assert_eq!(ms.synonyms.len(), 3, "its own, and hours twice: {:?}", ms.synonyms);
+    assert_eq!(
+        ms.synonyms.len(),
+        3,
+        "expected the key itself, and log.retention.hours twice: {:?}",
+        ms.synonyms
+    );
     let minutes = entry("log.retention.minutes");
     assert_eq!((&minutes.value, minutes.source), (&None, ConfigSource::Default));
     let password = entry("ssl.key.password");
@@ -528,7 +539,7 @@ fn doubtful_settings_that_kafka_accepts_only_warn() {
     let table = [
         ("controller.quorum.voters=1@h:1,2@CONTROLLER://h:2", "no more failures than 1"),
         (nine.as_str(), "more than 7 voters"),
-        ("log.dirs=/a,/b,/a", "named twice"),
+        ("log.dirs=/a,/b,/a", "listed twice"),
     ];
     for (set, expected) in table {
         let warnings = from_sets(&[set]).unwrap().warnings;

@@ -1,5 +1,5 @@
-//! A topic's configuration as it is in force on this broker: the topic's own values over the
-//! brokers' dynamic ones over the file's.
+//! A topic's effective configuration on this broker. Topic overrides take precedence over dynamic
+//! broker defaults, and those over the static configuration.
 
 use metadata::{
     ClusterImage, ConfigResource,
@@ -8,26 +8,26 @@ use metadata::{
 
 use crate::config::BrokerConfig;
 
-/// What an operator should hear whose file has another minimum of in-sync replicas than the cluster: the
-/// cluster's is in force, on all brokers alike.
+/// A warning if this node's static `min.insync.replicas` differs from the cluster's, which applies
+/// on every broker.
 pub(crate) fn overruled_minimum(config: &BrokerConfig, image: &ClusterImage) -> Option<String> {
     const KEY: &str = "min.insync.replicas";
     let own = config.static_overrides.get(KEY)?;
     let all = image.configs().of(&ConfigResource::every_broker()).get(KEY)?;
     (own != all).then(|| {
         format!(
-            "{KEY}={own} of this node has no effect, the cluster has {all}: to change that, \
-             `ottla config set cluster {KEY}={own}`"
+            "{KEY}={own} on this node has no effect, because the cluster's value is {all}; \
+             change that with `ottla config set cluster {KEY}={own}`"
         )
     })
 }
 
-/// The values in force.
+/// The topic's effective configuration.
 pub(crate) fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> TopicConfig {
     with_layers(config, image, topic, TopicConfig::resolve)
 }
 
-/// Calls with the layers that make up the topic's configuration here.
+/// Calls `call` with the topic's configuration layers on this broker.
 pub(crate) fn with_layers<T>(
     config: &BrokerConfig,
     image: &ClusterImage,

@@ -1,18 +1,20 @@
-//! A controller's numbers: what the cluster is made of, as the active one knows it, and what it has
-//! decided.
+//! Controller metrics: cluster-wide counts, the Raft quorum, elections and fencing.
 //!
-//! A controller that isn't active says zero of the cluster, so that the sum over all nodes is true.
+//! A standby controller reports 0 for the cluster-wide counts, so that their sum over all nodes is
+//! correct.
 
 use std::sync::Arc;
 
 use controller::Controller;
 use metadata::{Candidacy, ClusterImage, record::FenceReason};
 
-use crate::{admin::exposition::Exposition, metrics::count};
+use crate::{
+    admin::{catalog, exposition::Exposition},
+    metrics::count,
+};
 
-/// The cluster in numbers.
 #[derive(Debug, Default)]
-struct Cluster {
+struct ClusterCounts {
     topics: u64,
     partitions: u64,
     offline_partitions: u64,
@@ -21,8 +23,8 @@ struct Cluster {
     fenced_brokers: u64,
 }
 
-impl Cluster {
-    fn of(image: &ClusterImage) -> Self {
+impl ClusterCounts {
+    fn from_image(image: &ClusterImage) -> Self {
         let mut cluster = Self::default();
         for topic in image.topics().iter() {
             cluster.topics += 1;
@@ -39,99 +41,53 @@ impl Cluster {
     }
 }
 
-/// Writes all of them.
+/// Writes all controller metrics.
 pub(super) fn write(controller: &Controller, page: &mut Exposition) {
     let is_active = controller.is_active();
     let image = if is_active { controller.image() } else { Arc::default() };
-    let cluster = Cluster::of(&image);
-    for (name, help, value) in [
-        (
-            "activecontrollercount",
-            "Whether this node is the active controller.",
-            u64::from(is_active),
-        ),
-        (
-            "offlinepartitionscount",
-            "Partitions that nobody leads, as the active controller knows.",
-            cluster.offline_partitions,
-        ),
-        (
-            "preferredreplicaimbalancecount",
-            "Partitions that aren't led by their first replica, as the active controller knows.",
-            cluster.preferred_replica_imbalance,
-        ),
-        ("globaltopiccount", "Topics, as the active controller knows.", cluster.topics),
-        ("globalpartitioncount", "Partitions, as the active controller knows.", cluster.partitions),
-        (
-            "activebrokercount",
-            "Brokers in service, as the active controller knows.",
-            cluster.active_brokers,
-        ),
-        (
-            "fencedbrokercount",
-            "Brokers that are registered and out of service, as the active controller knows.",
-            cluster.fenced_brokers,
-        ),
+    let cluster = ClusterCounts::from_image(&image);
+    for (metric, value) in [
+        (catalog::ACTIVE_CONTROLLER, u64::from(is_active)),
+        (catalog::OFFLINE_PARTITIONS, cluster.offline_partitions),
+        (catalog::PREFERRED_REPLICA_IMBALANCE, cluster.preferred_replica_imbalance),
+        (catalog::GLOBAL_TOPICS, cluster.topics),
+        (catalog::GLOBAL_PARTITIONS, cluster.partitions),
+        (catalog::ACTIVE_BROKERS, cluster.active_brokers),
+        (catalog::FENCED_BROKERS, cluster.fenced_brokers),
     ] {
-        page.gauge(&format!("kafka_controller_kafkacontroller_{name}"), help).value(value);
+        page.family(&metric).value(value);
     }
-    page.gauge(
-        "kafka_controller_kafkacontroller_lastappliedrecordoffset",
-        "The last entry of the metadata log that this controller has applied.",
-    )
-    .value(controller.applied_index());
+    page.family(&catalog::CONTROLLER_APPLIED_OFFSET).value(controller.applied_index());
     write_quorum(controller, page);
     write_decisions(controller, page);
 }
 
 fn write_quorum(controller: &Controller, page: &mut Exposition) {
     let quorum = controller.quorum();
-    let leader = quorum.leader.map_or(-1, |key| key.node_id.0);
-    page.gauge(
-        "kafka_server_raftmetrics_current_leader",
-        "The quorum's leader as this node knows it; -1 = none.",
-    )
-    .value(leader);
-    page.gauge("kafka_server_raftmetrics_current_epoch", "The quorum's term.").value(quorum.term);
-    page.gauge(
-        "kafka_server_raftmetrics_high_watermark",
-        "The index after the last entry of the metadata log that is known to be committed.",
-    )
-    .value(quorum.high_watermark);
+    page.family(&catalog::RAFT_LEADER).value(quorum.leader.map_or(-1, |key| key.node_id.0));
+    page.family(&catalog::RAFT_EPOCH).value(quorum.term);
+    page.family(&catalog::RAFT_HIGH_WATERMARK).value(quorum.high_watermark);
 }
 
-/// What this node has decided while it was the active controller.
+/// Writes the elections and fencings that this node decided while it was the active controller.
 fn write_decisions(controller: &Controller, page: &mut Exposition) {
     let counts = controller.decision_counts();
-    let elections = |kind| counts.elections.get(&kind).copied().unwrap_or(0);
-    page.counter(
-        "kafka_controller_controllerstats_uncleanleaderelections",
-        "Leaders elected by this controller that lack records others may have.",
-    )
-    .sample(&[], elections(Candidacy::Unclean));
-    let mut family = page.counter(
-        "ottla_leader_elections",
-        "Leaders elected by this controller, by the right that they lead by.",
-    );
+    let unclean = counts.elections.get(&Candidacy::Unclean).copied().unwrap_or(0);
+    page.family(&catalog::UNCLEAN_ELECTIONS).value(unclean);
+    let mut family = page.family(&catalog::LEADER_ELECTIONS);
     for (kind, elected) in &counts.elections {
-        family.sample(&[("kind", candidacy(*kind))], *elected);
+        family.sample(&[election_label(*kind)], *elected);
     }
-    page.counter(
-        "ottla_leaderless_partitions",
-        "Partitions that lost their leader, with nobody to follow it.",
-    )
-    .sample(&[], counts.leaderless);
-    let mut family =
-        page.counter("ottla_broker_fencings", "Brokers fenced by this controller, by the reason.");
+    page.family(&catalog::LEADERLESS_PARTITIONS).value(counts.leaderless);
+    let mut family = page.family(&catalog::BROKER_FENCINGS);
     for (reason, fenced) in &counts.fencings {
-        family.sample(&[("reason", fence_reason(*reason))], *fenced);
+        family.sample(&[fence_label(*reason)], *fenced);
     }
-    page.counter("ottla_broker_unfencings", "Brokers that this controller took into service.")
-        .sample(&[], counts.unfencings);
+    page.family(&catalog::BROKER_UNFENCINGS).value(counts.unfencings);
 }
 
-fn candidacy(candidacy: Candidacy) -> &'static str {
-    match candidacy {
+fn election_label(kind: Candidacy) -> &'static str {
+    match kind {
         Candidacy::InSync => "in_sync",
         Candidacy::Eligible => "eligible",
         Candidacy::LastKnownLeader => "last_known_leader",
@@ -139,7 +95,7 @@ fn candidacy(candidacy: Candidacy) -> &'static str {
     }
 }
 
-fn fence_reason(reason: FenceReason) -> &'static str {
+fn fence_label(reason: FenceReason) -> &'static str {
     match reason {
         FenceReason::Unknown => "unknown",
         FenceReason::Starting => "starting",

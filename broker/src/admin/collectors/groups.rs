@@ -1,7 +1,7 @@
-//! The groups that are coordinated here, and how far behind they are.
+//! Consumer group metrics: the groups that this broker coordinates, and their lag.
 //!
-//! A coordinator knows what its groups have committed. Where the partitions end is known by their
-//! leaders: they're asked when somebody looks, as any client would ask them.
+//! The coordinator has the committed offsets. The end offsets come from the partitions' leaders: each
+//! scrape sends them ListOffsets requests, like any client.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,44 +14,51 @@ use protocol::{ErrorCode, GroupId, Offset, TopicPartition, api::list_groups::Lis
 use tokio::{sync::OnceCell, time::timeout};
 use tracing::{debug, error};
 
-use crate::{admin::exposition::Exposition, api::Broker};
+use crate::{
+    admin::{
+        catalog,
+        exposition::{Exposition, Metric},
+    },
+    api::Broker,
+};
 
-/// How many partitions are shown with a group's lag: the first by the group's name.
-const LAGS_SHOWN_MAX: usize = 10_000;
+/// The limit on consumer lag series. Those that sort first by group id are reported.
+const LAG_SERIES_MAX: usize = 10_000;
 
-/// How long the leaders may take. Without their answer no lag is shown, rather than a wrong one.
-const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+/// The timeout for fetching end offsets. After it, the scrape reports no lag rather than a stale one.
+const LIST_OFFSETS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What each state is called in Kafka's metrics.
-const STATES: [(&str, &str); 6] = [
-    ("Stable", "stable"),
-    ("Empty", "empty"),
-    ("PreparingRebalance", "preparingrebalance"),
-    ("CompletingRebalance", "completingrebalance"),
-    // Those of the consumer protocol, which Kafka counts elsewhere.
-    ("Assigning", "assigning"),
-    ("Reconciling", "reconciling"),
+/// The gauge for each group state.
+const STATES: [(&str, Metric); 6] = [
+    ("Stable", catalog::GROUPS_STABLE),
+    ("Empty", catalog::GROUPS_EMPTY),
+    ("PreparingRebalance", catalog::GROUPS_PREPARING_REBALANCE),
+    ("CompletingRebalance", catalog::GROUPS_COMPLETING_REBALANCE),
+    ("Assigning", catalog::GROUPS_ASSIGNING),
+    ("Reconciling", catalog::GROUPS_RECONCILING),
 ];
 
-/// Finds the partitions' leaders. It stays connected from one look to the next.
+/// Fetches end offsets from partition leaders. It connects on first use and stays connected.
 #[derive(Debug, Default)]
-pub(crate) struct Leaders(OnceCell<Admin>);
+pub(crate) struct EndOffsetClient(OnceCell<Admin>);
 
-impl Leaders {
-    /// Where partitions end.
-    async fn ends(
+impl EndOffsetClient {
+    async fn fetch(
         &self,
         broker: &Broker,
         partitions: BTreeSet<TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, Offset>, client::Error> {
         let admin = self.0.get_or_try_init(|| connect(broker)).await?;
-        let places = partitions.into_iter().map(|partition| (partition, Place::End)).collect();
-        let found = admin.list_offsets(&places, Isolation::ReadUncommitted).await?;
-        Ok(found.into_iter().filter_map(|(at, found)| Some((at, found.offset?))).collect())
+        let specs = partitions.into_iter().map(|partition| (partition, Place::End)).collect();
+        let found = admin.list_offsets(&specs, Isolation::ReadUncommitted).await?;
+        Ok(found
+            .into_iter()
+            .filter_map(|(topic_partition, found)| Some((topic_partition, found.offset?)))
+            .collect())
     }
 }
 
-/// Through this broker itself, by the listener for brokers.
+/// Connects a client that bootstraps from this broker's inter-broker listener.
 async fn connect(broker: &Broker) -> Result<Admin, client::Error> {
     let listener = &broker.config.inter_broker_listener_name;
     let image = broker.cluster.metadata.owned_image();
@@ -62,50 +69,54 @@ async fn connect(broker: &Broker) -> Result<Admin, client::Error> {
         code: ErrorCode::BrokerIdNotRegistered,
         message: None,
     })?;
-    let doors = client::Doors {
+    let env = client::Doors {
         net: Arc::clone(&broker.doors.net),
         clock: Arc::clone(&broker.doors.clock),
         entropy: Arc::clone(&broker.doors.entropy),
     };
     let options = ClusterOptions { allow_auto_topic_creation: false, ..ClusterOptions::default() };
-    Ok(Admin::new(Cluster::connect(doors, vec![bootstrap], options).await?))
+    Ok(Admin::new(Cluster::connect(env, vec![bootstrap], options).await?))
 }
 
-/// The groups, as far as they are shown.
+/// The group counts and lags of one scrape.
 #[derive(Debug, Default)]
-pub(super) struct Groups {
+pub(super) struct GroupMetrics {
     by_state: BTreeMap<Arc<str>, u64>,
     lags: Vec<(GroupId, TopicPartition, i64)>,
 }
 
-impl Groups {
-    pub(super) async fn of(broker: &Broker, leaders: &Leaders) -> Self {
+impl GroupMetrics {
+    pub(super) async fn collect(broker: &Broker, end_offsets: &EndOffsetClient) -> Self {
         let mut groups = Self::default();
-        let committed = groups.take_in(broker);
-        let partitions: BTreeSet<_> = committed.iter().map(|(_, at, _)| at.clone()).collect();
+        let committed = groups.count_groups_and_read_offsets(broker);
+        let partitions: BTreeSet<_> =
+            committed.iter().map(|(_, topic_partition, _)| topic_partition.clone()).collect();
         if partitions.is_empty() {
             return groups;
         }
-        match timeout(ANSWER_WITHIN, leaders.ends(broker, partitions)).await {
+        match timeout(LIST_OFFSETS_TIMEOUT, end_offsets.fetch(broker, partitions)).await {
             Ok(Ok(ends)) => {
-                let lag = |(group, at, offset): (GroupId, TopicPartition, Offset)| {
-                    let end = ends.get(&at)?;
-                    Some((group, at, (end.0 - offset.0).max(0)))
+                let lag = |(group, topic_partition, offset): (GroupId, TopicPartition, Offset)| {
+                    let end = ends.get(&topic_partition)?;
+                    Some((group, topic_partition, (end.0 - offset.0).max(0)))
                 };
                 groups.lags = committed.into_iter().filter_map(lag).collect();
             }
-            Ok(Err(error)) => debug!(%error, "how far groups are behind isn't known"),
-            Err(_) => debug!("how far groups are behind isn't known in time"),
+            Ok(Err(error)) => debug!(%error, "consumer lag omitted: ListOffsets failed"),
+            Err(_) => debug!("consumer lag omitted: ListOffsets timed out"),
         }
         groups
     }
 
-    /// Counts the groups, and returns what they have committed of partitions that have a leader.
-    fn take_in(&mut self, broker: &Broker) -> Vec<(GroupId, TopicPartition, Offset)> {
+    /// Counts the groups, and returns their committed offsets for partitions that have a leader.
+    fn count_groups_and_read_offsets(
+        &mut self,
+        broker: &Broker,
+    ) -> Vec<(GroupId, TopicPartition, Offset)> {
         let image = broker.cluster.metadata.owned_image();
-        let has_leader = |at: &TopicPartition| {
-            let topic = image.topics().get(at.topic.as_str());
-            let partition = topic.and_then(|topic| topic.partition(at.partition));
+        let has_leader = |topic_partition: &TopicPartition| {
+            let topic = image.topics().get(topic_partition.topic.as_str());
+            let partition = topic.and_then(|topic| topic.partition(topic_partition.partition));
             partition.is_some_and(|partition| partition.leader.is_some())
         };
         let mut committed = Vec::new();
@@ -115,43 +126,38 @@ impl Groups {
                 let groups: Vec<_> = shard.groups().list_groups(&all).collect();
                 (groups, shard.view().clone())
             });
-            // Another broker has the groups, or this one will know them soon.
+            // Skip a shard that another broker coordinates, or that is still loading.
             let Ok((listed, view)) = listed else { continue };
             for group in listed {
                 *self.by_state.entry(group.group_state).or_default() += 1;
                 for found in view.offsets_of(&group.group_id) {
                     match found {
-                        Ok((at, value)) if has_leader(&at) => {
-                            committed.push((group.group_id.clone(), at, value.offset));
+                        Ok((topic_partition, value)) if has_leader(&topic_partition) => {
+                            committed.push((group.group_id.clone(), topic_partition, value.offset));
                         }
                         Ok(_) => {}
-                        Err(error) => error!(%error, "can't read what groups have committed"),
+                        Err(error) => error!(%error, "failed to read committed offsets"),
                     }
                 }
             }
         }
         committed.sort();
-        committed.truncate(LAGS_SHOWN_MAX);
+        committed.truncate(LAG_SERIES_MAX);
         committed
     }
 
     pub(super) fn write(&self, page: &mut Exposition) {
-        let name = "kafka_coordinator_group_groupmetadatamanager_numgroups";
-        let all: u64 = self.by_state.values().sum();
-        page.gauge(name, "Groups that this broker coordinates.").value(all);
-        for (state, suffix) in STATES {
-            let count = self.by_state.get(state).copied().unwrap_or_default();
-            page.gauge(&format!("{name}{suffix}"), &format!("Those that are {state}."))
-                .value(count);
+        page.family(&catalog::GROUPS).value(self.by_state.values().sum::<u64>());
+        for (state, metric) in STATES {
+            page.family(&metric).value(self.by_state.get(state).copied().unwrap_or_default());
         }
-        let help = "Records that a group hasn't read yet, by what it has committed.";
-        let mut lags = page.gauge("kafka_consumergroup_lag", help);
-        for (group, at, lag) in &self.lags {
+        let mut lags = page.family(&catalog::CONSUMER_GROUP_LAG);
+        for (group, topic_partition, lag) in &self.lags {
             lags.sample(
                 &[
-                    ("consumergroup", group.as_str()),
-                    ("topic", at.topic.as_str()),
-                    ("partition", &at.partition.to_string()),
+                    group.as_str(),
+                    topic_partition.topic.as_str(),
+                    &topic_partition.partition.to_string(),
                 ],
                 *lag,
             );

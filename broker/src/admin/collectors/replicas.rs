@@ -1,4 +1,4 @@
-//! A broker's numbers: its replicas, who follows them and how far behind, and what went through.
+//! Broker metrics: replica counts, follower lag, log directories and traffic.
 
 use std::{
     cmp::Reverse,
@@ -9,7 +9,10 @@ use std::{
 use protocol::BrokerId;
 
 use crate::{
-    admin::exposition::Exposition,
+    admin::{
+        catalog,
+        exposition::{Exposition, Metric},
+    },
     api::Broker,
     metrics::{Counter, Traffic, count},
     replica_manager::{
@@ -18,48 +21,48 @@ use crate::{
     },
 };
 
-/// How many partitions are shown with their lag: those with the most.
-const LAGS_SHOWN_MAX: usize = 20;
+/// The limit on per-partition lag series. The largest lags are reported.
+const LAG_SERIES_MAX: usize = 20;
 
-/// How many topics are shown with their traffic: the first by name. All of them are in the sum.
-const TOPICS_SHOWN_MAX: usize = 1000;
+/// The limit on topics with traffic series, taken in name order. The totals cover every topic.
+const TOPIC_SERIES_MAX: usize = 1000;
 
-/// What the replicas here add up to, in Kafka's words.
+/// Counts and lags over all of this broker's replicas.
 #[derive(Debug, Default)]
-struct Sums {
+struct ReplicaStats {
     partitions: u64,
     leaders: u64,
     under_replicated: u64,
     under_min_isr: u64,
     at_min_isr: u64,
     offline: u64,
-    /// Those that couldn't be compacted.
+    /// Replicas whose compaction has failed.
     uncleanable: u64,
-    /// As a follower, the most that a replica here lacks of what its leader has committed.
+    /// The largest lag of a local follower replica behind its leader's high watermark.
     max_lag: u64,
-    /// As a leader, the most that each follower lacks.
+    /// Each follower's largest lag over the partitions that this broker leads.
     follower_lags: BTreeMap<BrokerId, u64>,
-    /// As a leader, what followers lack of which partition.
+    /// The lag of each lagging follower, per partition that this broker leads.
     lags: Vec<(u64, BrokerId, Arc<Partition>)>,
 }
 
-impl Sums {
-    fn of(broker: &Broker) -> Self {
-        let mut sums = Self::default();
+impl ReplicaStats {
+    fn collect(broker: &Broker) -> Self {
+        let mut stats = Self::default();
         let uncleanable = &broker.metrics.uncleanable;
         let uncleanable = uncleanable.lock().unwrap_or_else(PoisonError::into_inner).clone();
         for partition in broker.replicas.partitions.all() {
-            sums.add(&partition);
-            sums.uncleanable += u64::from(uncleanable.contains(&partition.key()));
+            stats.add(&partition);
+            stats.uncleanable += u64::from(uncleanable.contains(&partition.key()));
         }
         let missing = count(broker.replicas.partitions.missing_count());
-        sums.partitions += missing;
-        sums.offline += missing;
-        sums.lags.sort_by_key(|(lag, follower, partition)| {
+        stats.partitions += missing;
+        stats.offline += missing;
+        stats.lags.sort_by_key(|(lag, follower, partition)| {
             (Reverse(*lag), partition.name().clone(), *follower)
         });
-        sums.lags.truncate(LAGS_SHOWN_MAX);
-        sums
+        stats.lags.truncate(LAG_SERIES_MAX);
+        stats
     }
 
     fn add(&mut self, partition: &Arc<Partition>) {
@@ -71,8 +74,8 @@ impl Sums {
                 self.under_min_isr += u64::from(in_sync < min_in_sync);
                 self.at_min_isr += u64::from(in_sync == min_in_sync);
                 for (follower, lag) in lags {
-                    let most = self.follower_lags.entry(follower).or_default();
-                    *most = lag.max(*most);
+                    let largest = self.follower_lags.entry(follower).or_default();
+                    *largest = lag.max(*largest);
                     if lag > 0 {
                         self.lags.push((lag, follower, Arc::clone(partition)));
                     }
@@ -84,31 +87,18 @@ impl Sums {
     }
 }
 
-/// Writes all of them.
+/// Writes all broker metrics except those of groups.
 pub(super) fn write(broker: &Broker, page: &mut Exposition) {
-    let sums = Sums::of(broker);
-    write_sums(&sums, page);
-    write_lags(&sums, page);
-    let metrics = &broker.metrics;
-    let name = "kafka_server_replicamanager_isrshrinks";
-    page.counter(name, "Times that replicas left the in-sync replicas of a partition led here.")
-        .sample(&[], metrics.isr_shrinks.get());
-    let name = "kafka_server_replicamanager_isrexpands";
-    page.counter(name, "Times that replicas joined the in-sync replicas of a partition led here.")
-        .sample(&[], metrics.isr_expands.get());
+    let stats = ReplicaStats::collect(broker);
+    write_counts(&stats, page);
+    write_lags(&stats, page);
+    page.family(&catalog::ISR_SHRINKS).value(broker.metrics.isr_shrinks.get());
+    page.family(&catalog::ISR_EXPANDS).value(broker.metrics.isr_expands.get());
 
-    let (applied, known) =
+    let (applied, controller_applied) =
         (broker.cluster.metadata.index(), broker.cluster.metadata.controller_index());
-    page.gauge(
-        "kafka_server_brokermetadatametrics_last_applied_record_offset",
-        "The last entry of the metadata log that this broker has applied.",
-    )
-    .value(applied);
-    page.gauge(
-        "ottla_metadata_lag",
-        "Entries of the metadata log that its controller has applied and this broker hasn't.",
-    )
-    .value(known.saturating_sub(applied).max(0));
+    page.family(&catalog::BROKER_APPLIED_OFFSET).value(applied);
+    page.family(&catalog::METADATA_LAG).value(controller_applied.saturating_sub(applied).max(0));
     write_directories(broker, page);
     write_traffic(broker, page);
 }
@@ -116,110 +106,74 @@ pub(super) fn write(broker: &Broker, page: &mut Exposition) {
 fn write_directories(broker: &Broker, page: &mut Exposition) {
     let all = broker.replicas.log_dirs.all();
     let offline = all.iter().filter(|dir| dir.is_offline()).count();
-    let help = "Log directories that can't be used until the next start.";
-    page.gauge("kafka_log_logmanager_offlinelogdirectorycount", help).value(count(offline));
+    page.family(&catalog::OFFLINE_LOG_DIRS).value(count(offline));
     let full = all.iter().filter(|dir| dir.has_room_for() < RoomFor::Everybody).count();
-    let help = "Log directories that take nothing from producers: ottla.log.dir.free.bytes.min is reached.";
-    page.gauge("ottla_full_log_directories", help).value(count(full));
-    let help = "What is free where a log directory is, as of the last look.";
-    let mut free = page.gauge("ottla_log_directory_free_bytes", help);
+    page.family(&catalog::FULL_LOG_DIRS).value(count(full));
+    let mut free = page.family(&catalog::LOG_DIR_FREE_BYTES);
     for dir in all {
         if let Some(space) = dir.space() {
-            free.sample(&[("path", &dir.path().display().to_string())], space.free);
+            free.sample(&[&dir.path().display().to_string()], space.free);
         }
     }
 }
 
-fn write_sums(sums: &Sums, page: &mut Exposition) {
-    let name = "kafka_log_logcleanermanager_uncleanable_partitions_count";
-    page.gauge(name, "Replicas whose log couldn't be compacted, and grows until the next start.")
-        .value(sums.uncleanable);
-    for (name, help, value) in [
-        ("partitioncount", "Replicas that this broker holds.", sums.partitions),
-        ("leadercount", "Partitions that it leads.", sums.leaders),
-        (
-            "underreplicatedpartitions",
-            "Partitions led here of which a replica isn't in sync.",
-            sums.under_replicated,
-        ),
-        (
-            "underminisrpartitioncount",
-            "Partitions led here with fewer in-sync replicas than min.insync.replicas.",
-            sums.under_min_isr,
-        ),
-        (
-            "atminisrpartitioncount",
-            "Partitions led here with as many in-sync replicas as min.insync.replicas.",
-            sums.at_min_isr,
-        ),
-        ("offlinereplicacount", "Replicas that a failed disk or a bug took offline.", sums.offline),
+fn write_counts(stats: &ReplicaStats, page: &mut Exposition) {
+    for (metric, value) in [
+        (catalog::UNCLEANABLE, stats.uncleanable),
+        (catalog::PARTITIONS, stats.partitions),
+        (catalog::LEADERS, stats.leaders),
+        (catalog::UNDER_REPLICATED, stats.under_replicated),
+        (catalog::UNDER_MIN_ISR, stats.under_min_isr),
+        (catalog::AT_MIN_ISR, stats.at_min_isr),
+        (catalog::OFFLINE_REPLICAS, stats.offline),
     ] {
-        page.gauge(&format!("kafka_server_replicamanager_{name}"), help).value(value);
+        page.family(&metric).value(value);
     }
 }
 
-fn write_lags(sums: &Sums, page: &mut Exposition) {
-    page.gauge(
-        "kafka_server_replicafetchermanager_maxlag",
-        "The most records that a follower here lacks of what its leader has committed.",
-    )
-    .sample(&[("clientid", "Replica")], sums.max_lag);
-    let mut lags = page.gauge(
-        "ottla_replica_lag_max",
-        "The most records that a follower lacks of a partition led here.",
-    );
-    for (follower, lag) in &sums.follower_lags {
-        lags.sample(&[("follower", &follower.to_string())], *lag);
+fn write_lags(stats: &ReplicaStats, page: &mut Exposition) {
+    page.family(&catalog::FETCHER_MAX_LAG).sample(&["Replica"], stats.max_lag);
+    let mut lags = page.family(&catalog::REPLICA_LAG_MAX);
+    for (follower, lag) in &stats.follower_lags {
+        lags.sample(&[&follower.to_string()], *lag);
     }
-    let mut lags = page.gauge(
-        "ottla_replica_lag",
-        "Records that a follower lacks of a partition led here: the largest few.",
-    );
-    for (lag, follower, partition) in &sums.lags {
+    let mut lags = page.family(&catalog::REPLICA_LAG);
+    for (lag, follower, partition) in &stats.lags {
         let name = partition.name();
         lags.sample(
-            &[
-                ("topic", name.topic.as_str()),
-                ("partition", &name.partition.to_string()),
-                ("follower", &follower.to_string()),
-            ],
+            &[name.topic.as_str(), &name.partition.to_string(), &follower.to_string()],
             *lag,
         );
     }
 }
 
-/// What a counter of traffic is called, what it says, and where it is.
-type TrafficMetric = (&'static str, &'static str, fn(&Traffic) -> &Counter);
+/// A traffic metric, and the accessor of its counter.
+type TrafficMetric = (Metric, fn(&Traffic) -> &Counter);
 
 const TRAFFIC: [TrafficMetric; 5] = [
-    ("messagesin", "Records that producers sent.", |traffic| &traffic.messages_in),
-    ("bytesin", "Bytes of batches that producers sent.", |traffic| &traffic.bytes_in),
-    ("bytesout", "Bytes of batches that consumers were sent.", |traffic| &traffic.bytes_out),
-    ("replicationbytesin", "Bytes of batches that leaders sent.", |traffic| {
-        &traffic.replication_bytes_in
-    }),
-    ("replicationbytesout", "Bytes of batches that followers were sent.", |traffic| {
-        &traffic.replication_bytes_out
-    }),
+    (catalog::MESSAGES_IN, |traffic| &traffic.messages_in),
+    (catalog::BYTES_IN, |traffic| &traffic.bytes_in),
+    (catalog::BYTES_OUT, |traffic| &traffic.bytes_out),
+    (catalog::REPLICATION_BYTES_IN, |traffic| &traffic.replication_bytes_in),
+    (catalog::REPLICATION_BYTES_OUT, |traffic| &traffic.replication_bytes_out),
 ];
 
-/// As in Kafka the sum comes without a topic, and replication has a sum only.
+/// As in Kafka, the total has no `topic` label, and replication traffic has only a total.
 fn write_traffic(broker: &Broker, page: &mut Exposition) {
-    let held = broker.replicas.partitions.all();
+    let hosted = broker.replicas.partitions.all();
     let mut topics: BTreeMap<&str, Vec<&Traffic>> = BTreeMap::new();
-    for partition in &held {
+    for partition in &hosted {
         topics.entry(partition.topic().as_str()).or_default().push(partition.traffic());
     }
-    for (name, help, counter) in TRAFFIC {
-        let full = format!("kafka_server_brokertopicmetrics_{name}");
-        let mut family = page.counter(&full, help);
-        family.sample(&[], counter(&broker.metrics.traffic).get());
-        if name.starts_with("replication") {
+    for (metric, counter) in TRAFFIC {
+        let mut family = page.family(&metric);
+        family.value(counter(&broker.metrics.traffic).get());
+        if metric.labels.is_empty() {
             continue;
         }
-        for (topic, partitions) in topics.iter().take(TOPICS_SHOWN_MAX) {
+        for (topic, partitions) in topics.iter().take(TOPIC_SERIES_MAX) {
             let sum: u64 = partitions.iter().map(|traffic| counter(traffic).get()).sum();
-            family.sample(&[("topic", topic)], sum);
+            family.sample(&[topic], sum);
         }
     }
 }

@@ -1,85 +1,87 @@
-//! The keys of consumer groups and their offsets.
+//! The keys of consumer groups and committed offsets.
 
-const GROUPS: &str = "groups are coordinated in another way here";
-const STREAMS: &str = "streams groups come later";
+const GROUPS: &str = "Ottla's group coordinator has no such setting";
+const STREAMS: &str = "streams groups are not supported yet";
 
 metadata::config_keys! {
     /// Consumer groups and their offsets.
     pub(crate) GROUP;
 
-    /// Which kinds of group are served.
+    /// The enabled rebalance protocols. `classic` is required, and `consumer` enables KIP-848;
+    /// `share` and `streams` have no effect.
     "group.coordinator.rebalance.protocols": List = "classic,consumer,streams",
         subset_of(&["consumer", "classic", "share", "streams"]);
-    /// How many threads Kafka coordinates groups with.
+    /// The number of threads of Kafka's group coordinator.
     "group.coordinator.threads": Int = "4", at_least(1), high, ignored(GROUPS);
-    /// How long a coordinator collects records before it writes them, in milliseconds; -1 adapts.
+    /// How long the coordinator batches records before writing them, in milliseconds; -1 is
+    /// adaptive.
     "group.coordinator.append.linger.ms": Int = "-1", at_least(-1), ignored(GROUPS);
-    /// The shortest session that a member may ask for, in milliseconds.
+    /// The minimum session timeout that a classic group member may request, in milliseconds.
     "group.min.session.timeout.ms": Int = "6000";
-    /// The longest session that a member may ask for, in milliseconds.
+    /// The maximum session timeout that a classic group member may request, in milliseconds.
     "group.max.session.timeout.ms": Int = "1800000";
-    /// How long a new group waits for more members before it first shares out partitions, in
+    /// How long a new classic group waits for more members before its first rebalance, in
     /// milliseconds.
     "group.initial.rebalance.delay.ms": Int = "3000";
-    /// How many members a group may have.
+    /// The maximum number of members in a classic group.
     "group.max.size": Int = "2147483647", at_least(1);
-    /// How long a member of a consumer group may be silent, in milliseconds.
+    /// The session timeout of members that use the consumer protocol (KIP-848), in milliseconds.
     "group.consumer.session.timeout.ms": Int = "45000", at_least(1);
-    /// The least that a group may set for it, in milliseconds.
+    /// The lower bound of `group.consumer.session.timeout.ms`.
     "group.consumer.min.session.timeout.ms": Int = "45000", at_least(1);
-    /// The most that a group may set for it, in milliseconds.
+    /// The upper bound of `group.consumer.session.timeout.ms`.
     "group.consumer.max.session.timeout.ms": Int = "60000", at_least(1);
-    /// How often a member of a consumer group reports, in milliseconds.
+    /// The heartbeat interval of members that use the consumer protocol, in milliseconds.
     "group.consumer.heartbeat.interval.ms": Int = "5000", at_least(1);
-    /// The least that a group may set for it, in milliseconds.
+    /// The lower bound of `group.consumer.heartbeat.interval.ms`.
     "group.consumer.min.heartbeat.interval.ms": Int = "5000", at_least(1);
-    /// The most that a group may set for it, in milliseconds.
+    /// The upper bound of `group.consumer.heartbeat.interval.ms`.
     "group.consumer.max.heartbeat.interval.ms": Int = "15000", at_least(1);
-    /// How many members a consumer group may have.
+    /// The maximum number of members in a group that uses the consumer protocol.
     "group.consumer.max.size": Int = "2147483647", at_least(1);
-    /// How partitions are shared out among members; the first is the default.
+    /// The server-side assignors, out of `uniform` and `range`. The first is the default.
     "group.consumer.assignors": List = "uniform,range";
-    /// Which way a group may change between the classic and the consumer protocol.
+    /// The directions in which a group may migrate between the classic and the consumer protocol.
     "group.consumer.migration.policy": String = "bidirectional",
         one_of_any_case(&["DISABLED", "DOWNGRADE", "UPGRADE", "BIDIRECTIONAL"]);
-    /// How often subscriptions by pattern are matched against the topics again, in milliseconds.
+    /// The interval at which regex subscriptions are resolved again, in milliseconds.
     "group.consumer.regex.refresh.interval.ms": Int = "600000",
         at_least(10_000), ignored(GROUPS), internal;
-    /// How long a commit may wait for the replicas, in milliseconds.
+    /// How long an offset commit may wait for replication, in milliseconds.
     "offsets.commit.timeout.ms": Int = "5000", at_least(1), high;
-    /// How many bytes of offsets are read at once while loading.
+    /// The read buffer for loading offsets, in bytes.
     "offsets.load.buffer.size": Int = "5242880", at_least(1), high, ignored(GROUPS);
-    /// How many replicas the offsets topic has.
+    /// The replication factor of `__consumer_offsets`.
     "offsets.topic.replication.factor": Short = "3", at_least(1), high;
-    /// How many partitions the offsets topic has.
+    /// The partition count of `__consumer_offsets`.
     "offsets.topic.num.partitions": Int = "50", at_least(1), high;
-    /// How large its segments grow, in bytes.
+    /// The segment size of `__consumer_offsets`, in bytes.
     "offsets.topic.segment.bytes": Int = "104857600", at_least(1), high;
-    /// The codec of its records, by number.
+    /// The id of the compression codec of `__consumer_offsets`.
     "offsets.topic.compression.codec": Int = "0", high, ignored(GROUPS);
-    /// How much text a commit may carry, in bytes.
+    /// The size limit of the metadata in an offset commit, in bytes.
     "offset.metadata.max.bytes": Int = "4096", high;
-    /// How long an empty group's offsets are kept, in minutes.
+    /// How long an empty group's offsets are retained, in minutes.
     "offsets.retention.minutes": Int = "10080", at_least(1), high;
-    /// How often offsets are searched for expired ones, in milliseconds.
+    /// The interval between checks for expired offsets, in milliseconds.
     "offsets.retention.check.interval.ms": Long = "600000", at_least(1), high;
-    /// How long a member of a streams group may be silent, in milliseconds.
+    /// The session timeout of streams group members, in milliseconds.
     "group.streams.session.timeout.ms": Int = "45000", at_least(1), ignored(STREAMS);
-    /// The least that a group may set for it, in milliseconds.
+    /// The minimum session timeout of a streams group, in milliseconds.
     "group.streams.min.session.timeout.ms": Int = "45000", at_least(1), ignored(STREAMS);
-    /// The most that a group may set for it, in milliseconds.
+    /// The maximum session timeout of a streams group, in milliseconds.
     "group.streams.max.session.timeout.ms": Int = "60000", at_least(1), ignored(STREAMS);
-    /// How often a member of a streams group reports, in milliseconds.
+    /// The heartbeat interval of streams group members, in milliseconds.
     "group.streams.heartbeat.interval.ms": Int = "5000", at_least(1), ignored(STREAMS);
-    /// The least that a group may set for it, in milliseconds.
+    /// The minimum heartbeat interval of a streams group, in milliseconds.
     "group.streams.min.heartbeat.interval.ms": Int = "5000", at_least(1), ignored(STREAMS);
-    /// The most that a group may set for it, in milliseconds.
+    /// The maximum heartbeat interval of a streams group, in milliseconds.
     "group.streams.max.heartbeat.interval.ms": Int = "15000", at_least(1), ignored(STREAMS);
-    /// How many members a streams group may have.
+    /// The maximum number of members in a streams group.
     "group.streams.max.size": Int = "2147483647", at_least(1), ignored(STREAMS);
-    /// How many standby copies a task of a streams group has.
+    /// The number of standby replicas of each streams task.
     "group.streams.num.standby.replicas": Int = "0", at_least(0), ignored(STREAMS);
-    /// The most that a group may set for it.
+    /// The maximum number of standby replicas that a streams group may set.
     "group.streams.max.standby.replicas": Int = "2", at_least(0), ignored(STREAMS);
     /// How long a new streams group waits for more members, in milliseconds.
     "group.streams.initial.rebalance.delay.ms": Int = "3000", at_least(0), ignored(STREAMS);

@@ -1,77 +1,78 @@
 //! The keys of sockets, connections and requests.
 
-const NOT_YET: &str = "nothing goes by it yet";
-const NO_PURGATORY: &str = "waiting requests leave by themselves";
-const NO_SECURITY: &str = "there is no authentication yet";
+const NOT_YET: &str = "not implemented yet";
+const NO_PURGATORY: &str = "delayed requests need no purging";
+const NO_SECURITY: &str = "TLS and authentication are not supported yet";
 
 metadata::config_keys! {
     /// Sockets, connections and requests.
     pub(crate) NETWORK;
 
-    /// Where this node listens: `NAME://host:port`, with an empty host for every address of the
-    /// machine.
+    /// The listeners to bind, as `NAME://host:port`. An empty host means every interface.
     "listeners": List = "PLAINTEXT://:9092", high;
-    /// The addresses that clients and other nodes are told to use, where they differ from
-    /// `listeners`.
+    /// The addresses advertised to clients and other nodes, if they differ from `listeners`.
     "advertised.listeners": List = null, high;
-    /// Which protocol each listener speaks, as NAME:PROTOCOL pairs.
+    /// The security protocol of each listener, as `NAME:PROTOCOL` pairs. Only `PLAINTEXT` listeners
+    /// are supported.
     "listener.security.protocol.map": String = "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
         low;
-    /// The send buffer of a socket; -1 leaves it to the operating system.
+    /// The socket send buffer, in bytes; -1 uses the operating system's default.
     "socket.send.buffer.bytes": Int = "102400",
         high, ignored("the operating system sizes socket buffers");
-    /// The receive buffer of a socket; -1 leaves it to the operating system.
+    /// The socket receive buffer, in bytes; -1 uses the operating system's default.
     "socket.receive.buffer.bytes": Int = "102400",
         high, ignored("the operating system sizes socket buffers");
-    /// The largest request that is read, in bytes. A larger one closes its connection.
+    /// The size limit of a request, in bytes. A larger request closes its connection.
     "socket.request.max.bytes": Int = "104857600", at_least(1), high;
-    /// How many connections may wait to be accepted.
+    /// The length of a listener's accept queue.
     "socket.listen.backlog.size": Int = "50", at_least(1), ignored("the backlog is always 4096");
-    /// How many connections each listener holds at once. Further ones wait until another ends.
+    /// The connection limit of each listener. Further connections wait until one closes.
     "max.connections": Int = "2147483647", at_least(0);
-    /// How many connections one address may hold.
+    /// The connection limit of each IP address.
     "max.connections.per.ip": Int = "2147483647", at_least(0);
-    /// Other limits for single hosts, as host:limit pairs. Names are resolved once, at start.
+    /// Per-host overrides of `max.connections.per.ip`, as `host:limit` pairs. Host names are
+    /// resolved once, at start.
     "max.connections.per.ip.overrides": String = "";
-    /// How many connections are accepted per second.
+    /// The limit on new connections per second.
     "max.connection.creation.rate": Int = "2147483647",
         at_least(0), cluster_wide, ignored("connections aren't rate limited yet");
-    /// How long a connection may be silent before it is closed, in milliseconds; -1 is for ever.
+    /// The idle time after which a connection is closed, in milliseconds; -1 means never.
     "connections.max.idle.ms": Long = "600000";
-    /// How long a failed authentication waits before its connection is closed, in milliseconds.
+    /// The delay before a connection is closed after a failed authentication, in milliseconds.
     "connection.failed.authentication.delay.ms": Int = "100",
         at_least(0), low, ignored(NO_SECURITY);
-    /// How many requests the broker works on at once. Beyond it connections aren't read.
+    /// The limit on queued requests. At the limit, the broker stops reading from connections.
     "queued.max.requests": Int = "500", at_least(1), high, ignored(NOT_YET);
-    /// How many bytes of requests the broker holds at once; beyond it connections aren't read. -1
-    /// is half a gibibyte.
+    /// The memory limit for buffered requests, in bytes. At the limit, the broker stops reading
+    /// from connections. -1 means 512 MiB, or `socket.request.max.bytes` if that is larger.
     "queued.max.request.bytes": Long = "-1";
-    /// How many threads Kafka reads and writes sockets with.
+    /// The number of Kafka's network threads.
     "num.network.threads": Int = "3",
         at_least(1), high, cluster_wide, ignored("the runtime has one thread per core");
-    /// How many threads Kafka works on requests with.
+    /// The number of Kafka's request handler threads.
     "num.io.threads": Int = "8",
         at_least(1), high, cluster_wide, ignored("the runtime has one thread per core");
-    /// How many threads Kafka uses for chores.
+    /// The number of Kafka's background task threads.
     "background.threads": Int = "10",
         at_least(1), high, cluster_wide, ignored("the runtime has one thread per core");
-    /// How long a request to another node may take, in milliseconds.
+    /// The timeout of a request to another node, in milliseconds.
     "request.timeout.ms": Int = "30000", high;
-    /// How long a connection to another node may take to open at first, in milliseconds.
+    /// The initial timeout for connecting to another node, in milliseconds.
     "socket.connection.setup.timeout.ms": Long = "10000";
-    /// How long it may take after many failures, in milliseconds.
+    /// The maximum to which the connection timeout grows after failures, in milliseconds.
     "socket.connection.setup.timeout.max.ms": Long = "30000", ignored(NOT_YET);
-    /// The most that one fetch is answered with, in bytes, the first batch excepted.
+    /// The size limit of a Fetch response, in bytes. The first batch is returned even if it is
+    /// larger.
     "fetch.max.bytes": Int = "57671680", at_least(1024);
-    /// How many incremental fetch sessions the broker remembers.
+    /// The capacity of the incremental fetch session cache.
     "max.incremental.fetch.session.cache.slots": Int = "1000", at_least(0);
-    /// How many partitions one page of DescribeTopicPartitions lists.
+    /// The maximum number of partitions in a DescribeTopicPartitions response.
     "max.request.partition.size.limit": Int = "2000", at_least(1), ignored(NOT_YET);
-    /// How often Kafka sweeps its waiting fetches.
+    /// The purge interval of Kafka's fetch purgatory, in requests.
     "fetch.purgatory.purge.interval.requests": Int = "1000", ignored(NO_PURGATORY);
-    /// How often Kafka sweeps its waiting produces.
+    /// The purge interval of Kafka's produce purgatory, in requests.
     "producer.purgatory.purge.interval.requests": Int = "1000", ignored(NO_PURGATORY);
-    /// How often Kafka sweeps its waiting deletes.
+    /// The purge interval of Kafka's DeleteRecords purgatory, in requests.
     "delete.records.purgatory.purge.interval.requests": Int = "1", ignored(NO_PURGATORY);
     /// Listeners that open before the authorizer is ready.
     "early.start.listeners": List = null, high, ignored(NO_SECURITY);

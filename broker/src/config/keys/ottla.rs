@@ -1,26 +1,28 @@
-//! The keys of our own, all beginning with `ottla.`.
+//! Ottla's own keys, which all start with `ottla.`.
 
 metadata::config_keys! {
-    /// What Kafka has no key for.
+    /// Settings that Kafka has no key for.
     pub(crate) OTTLA;
 
-    /// Where operators find the node's metrics, as host:port: `GET /metrics`, as Prometheus does.
-    /// Nowhere unless it's set. Whoever reaches it may read it.
+    /// The `host:port` of the admin port, which serves `GET /metrics` without authentication. The
+    /// port is off unless this is set.
     "ottla.admin.listener": String = null;
-    /// How little space may be left on a log directory's disk, in bytes, before produce requests
-    /// are refused there, and replicas elsewhere take over what it leads. With less than a quarter of it,
-    /// nothing is replicated there either.
+    /// The free space on a log directory's disk, in bytes, below which the broker rejects produce
+    /// requests there and hands leadership to replicas that have the same records. Below a quarter
+    /// of it, the broker also stops replicating there, and leaves a partition's ISR at the first
+    /// record that it can't append.
     "ottla.log.dir.free.bytes.min": Long = "268435456", at_least(0), high;
-    /// Whether the records of compressed batches are validated, as in Kafka. Turning it off saves
-    /// their decompression, but one faulty producer can then stop every consumer of a partition, and
-    /// `max.decompressed.message.bytes` and the timestamp limits no longer hold for each record.
+    /// Whether the records of compressed batches are validated, as in Kafka. With `false` a batch
+    /// is stored without being decompressed, unless the topic is compacted or has another codec, or
+    /// the header is implausible. That saves CPU, but one faulty producer can then stop every
+    /// consumer of a partition, and `max.decompressed.message.bytes` and the timestamp limits no
+    /// longer hold for each record.
     "ottla.compressed.batch.validation.enable": Boolean = "true";
-    /// How long a node that stops may hand its partitions to others, in milliseconds, before it
-    /// stops all the same.
+    /// The timeout of a controlled shutdown, in milliseconds, after which the node stops anyway.
     "ottla.controlled.shutdown.max.ms": Long = "30000", at_least(0);
-    /// After how many entries of the metadata log a controller makes a snapshot of what it knows.
+    /// The number of metadata log entries between two snapshots.
     "ottla.metadata.snapshot.entries": Long = "2000", at_least(1);
-    /// How many entries of the metadata log are kept although a snapshot holds them, for followers
-    /// that lag a little.
+    /// The number of metadata log entries retained behind a snapshot, so that a slightly lagging
+    /// follower can catch up without it.
     "ottla.metadata.log.entries.kept": Long = "1000", at_least(0);
 }

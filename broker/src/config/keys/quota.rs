@@ -1,28 +1,28 @@
 //! The keys of quotas.
 
-const NO_QUOTAS: &str = "there are no quotas yet";
+const NO_QUOTAS: &str = "quotas are not supported yet";
 
 metadata::config_keys! {
-    /// Quotas: how usage is averaged over time.
+    /// Quotas and their sampling windows.
     pub(crate) QUOTA;
 
-    /// How many samples of clients' usage are kept.
+    /// The number of samples retained for client quotas.
     "quota.window.num": Int = "11", at_least(1), low, ignored(NO_QUOTAS);
-    /// How long one sample of clients' usage is, in seconds.
+    /// The length of a sample for client quotas, in seconds.
     "quota.window.size.seconds": Int = "1", at_least(1), low, ignored(NO_QUOTAS);
-    /// How many samples of replication's usage are kept.
+    /// The number of samples retained for replication quotas.
     "replication.quota.window.num": Int = "11", at_least(1), low, ignored(NO_QUOTAS);
-    /// How long one sample of replication's usage is, in seconds.
+    /// The length of a sample for replication quotas, in seconds.
     "replication.quota.window.size.seconds": Int = "1", at_least(1), low, ignored(NO_QUOTAS);
-    /// How many samples are kept of moving replicas between directories.
+    /// The number of samples retained for the quota on moving replicas between log directories.
     "alter.log.dirs.replication.quota.window.num": Int = "11", at_least(1), low, ignored(NO_QUOTAS);
-    /// How long one sample of moving replicas between directories is, in seconds.
+    /// The length of a sample for the quota on moving replicas between log directories, in seconds.
     "alter.log.dirs.replication.quota.window.size.seconds": Int = "1",
         at_least(1), low, ignored(NO_QUOTAS);
-    /// How many samples of changes to the cluster are kept.
+    /// The number of samples retained for controller mutation quotas.
     "controller.quota.window.num": Int = "11", at_least(1), low, ignored(NO_QUOTAS);
-    /// How long one sample of changes to the cluster is, in seconds.
+    /// The length of a sample for controller mutation quotas, in seconds.
     "controller.quota.window.size.seconds": Int = "1", at_least(1), low, ignored(NO_QUOTAS);
-    /// A Java class that decides on clients' quotas.
+    /// A Java class that determines client quotas.
     "client.quota.callback.class": Class = null, low, plugin;
 }

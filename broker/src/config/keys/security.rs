@@ -1,34 +1,36 @@
 //! The keys of TLS, SASL and delegation tokens.
 
-const NO_SECURITY: &str = "there is no authentication yet";
+const NO_SECURITY: &str = "TLS and authentication are not supported yet";
 
 metadata::config_keys! {
     /// TLS, SASL and delegation tokens.
     pub(crate) SECURITY;
 
-    /// A Java class that decides who may do what. With one a node doesn't start: it would let everybody in.
+    /// A Java class that authorizes requests. Setting it stops the node from starting: ACLs are not
+    /// supported yet, so every client would have full access.
     "authorizer.class.name": String = "", low;
-    /// A Java class that names the user of a connection.
+    /// A Java class that builds a connection's principal.
     "principal.builder.class": Class = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
         per_broker, plugin;
-    /// Java classes that provide cryptography.
+    /// Java classes that create security providers.
     "security.providers": String = null, low, plugin;
-    /// How long an authentication holds, in milliseconds; 0 is for ever.
+    /// The session lifetime after which a client must reauthenticate, in milliseconds; 0 means
+    /// never.
     "connections.max.reauth.ms": Long = "0", ignored(NO_SECURITY);
-    /// Whether clients must show a certificate.
+    /// Whether clients must present a certificate.
     "ssl.client.auth": String = "none",
         one_of(&["required", "requested", "none"]), per_broker, ignored(NO_SECURITY);
-    /// How a certificate's name becomes a user's.
+    /// The rules that map a certificate's distinguished name to a principal.
     "ssl.principal.mapping.rules": String = "DEFAULT", low, ignored(NO_SECURITY);
-    /// Whether a new certificate may have another name.
+    /// Whether a certificate update may change the distinguished name.
     "ssl.allow.dn.changes": Boolean = "false", low, ignored(NO_SECURITY);
-    /// Whether a new certificate may have other alternative names.
+    /// Whether a certificate update may change the subject alternative names.
     "ssl.allow.san.changes": Boolean = "false", low, ignored(NO_SECURITY);
-    /// The version of TLS that contexts are made for.
+    /// The TLS version used to create the `SSLContext`.
     "ssl.protocol": String = "TLSv1.3", per_broker, ignored(NO_SECURITY);
-    /// The provider of TLS in Java.
+    /// The Java security provider for TLS.
     "ssl.provider": String = null, per_broker, ignored(NO_SECURITY);
-    /// The versions of TLS that are spoken.
+    /// The enabled TLS versions.
     "ssl.enabled.protocols": List = "TLSv1.2,TLSv1.3", per_broker, ignored(NO_SECURITY);
     /// The format of the key store.
     "ssl.keystore.type": String = "JKS", per_broker, ignored(NO_SECURITY);
@@ -40,7 +42,7 @@ metadata::config_keys! {
     "ssl.key.password": Password = null, per_broker, ignored(NO_SECURITY);
     /// The private key itself, as PEM.
     "ssl.keystore.key": Password = null, per_broker, ignored(NO_SECURITY);
-    /// The certificate and those that vouch for it, as PEM.
+    /// The certificate chain, as PEM.
     "ssl.keystore.certificate.chain": Password = null, per_broker, ignored(NO_SECURITY);
     /// The format of the trust store.
     "ssl.truststore.type": String = "JKS", per_broker, ignored(NO_SECURITY);
@@ -50,62 +52,62 @@ metadata::config_keys! {
     "ssl.truststore.password": Password = null, per_broker, ignored(NO_SECURITY);
     /// The trusted certificates themselves, as PEM.
     "ssl.truststore.certificates": Password = null, per_broker, ignored(NO_SECURITY);
-    /// Java's algorithm for choosing keys.
+    /// The algorithm of Java's key manager.
     "ssl.keymanager.algorithm": String = "SunX509", per_broker, ignored(NO_SECURITY);
-    /// Java's algorithm for trusting certificates.
+    /// The algorithm of Java's trust manager.
     "ssl.trustmanager.algorithm": String = "PKIX", per_broker, ignored(NO_SECURITY);
-    /// How the name of the other end is checked.
+    /// The algorithm that verifies the peer's host name.
     "ssl.endpoint.identification.algorithm": String = "https",
         low, per_broker, ignored(NO_SECURITY);
-    /// Java's source of random numbers.
+    /// Java's `SecureRandom` implementation.
     "ssl.secure.random.implementation": String = null, low, per_broker, ignored(NO_SECURITY);
-    /// The cipher suites that are spoken; none named = the usual ones.
+    /// The enabled cipher suites. If empty, the default ones.
     "ssl.cipher.suites": List = "", per_broker, ignored(NO_SECURITY);
-    /// A Java class that makes TLS engines.
+    /// A Java class that creates TLS engines.
     "ssl.engine.factory.class": Class = null, low, per_broker, plugin;
-    /// The mechanisms by which clients may sign in.
+    /// The enabled SASL mechanisms.
     "sasl.enabled.mechanisms": List = "GSSAPI", per_broker, ignored(NO_SECURITY);
-    /// The mechanism by which brokers sign in at each other.
+    /// The SASL mechanism between brokers.
     "sasl.mechanism.inter.broker.protocol": String = "GSSAPI", per_broker, ignored(NO_SECURITY);
-    /// The largest message before a client has signed in, in bytes.
+    /// The size limit of a request before authentication, in bytes.
     "sasl.server.max.receive.size": Int = "524288", ignored(NO_SECURITY);
-    /// Who signs in with what, in the format of Java's login modules.
+    /// The JAAS login configuration.
     "sasl.jaas.config": Password = null, per_broker, ignored(NO_SECURITY);
     /// A Java class that checks clients' credentials.
     "sasl.server.callback.handler.class": Class = null, plugin;
     /// A Java class that provides the broker's own credentials.
     "sasl.client.callback.handler.class": Class = null, plugin;
-    /// A Java class that signs in.
+    /// A Java class that implements SASL login.
     "sasl.login.class": Class = null, plugin;
-    /// A Java class that helps to sign in.
+    /// A Java class that handles SASL login callbacks.
     "sasl.login.callback.handler.class": Class = null, plugin;
     /// The name of the service in Kerberos.
     "sasl.kerberos.service.name": String = null, per_broker, ignored(NO_SECURITY);
     /// The path of `kinit`.
     "sasl.kerberos.kinit.cmd": String = "/usr/bin/kinit", per_broker, ignored(NO_SECURITY);
-    /// After which part of its life a ticket is renewed.
+    /// The fraction of a Kerberos ticket's lifetime after which it is renewed.
     "sasl.kerberos.ticket.renew.window.factor": Double = "0.8", per_broker, ignored(NO_SECURITY);
-    /// How much of that time is random.
+    /// The jitter of the Kerberos ticket renewal time.
     "sasl.kerberos.ticket.renew.jitter": Double = "0.05", per_broker, ignored(NO_SECURITY);
-    /// How long to wait between two renewals, in milliseconds.
+    /// The minimum time between two Kerberos renewals, in milliseconds.
     "sasl.kerberos.min.time.before.relogin": Long = "60000", per_broker, ignored(NO_SECURITY);
-    /// How a Kerberos name becomes a user's.
+    /// The rules that map a Kerberos principal to a short name.
     "sasl.kerberos.principal.to.local.rules": List = "DEFAULT", per_broker, ignored(NO_SECURITY);
-    /// After which part of its life a token is renewed.
+    /// The fraction of a token's lifetime after which it is refreshed.
     "sasl.login.refresh.window.factor": Double = "0.8", per_broker, ignored(NO_SECURITY);
-    /// How much of that time is random.
+    /// The jitter of the token refresh time.
     "sasl.login.refresh.window.jitter": Double = "0.05", per_broker, ignored(NO_SECURITY);
-    /// How long to wait between two renewals, in seconds.
+    /// The minimum time between two token refreshes, in seconds.
     "sasl.login.refresh.min.period.seconds": Short = "60", per_broker, ignored(NO_SECURITY);
-    /// How long before its end a token is renewed, in seconds.
+    /// The minimum time left before expiry when a token is refreshed, in seconds.
     "sasl.login.refresh.buffer.seconds": Short = "300", per_broker, ignored(NO_SECURITY);
-    /// How long connecting to the identity provider may take, in milliseconds.
+    /// The timeout for connecting to the identity provider, in milliseconds.
     "sasl.login.connect.timeout.ms": Int = null, low, ignored(NO_SECURITY);
-    /// How long its answer may take, in milliseconds.
+    /// The timeout for reading from the identity provider, in milliseconds.
     "sasl.login.read.timeout.ms": Int = null, low, ignored(NO_SECURITY);
-    /// How long a failed attempt waits at first, in milliseconds.
+    /// The initial backoff after a failed login, in milliseconds.
     "sasl.login.retry.backoff.ms": Long = "100", low, ignored(NO_SECURITY);
-    /// How long it waits at most, in milliseconds.
+    /// The maximum backoff after a failed login, in milliseconds.
     "sasl.login.retry.backoff.max.ms": Long = "10000", low, ignored(NO_SECURITY);
     /// A Java class that fetches tokens.
     "sasl.oauthbearer.jwt.retriever.class": Class = "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever",
@@ -113,53 +115,53 @@ metadata::config_keys! {
     /// A Java class that checks tokens.
     "sasl.oauthbearer.jwt.validator.class": Class = "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator",
         plugin;
-    /// The scope to ask a token for.
+    /// The scope of a token request.
     "sasl.oauthbearer.scope": String = null, ignored(NO_SECURITY);
-    /// The id to ask for a token with.
+    /// The client id of a token request.
     "sasl.oauthbearer.client.credentials.client.id": String = null, ignored(NO_SECURITY);
-    /// The secret to ask for a token with.
+    /// The client secret of a token request.
     "sasl.oauthbearer.client.credentials.client.secret": Password = null, ignored(NO_SECURITY);
-    /// How an assertion is signed.
+    /// The algorithm that signs assertions.
     "sasl.oauthbearer.assertion.algorithm": String = "RS256",
         one_of_any_case(&["ES256", "RS256"]), ignored(NO_SECURITY);
     /// The audience of an assertion.
     "sasl.oauthbearer.assertion.claim.aud": String = null, ignored(NO_SECURITY);
-    /// How long an assertion holds, in seconds.
+    /// The lifetime of an assertion, in seconds.
     "sasl.oauthbearer.assertion.claim.exp.seconds": Int = "300",
         between(0, 86_400), low, ignored(NO_SECURITY);
     /// The issuer of an assertion.
     "sasl.oauthbearer.assertion.claim.iss": String = null, ignored(NO_SECURITY);
     /// Whether an assertion has an id.
     "sasl.oauthbearer.assertion.claim.jti.include": Boolean = "false", ignored(NO_SECURITY);
-    /// How far back an assertion begins to hold, in seconds.
+    /// How far in the past an assertion becomes valid, in seconds.
     "sasl.oauthbearer.assertion.claim.nbf.seconds": Int = "60",
         between(0, 3600), low, ignored(NO_SECURITY);
     /// The subject of an assertion.
     "sasl.oauthbearer.assertion.claim.sub": String = null, ignored(NO_SECURITY);
-    /// A file with a finished assertion.
+    /// A file with a pre-generated assertion.
     "sasl.oauthbearer.assertion.file": String = null, ignored(NO_SECURITY);
     /// The file of the key that signs assertions.
     "sasl.oauthbearer.assertion.private.key.file": String = null, ignored(NO_SECURITY);
-    /// The passphrase of that key.
+    /// The passphrase of the key that signs assertions.
     "sasl.oauthbearer.assertion.private.key.passphrase": Password = null, ignored(NO_SECURITY);
-    /// A file that assertions are made after.
+    /// A template file for assertions.
     "sasl.oauthbearer.assertion.template.file": String = null, ignored(NO_SECURITY);
     /// The claim of a token that holds the scope.
     "sasl.oauthbearer.scope.claim.name": String = "scope", low, ignored(NO_SECURITY);
     /// The claim of a token that holds the subject.
     "sasl.oauthbearer.sub.claim.name": String = "sub", low, ignored(NO_SECURITY);
-    /// Where tokens are asked for.
+    /// The URL of the identity provider's token endpoint.
     "sasl.oauthbearer.token.endpoint.url": String = null, ignored(NO_SECURITY);
-    /// Where the keys that tokens are checked with are found.
+    /// The URL of the JSON Web Key Set (JWKS) that verifies tokens.
     "sasl.oauthbearer.jwks.endpoint.url": String = null, ignored(NO_SECURITY);
-    /// How often these keys are fetched, in milliseconds.
+    /// The JWKS refresh interval, in milliseconds.
     "sasl.oauthbearer.jwks.endpoint.refresh.ms": Long = "3600000", low, ignored(NO_SECURITY);
-    /// How long a failed fetch waits at first, in milliseconds.
+    /// The initial backoff after a failed JWKS fetch, in milliseconds.
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms": Long = "100", low, ignored(NO_SECURITY);
-    /// How long it waits at most, in milliseconds.
+    /// The maximum backoff after a failed JWKS fetch, in milliseconds.
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": Long = "10000",
         low, ignored(NO_SECURITY);
-    /// How far apart two clocks may be, in seconds.
+    /// The tolerated clock skew between the broker and the identity provider, in seconds.
     "sasl.oauthbearer.clock.skew.seconds": Int = "30", low, ignored(NO_SECURITY);
     /// The audiences that a token may have.
     "sasl.oauthbearer.expected.audience": List = "", low, ignored(NO_SECURITY);
@@ -167,11 +169,11 @@ metadata::config_keys! {
     "sasl.oauthbearer.expected.issuer": String = null, low, ignored(NO_SECURITY);
     /// The key that delegation tokens are signed with, the same on all nodes.
     "delegation.token.secret.key": Password = null, ignored(NO_SECURITY);
-    /// How long a delegation token can be renewed, in milliseconds.
+    /// The maximum lifetime of a delegation token, in milliseconds.
     "delegation.token.max.lifetime.ms": Long = "604800000", at_least(1), ignored(NO_SECURITY);
-    /// How long a delegation token holds between renewals, in milliseconds.
+    /// How long a delegation token stays valid without renewal, in milliseconds.
     "delegation.token.expiry.time.ms": Long = "86400000", at_least(1), ignored(NO_SECURITY);
-    /// How often delegation tokens are searched for expired ones, in milliseconds.
+    /// The interval between checks for expired delegation tokens, in milliseconds.
     "delegation.token.expiry.check.interval.ms": Long = "3600000",
         at_least(1), low, ignored(NO_SECURITY);
     /// Whether tokens are accepted without a check of their audience.

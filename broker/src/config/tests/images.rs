@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Loads `VARIABLE=value` words.
+/// Loads an environment given as whitespace-separated `VARIABLE=value` pairs.
 fn from_environment(words: &str) -> Loaded {
     let pairs = words.split_whitespace().map(|word| word.split_once('=').unwrap());
     let environment = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
@@ -92,8 +92,8 @@ fn the_more_specific_variable_wins() {
     assert_eq!(
         warnings,
         [
-            "environment variable KAFKA_CFG_COLOUR sets nothing: there is no key colour",
-            "CLUSTER_ID has no effect: KAFKA_CLUSTER_ID names the cluster",
+            "environment variable KAFKA_CFG_COLOUR is ignored: there is no key colour",
+            "CLUSTER_ID has no effect: KAFKA_CLUSTER_ID sets the cluster id",
         ]
     );
 }

@@ -66,7 +66,7 @@ fn files_directories_and_variables_supply_values() {
 }
 
 #[test]
-fn a_refusal_names_the_cause_and_never_the_value() {
+fn provider_errors_name_the_cause_but_not_the_value() {
     let root = files();
     let table = [
         ("broker.rack=${file:DIR/../allowed-not/secret:key}", "outside the provider's allowed"),

@@ -1,0 +1,168 @@
+//! The table of all metrics: name, kind, labels and help text.
+//!
+//! A collector can only write a metric that is declared here, and `docs/metrics.md` is generated from
+//! this table. To add a metric, add an entry and write its samples in a collector.
+//!
+//! A metric that Kafka also has takes the name that the JMX exporter gives it, so that existing
+//! dashboards show it. The others start with `ottla_`.
+
+use super::exposition::{Kind, Metric};
+
+/// Declares a constant for each metric, with the doc comment as its help text. The section titles
+/// are the headings of `docs/metrics.md`.
+macro_rules! metrics {
+    ($($title:literal {$(
+        $(#[doc = $help:literal])+
+        $constant:ident: $kind:ident = $name:literal $({ $($label:ident),+ })?;
+    )+})+) => {
+        $($(
+            pub(super) const $constant: Metric = Metric {
+                name: $name,
+                kind: Kind::$kind,
+                labels: &[$($(stringify!($label)),+)?],
+                help: concat!($($help),+).trim_ascii_start(),
+            };
+        )+)+
+
+        #[cfg(test)]
+        pub(super) const SECTIONS: &[(&str, &[Metric])] = &[$(($title, &[$($constant),+])),+];
+    };
+}
+
+metrics! {
+    "Every node" {
+        /// Always 1. The labels give Ottla's version and the node's id.
+        BUILD_INFO: Gauge = "ottla_build_info" { version, node_id };
+        /// Requests received, by API.
+        REQUESTS: Counter = "kafka_network_requestmetrics_requests" { request };
+    }
+
+    "Brokers: partitions and replication" {
+        /// Replicas assigned to this broker.
+        PARTITIONS: Gauge = "kafka_server_replicamanager_partitioncount";
+        /// Partitions that this broker leads.
+        LEADERS: Gauge = "kafka_server_replicamanager_leadercount";
+        /// Partitions led by this broker whose ISR is smaller than their replica set.
+        UNDER_REPLICATED: Gauge = "kafka_server_replicamanager_underreplicatedpartitions";
+        /// Partitions led by this broker whose ISR is smaller than `min.insync.replicas`.
+        UNDER_MIN_ISR: Gauge = "kafka_server_replicamanager_underminisrpartitioncount";
+        /// Partitions led by this broker whose ISR has exactly `min.insync.replicas` members.
+        AT_MIN_ISR: Gauge = "kafka_server_replicamanager_atminisrpartitioncount";
+        /// Replicas on this broker that are offline after a disk failure or a bug.
+        OFFLINE_REPLICAS: Gauge = "kafka_server_replicamanager_offlinereplicacount";
+        /// ISR shrinks, whatever their cause. Each counts once, on the broker that leads the
+        /// partition after the change.
+        ISR_SHRINKS: Counter = "kafka_server_replicamanager_isrshrinks";
+        /// ISR expansions. Each counts once, on the broker that leads the partition after the change.
+        ISR_EXPANDS: Counter = "kafka_server_replicamanager_isrexpands";
+        /// The largest lag of a follower replica on this broker behind its leader's high watermark,
+        /// in records. `clientid` is always `Replica`.
+        FETCHER_MAX_LAG: Gauge = "kafka_server_replicafetchermanager_maxlag" { clientid };
+        /// Each follower's largest lag over the partitions that this broker leads, in records.
+        REPLICA_LAG_MAX: Gauge = "ottla_replica_lag_max" { follower };
+        /// A follower's lag on a partition that this broker leads, in records. Only the 20 largest
+        /// lags above 0 are reported.
+        REPLICA_LAG: Gauge = "ottla_replica_lag" { topic, partition, follower };
+    }
+
+    "Brokers: traffic" {
+        /// Records appended from producers. The series without `topic` is the broker's total.
+        MESSAGES_IN: Counter = "kafka_server_brokertopicmetrics_messagesin" { topic };
+        /// Bytes of batches appended from producers. The series without `topic` is the broker's total.
+        BYTES_IN: Counter = "kafka_server_brokertopicmetrics_bytesin" { topic };
+        /// Bytes of batches sent to consumers. The series without `topic` is the broker's total.
+        BYTES_OUT: Counter = "kafka_server_brokertopicmetrics_bytesout" { topic };
+        /// Bytes of batches replicated from leaders.
+        REPLICATION_BYTES_IN: Counter = "kafka_server_brokertopicmetrics_replicationbytesin";
+        /// Bytes of batches sent to followers.
+        REPLICATION_BYTES_OUT: Counter = "kafka_server_brokertopicmetrics_replicationbytesout";
+    }
+
+    "Brokers: storage" {
+        /// Log directories that have failed. They stay offline until the next restart.
+        OFFLINE_LOG_DIRS: Gauge = "kafka_log_logmanager_offlinelogdirectorycount";
+        /// Log directories that reject produce requests because their free space is below
+        /// `ottla.log.dir.free.bytes.min`.
+        FULL_LOG_DIRS: Gauge = "ottla_full_log_directories";
+        /// Free space on a log directory's disk at the last check, in bytes.
+        LOG_DIR_FREE_BYTES: Gauge = "ottla_log_directory_free_bytes" { path };
+        /// Replicas whose compaction has failed. Their logs grow until the next restart.
+        UNCLEANABLE: Gauge = "kafka_log_logcleanermanager_uncleanable_partitions_count";
+    }
+
+    "Brokers: metadata" {
+        /// The index of the last metadata log entry that this broker has applied.
+        BROKER_APPLIED_OFFSET: Gauge =
+            "kafka_server_brokermetadatametrics_last_applied_record_offset";
+        /// Metadata log entries that this broker's controller has applied and the broker has not.
+        METADATA_LAG: Gauge = "ottla_metadata_lag";
+    }
+
+    "Brokers: consumer groups" {
+        /// Groups that this broker coordinates.
+        GROUPS: Gauge = "kafka_coordinator_group_groupmetadatamanager_numgroups";
+        /// Groups in state Stable.
+        GROUPS_STABLE: Gauge = "kafka_coordinator_group_groupmetadatamanager_numgroupsstable";
+        /// Groups in state Empty.
+        GROUPS_EMPTY: Gauge = "kafka_coordinator_group_groupmetadatamanager_numgroupsempty";
+        /// Classic groups in state PreparingRebalance.
+        GROUPS_PREPARING_REBALANCE: Gauge =
+            "kafka_coordinator_group_groupmetadatamanager_numgroupspreparingrebalance";
+        /// Classic groups in state CompletingRebalance.
+        GROUPS_COMPLETING_REBALANCE: Gauge =
+            "kafka_coordinator_group_groupmetadatamanager_numgroupscompletingrebalance";
+        /// KIP-848 groups in state Assigning. Kafka reports them under another name.
+        GROUPS_ASSIGNING: Gauge = "kafka_coordinator_group_groupmetadatamanager_numgroupsassigning";
+        /// KIP-848 groups in state Reconciling. Kafka reports them under another name.
+        GROUPS_RECONCILING: Gauge =
+            "kafka_coordinator_group_groupmetadatamanager_numgroupsreconciling";
+        /// Records between a group's committed offset and the partition's high watermark.
+        CONSUMER_GROUP_LAG: Gauge = "kafka_consumergroup_lag" { consumergroup, topic, partition };
+    }
+
+    "Controllers: the cluster" {
+        /// 1 on the active controller, 0 on the others.
+        ACTIVE_CONTROLLER: Gauge = "kafka_controller_kafkacontroller_activecontrollercount";
+        /// Partitions without a leader. 0 on a standby controller.
+        OFFLINE_PARTITIONS: Gauge = "kafka_controller_kafkacontroller_offlinepartitionscount";
+        /// Partitions that their preferred replica does not lead. 0 on a standby controller.
+        PREFERRED_REPLICA_IMBALANCE: Gauge =
+            "kafka_controller_kafkacontroller_preferredreplicaimbalancecount";
+        /// Topics in the cluster. 0 on a standby controller.
+        GLOBAL_TOPICS: Gauge = "kafka_controller_kafkacontroller_globaltopiccount";
+        /// Partitions in the cluster. 0 on a standby controller.
+        GLOBAL_PARTITIONS: Gauge = "kafka_controller_kafkacontroller_globalpartitioncount";
+        /// Unfenced brokers. 0 on a standby controller.
+        ACTIVE_BROKERS: Gauge = "kafka_controller_kafkacontroller_activebrokercount";
+        /// Registered brokers that are fenced. 0 on a standby controller.
+        FENCED_BROKERS: Gauge = "kafka_controller_kafkacontroller_fencedbrokercount";
+    }
+
+    "Controllers: elections and fencing" {
+        /// Unclean leader elections by this controller. Each may have lost acknowledged records.
+        UNCLEAN_ELECTIONS: Counter = "kafka_controller_controllerstats_uncleanleaderelections";
+        /// Partition leaders elected by this controller. `kind` is `in_sync` (from the ISR),
+        /// `eligible` (from the ELR), `last_known_leader` or `unclean`.
+        LEADER_ELECTIONS: Counter = "ottla_leader_elections" { kind };
+        /// Times that a partition lost its leader and this controller could elect no other.
+        LEADERLESS_PARTITIONS: Counter = "ottla_leaderless_partitions";
+        /// Brokers fenced by this controller. `reason` is `gone` (its listener refuses connections),
+        /// `silent` (session timeout), `shut_down` (controlled shutdown), `wish` (at the broker's
+        /// request) or `unknown`.
+        BROKER_FENCINGS: Counter = "ottla_broker_fencings" { reason };
+        /// Brokers unfenced by this controller.
+        BROKER_UNFENCINGS: Counter = "ottla_broker_unfencings";
+    }
+
+    "Controllers: the quorum" {
+        /// The index of the last metadata log entry that this controller has applied.
+        CONTROLLER_APPLIED_OFFSET: Gauge =
+            "kafka_controller_kafkacontroller_lastappliedrecordoffset";
+        /// The node id of the Raft leader as seen by this node, or -1 if there is none.
+        RAFT_LEADER: Gauge = "kafka_server_raftmetrics_current_leader";
+        /// The current Raft term.
+        RAFT_EPOCH: Gauge = "kafka_server_raftmetrics_current_epoch";
+        /// The index after the last metadata log entry that is known to be committed.
+        RAFT_HIGH_WATERMARK: Gauge = "kafka_server_raftmetrics_high_watermark";
+    }
+}
