@@ -3,7 +3,6 @@
 //! The commands that need a node's code (`start`, `format`, `dev`) have a file each here. The client
 //! commands come from the `tools` crate. Signals, runtimes and standard streams belong to `main.rs`,
 //! which passes them in as a [`Process`].
-#![cfg(feature = "cli")]
 
 mod attached;
 mod completions;
@@ -17,7 +16,7 @@ mod start;
 use std::{fmt, future, io};
 
 use clap::{Parser, Subcommand};
-use client::door::{Entropy as _, SystemEntropy};
+use client::env::{Entropy as _, SystemEntropy};
 use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
 

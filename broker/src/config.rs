@@ -15,7 +15,6 @@ mod error;
 mod groups;
 mod keys;
 mod listener;
-mod near_miss;
 mod providers;
 mod quorum;
 mod roles;
@@ -45,8 +44,9 @@ pub use quorum::{Quorum, Voter};
 pub use roles::Roles;
 pub use sources::Sources;
 
+#[cfg(feature = "cli")]
 pub(crate) use keys::all as broker_keys;
-pub(crate) use near_miss::nearest;
+#[cfg(feature = "cli")]
 pub(crate) use system::read_text;
 
 use endpoints::Endpoints;
@@ -226,17 +226,17 @@ impl BrokerConfig {
     /// # Errors
     /// One line that names the key, its value, where it was set, and what to do.
     pub fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
-        let mut settings = Settings::gather(sources)?;
+        let mut settings = Settings::merge(sources)?;
         let config =
             Self::from_settings(&mut settings, sources).map_err(|error| settings.redact(error))?;
         Ok(Loaded { config, warnings: settings.warnings })
     }
 
     fn from_settings(settings: &mut Settings, sources: &Sources) -> Result<Self, ConfigError> {
-        let roles = Roles::of(settings)?;
+        let roles = Roles::from_settings(settings)?;
         let node_id = roles::node_id(settings)?;
-        let endpoints = Endpoints::of(settings, roles, &sources.hostname)?;
-        let quorum = Quorum::of(settings, node_id, roles, &endpoints)?;
+        let endpoints = Endpoints::from_settings(settings, roles, &sources.hostname)?;
+        let quorum = Quorum::from_settings(settings, node_id, roles, &endpoints)?;
         rules::check(settings)?;
         let admin_listener = endpoints.admin_listener(settings)?;
         let log_dirs = log_dirs(settings)?;
@@ -250,14 +250,17 @@ impl BrokerConfig {
         };
         let is_quorum_of_one = roles.controller
             && match initial_voters.len() {
-                0 => quorum.is_alone(settings, node_id, &endpoints),
+                0 => quorum.is_single_voter(settings, node_id, &endpoints),
                 count => count == 1,
             };
         if is_quorum_of_one && settings.is_single_node {
             defaults::apply_single_replicas(settings)?;
         }
-        let (advertised_controller_listeners, advertised_listeners) =
-            endpoints.advertised.iter().cloned().partition(|own| endpoints.is_of_controller(own));
+        let (advertised_controller_listeners, advertised_listeners) = endpoints
+            .advertised
+            .iter()
+            .cloned()
+            .partition(|own| endpoints.is_controller_listener(own));
         let quorum_election_timeout = settings.millis("controller.quorum.election.timeout.ms")?;
         Ok(Self {
             node_id,
@@ -273,14 +276,14 @@ impl BrokerConfig {
             quorum,
             is_quorum_of_one,
             formats_itself: is_quorum_of_one && settings.is_single_node,
-            cluster_id: ClusterId::of(settings, &sources.environment)?,
+            cluster_id: ClusterId::from_environment(settings, &sources.environment)?,
             initial_voters,
 
             log_dirs,
             metadata_log_dir,
-            log_dir_free_bytes_min: positive(settings, "ottla.log.dir.free.bytes.min"),
-            metadata_snapshot_entries: positive(settings, "ottla.metadata.snapshot.entries"),
-            metadata_log_entries_kept: positive(settings, "ottla.metadata.log.entries.kept"),
+            log_dir_free_bytes_min: non_negative(settings, "ottla.log.dir.free.bytes.min"),
+            metadata_snapshot_entries: non_negative(settings, "ottla.metadata.snapshot.entries"),
+            metadata_log_entries_kept: non_negative(settings, "ottla.metadata.log.entries.kept"),
             recovery_threads_per_data_dir: settings.count("num.recovery.threads.per.data.dir")?,
             log_retention_check_interval: settings.millis("log.retention.check.interval.ms")?,
             log_flush_scheduler_interval: Some(settings.millis("log.flush.scheduler.interval.ms")?)
@@ -332,7 +335,7 @@ impl BrokerConfig {
 
             groups: groups::group_config(settings)?,
             serves_consumer_protocol: groups::serves_consumer_protocol(settings)?,
-            offsets_topic: OffsetsTopic::of(settings),
+            offsets_topic: OffsetsTopic::from_settings(settings),
             offsets_commit_timeout: settings.millis("offsets.commit.timeout.ms")?,
 
             controlled_shutdown_enable: settings.boolean("controlled.shutdown.enable"),
@@ -401,7 +404,7 @@ impl BrokerConfig {
     }
 }
 
-fn positive(settings: &Settings, name: &str) -> u64 {
+fn non_negative(settings: &Settings, name: &str) -> u64 {
     u64::try_from(settings.number(name)).expect("the key's range excludes negative values")
 }
 
@@ -419,7 +422,7 @@ fn log_dirs(settings: &mut Settings) -> Result<Vec<PathBuf>, ConfigError> {
     if dirs.is_empty() {
         return Err(ConfigError::Rule(format!(
             "{}: list at least one directory, such as log.dirs=/var/lib/ottla",
-            settings.blame(key)
+            settings.describe(key)
         )));
     }
     Ok(dirs)

@@ -9,7 +9,10 @@ use protocol::BrokerId;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A listener's address can't be bound.
-    #[error("cannot listen on {host}:{port} for listener {listener}: {source}{}", hint(source))]
+    #[error(
+        "cannot listen on {host}:{port} for listener {listener}: {source}{}",
+        listen_hint(source)
+    )]
     Listen {
         /// The listener's name.
         listener: String,
@@ -111,7 +114,7 @@ pub enum Error {
     Config(#[from] crate::config::ConfigError),
 }
 
-fn hint(source: &io::Error) -> &'static str {
+fn listen_hint(source: &io::Error) -> &'static str {
     if source.kind() == io::ErrorKind::AddrInUse {
         "; another process listens there: stop it, or choose another port (listeners, \
          ottla.admin.listener, and --base-port of `ottla dev`)"

@@ -22,10 +22,19 @@ mod api;
 
 mod node;
 
+#[cfg(feature = "cli")]
 pub mod cli;
+
+mod deprecated;
 
 pub use error::Error;
 pub use node::{
     DirectoryFormatted, FormatMode, InitialController, InitialControllers, Node, format_node,
 };
-pub use runtime::{Doors, descriptors, log_bursts, witness};
+pub use runtime::{Env, descriptors, log_bursts, observer};
+
+#[allow(deprecated)]
+pub use crate::deprecated::root::*;
+
+#[allow(deprecated)]
+pub use crate::deprecated::witness;

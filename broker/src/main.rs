@@ -39,14 +39,14 @@ fn main() -> ExitCode {
         Ok(()) => Exit::Done.into(),
         Err(error) => {
             // If standard error is closed too, the error cannot be reported.
-            let _ = print(&error);
+            let _ = print_error(&error);
             error.exit().into()
         }
     }
 }
 
 /// Prints an error in clap's format and colours.
-fn print(error: &Error) -> io::Result<()> {
+fn print_error(error: &Error) -> io::Result<()> {
     let styles = Cli::command().get_styles().clone();
     let (failure, advice) = (styles.get_error(), styles.get_valid());
     let mut stderr = anstream::stderr().lock();
@@ -73,7 +73,7 @@ fn run(cli: Cli, bursts: &LogBursts) -> Result<(), Error> {
         .thread_name("ottla-quorum")
         .build()
         .map_err(Error::Process)?;
-    let (stop, stop_at_once) = stop_requested(&runtime).map_err(Error::Process)?;
+    let (stop, stop_at_once) = stop_signals(&runtime).map_err(Error::Process)?;
     let process = Process {
         quorum_runtime: quorum.handle().clone(),
         environment: env::vars_os()
@@ -88,41 +88,41 @@ fn run(cli: Cli, bursts: &LogBursts) -> Result<(), Error> {
         warnings: Box::new(anstream::stderr()),
     };
     runtime.spawn(bursts.clone().run());
-    let done = runtime.block_on(cli.run(process));
+    let result = runtime.block_on(cli.run(process));
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     quorum.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     bursts.flush();
-    done
+    result
 }
 
 /// Returns two futures, which complete at the first and the second SIGINT or SIGTERM. If the second
 /// future has been dropped, the second signal exits the process immediately.
-fn stop_requested(
+fn stop_signals(
     runtime: &Runtime,
 ) -> io::Result<(impl Future<Output = ()> + use<>, impl Future<Output = ()> + use<>)> {
     let _entered = runtime.enter();
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    let (first, requested) = oneshot::channel();
-    let (second, insisted) = oneshot::channel();
+    let (first, first_signal) = oneshot::channel();
+    let (second, second_signal) = oneshot::channel();
     runtime.spawn(async move {
-        either(&mut interrupt, &mut terminate).await;
+        next_signal(&mut interrupt, &mut terminate).await;
         let _ = first.send(());
-        either(&mut interrupt, &mut terminate).await;
+        next_signal(&mut interrupt, &mut terminate).await;
         if second.send(()).is_err() {
             std::process::exit(Exit::Interrupted.code().into());
         }
     });
-    let requested = async move {
-        let _ = requested.await;
+    let first_signal = async move {
+        let _ = first_signal.await;
     };
-    let insisted = async move {
-        let _ = insisted.await;
+    let second_signal = async move {
+        let _ = second_signal.await;
     };
-    Ok((requested, insisted))
+    Ok((first_signal, second_signal))
 }
 
-async fn either(interrupt: &mut Signal, terminate: &mut Signal) {
+async fn next_signal(interrupt: &mut Signal, terminate: &mut Signal) {
     tokio::select! {
         biased;
         _ = interrupt.recv() => {}

@@ -36,18 +36,18 @@ pub(crate) struct Traffic {
 
 impl Traffic {
     /// Counts a batch appended from a producer.
-    pub(crate) fn produced(&self, bytes: usize, records: i32) {
+    pub(crate) fn record_produced(&self, bytes: usize, records: i32) {
         self.bytes_in.add(count(bytes));
         self.messages_in.add(u64::try_from(records).unwrap_or(0));
     }
 
     /// Counts batches replicated from the leader.
-    pub(crate) fn replicated(&self, bytes: usize) {
+    pub(crate) fn record_replicated(&self, bytes: usize) {
         self.replication_bytes_in.add(count(bytes));
     }
 
     /// Counts batches sent to a follower or a consumer.
-    pub(crate) fn sent(&self, bytes: usize, to_follower: bool) {
+    pub(crate) fn record_sent(&self, bytes: usize, to_follower: bool) {
         let out = if to_follower { &self.replication_bytes_out } else { &self.bytes_out };
         out.add(count(bytes));
     }
@@ -58,13 +58,13 @@ impl Traffic {
 pub(crate) struct Counter(AtomicU64);
 
 impl Counter {
-    pub(crate) fn one(&self) {
+    pub(crate) fn increment(&self) {
         self.add(1);
     }
 
-    fn add(&self, more: u64) {
+    fn add(&self, amount: u64) {
         // Relaxed is enough: no other memory access depends on the count.
-        self.0.fetch_add(more, Ordering::Relaxed);
+        self.0.fetch_add(amount, Ordering::Relaxed);
     }
 
     pub(crate) fn get(&self) -> u64 {
@@ -86,14 +86,14 @@ impl Default for Requests {
 
 impl Requests {
     /// Counts a received request.
-    pub(crate) fn count(&self, key: ApiKey) {
+    pub(crate) fn record(&self, key: ApiKey) {
         if let Some(counter) = self.by_api.get(&key) {
-            counter.one();
+            counter.increment();
         }
     }
 }
 
 /// Converts a length to a metric value.
-pub(crate) fn count(things: usize) -> u64 {
-    u64::try_from(things).expect("a usize fits in 64 bits")
+pub(crate) fn count(length: usize) -> u64 {
+    u64::try_from(length).expect("a usize fits in 64 bits")
 }

@@ -1,18 +1,18 @@
 //! Listeners, connections and frames. Requests go to a [`Handler`]; this layer is independent of
 //! the Kafka APIs.
 
-mod answer;
-mod answer_writer;
 mod connection;
 mod frame_reader;
 mod handler;
 mod listener;
 mod memory_budget;
+mod response;
+mod response_writer;
 mod socket_server;
 
-pub(crate) use answer::Answer;
 pub(crate) use frame_reader::Frame;
 pub(crate) use handler::{ConnectionContext, Handler, ListenerKind, Outcome};
 pub(crate) use listener::Acceptor;
-pub(crate) use memory_budget::{MemoryBudget, Share};
+pub(crate) use memory_budget::{MemoryBudget, MemoryPermit};
+pub(crate) use response::EncodedResponse;
 pub(crate) use socket_server::SocketServer;

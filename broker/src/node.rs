@@ -1,5 +1,6 @@
 //! A node: the single assembly of all components, for both production and simulation.
 
+#[cfg(feature = "cli")]
 pub(crate) mod advertised_check;
 mod background_tasks;
 pub(crate) mod identity;
@@ -14,7 +15,7 @@ use std::{
 };
 
 use client::net::Listener as Bound;
-use controller::{Controller, ControllerConfig, ControllerDoors, VoterEndpoint};
+use controller::{Controller, ControllerConfig, ControllerEnv, VoterEndpoint};
 use metadata::Settings;
 use tokio::{
     sync::Notify,
@@ -32,14 +33,14 @@ use crate::{
     error::Error,
     metrics::Metrics,
     network::{Acceptor, ListenerKind, SocketServer},
-    replica_manager::{ReplicaManager, log_dirs::LogDirs},
-    runtime::{Doors, Shutdown, ShutdownPhases, Supervisor, blocking},
+    replica_manager::{ReplicaManager, log_dirs::LogManager},
+    runtime::{Env, Shutdown, ShutdownPhases, Supervisor, blocking},
     security::Authorizer,
 };
 use identity::Identity;
 pub use identity::{DirectoryFormatted, FormatMode, format_node};
 pub use initial_controllers::{InitialController, InitialControllers};
-use lifecycle::{Introduction, Lifecycle};
+use lifecycle::{Lifecycle, RegistrationInfo};
 use metadata_publisher::BrokerMetadataPublisher;
 
 /// How often a running node checks whether all its log directories have failed.
@@ -51,10 +52,10 @@ pub struct Node {
     broker: Arc<Broker>,
     addresses: Vec<(String, SocketAddr)>,
     acceptors: Acceptors,
-    chores: Vec<JoinHandle<()>>,
+    background_tasks: Vec<JoinHandle<()>>,
     lifecycle: Option<JoinHandle<()>>,
     controller: Option<Arc<Controller>>,
-    vital: Vital,
+    critical_tasks: CriticalTasks,
     /// Requested when another process has registered with this broker's id.
     replaced: Shutdown,
 }
@@ -62,23 +63,27 @@ pub struct Node {
 /// Tasks that the node cannot run without. An error or a panic in one of them stops the process,
 /// rather than leave a broker that only looks healthy.
 #[derive(Clone, Debug, Default)]
-struct Vital {
+struct CriticalTasks {
     failure: Arc<Mutex<Option<Error>>>,
     wake: Arc<Notify>,
 }
 
-impl Vital {
+impl CriticalTasks {
     fn spawn(
         &self,
         task: &'static str,
         future: impl Future<Output = Result<(), Error>> + Send + 'static,
     ) -> JoinHandle<()> {
-        let vital = self.clone();
+        let critical_tasks = self.clone();
         let running = tokio::spawn(future);
         tokio::spawn(async move {
             if let Err(error) = running.await.unwrap_or(Err(Error::Bug(task))) {
-                vital.failure.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(error);
-                vital.wake.notify_one();
+                critical_tasks
+                    .failure
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .get_or_insert(error);
+                critical_tasks.wake.notify_one();
             }
         })
     }
@@ -101,49 +106,49 @@ impl Node {
     ///
     /// # Errors
     /// The reason that startup failed, which prints as one line for the operator.
-    pub async fn start(config: BrokerConfig, doors: Doors) -> Result<Self, Error> {
-        match Box::pin(Self::start_once(config.clone(), doors.clone())).await {
+    pub async fn start(config: BrokerConfig, env: Env) -> Result<Self, Error> {
+        match Box::pin(Self::start_once(config.clone(), env.clone())).await {
             // The store now has a new voter key, and a running Raft node cannot change its key.
             Err(Error::Controller(controller::Error::Rejoining)) => {
                 info!(
                     "the quorum already has a voter with this node id; restarting the \
                      controller to rejoin it with an empty store"
                 );
-                Box::pin(Self::start_once(config, doors)).await
+                Box::pin(Self::start_once(config, env)).await
             }
             started => started,
         }
     }
 
-    async fn start_once(config: BrokerConfig, doors: Doors) -> Result<Self, Error> {
+    async fn start_once(config: BrokerConfig, env: Env) -> Result<Self, Error> {
         let identity = {
-            let (config, doors) = (config.clone(), doors.clone());
-            let established = blocking::begin(move || Identity::establish(&config, &doors));
+            let (config, env) = (config.clone(), env.clone());
+            let established = blocking::spawn(move || Identity::load_or_format(&config, &env));
             established.await.expect("opening directories doesn't panic")?
         };
-        let bound = Listeners::bind(&config, &doors).await?;
+        let bound = Listeners::bind(&config, &env).await?;
         let (config, metrics) = (Arc::new(config), Arc::<Metrics>::default());
         let log_dirs = {
-            let (found, lacks_some) = (identity.log_dirs, identity.lacks_log_dirs);
-            let (config, doors, metrics) =
-                (Arc::clone(&config), doors.clone(), Arc::clone(&metrics));
-            blocking::begin(move || LogDirs::new(found, lacks_some, config, doors, metrics)).await
+            let (found, has_missing_dirs) = (identity.log_dirs, identity.has_failed_log_dirs);
+            let (config, env, metrics) = (Arc::clone(&config), env.clone(), Arc::clone(&metrics));
+            blocking::spawn(move || LogManager::new(found, has_missing_dirs, config, env, metrics))
+                .await
         };
         let log_dirs = log_dirs.expect("listing directories doesn't panic")?;
         let controller = match config.roles.controller {
-            true => Some(start_controller(&config, &doors, &identity.cluster_id).await?),
+            true => Some(start_controller(&config, &env, &identity.cluster_id).await?),
             false => None,
         };
         let broker =
-            assemble(config, doors, metrics, identity.cluster_id, log_dirs, controller.clone());
+            assemble(config, env, metrics, identity.cluster_id, log_dirs, controller.clone());
         let broker = Arc::new(broker);
 
         let mut node = Self {
             addresses: bound.addresses(),
             acceptors: Acceptors::default(),
-            chores: Vec::new(),
+            background_tasks: Vec::new(),
             lifecycle: None,
-            vital: Vital::default(),
+            critical_tasks: CriticalTasks::default(),
             replaced: Shutdown::default(),
             broker,
             controller,
@@ -152,28 +157,28 @@ impl Node {
             // The admin port serves from the beginning of startup until all connections have
             // closed.
             let running = admin.run(Arc::clone(&node.broker), node.broker.shutdown.closing.clone());
-            node.chores.push(tokio::spawn(running));
+            node.background_tasks.push(tokio::spawn(running));
         }
         for acceptor in bound.controllers {
             let running = serve(acceptor, &node.broker);
-            node.acceptors.for_nodes.push(node.broker.doors.quorum_runtime.spawn(running));
+            node.acceptors.controller_listeners.push(node.broker.env.quorum_runtime.spawn(running));
         }
-        let (controller, vital) = (node.controller.clone(), node.vital.clone());
+        let (controller, critical_tasks) = (node.controller.clone(), node.critical_tasks.clone());
         let starting = async {
             if node.broker.config.roles.broker {
                 return Box::pin(node.start_broker(bound.brokers)).await;
             }
             if let Some(controller) = node.controller.as_ref().filter(|it| it.may_have_to_rejoin())
             {
-                controller.founded().await;
+                controller.wait_for_bootstrap().await;
             }
             Ok(())
         };
         let started = tokio::select! {
             biased;
             // The local controller may fail while startup waits for it.
-            error = refused(controller) => Err(error),
-            error = vital.failed() => Err(error),
+            error = controller_failure(controller) => Err(error),
+            error = critical_tasks.failed() => Err(error),
             started = starting => started,
         };
         if let Err(error) = started {
@@ -185,11 +190,11 @@ impl Node {
 
     async fn start_broker(&mut self, acceptors: Vec<Acceptor>) -> Result<(), Error> {
         let broker = &self.broker;
-        let incarnation_id = broker.doors.entropy.uuid();
+        let incarnation_id = broker.env.entropy.uuid();
         let follower = MetadataFollower::new(
             Arc::clone(&broker.cluster),
             broker.controller.clone(),
-            Arc::clone(&broker.doors.clock),
+            Arc::clone(&broker.env.clock),
             incarnation_id,
         );
         let publisher = Arc::new(BrokerMetadataPublisher::new(Arc::clone(broker)));
@@ -197,11 +202,11 @@ impl Node {
             let (publisher, shutdown) = (Arc::clone(&publisher), broker.shutdown.draining.clone());
             async move { follower.run(&*publisher, &shutdown).await }
         };
-        self.chores.push(self.vital.spawn("the metadata follower", following));
+        self.background_tasks.push(self.critical_tasks.spawn("the metadata follower", following));
         let supervisor = supervisor(&broker.config, &broker.shutdown);
-        self.chores.extend(background_tasks::start(broker, publisher, &supervisor));
+        self.background_tasks.extend(background_tasks::start(broker, publisher, &supervisor));
 
-        let introduction = Introduction {
+        let registration = RegistrationInfo {
             incarnation_id,
             previous_epoch: broker.replicas.log_dirs.previous_broker_epoch(),
             listeners: lifecycle::advertised(&broker.config, &self.addresses),
@@ -211,37 +216,39 @@ impl Node {
             Arc::clone(&broker.config),
             Arc::clone(&broker.cluster),
             Arc::clone(&broker.replicas.log_dirs),
-            introduction,
+            registration,
             broker.shutdown.controlled.clone(),
             self.replaced.clone(),
         );
-        let in_service = lifecycle.in_service();
+        let unfenced = lifecycle.unfenced();
         if let Some(controller) = &self.controller {
             // Wait without a timeout: the other initial voters may start much later.
-            controller.founded().await;
+            controller.wait_for_bootstrap().await;
         }
-        let registered = broker.doors.quorum_runtime.spawn(async move {
+        let registered = broker.env.quorum_runtime.spawn(async move {
             let registered = lifecycle.register().await;
             (lifecycle, registered)
         });
         let (lifecycle, registered) = registered.await.expect("registering doesn't panic");
         registered?;
-        self.lifecycle = Some(broker.doors.quorum_runtime.spawn(lifecycle.run()));
+        self.lifecycle = Some(broker.env.quorum_runtime.spawn(lifecycle.run()));
 
         let start_time_max = broker.config.startup_time_max;
-        if timeout(start_time_max, in_service.notified()).await.is_err() {
+        if timeout(start_time_max, unfenced.notified()).await.is_err() {
             return Err(Error::NotInService(start_time_max));
         }
         // The heartbeat response reported the unfencing. Wait until the local image and replicas
         // reflect it.
-        let own = broker.id();
-        broker.cluster.metadata.wait_until(|image| image.brokers().is_active(own)).await;
-        if let Some(warning) = topic_config::overruled_minimum(&broker.config, &broker.image()) {
+        let node_id = broker.id();
+        broker.cluster.metadata.wait_until(|image| image.brokers().is_active(node_id)).await;
+        if let Some(warning) =
+            topic_config::min_isr_mismatch_warning(&broker.config, &broker.image())
+        {
             warn!("{warning}");
         }
         for acceptor in acceptors {
             let running = serve(acceptor, broker);
-            self.acceptors.for_clients.push(tokio::spawn(running));
+            self.acceptors.broker_listeners.push(tokio::spawn(running));
         }
         Ok(())
     }
@@ -261,7 +268,7 @@ impl Node {
     /// Waits for a fatal error, such as a stopped controller or the failure of all log directories.
     /// The caller should then shut the node down, and exit with this error.
     pub async fn failed(&self) -> Error {
-        let quorum = refused(self.controller.clone());
+        let quorum = controller_failure(self.controller.clone());
         let log_dirs = async {
             loop {
                 sleep(FAILURE_CHECK_INTERVAL).await;
@@ -275,7 +282,7 @@ impl Node {
         tokio::select! {
             biased;
             error = quorum => error,
-            error = self.vital.failed() => error,
+            error = self.critical_tasks.failed() => error,
             () = self.replaced.requested() => Error::Replaced(self.broker.id()),
             error = log_dirs => error,
         }
@@ -291,8 +298,8 @@ impl Node {
             error!("the lifecycle task panicked");
         }
         self.broker.shutdown.draining.request();
-        let nobody_is_active_here = async {
-            until_closed(self.acceptors.for_nodes).await;
+        let stop_controller = async {
+            join_acceptors(self.acceptors.controller_listeners).await;
             if let Some(controller) = self.controller {
                 // Stop the controller without waiting for slow clients. It is unreachable now:
                 // while it stays active, no other is elected, and it would fence every broker for
@@ -300,15 +307,15 @@ impl Node {
                 controller.shut_down().await;
             }
         };
-        let clients_are_gone = async {
+        let drain_clients = async {
             // Pending JoinGroup and SyncGroup requests would keep their connections open.
             self.broker.groups.stop().await;
-            until_closed(self.acceptors.for_clients).await;
+            join_acceptors(self.acceptors.broker_listeners).await;
         };
-        tokio::join!(nobody_is_active_here, clients_are_gone);
+        tokio::join!(stop_controller, drain_clients);
         self.broker.shutdown.closing.request();
-        for chore in self.chores {
-            if chore.await.is_err() {
+        for task in self.background_tasks {
+            if task.await.is_err() {
                 error!("a background task panicked");
             }
         }
@@ -322,18 +329,18 @@ impl Node {
 /// Creates the broker's components, lowest layer first.
 fn assemble(
     config: Arc<BrokerConfig>,
-    doors: Doors,
+    env: Env,
     metrics: Arc<Metrics>,
     cluster_id: String,
-    log_dirs: LogDirs,
+    log_dirs: LogManager,
     controller: Option<Arc<Controller>>,
 ) -> Broker {
     let shutdown = ShutdownPhases::default();
-    let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&doors.net), cluster_id));
+    let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&env.net), cluster_id));
     let supervisor = supervisor(&config, &shutdown);
     Broker {
         authorizer: Authorizer,
-        socket_server: SocketServer::new(Arc::clone(&config), doors.connections_max),
+        socket_server: SocketServer::new(Arc::clone(&config), env.connections_max),
         forwarder: Forwarder::new(
             Arc::clone(&cluster),
             config.request_timeout,
@@ -343,14 +350,14 @@ fn assemble(
         producer_ids: ProducerIds::new(Arc::clone(&cluster)),
         replicas: ReplicaManager::new(
             Arc::clone(&config),
-            &doors,
+            &env,
             Arc::clone(&cluster),
             log_dirs,
             supervisor,
         ),
-        groups: GroupCoordinator::new(&config, &doors, Arc::clone(&cluster.active_controller)),
+        groups: GroupCoordinator::new(&config, &env, Arc::clone(&cluster.active_controller)),
         config,
-        doors,
+        env,
         shutdown,
         metrics,
         cluster,
@@ -375,13 +382,13 @@ fn serve(acceptor: Acceptor, broker: &Arc<Broker>) -> impl Future<Output = ()> +
 #[derive(Debug, Default)]
 struct Acceptors {
     /// The acceptors of the controller listeners.
-    for_nodes: Vec<JoinHandle<()>>,
-    for_clients: Vec<JoinHandle<()>>,
+    controller_listeners: Vec<JoinHandle<()>>,
+    broker_listeners: Vec<JoinHandle<()>>,
 }
 
 /// Waits for acceptors to finish after shutdown was requested. Each limits the wait for its
 /// connections.
-async fn until_closed(acceptors: Vec<JoinHandle<()>>) {
+async fn join_acceptors(acceptors: Vec<JoinHandle<()>>) {
     for acceptor in acceptors {
         if acceptor.await.is_err() {
             error!("a listener task panicked");
@@ -390,7 +397,7 @@ async fn until_closed(acceptors: Vec<JoinHandle<()>>) {
 }
 
 /// Waits until the controller in this process stops with an error. Never returns if there is none.
-async fn refused(controller: Option<Arc<Controller>>) -> Error {
+async fn controller_failure(controller: Option<Arc<Controller>>) -> Error {
     match controller {
         Some(controller) => Error::Controller(controller.stopped().await),
         None => std::future::pending().await,
@@ -399,7 +406,7 @@ async fn refused(controller: Option<Arc<Controller>>) -> Error {
 
 async fn start_controller(
     config: &BrokerConfig,
-    doors: &Doors,
+    env: &Env,
     cluster_id: &str,
 ) -> Result<Arc<Controller>, Error> {
     let defaults = ControllerConfig::new(config.node_id, cluster_id, identity::store_path(config));
@@ -435,14 +442,14 @@ async fn start_controller(
         snapshot_entries_kept: config.metadata_log_entries_kept,
         ..defaults
     };
-    let own_doors = ControllerDoors {
-        stores: Arc::clone(&doors.stores),
-        net: Arc::clone(&doors.net),
-        clock: Arc::clone(&doors.clock),
-        entropy: Arc::clone(&doors.entropy),
-        witness: Arc::clone(&doors.witness) as _,
+    let controller_env = ControllerEnv {
+        stores: Arc::clone(&env.stores),
+        net: Arc::clone(&env.net),
+        clock: Arc::clone(&env.clock),
+        entropy: Arc::clone(&env.entropy),
+        observer: Arc::clone(&env.witness) as _,
     };
-    let started = doors.quorum_runtime.spawn(Controller::start(config, own_doors)).await;
+    let started = env.quorum_runtime.spawn(Controller::start(config, controller_env)).await;
     Ok(Arc::new(started.expect("starting the controller doesn't panic")?))
 }
 
@@ -455,28 +462,27 @@ struct Listeners {
 }
 
 impl Listeners {
-    async fn bind(config: &BrokerConfig, doors: &Doors) -> Result<Self, Error> {
+    async fn bind(config: &BrokerConfig, env: &Env) -> Result<Self, Error> {
         let mut listeners = Self { controllers: Vec::new(), brokers: Vec::new(), admin: None };
         for listener in &config.listeners {
             let name = listener.name.clone();
             if config.is_controller_listener(&listener.name) {
-                let net = Arc::clone(&doors.net);
+                let net = Arc::clone(&env.net);
                 let (host, port) = (listener.host.clone(), listener.port);
-                let bound =
-                    doors.quorum_runtime.spawn(async move { net.listen(&host, port).await });
+                let bound = env.quorum_runtime.spawn(async move { net.listen(&host, port).await });
                 let bound = bound.await.expect("listening doesn't panic");
-                let bound = explain(bound, listener)?;
+                let bound = with_listen_context(bound, listener)?;
                 let kind = ListenerKind::Controller;
                 listeners.controllers.push(Acceptor { listener: bound, name, kind });
             } else {
-                let bound = doors.net.listen(&listener.host, listener.port).await;
-                let bound = explain(bound, listener)?;
+                let bound = env.net.listen(&listener.host, listener.port).await;
+                let bound = with_listen_context(bound, listener)?;
                 let kind = ListenerKind::Broker;
                 listeners.brokers.push(Acceptor { listener: bound, name, kind });
             }
         }
         if let Some(Address { host, port }) = &config.admin_listener {
-            let bound = doors.net.listen(host, *port).await;
+            let bound = env.net.listen(host, *port).await;
             let bound = bound.map_err(|source| Error::Listen {
                 listener: "ottla.admin.listener".to_owned(),
                 host: host.clone(),
@@ -494,7 +500,7 @@ impl Listeners {
     }
 }
 
-fn explain(
+fn with_listen_context(
     bound: std::io::Result<Box<dyn Bound>>,
     listener: &Listener,
 ) -> Result<Box<dyn Bound>, Error> {
@@ -515,7 +521,7 @@ pub(crate) mod tests {
     use super::*;
 
     /// Starts a single-node cluster on ephemeral ports. The first address is for clients.
-    pub(crate) async fn lone_node(directory: &std::path::Path) -> Node {
+    pub(crate) async fn single_node(directory: &std::path::Path) -> Node {
         let controller = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let sets = vec![
             format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller}"),
@@ -523,18 +529,18 @@ pub(crate) mod tests {
             "ottla.log.dir.free.bytes.min=0".to_owned(),
         ];
         let config = BrokerConfig::load(&Sources { sets, ..Sources::default() }).unwrap().config;
-        let doors = Doors::production(tokio::runtime::Handle::current());
-        Box::pin(Node::start(config, doors)).await.unwrap()
+        let env = Env::production(tokio::runtime::Handle::current());
+        Box::pin(Node::start(config, env)).await.unwrap()
     }
 
     #[tokio::test]
     async fn no_group_coordinator_starts_during_shutdown() {
         let directory = tempfile::tempdir().unwrap();
-        let node = Box::pin(lone_node(directory.path())).await;
+        let node = Box::pin(single_node(directory.path())).await;
         let bound = node.addresses()[0].1;
         let bootstrap = Endpoint { host: bound.ip().to_string(), port: bound.port() };
         let options = ClusterOptions::default();
-        let cluster = Cluster::connect(client::Doors::system(), vec![bootstrap], options).await;
+        let cluster = Cluster::connect(client::Env::system(), vec![bootstrap], options).await;
         let topic = NewTopic::new(OFFSETS_TOPIC).partitions(3);
         let created = Admin::new(cluster.unwrap()).create_topics(&[topic], false).await.unwrap();
         assert!(created.values().all(Result::is_ok), "{created:?}");

@@ -26,12 +26,12 @@ use crate::{
     cluster::ClusterView,
     config::BrokerConfig,
     metrics::Metrics,
-    runtime::{Doors, Shutdown, Supervisor},
+    runtime::{Env, Shutdown, Supervisor},
 };
 use alter_partition::AlterPartitionManager;
 use directory_assignments::DirectoryAssignments;
-use fetch_session::FetchSessions;
-use log_dirs::LogDirs;
+use fetch_session::FetchSessionCache;
+use log_dirs::LogManager;
 use partition::BatchValidator;
 use partitions::Partitions;
 use replica_fetcher::{FetcherContext, ReplicaFetcherManager};
@@ -46,27 +46,27 @@ pub(crate) struct ReplicaManager {
     cluster: Arc<ClusterView>,
     supervisor: Supervisor,
     pub(crate) partitions: Arc<Partitions>,
-    pub(crate) log_dirs: Arc<LogDirs>,
+    pub(crate) log_dirs: Arc<LogManager>,
     pub(crate) alter_partition: Arc<AlterPartitionManager>,
     pub(crate) batch_validator: BatchValidator,
     fetchers: Arc<ReplicaFetcherManager>,
     directory_assignments: Arc<DirectoryAssignments>,
-    fetch_sessions: Mutex<FetchSessions>,
+    fetch_sessions: Mutex<FetchSessionCache>,
 }
 
 impl ReplicaManager {
     pub(crate) fn new(
         config: Arc<BrokerConfig>,
-        doors: &Doors,
+        env: &Env,
         cluster: Arc<ClusterView>,
-        log_dirs: LogDirs,
+        log_dirs: LogManager,
         supervisor: Supervisor,
     ) -> Self {
         let context = FetcherContext {
             config: Arc::clone(&config),
             cluster: Arc::clone(&cluster),
-            net: Arc::clone(&doors.net),
-            clock: Arc::clone(&doors.clock),
+            net: Arc::clone(&env.net),
+            clock: Arc::clone(&env.clock),
         };
         Self {
             partitions: Arc::default(),
@@ -75,7 +75,7 @@ impl ReplicaManager {
             batch_validator: BatchValidator::new(config.compressed_batch_validation_enable),
             fetchers: Arc::new(ReplicaFetcherManager::new(context, supervisor.clone())),
             directory_assignments: Arc::default(),
-            fetch_sessions: Mutex::new(FetchSessions::new(config.fetch_sessions_max)),
+            fetch_sessions: Mutex::new(FetchSessionCache::new(config.fetch_sessions_max)),
             config,
             cluster,
             supervisor,
@@ -86,12 +86,12 @@ impl ReplicaManager {
     /// which the supervisor ends. The logs may be closed once all returned handles have completed.
     pub(crate) fn start(
         &self,
-        doors: &Doors,
+        env: &Env,
         metrics: &Arc<Metrics>,
         shutdown: &Shutdown,
     ) -> Vec<JoinHandle<()>> {
         let Self { config, cluster, partitions, supervisor, .. } = self;
-        let mut tasks = log_cleaner::start(config, doors, partitions, metrics, shutdown);
+        let mut tasks = log_cleaner::start(config, env, partitions, metrics, shutdown);
         tasks.extend([
             self.alter_partition.start(supervisor, config, cluster, partitions),
             tokio::spawn(Arc::clone(&self.fetchers).join_at_shutdown()),
@@ -100,7 +100,7 @@ impl ReplicaManager {
         tasks
     }
 
-    pub(crate) fn fetch_sessions(&self) -> MutexGuard<'_, FetchSessions> {
+    pub(crate) fn fetch_sessions(&self) -> MutexGuard<'_, FetchSessionCache> {
         self.fetch_sessions.lock().expect("the fetch session cache does not panic")
     }
 

@@ -5,12 +5,12 @@ pub(crate) mod blocking;
 pub mod descriptors;
 mod env;
 pub mod log_bursts;
+pub mod observer;
 mod shutdown;
 mod supervisor;
-pub mod witness;
 mod yield_budget;
 
-pub use env::Doors;
+pub use env::Env;
 pub(crate) use shutdown::{Shutdown, ShutdownPhases};
 pub(crate) use supervisor::Supervisor;
-pub(crate) use yield_budget::Turn;
+pub(crate) use yield_budget::YieldBudget;

@@ -105,23 +105,24 @@ impl Admin {
     /// If the broker is not registered, or no broker responds.
     pub async fn unregister_broker(&self, broker_id: BrokerId) -> Result<(), Error> {
         let request = UnregisterBrokerRequest { broker_id };
-        let mut attempts = self.cluster.attempts(self.cluster.options().retry_for);
-        let mut may_be_done = false;
+        let mut retries = self.cluster.retries(self.cluster.options().retry_for);
+        let mut may_have_succeeded = false;
         loop {
-            let asked = self.call(&request).await.and_then(|response| {
+            let result = self.call(&request).await.and_then(|response| {
                 let (subject, message) = (format!("broker {broker_id}"), response.error_message);
                 Error::check(response.error_code, subject, message.as_deref())
             });
-            match asked {
+            match result {
                 Ok(()) => return Ok(()),
                 Err(error)
-                    if error.code() == Some(ErrorCode::BrokerIdNotRegistered) && may_be_done =>
+                    if error.code() == Some(ErrorCode::BrokerIdNotRegistered)
+                        && may_have_succeeded =>
                 {
                     return Ok(());
                 }
                 Err(error) => {
-                    may_be_done |= error.leaves_in_doubt();
-                    attempts.after(error).await?;
+                    may_have_succeeded |= error.leaves_in_doubt();
+                    retries.back_off_if_retriable(error).await?;
                 }
             }
         }
@@ -132,40 +133,40 @@ impl Admin {
     }
 
     /// Sends a request for `keys`, then retries the keys that failed with a retriable error.
-    async fn each<K, T, F>(
+    async fn call_per_resource<K, T, F>(
         &self,
-        things: impl IntoIterator<Item = K>,
+        keys: impl IntoIterator<Item = K>,
         subject: impl Fn(&K) -> String,
-        ask: impl Fn(Vec<K>) -> F,
+        send: impl Fn(Vec<K>) -> F,
     ) -> Result<BTreeMap<K, Result<T, Error>>, Error>
     where
         K: Ord + Clone,
-        F: Future<Output = Result<Vec<Answer<K, T>>, Error>>,
+        F: Future<Output = Result<Vec<ResourceResult<K, T>>, Error>>,
     {
-        let unanswered = |thing: K| (thing.clone(), Err(left_out(subject(&thing))));
-        let mut results: BTreeMap<K, Result<T, Error>> =
-            things.into_iter().map(unanswered).collect();
+        let missing =
+            |resource: K| (resource.clone(), Err(missing_from_response(subject(&resource))));
+        let mut results: BTreeMap<K, Result<T, Error>> = keys.into_iter().map(missing).collect();
         let mut remaining: Vec<_> = results.keys().cloned().collect();
-        let mut attempts = self.cluster.attempts(self.cluster.options().retry_for);
+        let mut retries = self.cluster.retries(self.cluster.options().retry_for);
         while !remaining.is_empty() {
-            let answers = match ask(remaining.clone()).await {
-                Ok(answers) => answers,
+            let responses = match send(remaining.clone()).await {
+                Ok(responses) => responses,
                 Err(error) => {
-                    attempts.after(error).await?;
+                    retries.back_off_if_retriable(error).await?;
                     continue;
                 }
             };
-            let mut passing = None;
-            for Answer { thing, code, message, value } in answers {
-                let result = Error::check(code, subject(&thing), message.as_deref());
+            let mut retriable = None;
+            for ResourceResult { resource, code, message, value } in responses {
+                let result = Error::check(code, subject(&resource), message.as_deref());
                 match &result {
-                    Err(error) if is_worth_another_try(error) => passing = Some(error.clone()),
-                    _ => remaining.retain(|other| *other != thing),
+                    Err(error) if should_retry(error) => retriable = Some(error.clone()),
+                    _ => remaining.retain(|other| *other != resource),
                 }
-                results.insert(thing, result.map(|()| value));
+                results.insert(resource, result.map(|()| value));
             }
-            let Some(error) = passing else { break };
-            if attempts.after(error).await.is_err() {
+            let Some(error) = retriable else { break };
+            if retries.back_off_if_retriable(error).await.is_err() {
                 break;
             }
         }
@@ -174,8 +175,8 @@ impl Admin {
 }
 
 /// A response's result for one resource.
-struct Answer<K, T> {
-    thing: K,
+struct ResourceResult<K, T> {
+    resource: K,
     code: ErrorCode,
     message: Option<String>,
     value: T,
@@ -183,15 +184,15 @@ struct Answer<K, T> {
 
 /// Whether an admin operation should be retried. Unknown-topic errors are final here, although the
 /// protocol marks them as retriable.
-fn is_worth_another_try(error: &Error) -> bool {
+fn should_retry(error: &Error) -> bool {
     use ErrorCode::{UnknownTopicId, UnknownTopicOrPartition};
     let is_missing = matches!(error.code(), Some(UnknownTopicId | UnknownTopicOrPartition));
     error.is_retriable() && !is_missing
 }
 
-fn left_out(subject: impl std::fmt::Display) -> Error {
+fn missing_from_response(subject: impl std::fmt::Display) -> Error {
     let message = "missing from the broker's response";
-    Error::answer(ErrorCode::UnknownServerError, subject, Some(message))
+    Error::from_code(ErrorCode::UnknownServerError, subject, Some(message))
 }
 
 fn operation_timeout_ms() -> i32 {

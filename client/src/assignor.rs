@@ -125,15 +125,15 @@ pub fn partitions_of(
 }
 
 /// An empty assignment for every member.
-fn nothing_for(members: &Members) -> Assignment {
+fn empty_assignment(members: &Members) -> Assignment {
     members.keys().map(|id| (id.clone(), BTreeSet::new())).collect()
 }
 
 /// Sorts static members first, by instance id, which survives restarts (KIP-345).
-fn in_order(members: &Members) -> Vec<(&MemberId, &Member)> {
-    let mut in_order: Vec<_> = members.iter().collect();
-    in_order.sort_by_key(|(id, member)| (member.instance_id.is_none(), &member.instance_id, *id));
-    in_order
+fn sorted_members(members: &Members) -> Vec<(&MemberId, &Member)> {
+    let mut sorted: Vec<_> = members.iter().collect();
+    sorted.sort_by_key(|(id, member)| (member.instance_id.is_none(), &member.instance_id, *id));
+    sorted
 }
 
 #[cfg(test)]

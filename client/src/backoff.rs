@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::door::Entropy;
+use crate::env::Entropy;
 
 /// Exponential backoff with jitter, so that clients that failed together do not retry together.
 ///
@@ -44,8 +44,8 @@ impl Backoff {
 
 /// Throttles an operation: one run at a time, with a delay between runs.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Pace {
-    is_under_way: bool,
+pub(crate) struct Throttle {
+    is_running: bool,
     not_before: Option<Instant>,
     /// The number of consecutive runs that each started soon after they were allowed to.
     rounds: u32,
@@ -58,19 +58,20 @@ const EAGER_ROUNDS: u32 = 10;
 const EAGER_WAIT: Duration = Duration::from_millis(100);
 
 /// A run that starts this long after it was allowed to begins a new series.
-const ROW_PAUSE_MAX: Duration = Duration::from_secs(1);
+const SERIES_GAP_MAX: Duration = Duration::from_secs(1);
 
-impl Pace {
+impl Throttle {
     /// Starts a run if one is allowed now. Returns whether it did.
-    pub(crate) fn may_begin(&mut self, now: Instant) -> bool {
-        let may_begin = !self.is_under_way && self.not_before.is_none_or(|at| at <= now);
-        if may_begin {
-            let goes_on =
-                self.not_before.is_some_and(|at| now.saturating_duration_since(at) < ROW_PAUSE_MAX);
-            self.rounds = if goes_on { self.rounds.saturating_add(1) } else { 1 };
-            self.is_under_way = true;
+    pub(crate) fn try_start(&mut self, now: Instant) -> bool {
+        let may_start = !self.is_running && self.not_before.is_none_or(|at| at <= now);
+        if may_start {
+            let is_same_series = self
+                .not_before
+                .is_some_and(|at| now.saturating_duration_since(at) < SERIES_GAP_MAX);
+            self.rounds = if is_same_series { self.rounds.saturating_add(1) } else { 1 };
+            self.is_running = true;
         }
-        may_begin
+        may_start
     }
 
     /// The failure count to pass to [`Backoff::after`] for the current series.
@@ -84,14 +85,14 @@ impl Pace {
     }
 
     /// Resets the backoff and shortens the current delay, because there is new work.
-    pub(crate) fn begin_anew(&mut self, now: Instant) {
+    pub(crate) fn expedite(&mut self, now: Instant) {
         self.rounds = 0;
         self.not_before = self.not_before.map(|at| at.min(now + EAGER_WAIT));
     }
 
     /// Ends the run. The next one may start at `not_before`.
-    pub(crate) fn end(&mut self, not_before: Instant) {
-        (self.is_under_way, self.not_before) = (false, Some(not_before));
+    pub(crate) fn finish(&mut self, not_before: Instant) {
+        (self.is_running, self.not_before) = (false, Some(not_before));
     }
 
     /// When the next run is allowed, if that is in the future.
@@ -103,21 +104,21 @@ impl Pace {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::door::SystemEntropy;
+    use crate::env::SystemEntropy;
 
     #[tokio::test]
     async fn throttle_backs_off_after_the_eager_rounds() {
-        let (mut pace, mut now) = (Pace::default(), Instant::now());
+        let (mut throttle, mut now) = (Throttle::default(), Instant::now());
         let mut failures = Vec::new();
         for _ in 0..13 {
-            assert!(pace.may_begin(now) && !pace.may_begin(now));
-            failures.push(pace.failures());
+            assert!(throttle.try_start(now) && !throttle.try_start(now));
+            failures.push(throttle.failures());
             now += Duration::from_millis(100);
-            pace.end(now);
+            throttle.finish(now);
         }
         assert_eq!(failures, [1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 3]);
-        assert!(pace.may_begin(now + ROW_PAUSE_MAX));
-        assert_eq!(pace.failures(), 1);
+        assert!(throttle.try_start(now + SERIES_GAP_MAX));
+        assert_eq!(throttle.failures(), 1);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The client's handle to a cluster: bootstrap, metadata refresh, leader lookup and retries.
 
-mod apart;
+mod detached;
 mod pool;
 
 use std::{
@@ -20,28 +20,31 @@ use protocol::{
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    backoff::{Backoff, Pace},
+    backoff::{Backoff, Throttle},
     connection::{Connection, ConnectionOptions},
     deadline::after,
-    door::{Clock, Entropy, SystemClock, SystemEntropy},
     endpoint::Endpoint,
+    env::{Clock, Entropy, SystemClock, SystemEntropy},
     error::Error,
     metadata_cache::{Broker, Leader, MetadataCache, Topic},
     net::{Net, Tcp},
     warnings::Warnings,
 };
 
-use apart::apart;
+use detached::spawn_detached;
 pub use pool::Pool;
+
+#[allow(deprecated)]
+pub use crate::deprecated::cluster::*;
 
 /// Minimum time between two switches of the metadata broker. It grows with each consecutive switch
 /// that brings no new metadata.
-const DOUBT_INTERVALS: Backoff =
+const BROKER_SWITCH_BACKOFF: Backoff =
     Backoff { first: Duration::from_secs(1), max: Duration::from_secs(5) };
 
 /// The injected I/O of a client: network, wall clock and randomness.
 #[derive(Clone, Debug)]
-pub struct Doors {
+pub struct Env {
     /// The network.
     pub net: Arc<dyn Net>,
     /// The wall clock, for record timestamps.
@@ -50,7 +53,7 @@ pub struct Doors {
     pub entropy: Arc<dyn Entropy>,
 }
 
-impl Doors {
+impl Env {
     /// The production environment: TCP, the system clock and the system's random source.
     #[must_use]
     pub fn system() -> Self {
@@ -89,18 +92,18 @@ impl Default for ClusterOptions {
 
 /// The shared connection for Metadata and other requests that any broker can serve.
 #[derive(Default)]
-struct Questions {
+struct MetadataConnection {
     connection: Option<Connection>,
     /// The time and error of the last attempt, if it failed after `connect_timeout` or longer.
-    silence: Option<(Instant, Error)>,
+    last_timeout: Option<(Instant, Error)>,
 }
 
-impl Questions {
+impl MetadataConnection {
     /// Fails a request that was queued while another one timed out. If each queued request waited
     /// for its own timeout, the queue would grow without bound.
-    fn check_silence(&self, asked_at: Instant) -> Result<(), Error> {
-        match &self.silence {
-            Some((at, error)) if *at > asked_at => Err(error.clone()),
+    fn check_timeout_since(&self, requested_at: Instant) -> Result<(), Error> {
+        match &self.last_timeout {
+            Some((at, error)) if *at > requested_at => Err(error.clone()),
             _ => Ok(()),
         }
     }
@@ -114,20 +117,20 @@ pub struct Cluster {
 }
 
 struct Shared {
-    doors: Doors,
+    env: Env,
     options: ClusterOptions,
     bootstrap: Vec<Endpoint>,
     cache: Mutex<MetadataCache>,
     /// Locked while connecting and during a Metadata request, so that concurrent lookups of one
     /// topic send one request. Only spawned tasks take the lock, because an application may stop
     /// polling its futures at any time.
-    questions: tokio::sync::Mutex<Questions>,
+    metadata_connection: tokio::sync::Mutex<MetadataConnection>,
     /// Limits how often the metadata connection moves to another broker.
-    looks_elsewhere: Mutex<Pace>,
+    switch_throttle: Mutex<Throttle>,
     /// The number of broker switches since a refresh last changed the cached topics.
-    doubts: AtomicU32,
+    switch_count: AtomicU32,
     /// Limits background refreshes of ageing metadata.
-    renews: Mutex<Pace>,
+    refresh_throttle: Mutex<Throttle>,
     /// Limits the warnings about each unreachable broker.
     warnings: Mutex<BTreeMap<BrokerId, Warnings>>,
 }
@@ -154,21 +157,21 @@ impl Cluster {
     /// # Errors
     /// The last endpoint's error, if none responds within `retry_for`.
     pub async fn connect(
-        doors: Doors,
+        env: Env,
         bootstrap: Vec<Endpoint>,
         options: ClusterOptions,
     ) -> Result<Self, Error> {
         assert!(!bootstrap.is_empty(), "at least one bootstrap endpoint is required");
         let cluster = Self {
             shared: Arc::new(Shared {
-                doors,
+                env,
                 options,
                 bootstrap,
                 cache: Mutex::default(),
-                questions: tokio::sync::Mutex::default(),
-                looks_elsewhere: Mutex::default(),
-                doubts: AtomicU32::new(0),
-                renews: Mutex::default(),
+                metadata_connection: tokio::sync::Mutex::default(),
+                switch_throttle: Mutex::default(),
+                switch_count: AtomicU32::new(0),
+                refresh_throttle: Mutex::default(),
                 warnings: Mutex::default(),
             }),
         };
@@ -178,8 +181,8 @@ impl Cluster {
 
     /// The environment passed to [`Cluster::connect`].
     #[must_use]
-    pub fn doors(&self) -> &Doors {
-        &self.shared.doors
+    pub fn env(&self) -> &Env {
+        &self.shared.env
     }
 
     /// The options passed to [`Cluster::connect`].
@@ -202,7 +205,7 @@ impl Cluster {
 
     /// A topic's cached metadata, unless it has expired or was invalidated.
     #[must_use]
-    pub fn known_topic(&self, name: &TopicName) -> Option<Arc<Topic>> {
+    pub fn cached_topic(&self, name: &TopicName) -> Option<Arc<Topic>> {
         let age_max = self.shared.options.metadata_age_max;
         self.cache().topic(name, Instant::now(), age_max).cloned()
     }
@@ -222,23 +225,23 @@ impl Cluster {
             (topic.clone(), age)
         };
         if age > age_max / 2 {
-            self.renew(now);
+            self.refresh_in_background(now);
         }
         (age <= age_max).then_some(topic)
     }
 
     /// Refreshes all topics that are more than halfway to expiry.
-    fn renew(&self, now: Instant) {
-        if self.renews().may_begin(now) {
-            let old = self.cache().old(now, self.shared.options.metadata_age_max / 2);
+    fn refresh_in_background(&self, now: Instant) {
+        if self.refresh_throttle().try_start(now) {
+            let old = self.cache().topics_older_than(now, self.shared.options.metadata_age_max / 2);
             let cluster = self.clone();
             tokio::spawn(async move {
                 // Auto-creation is off: an unused topic that was deleted must stay deleted.
-                if let Err(error) = cluster.ask(&old, false, Some(now)).await {
+                if let Err(error) = cluster.refresh_missing(&old, false, Some(now)).await {
                     tracing::debug!(%error, "background metadata refresh failed");
                 }
-                let wait = cluster.options().backoff.after(1, &*cluster.doors().entropy);
-                cluster.renews().end(Instant::now() + wait);
+                let wait = cluster.options().backoff.after(1, &*cluster.env().entropy);
+                cluster.refresh_throttle().finish(Instant::now() + wait);
             });
         }
     }
@@ -254,24 +257,24 @@ impl Cluster {
     /// # Errors
     /// If no broker responds, or the response has an error for the topic.
     pub async fn topic(&self, name: &TopicName) -> Result<Arc<Topic>, Error> {
-        self.ask_topic(name, self.shared.options.allow_auto_topic_creation).await
+        self.topic_with(name, self.shared.options.allow_auto_topic_creation).await
     }
 
     /// [`Cluster::topic`] with explicit control of auto-creation.
-    pub(crate) async fn ask_topic(
+    pub(crate) async fn topic_with(
         &self,
         name: &TopicName,
         may_create: bool,
     ) -> Result<Arc<Topic>, Error> {
-        if let Some(topic) = self.known_topic(name) {
+        if let Some(topic) = self.cached_topic(name) {
             return Ok(topic);
         }
-        let errors = self.ask_topics(std::slice::from_ref(name), may_create).await?;
+        let errors = self.refresh_with(std::slice::from_ref(name), may_create).await?;
         if let Some(code) = errors.get(name) {
             Error::check(*code, format_args!("topic {name}"), None)?;
         }
         // The response had neither the topic nor an error for it.
-        self.known_topic(name).ok_or_else(|| unavailable(format!("topic {name}")))
+        self.cached_topic(name).ok_or_else(|| unavailable(format!("topic {name}")))
     }
 
     /// [`Cluster::topic`], retrying after retriable errors.
@@ -302,18 +305,21 @@ impl Cluster {
             return Ok(leader);
         }
         // The partition may have been created, or a leader elected, since the last refresh.
-        self.ask_again(std::slice::from_ref(&of.topic)).await?;
-        leader_in(&*self.topic(&of.topic).await?, of)
+        self.force_refresh(std::slice::from_ref(&of.topic)).await?;
+        find_leader(&*self.topic(&of.topic).await?, of)
     }
 
     /// Like [`Cluster::leader`], but never auto-creates the topic.
-    pub(crate) async fn leader_if_any(&self, of: &TopicPartition) -> Result<Leader, Error> {
-        let refused = self.ask_topics(std::slice::from_ref(&of.topic), false).await?;
-        let topic = self.known_topic(&of.topic).ok_or_else(|| {
-            let code = refused.get(&of.topic).copied();
-            Error::answer(code.unwrap_or(ErrorCode::UnknownTopicOrPartition), of, None)
+    pub(crate) async fn leader_without_creating(
+        &self,
+        of: &TopicPartition,
+    ) -> Result<Leader, Error> {
+        let errors = self.refresh_with(std::slice::from_ref(&of.topic), false).await?;
+        let topic = self.cached_topic(&of.topic).ok_or_else(|| {
+            let code = errors.get(&of.topic).copied();
+            Error::from_code(code.unwrap_or(ErrorCode::UnknownTopicOrPartition), of, None)
         })?;
-        let leader = leader_in(&topic, of);
+        let leader = find_leader(&topic, of);
         if leader.is_err() {
             // Force a refresh on the next call.
             self.invalidate(&of.topic);
@@ -326,13 +332,13 @@ impl Cluster {
     /// # Errors
     /// If no broker responds.
     pub async fn all_topics(&self) -> Result<Vec<Arc<Topic>>, Error> {
-        let (cluster, asked_at) = (self.clone(), Instant::now());
-        apart(async move {
-            let mut questions = cluster.shared.questions.lock().await;
-            questions.check_silence(asked_at)?;
-            let response = cluster.ask_metadata(&mut questions, None, false).await?;
+        let (cluster, requested_at) = (self.clone(), Instant::now());
+        spawn_detached(async move {
+            let mut metadata_connection = cluster.shared.metadata_connection.lock().await;
+            metadata_connection.check_timeout_since(requested_at)?;
+            let response = cluster.fetch_metadata(&mut metadata_connection, None, false).await?;
             let names = response.topics.into_iter().filter_map(|topic| topic.name);
-            Ok(names.filter_map(|name| cluster.known_topic(&name)).collect())
+            Ok(names.filter_map(|name| cluster.cached_topic(&name)).collect())
         })
         .await
     }
@@ -353,13 +359,13 @@ impl Cluster {
     }
 
     /// Applies a leader hint from a response (KIP-951). Returns whether the cache changed.
-    pub(crate) fn learn_leader(
+    pub(crate) fn update_leader(
         &self,
         of: &TopicPartition,
         id: BrokerId,
         epoch: LeaderEpoch,
     ) -> bool {
-        id.0 >= 0 && self.cache().learn_leader(of, Leader { id, epoch })
+        id.0 >= 0 && self.cache().update_leader(of, Leader { id, epoch })
     }
 
     /// Fetches metadata for those of `topics` that have no valid cache entry. An empty list
@@ -371,60 +377,62 @@ impl Cluster {
         &self,
         topics: &[TopicName],
     ) -> Result<BTreeMap<TopicName, ErrorCode>, Error> {
-        self.ask_topics(topics, self.shared.options.allow_auto_topic_creation).await
+        self.refresh_with(topics, self.shared.options.allow_auto_topic_creation).await
     }
 
     /// [`Cluster::refresh`] with explicit control of auto-creation.
-    pub(crate) async fn ask_topics(
+    pub(crate) async fn refresh_with(
         &self,
         topics: &[TopicName],
         may_create: bool,
     ) -> Result<BTreeMap<TopicName, ErrorCode>, Error> {
-        self.ask(topics, may_create, None).await
+        self.refresh_missing(topics, may_create, None).await
     }
 
     /// Refreshes topics even if they are cached, for example because a partition has no leader. The
     /// cached metadata stays in use meanwhile.
-    pub(crate) async fn ask_again(
+    pub(crate) async fn force_refresh(
         &self,
         topics: &[TopicName],
     ) -> Result<BTreeMap<TopicName, ErrorCode>, Error> {
         let may_create = self.shared.options.allow_auto_topic_creation;
-        self.ask(topics, may_create, Some(Instant::now())).await
+        self.refresh_missing(topics, may_create, Some(Instant::now())).await
     }
 
     /// Fetches the topics that are not cached, or were last updated no later than `updated_after`.
-    async fn ask(
+    async fn refresh_missing(
         &self,
         topics: &[TopicName],
         may_create: bool,
-        known_after: Option<Instant>,
+        updated_after: Option<Instant>,
     ) -> Result<BTreeMap<TopicName, ErrorCode>, Error> {
-        let (cluster, topics, asked_at) = (self.clone(), topics.to_vec(), Instant::now());
-        apart(async move {
-            let mut questions = cluster.shared.questions.lock().await;
-            let is_known = |name: &TopicName| {
-                cluster.known_topic(name).is_some()
-                    && known_after.is_none_or(|at| cluster.cache().learnt_at(name) > Some(at))
+        let (cluster, topics, requested_at) = (self.clone(), topics.to_vec(), Instant::now());
+        spawn_detached(async move {
+            let mut metadata_connection = cluster.shared.metadata_connection.lock().await;
+            let is_cached = |name: &TopicName| {
+                cluster.cached_topic(name).is_some()
+                    && updated_after.is_none_or(|at| cluster.cache().updated_at(name) > Some(at))
             };
-            let missing: Vec<_> = topics.iter().filter(|name| !is_known(name)).collect();
+            let missing: Vec<_> = topics.iter().filter(|name| !is_cached(name)).collect();
             if missing.is_empty() && !topics.is_empty() {
                 return Ok(BTreeMap::new());
             }
-            questions.check_silence(asked_at)?;
-            let known = || -> Vec<_> {
+            metadata_connection.check_timeout_since(requested_at)?;
+            let leader_epochs = || -> Vec<_> {
                 let cache = cluster.cache();
                 let topics = missing.iter().filter_map(|name| cache.latest(name));
                 topics.map(|topic| (topic.id, topic.leader_epochs())).collect()
             };
-            let before = known();
-            let response = cluster.ask_metadata(&mut questions, Some(&missing), may_create).await?;
-            if before != known() {
-                cluster.shared.doubts.store(0, Ordering::Relaxed);
+            let before = leader_epochs();
+            let response = cluster
+                .fetch_metadata(&mut metadata_connection, Some(&missing), may_create)
+                .await?;
+            if before != leader_epochs() {
+                cluster.shared.switch_count.store(0, Ordering::Relaxed);
             } else if !missing.is_empty() {
                 // A refresh usually follows an error, so an unchanged response suggests that this
                 // broker is partitioned from the cluster and serves stale metadata.
-                cluster.doubt();
+                cluster.maybe_switch_broker();
             }
             let errors = response.topics.iter().filter(|topic| !topic.error_code.is_none());
             Ok(errors.filter_map(|topic| Some((topic.name.clone()?, topic.error_code))).collect())
@@ -434,28 +442,28 @@ impl Cluster {
 
     /// Moves the metadata connection to another broker in the background, because the current one
     /// may have stale metadata. Rate-limited.
-    pub(crate) fn doubt(&self) {
-        if self.looks_elsewhere().may_begin(Instant::now()) {
+    pub(crate) fn maybe_switch_broker(&self) {
+        if self.switch_throttle().try_start(Instant::now()) {
             let cluster = self.clone();
             tokio::spawn(async move {
-                cluster.ask_another().await;
-                let doubts = cluster.shared.doubts.fetch_add(1, Ordering::Relaxed) + 1;
-                let interval = DOUBT_INTERVALS.after(doubts, &*cluster.doors().entropy);
-                cluster.looks_elsewhere().end(Instant::now() + interval);
+                cluster.switch_broker().await;
+                let switch_count = cluster.shared.switch_count.fetch_add(1, Ordering::Relaxed) + 1;
+                let interval = BROKER_SWITCH_BACKOFF.after(switch_count, &*cluster.env().entropy);
+                cluster.switch_throttle().finish(Instant::now() + interval);
             });
         }
     }
 
-    async fn ask_another(&self) {
-        let asked = {
-            let questions = self.shared.questions.lock().await;
-            questions.connection.as_ref().map(|open| open.address().to_owned())
+    async fn switch_broker(&self) {
+        let current = {
+            let metadata_connection = self.shared.metadata_connection.lock().await;
+            metadata_connection.connection.as_ref().map(|open| open.address().to_owned())
         };
         let address = |Endpoint { host, port }: &Endpoint| format!("{host}:{port}");
-        for another in self.candidates().iter().filter(|other| Some(address(other)) != asked) {
+        for another in self.candidates().iter().filter(|other| Some(address(other)) != current) {
             match self.open(another).await {
                 Ok(connection) => {
-                    self.shared.questions.lock().await.connection = Some(connection);
+                    self.shared.metadata_connection.lock().await.connection = Some(connection);
                     return;
                 }
                 Err(error) => {
@@ -465,40 +473,42 @@ impl Cluster {
         }
     }
 
-    fn renews(&self) -> MutexGuard<'_, Pace> {
-        self.shared.renews.lock().unwrap_or_else(PoisonError::into_inner)
+    fn refresh_throttle(&self) -> MutexGuard<'_, Throttle> {
+        self.shared.refresh_throttle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn looks_elsewhere(&self) -> MutexGuard<'_, Pace> {
-        self.shared.looks_elsewhere.lock().unwrap_or_else(PoisonError::into_inner)
+    fn switch_throttle(&self) -> MutexGuard<'_, Throttle> {
+        self.shared.switch_throttle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn ask_metadata(
+    async fn fetch_metadata(
         &self,
-        questions: &mut Questions,
+        metadata_connection: &mut MetadataConnection,
         topics: Option<&[&TopicName]>,
         may_create: bool,
     ) -> Result<MetadataResponse, Error> {
-        let began_at = Instant::now();
-        let answered = self.try_metadata(&mut questions.connection, topics, may_create).await;
-        self.note(questions, began_at, answered)
+        let started_at = Instant::now();
+        let result = self
+            .send_metadata_request(&mut metadata_connection.connection, topics, may_create)
+            .await;
+        self.record_timeout(metadata_connection, started_at, result)
     }
 
     /// Records a failure that took at least `connect_timeout`. A fast failure is not recorded,
     /// because the next attempt may succeed at once.
-    fn note<T>(
+    fn record_timeout<T>(
         &self,
-        questions: &mut Questions,
-        began_at: Instant,
-        answered: Result<T, Error>,
+        metadata_connection: &mut MetadataConnection,
+        started_at: Instant,
+        result: Result<T, Error>,
     ) -> Result<T, Error> {
-        let was_silent = began_at.elapsed() >= self.options().connection.connect_timeout;
-        let error = answered.as_ref().err().filter(|_| was_silent);
-        questions.silence = error.map(|error| (Instant::now(), error.clone()));
-        answered
+        let timed_out = started_at.elapsed() >= self.options().connection.connect_timeout;
+        let error = result.as_ref().err().filter(|_| timed_out);
+        metadata_connection.last_timeout = error.map(|error| (Instant::now(), error.clone()));
+        result
     }
 
-    async fn try_metadata(
+    async fn send_metadata_request(
         &self,
         open: &mut Option<Connection>,
         topics: Option<&[&TopicName]>,
@@ -513,13 +523,13 @@ impl Cluster {
         });
         let request =
             MetadataRequest { topics, allow_auto_topic_creation: may_create, ..Default::default() };
-        let connection = self.any_connection(open).await?;
+        let connection = self.reuse_or_connect(open).await?;
         // Every metadata lookup waits for this request, so give up on an unresponsive broker early
         // and try another. Other requests on the connection keep their own timeouts.
-        let patience = self.options().connection.connect_timeout;
-        let Ok(response) = timeout(patience, connection.call(&request)).await else {
+        let limit = self.options().connection.connect_timeout;
+        let Ok(response) = timeout(limit, connection.call(&request)).await else {
             *open = None;
-            return Err(Error::answer(ErrorCode::RequestTimedOut, "Metadata", None));
+            return Err(Error::from_code(ErrorCode::RequestTimedOut, "Metadata", None));
         };
         let response = response?;
         Error::check(response.error_code, "Metadata", None)?;
@@ -532,18 +542,18 @@ impl Cluster {
     /// # Errors
     /// The last endpoint's error, if none responds.
     pub async fn any(&self) -> Result<Connection, Error> {
-        let (cluster, asked_at) = (self.clone(), Instant::now());
-        apart(async move {
-            let mut questions = cluster.shared.questions.lock().await;
-            questions.check_silence(asked_at)?;
-            let began_at = Instant::now();
-            let found = cluster.any_connection(&mut questions.connection).await;
-            cluster.note(&mut questions, began_at, found)
+        let (cluster, requested_at) = (self.clone(), Instant::now());
+        spawn_detached(async move {
+            let mut metadata_connection = cluster.shared.metadata_connection.lock().await;
+            metadata_connection.check_timeout_since(requested_at)?;
+            let started_at = Instant::now();
+            let found = cluster.reuse_or_connect(&mut metadata_connection.connection).await;
+            cluster.record_timeout(&mut metadata_connection, started_at, found)
         })
         .await
     }
 
-    async fn any_connection(&self, open: &mut Option<Connection>) -> Result<Connection, Error> {
+    async fn reuse_or_connect(&self, open: &mut Option<Connection>) -> Result<Connection, Error> {
         if let Some(connection) = open.as_ref().filter(|connection| connection.ended().is_none()) {
             return Ok(connection.clone());
         }
@@ -566,7 +576,7 @@ impl Cluster {
         let brokers = self.brokers().into_iter().map(|broker| broker.endpoint);
         let mut candidates: Vec<_> = brokers.collect();
         if let Ok(count @ 1..) = u64::try_from(candidates.len()) {
-            let first = self.shared.doors.entropy.number() % count;
+            let first = self.shared.env.entropy.number() % count;
             candidates
                 .rotate_left(usize::try_from(first).expect("the index is less than the length"));
         }
@@ -579,8 +589,8 @@ impl Cluster {
     }
 
     async fn open(&self, endpoint: &Endpoint) -> Result<Connection, Error> {
-        let Shared { doors, options, .. } = &*self.shared;
-        let net = &*doors.net;
+        let Shared { env, options, .. } = &*self.shared;
+        let net = &*env.net;
         Connection::open(net, &endpoint.host, endpoint.port, &options.connection).await
     }
 
@@ -592,18 +602,18 @@ impl Cluster {
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let mut attempts = self.attempts(self.shared.options.retry_for);
+        let mut retries = self.retries(self.shared.options.retry_for);
         loop {
             match attempt().await {
                 Ok(value) => return Ok(value),
-                Err(error) => attempts.after(error).await?,
+                Err(error) => retries.back_off_if_retriable(error).await?,
             }
         }
     }
 
     /// Starts a retry loop that lasts at most `at_most`.
-    pub(crate) fn attempts(&self, at_most: Duration) -> Attempts<'_> {
-        Attempts { cluster: self, deadline: after(Instant::now(), at_most), failures: 0 }
+    pub(crate) fn retries(&self, at_most: Duration) -> Retries<'_> {
+        Retries { cluster: self, deadline: after(Instant::now(), at_most), failures: 0 }
     }
 
     fn cache(&self) -> MutexGuard<'_, MetadataCache> {
@@ -613,29 +623,29 @@ impl Cluster {
 
 /// The state of a retry loop with exponential backoff and a deadline.
 #[derive(Debug)]
-pub(crate) struct Attempts<'a> {
+pub(crate) struct Retries<'a> {
     cluster: &'a Cluster,
     deadline: Instant,
     failures: u32,
 }
 
-impl Attempts<'_> {
+impl Retries<'_> {
     /// Sleeps until the next attempt is due.
     ///
     /// # Errors
     /// Returns `error` if it is not retriable or the backoff would pass the deadline.
-    pub(crate) async fn after(&mut self, error: Error) -> Result<(), Error> {
-        if error.is_retriable() { self.again(error).await } else { Err(error) }
+    pub(crate) async fn back_off_if_retriable(&mut self, error: Error) -> Result<(), Error> {
+        if error.is_retriable() { self.back_off(error).await } else { Err(error) }
     }
 
     /// Sleeps until the next attempt is due, even if `error` is not generally retriable.
     ///
     /// # Errors
     /// Returns `error` if the backoff would pass the deadline.
-    pub(crate) async fn again(&mut self, error: Error) -> Result<(), Error> {
-        let Shared { doors, options, .. } = &*self.cluster.shared;
+    pub(crate) async fn back_off(&mut self, error: Error) -> Result<(), Error> {
+        let Shared { env, options, .. } = &*self.cluster.shared;
         self.failures += 1;
-        let wait = options.backoff.after(self.failures, &*doors.entropy);
+        let wait = options.backoff.after(self.failures, &*env.entropy);
         if Instant::now() + wait > self.deadline {
             return Err(error);
         }
@@ -645,19 +655,19 @@ impl Attempts<'_> {
     }
 }
 
-fn leader_in(topic: &Topic, of: &TopicPartition) -> Result<Leader, Error> {
+fn find_leader(topic: &Topic, of: &TopicPartition) -> Result<Leader, Error> {
     topic.leader(of.partition).ok_or_else(|| {
         let code = match topic.partitions.contains_key(&of.partition) {
             true => ErrorCode::LeaderNotAvailable,
             false => ErrorCode::UnknownTopicOrPartition,
         };
-        Error::answer(code, of, None)
+        Error::from_code(code, of, None)
     })
 }
 
 /// A retriable LEADER_NOT_AVAILABLE error about `subject`.
 fn unavailable(subject: String) -> Error {
-    Error::answer(ErrorCode::LeaderNotAvailable, subject, None)
+    Error::from_code(ErrorCode::LeaderNotAvailable, subject, None)
 }
 
 impl fmt::Debug for Cluster {

@@ -35,6 +35,9 @@ use crate::{
     net::{Net, Stream},
 };
 
+#[allow(deprecated)]
+pub use crate::deprecated::connection::*;
+
 /// Connection options. The defaults are those of Kafka's clients.
 #[derive(Clone, Debug)]
 pub struct ConnectionOptions {
@@ -76,12 +79,12 @@ struct Shared {
     options: ConnectionOptions,
     correlation_id: AtomicI32,
     queue: mpsc::UnboundedSender<Outgoing>,
-    fate: Arc<Fate>,
+    state: Arc<ConnectionState>,
 }
 
 /// State shared by the handles and the driver.
 #[derive(Debug)]
-struct Fate {
+struct ConnectionState {
     address: Arc<str>,
     /// One permit per request in flight. This bounds the queue.
     permits: Arc<Semaphore>,
@@ -92,26 +95,26 @@ struct Fate {
 /// An encoded request that waits to be written.
 struct Outgoing {
     chunks: Vec<Bytes>,
-    waiting: Waiting,
+    pending: PendingRequest,
 }
 
 /// A request that waits for its response.
-struct Waiting {
+struct PendingRequest {
     api: ApiKey,
     correlation_id: CorrelationId,
     deadline: Instant,
     timeout: Duration,
     /// If false, the request completes as soon as it is written.
-    is_answered: bool,
-    answer: oneshot::Sender<Result<Bytes, Error>>,
+    expects_response: bool,
+    response_sender: oneshot::Sender<Result<Bytes, Error>>,
     /// Held until the response arrives, even if the caller has dropped its future.
     _permit: OwnedSemaphorePermit,
 }
 
-impl Waiting {
+impl PendingRequest {
     /// Passes the result to the caller, if it is still waiting.
-    fn answer(self, answer: Result<Bytes, Error>) {
-        let _ = self.answer.send(answer);
+    fn complete(self, response: Result<Bytes, Error>) {
+        let _ = self.response_sender.send(response);
     }
 }
 
@@ -167,7 +170,7 @@ impl Connection {
         options: &ConnectionOptions,
     ) -> Result<Self, Error> {
         let mut connection = Self::start(stream, address.into(), options);
-        let response = connection.ask_versions().await?;
+        let response = connection.fetch_api_versions().await?;
         let ranges = response.api_keys.iter();
         connection.versions = Arc::new(
             ranges.map(|range| (range.api_key, range.min_version..=range.max_version)).collect(),
@@ -179,34 +182,34 @@ impl Connection {
     fn start(stream: Stream, address: Arc<str>, options: &ConnectionOptions) -> Self {
         let (queue, outgoing) = mpsc::unbounded_channel();
         let permits = Arc::new(Semaphore::new(options.in_flight_max));
-        let fate = Arc::new(Fate { address, permits, ended: OnceLock::new() });
-        tokio::spawn(driver::run(stream, outgoing, fate.clone(), options.response_bytes_max));
+        let state = Arc::new(ConnectionState { address, permits, ended: OnceLock::new() });
+        tokio::spawn(driver::run(stream, outgoing, state.clone(), options.response_bytes_max));
         let correlation_id = AtomicI32::new(0);
-        let shared = Shared { options: options.clone(), correlation_id, queue, fate };
+        let shared = Shared { options: options.clone(), correlation_id, queue, state };
         Self { shared: Arc::new(shared), versions: Arc::default(), features: Arc::default() }
     }
 
     /// Sends ApiVersions at our highest version, and falls back to the broker's if that is
     /// rejected.
-    async fn ask_versions(&self) -> Result<ApiVersionsResponse, Error> {
+    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, Error> {
         let request = ApiVersionsRequest {
             client_software_name: "ottla".into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
         };
         let version = *ApiVersionsRequest::VERSIONS.end();
-        let mut response = self.versions_at(&request, version).await?;
+        let mut response = self.api_versions_at(&request, version).await?;
         if response.error_code == ErrorCode::UnsupportedVersion {
             // KIP-511: the error response lists the broker's range for ApiVersions.
             let key = ApiKey::ApiVersions as i16;
             let range = response.api_keys.iter().find(|range| range.api_key == key);
             let fallback = range.map_or(0, |range| range.max_version.min(version));
-            response = self.versions_at(&request, fallback).await?;
+            response = self.api_versions_at(&request, fallback).await?;
         }
-        Error::check(response.error_code, &self.shared.fate.address, None)?;
+        Error::check(response.error_code, &self.shared.state.address, None)?;
         Ok(response)
     }
 
-    async fn versions_at(
+    async fn api_versions_at(
         &self,
         request: &ApiVersionsRequest,
         version: i16,
@@ -218,22 +221,23 @@ impl Connection {
             ResponseHeader::read::<ApiVersionsResponse>(&mut from, version).and_then(|_| {
                 // KIP-511: a broker that does not support the version responds in version 0.
                 let code = ErrorCode::decode(&mut from.clone(), CLASSIC)?;
-                let refused = code == ErrorCode::UnsupportedVersion;
-                ApiVersionsResponse::read(&mut from, if refused { 0 } else { version })
+                let is_unsupported = code == ErrorCode::UnsupportedVersion;
+                ApiVersionsResponse::read(&mut from, if is_unsupported { 0 } else { version })
             });
-        decoded.map_err(|source| self.shared.fate.malformed::<ApiVersionsResponse>(version, source))
+        decoded
+            .map_err(|source| self.shared.state.malformed::<ApiVersionsResponse>(version, source))
     }
 
     /// The broker's `host:port`, as passed by the caller.
     #[must_use]
     pub fn address(&self) -> &str {
-        &self.shared.fate.address
+        &self.shared.state.address
     }
 
     /// The reason why the connection closed, or `None` while it is open.
     #[must_use]
     pub fn ended(&self) -> Option<&Error> {
-        self.shared.fate.ended.get()
+        self.shared.state.ended.get()
     }
 
     /// The default timeout of a request.
@@ -268,7 +272,7 @@ impl Connection {
             .filter(|version| ours.contains(version))
             .filter(|version| theirs.is_some_and(|theirs| theirs.contains(version)))
             .ok_or_else(|| Error::UnsupportedVersion {
-                address: self.shared.fate.address.clone(),
+                address: self.shared.state.address.clone(),
                 api: R::KEY,
                 ours,
             })
@@ -316,7 +320,7 @@ impl Connection {
     ///
     /// # Errors
     /// If the connection is closed or there is no common version.
-    pub async fn send<R: Request>(&self, request: &R) -> Result<Answer<R>, Error> {
+    pub async fn send<R: Request>(&self, request: &R) -> Result<ResponseFuture<R>, Error> {
         let version = self.version_of::<R>()?;
         self.send_at(request, version, self.shared.options.request_timeout).await
     }
@@ -331,7 +335,7 @@ impl Connection {
         request: &R,
         version: i16,
         timeout: Duration,
-    ) -> Result<Answer<R>, Error> {
+    ) -> Result<ResponseFuture<R>, Error> {
         self.queue(request, version, timeout, true).await
     }
 
@@ -350,11 +354,11 @@ impl Connection {
         request: &R,
         version: i16,
         timeout: Duration,
-        is_answered: bool,
-    ) -> Result<Answer<R>, Error> {
-        let Shared { options, fate, .. } = &*self.shared;
-        let Ok(permit) = fate.permits.clone().acquire_owned().await else {
-            return Err(fate.error());
+        expects_response: bool,
+    ) -> Result<ResponseFuture<R>, Error> {
+        let Shared { options, state, .. } = &*self.shared;
+        let Ok(permit) = state.permits.clone().acquire_owned().await else {
+            return Err(state.error());
         };
         // Correlation ids only have to be unique among the requests in flight, not ordered.
         let id = self.shared.correlation_id.fetch_add(1, Ordering::Relaxed);
@@ -367,29 +371,29 @@ impl Connection {
         let mut out = Chunks::default();
         header.write::<R>(&mut out);
         request.write(version, &mut out);
-        let (answer, receiver) = oneshot::channel();
-        let waiting = Waiting {
+        let (response_sender, receiver) = oneshot::channel();
+        let pending = PendingRequest {
             api: R::KEY,
             correlation_id: header.correlation_id,
             deadline: after(Instant::now(), timeout),
             timeout,
-            is_answered,
-            answer,
+            expects_response,
+            response_sender,
             _permit: permit,
         };
-        let outgoing = Outgoing { chunks: out.finish(), waiting };
-        self.shared.queue.send(outgoing).map_err(|_| fate.error())?;
-        Ok(Answer { receiver, version, shared: self.shared.clone(), request: PhantomData })
+        let outgoing = Outgoing { chunks: out.finish(), pending };
+        self.shared.queue.send(outgoing).map_err(|_| state.error())?;
+        Ok(ResponseFuture { receiver, version, shared: self.shared.clone(), request: PhantomData })
     }
 }
 
 impl fmt::Debug for Connection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Connection").field("state", &self.shared.fate).finish_non_exhaustive()
+        f.debug_struct("Connection").field("state", &self.shared.state).finish_non_exhaustive()
     }
 }
 
-impl Fate {
+impl ConnectionState {
     /// The error for a request that finds the connection closed.
     fn error(&self) -> Error {
         // A runtime shutdown drops the driver before it can record a reason.
@@ -410,14 +414,14 @@ const CLASSIC: Context = Context { version: 0, flexible: false };
 
 /// A pending response. Dropping it discards the response but does not cancel the request.
 #[must_use = "the request may have failed; read its response"]
-pub struct Answer<R> {
+pub struct ResponseFuture<R> {
     receiver: oneshot::Receiver<Result<Bytes, Error>>,
     version: i16,
     shared: Arc<Shared>,
     request: PhantomData<fn() -> R>,
 }
 
-impl<R: Request> Answer<R> {
+impl<R: Request> ResponseFuture<R> {
     /// The API version of the request.
     #[must_use]
     pub fn version(&self) -> i16 {
@@ -433,7 +437,7 @@ impl<R: Request> Answer<R> {
         let mut from = Reader::new(self.bytes().await?);
         ResponseHeader::read::<R::Response>(&mut from, version)
             .and_then(|_| R::Response::read(&mut from, version))
-            .map_err(|source| shared.fate.malformed::<R::Response>(version, source))
+            .map_err(|source| shared.state.malformed::<R::Response>(version, source))
     }
 
     /// Waits for the response's frame.
@@ -441,12 +445,12 @@ impl<R: Request> Answer<R> {
         match self.receiver.await {
             Ok(result) => result,
             // The runtime dropped the driver, at shutdown.
-            Err(_) => Err(self.shared.fate.disconnected(Disconnect::ByPeer)),
+            Err(_) => Err(self.shared.state.disconnected(Disconnect::ByPeer)),
         }
     }
 }
 
-impl<R> fmt::Debug for Answer<R> {
+impl<R> fmt::Debug for ResponseFuture<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ResponseFuture").field("version", &self.version).finish_non_exhaustive()
     }

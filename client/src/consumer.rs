@@ -5,17 +5,17 @@
 //! previous response.
 
 mod aborted;
-mod answers;
-mod assigned;
 mod errors;
 mod fetch_session;
 mod fetched;
 mod fetcher;
 mod options;
+mod partition_state;
 mod read_ahead;
 mod record;
 mod requests;
 mod reset;
+mod responses;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -28,14 +28,17 @@ use futures_util::{future::BoxFuture, stream::FuturesUnordered};
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, TopicName, TopicPartition};
 use tokio::time::{Instant, timeout};
 
-use self::{answers::Event, assigned::Assigned, errors::Errors, fetched::Point, fetcher::Peer};
+use self::{
+    errors::PendingErrors, fetched::FetchPosition, fetcher::BrokerState,
+    partition_state::PartitionState, responses::Event,
+};
 use crate::{
     admin::Admin,
-    backoff::Pace,
+    backoff::Throttle,
     cluster::{Cluster, Pool},
     deadline::after,
     error::Error,
-    offsets::{Found, Isolation, Place},
+    offsets::{Isolation, ListedOffset, OffsetSpec},
 };
 
 pub use options::{ConsumerOptions, OffsetReset};
@@ -77,23 +80,23 @@ pub struct Consumer {
     cluster: Cluster,
     options: ConsumerOptions,
     /// Fetches have their own connections, so that long polls do not delay other requests.
-    fetches: Arc<Pool>,
-    questions: Arc<Pool>,
-    assigned: BTreeMap<TopicPartition, Assigned>,
+    fetch_pool: Arc<Pool>,
+    request_pool: Arc<Pool>,
+    assigned: BTreeMap<TopicPartition, PartitionState>,
     /// Partitions with buffered records, served round-robin.
-    line: VecDeque<TopicPartition>,
-    peers: BTreeMap<BrokerId, Peer>,
+    ready_queue: VecDeque<TopicPartition>,
+    brokers: BTreeMap<BrokerId, BrokerState>,
     events: FuturesUnordered<BoxFuture<'static, Event>>,
-    metadata_pace: Pace,
+    metadata_throttle: Throttle,
     /// The topics of the last metadata refresh.
-    asked: BTreeSet<TopicName>,
+    refreshed_topics: BTreeSet<TopicName>,
     /// Whether any state has changed since requests were last started.
     has_changed: bool,
     /// Counts the partition responses with records, to order partitions fairly in fetches.
-    turns: u64,
+    fetch_counter: u64,
     /// When to start requests even if no event occurs.
     wake_at: Option<Instant>,
-    errors: Errors,
+    errors: PendingErrors,
 }
 
 impl Consumer {
@@ -101,20 +104,20 @@ impl Consumer {
     #[must_use]
     pub fn new(cluster: Cluster, options: ConsumerOptions) -> Self {
         Self {
-            fetches: Arc::new(Pool::new(cluster.clone())),
-            questions: Arc::new(Pool::new(cluster.clone())),
+            fetch_pool: Arc::new(Pool::new(cluster.clone())),
+            request_pool: Arc::new(Pool::new(cluster.clone())),
             cluster,
             options,
             assigned: BTreeMap::new(),
-            line: VecDeque::new(),
-            peers: BTreeMap::new(),
+            ready_queue: VecDeque::new(),
+            brokers: BTreeMap::new(),
             events: FuturesUnordered::new(),
-            metadata_pace: Pace::default(),
-            asked: BTreeSet::new(),
+            metadata_throttle: Throttle::default(),
+            refreshed_topics: BTreeSet::new(),
             has_changed: true,
-            turns: 0,
+            fetch_counter: 0,
             wake_at: None,
-            errors: Errors::default(),
+            errors: PendingErrors::default(),
         }
     }
 
@@ -130,8 +133,8 @@ impl Consumer {
         self.assigned = partitions.into_iter().map(keep).collect();
         // Start new sessions: an incremental response would omit a partition that was removed and
         // added again, whose watermarks this consumer no longer has.
-        self.peers.values_mut().for_each(|peer| peer.asks_anew = true);
-        self.line.retain(|partition| self.assigned.contains_key(partition));
+        self.brokers.values_mut().for_each(|peer| peer.needs_new_session = true);
+        self.ready_queue.retain(|partition| self.assigned.contains_key(partition));
         before.keys().for_each(|partition| self.errors.forget(partition));
         self.has_changed = true;
     }
@@ -157,8 +160,8 @@ impl Consumer {
     ///
     /// # Errors
     /// [`Error::NotAssigned`].
-    pub fn seek(&mut self, partition: &TopicPartition, place: Place) -> Result<(), Error> {
-        self.assigned_mut(partition)?.seek(place);
+    pub fn seek(&mut self, partition: &TopicPartition, spec: OffsetSpec) -> Result<(), Error> {
+        self.assigned_mut(partition)?.seek(spec);
         self.errors.forget(partition);
         self.has_changed = true;
         Ok(())
@@ -169,14 +172,14 @@ impl Consumer {
     ///
     /// # Errors
     /// [`Error::NotAssigned`].
-    pub fn seek_behind(
+    pub fn seek_with_epoch(
         &mut self,
         partition: &TopicPartition,
         offset: Offset,
         epoch: LeaderEpoch,
     ) -> Result<(), Error> {
-        let next = Point { offset, epoch };
-        self.assigned_mut(partition)?.go_to(next, LeaderEpoch::default());
+        let next = FetchPosition { offset, epoch };
+        self.assigned_mut(partition)?.set_position(next, LeaderEpoch::default());
         self.errors.forget(partition);
         self.has_changed = true;
         Ok(())
@@ -222,7 +225,7 @@ impl Consumer {
         }
         for partition in partitions {
             self.assigned_mut(partition)?.is_paused = is_paused;
-            self.stand_in_line(partition);
+            self.enqueue_if_ready(partition);
         }
         self.has_changed = true;
         Ok(())
@@ -243,7 +246,7 @@ impl Consumer {
                 return Err(error);
             }
             if Instant::now() >= deadline {
-                return Err(Error::answer(ErrorCode::RequestTimedOut, partition, None));
+                return Err(Error::from_code(ErrorCode::RequestTimedOut, partition, None));
             }
             self.step(deadline).await;
         }
@@ -252,7 +255,7 @@ impl Consumer {
     /// Each known position, with the leader epoch of the preceding record.
     pub(crate) fn positions(&self) -> impl Iterator<Item = (&TopicPartition, Offset, LeaderEpoch)> {
         self.assigned.iter().filter_map(|(at, assigned)| {
-            let Point { offset, epoch } = assigned.next()?;
+            let FetchPosition { offset, epoch } = assigned.next()?;
             Some((at, offset, epoch))
         })
     }
@@ -287,8 +290,8 @@ impl Consumer {
     pub async fn offsets_for_times(
         &self,
         times: impl IntoIterator<Item = (TopicPartition, Timestamp)>,
-    ) -> Result<BTreeMap<TopicPartition, Found>, Error> {
-        self.find(times.into_iter().map(|(at, time)| (at, Place::Time(time)))).await
+    ) -> Result<BTreeMap<TopicPartition, ListedOffset>, Error> {
+        self.list_offsets(times.into_iter().map(|(at, time)| (at, OffsetSpec::Time(time)))).await
     }
 
     /// The log start offset of each partition. The partitions need not be assigned.
@@ -299,7 +302,7 @@ impl Consumer {
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
-        self.find_ends(partitions, Place::Beginning).await
+        self.list_log_bounds(partitions, OffsetSpec::Beginning).await
     }
 
     /// The end offset of each partition: the high watermark, or the last stable offset with
@@ -320,28 +323,28 @@ impl Consumer {
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
-        self.find_ends(partitions, Place::End).await
+        self.list_log_bounds(partitions, OffsetSpec::End).await
     }
 
-    async fn find_ends(
+    async fn list_log_bounds(
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
-        place: Place,
+        spec: OffsetSpec,
     ) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
-        let found = self.find(partitions.into_iter().map(|at| (at, place))).await?;
-        let offset = |(at, found): (TopicPartition, Found)| match found.offset {
+        let found = self.list_offsets(partitions.into_iter().map(|at| (at, spec))).await?;
+        let offset = |(at, found): (TopicPartition, ListedOffset)| match found.offset {
             Some(offset) => Ok((at, offset)),
-            None => Err(Error::answer(ErrorCode::OffsetNotAvailable, &at, None)),
+            None => Err(Error::from_code(ErrorCode::OffsetNotAvailable, &at, None)),
         };
         found.into_iter().map(offset).collect()
     }
 
-    async fn find(
+    async fn list_offsets(
         &self,
-        places: impl Iterator<Item = (TopicPartition, Place)>,
-    ) -> Result<BTreeMap<TopicPartition, Found>, Error> {
+        specs: impl Iterator<Item = (TopicPartition, OffsetSpec)>,
+    ) -> Result<BTreeMap<TopicPartition, ListedOffset>, Error> {
         let admin = Admin::new(self.cluster.clone());
-        admin.list_offsets(&places.collect(), self.options.isolation).await
+        admin.list_offsets(&specs.collect(), self.options.isolation).await
     }
 
     /// Returns the next records, in offset order within each partition. Buffered records are
@@ -353,23 +356,24 @@ impl Consumer {
     pub async fn poll(&mut self, at_most: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         let deadline = after(Instant::now(), at_most);
         loop {
-            self.take_in_what_is_there();
+            self.handle_ready_events();
             // An error waits only for its own partition's records; busy partitions must not delay
             // it.
             let assigned = &self.assigned;
-            let waits = |at: &_| assigned.get(at).is_some_and(|at| at.is_ready() && !at.is_paused);
-            if let Some(error) = self.errors.take(|at| !waits(at)) {
+            let has_records =
+                |at: &_| assigned.get(at).is_some_and(|at| at.is_ready() && !at.is_paused);
+            if let Some(error) = self.errors.take(|at| !has_records(at)) {
                 return Err(error);
             }
-            let records = self.take();
+            let records = self.take_records();
             if !records.is_empty() {
-                self.start_what_is_due();
+                self.maybe_start_requests();
                 return Ok(records);
             }
             self.step(deadline).await;
             if Instant::now() >= deadline {
-                self.take_in_what_is_there();
-                return Ok(self.take());
+                self.handle_ready_events();
+                return Ok(self.take_records());
             }
         }
     }
@@ -378,48 +382,48 @@ impl Consumer {
     /// closed, as when a consumer is dropped, stay in the broker's cache until they are evicted.
     pub async fn close(self) {
         let at_most = self.cluster.options().connection.request_timeout;
-        if timeout(at_most, self.end_sessions()).await.is_err() {
+        if timeout(at_most, self.close_sessions()).await.is_err() {
             tracing::debug!("timed out closing fetch sessions");
         }
     }
 
-    fn assigned_mut(&mut self, partition: &TopicPartition) -> Result<&mut Assigned, Error> {
+    fn assigned_mut(&mut self, partition: &TopicPartition) -> Result<&mut PartitionState, Error> {
         let assigned = self.assigned.get_mut(partition);
         assigned.ok_or_else(|| Error::NotAssigned { partition: partition.clone() })
     }
 
     /// Adds a partition to the ready queue if it has records to return.
-    fn stand_in_line(&mut self, partition: &TopicPartition) {
+    fn enqueue_if_ready(&mut self, partition: &TopicPartition) {
         if let Some(assigned) = self.assigned.get_mut(partition)
             && assigned.is_ready()
-            && !assigned.is_in_line
+            && !assigned.is_queued
         {
-            assigned.is_in_line = true;
-            self.line.push_back(partition.clone());
+            assigned.is_queued = true;
+            self.ready_queue.push_back(partition.clone());
         }
     }
 
     /// Takes buffered records from the ready partitions in turn.
-    fn take(&mut self) -> Vec<ConsumerRecord> {
+    fn take_records(&mut self) -> Vec<ConsumerRecord> {
         let ConsumerOptions { poll_records_max, batch_bytes_max, .. } = self.options;
         let mut records = Vec::new();
         while records.len() < poll_records_max
-            && let Some(partition) = self.line.pop_front()
+            && let Some(partition) = self.ready_queue.pop_front()
         {
             let Some(assigned) = self.assigned.get_mut(&partition) else { continue };
-            assigned.is_in_line = false;
+            assigned.is_queued = false;
             if assigned.is_paused {
                 continue;
             }
             if records.is_empty() {
                 records.reserve(poll_records_max.min(1024));
             }
-            let had_room = self.has_room(&partition);
+            let had_capacity = self.has_capacity(&partition);
             let assigned = self.assigned.get_mut(&partition).expect("found above");
             match assigned.take(&partition, poll_records_max, batch_bytes_max, &mut records) {
-                Ok(let_go) => {
-                    self.has_changed |= let_go || had_room != self.has_room(&partition);
-                    self.stand_in_line(&partition);
+                Ok(released) => {
+                    self.has_changed |= released || had_capacity != self.has_capacity(&partition);
+                    self.enqueue_if_ready(&partition);
                 }
                 Err((offset, source)) => self.on_corrupt(&partition, offset, source),
             }

@@ -28,31 +28,31 @@ use crate::{
 pub(crate) struct Coordinator {
     cluster: Cluster,
     group_id: GroupId,
-    known: Mutex<Option<BrokerId>>,
-    questions: Arc<Pool>,
+    cached_id: Mutex<Option<BrokerId>>,
+    pool: Arc<Pool>,
     /// Limits the warnings about a missing coordinator.
     warnings: Mutex<Warnings>,
 }
 
 impl Coordinator {
     /// Creates a handle that sends its requests through `pool`.
-    pub(crate) fn new(cluster: Cluster, questions: Arc<Pool>, group_id: GroupId) -> Self {
-        Self { questions, known: Mutex::default(), warnings: Mutex::default(), cluster, group_id }
+    pub(crate) fn new(cluster: Cluster, pool: Arc<Pool>, group_id: GroupId) -> Self {
+        Self { pool, cached_id: Mutex::default(), warnings: Mutex::default(), cluster, group_id }
     }
 
     /// Runs `send` on a connection to the coordinator. `send` must turn error codes into errors, so
     /// that the next call can rediscover a coordinator that has moved.
-    pub(crate) async fn ask<T, F>(&self, question: impl FnOnce(Connection) -> F) -> Result<T, Error>
+    pub(crate) async fn call<T, F>(&self, send: impl FnOnce(Connection) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let asking = async {
-            let connection = self.questions.connection(self.find().await?).await?;
-            question(connection).await
+        let exchange = async {
+            let connection = self.pool.connection(self.find().await?).await?;
+            send(connection).await
         };
-        let result = asking.await;
+        let result = exchange.await;
         if let Err(error) = &result {
-            self.learn_from(error);
+            self.handle_error(error);
         }
         result
     }
@@ -60,48 +60,50 @@ impl Coordinator {
     /// Sends a request that the coordinator may delay for up to `at_most`. Meanwhile, repeats
     /// FindCoordinator periodically, because a coordinator that lost power never closes the
     /// connection.
-    pub(crate) async fn wait_for<R: Request>(
+    pub(crate) async fn call_delayed<R: Request>(
         &self,
         request: &R,
         at_most: Duration,
     ) -> Result<R::Response, Error> {
-        let asking = async {
+        let exchange = async {
             let id = self.find().await?;
             // Responses arrive in order, so a request that may take minutes needs its own
             // connection. Open a new one: a connection idle since the last rebalance may be dead
             // without notice.
             let connection = Pool::new(self.cluster.clone()).connection(id).await?;
-            let (version, patience) = (connection.version_of::<R>()?, connection.request_timeout());
-            let timeout = at_most.saturating_add(patience);
-            let mut answer = pin!(connection.send_at(request, version, timeout).await?.response());
+            let (version, request_timeout) =
+                (connection.version_of::<R>()?, connection.request_timeout());
+            let timeout = at_most.saturating_add(request_timeout);
+            let mut response =
+                pin!(connection.send_at(request, version, timeout).await?.response());
             loop {
-                let asking_who = async {
-                    sleep(patience).await;
-                    self.ask_who().await
+                let lookup = async {
+                    sleep(request_timeout).await;
+                    self.find_coordinator().await
                 };
                 tokio::select! {
                     biased;
-                    answer = &mut answer => return answer,
-                    who = asking_who => if who.is_ok_and(|(now, _)| now != id) {
+                    response = &mut response => return response,
+                    latest = lookup => if latest.is_ok_and(|(now, _)| now != id) {
                         let group = format_args!("group {}", self.group_id);
-                        return Err(Error::answer(ErrorCode::NotCoordinator, group, None));
+                        return Err(Error::from_code(ErrorCode::NotCoordinator, group, None));
                     }
                 }
             }
         };
-        let result = asking.await;
+        let result = exchange.await;
         if let Err(error) = &result {
-            self.learn_from(error);
+            self.handle_error(error);
         }
         result
     }
 
     /// Clears the cached coordinator if `error` suggests that it has moved or is unreachable.
-    pub(crate) fn learn_from(&self, error: &Error) {
+    pub(crate) fn handle_error(&self, error: &Error) {
         use ErrorCode::{
             CoordinatorNotAvailable, LeaderNotAvailable, NotCoordinator, RequestTimedOut,
         };
-        let is_elsewhere = match error {
+        let has_moved = match error {
             Error::Connect { .. } | Error::Disconnected { .. } => true,
             _ => matches!(
                 error.code(),
@@ -111,33 +113,33 @@ impl Coordinator {
                 )
             ),
         };
-        if is_elsewhere {
-            *self.known() = None;
+        if has_moved {
+            *self.cached_id() = None;
             // The broker that named this coordinator may have stale metadata.
-            self.cluster.doubt();
+            self.cluster.maybe_switch_broker();
         }
     }
 
     async fn find(&self) -> Result<BrokerId, Error> {
-        if let Some(known) = *self.known() {
-            return Ok(known);
+        if let Some(cached_id) = *self.cached_id() {
+            return Ok(cached_id);
         }
-        let asked = self.ask_who().await;
-        self.tell_whether_found(asked.as_ref().err());
-        let (id, endpoint) = asked?;
+        let found = self.find_coordinator().await;
+        self.log_lookup_result(found.as_ref().err());
+        let (id, endpoint) = found?;
         // The broker may have restarted with another address.
-        let is_there = |broker: &Broker| {
+        let is_cached = |broker: &Broker| {
             broker.id == id && endpoint.as_ref().is_none_or(|at| *at == broker.endpoint)
         };
-        if !self.cluster.brokers().iter().any(is_there) {
+        if !self.cluster.brokers().iter().any(is_cached) {
             self.cluster.refresh(&[]).await?;
         }
-        *self.known() = Some(id);
+        *self.cached_id() = Some(id);
         Ok(id)
     }
 
     /// Logs a rate-limited warning, because a group retries the lookup indefinitely.
-    fn tell_whether_found(&self, failure: Option<&Error>) {
+    fn log_lookup_result(&self, failure: Option<&Error>) {
         let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
         match failure {
             None => warnings.end(),
@@ -149,7 +151,7 @@ impl Coordinator {
     }
 
     /// Sends FindCoordinator to any broker. Returns the coordinator's id and endpoint.
-    async fn ask_who(&self) -> Result<(BrokerId, Option<Endpoint>), Error> {
+    async fn find_coordinator(&self) -> Result<(BrokerId, Option<Endpoint>), Error> {
         let key = self.group_id.as_str().to_owned();
         let request = FindCoordinatorRequest {
             coordinator_keys: vec![key.clone()],
@@ -171,7 +173,7 @@ impl Coordinator {
         Ok((found.node_id, port.map(|port| Endpoint { host: found.host, port })))
     }
 
-    fn known(&self) -> MutexGuard<'_, Option<BrokerId>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cached_id(&self) -> MutexGuard<'_, Option<BrokerId>> {
+        self.cached_id.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Longer than any real wait, yet small enough to add to any `Instant`.
-const FAR: Duration = Duration::from_hours(24 * 365 * 30);
+const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365 * 30);
 
 /// `start + time`, with `time` capped at 30 years.
 pub(crate) fn after(start: Instant, time: Duration) -> Instant {
-    start + time.min(FAR)
+    start + time.min(TIMEOUT_MAX)
 }
 
 #[cfg(test)]

@@ -308,7 +308,7 @@ impl Error {
     }
 
     /// Whether stale topic metadata may have caused the error.
-    pub(crate) fn is_of_stale_metadata(&self) -> bool {
+    pub(crate) fn indicates_stale_metadata(&self) -> bool {
         use ErrorCode::{
             FencedLeaderEpoch, InconsistentTopicId, KafkaStorageError, LeaderNotAvailable,
             NotLeaderOrFollower, ReplicaNotAvailable, UnknownLeaderEpoch, UnknownTopicId,
@@ -336,11 +336,11 @@ impl Error {
         subject: impl fmt::Display,
         message: Option<&str>,
     ) -> Result<(), Self> {
-        if code.is_none() { Ok(()) } else { Err(Self::answer(code, subject, message)) }
+        if code.is_none() { Ok(()) } else { Err(Self::from_code(code, subject, message)) }
     }
 
     /// Creates the error for a broker's error code about `subject`.
-    pub(crate) fn answer(
+    pub(crate) fn from_code(
         code: ErrorCode,
         subject: impl fmt::Display,
         message: Option<&str>,

@@ -30,11 +30,11 @@ use protocol::{
 
 use self::{fetch_sessions::FetchSessions, groups::GroupCoordinator, log::Log};
 use crate::{
-    ClusterOptions, ConnectionOptions, Doors,
+    ClusterOptions, ConnectionOptions, Env,
     backoff::Backoff,
     cluster::Cluster,
-    door::{SystemClock, SystemEntropy},
     endpoint::Endpoint,
+    env::{SystemClock, SystemEntropy},
 };
 
 /// A fault to inject for the next produced batch.
@@ -43,11 +43,11 @@ pub(crate) enum Fault {
     /// No fault. Delays the following faults by one batch.
     None,
     /// Rejects the batch with this error code.
-    Refuse(ErrorCode),
+    Reject(ErrorCode),
     /// Drops the batch and closes the connection.
     LoseRequest,
     /// Appends the batch, then closes the connection without responding.
-    LoseAnswer,
+    LoseResponse,
 }
 
 /// The fake broker. Clones share its state.
@@ -72,7 +72,7 @@ struct State {
     connections: u32,
     produce_requests: u32,
     is_down: bool,
-    tells_of_old_topics: bool,
+    reports_stale_topic_ids: bool,
     coordinator: GroupCoordinator,
 }
 
@@ -95,7 +95,7 @@ impl FakeBroker {
     }
 
     pub(crate) async fn cluster(&self) -> Cluster {
-        let doors = Doors {
+        let env = Env {
             net: Arc::new(self.clone()),
             clock: Arc::new(SystemClock),
             entropy: Arc::new(SystemEntropy),
@@ -111,7 +111,7 @@ impl FakeBroker {
             ..Default::default()
         };
         let bootstrap = vec![Endpoint { host: "fake".to_owned(), port: 9092 }];
-        Cluster::connect(doors, bootstrap, options).await.unwrap()
+        Cluster::connect(env, bootstrap, options).await.unwrap()
     }
 
     pub(crate) fn fail_produce(&self, faults: impl IntoIterator<Item = Fault>) {
@@ -133,12 +133,12 @@ impl FakeBroker {
     }
 
     /// Enables fetch sessions.
-    pub(crate) fn open_fetch_sessions(&self) {
+    pub(crate) fn enable_fetch_sessions(&self) {
         self.state().has_fetch_sessions = true;
     }
 
-    pub(crate) fn forget_fetch_sessions(&self) {
-        self.state().fetch_sessions.forget_all();
+    pub(crate) fn evict_fetch_sessions(&self) {
+        self.state().fetch_sessions.evict_all();
     }
 
     pub(crate) fn fetch_sessions(&self) -> usize {
@@ -175,8 +175,8 @@ impl FakeBroker {
     }
 
     /// Makes Metadata report wrong topic ids, like a broker that missed a topic's re-creation.
-    pub(crate) fn tell_of_old_topics(&self, tells: bool) {
-        self.state().tells_of_old_topics = tells;
+    pub(crate) fn report_stale_topic_ids(&self, enabled: bool) {
+        self.state().reports_stale_topic_ids = enabled;
     }
 
     /// While down, the broker refuses new connections and closes open ones on their next request.
@@ -210,9 +210,9 @@ impl FakeBroker {
     pub(crate) fn with_batches<T>(
         &self,
         at: &TopicPartition,
-        look: impl FnOnce(Vec<Bytes>) -> T,
+        inspect: impl FnOnce(Vec<Bytes>) -> T,
     ) -> T {
-        look(self.state().logs[at].batches.iter().map(|(_, bytes)| bytes.clone()).collect())
+        inspect(self.state().logs[at].batches.iter().map(|(_, bytes)| bytes.clone()).collect())
     }
 
     pub(crate) fn produce_requests(&self) -> u32 {

@@ -10,9 +10,9 @@ mod leader;
 mod membership;
 pub(crate) mod offsets;
 mod options;
-mod orders;
 mod reading;
 mod rebalance;
+mod reconcile;
 mod subscription;
 mod task;
 
@@ -50,8 +50,11 @@ pub use self::{
     membership::GroupMetadata,
     offsets::{OffsetAndMetadata, Offsets},
     options::{GroupOptions, GroupProtocol},
-    rebalance::{Rebalance, RebalanceListener, Told},
+    rebalance::{ListenerFuture, Rebalance, RebalanceListener},
 };
+
+#[allow(deprecated)]
+pub use crate::deprecated::group::*;
 
 /// A consumer that shares its subscribed topics with a group and resumes from committed offsets.
 ///
@@ -111,11 +114,11 @@ pub struct GroupConsumer {
     consumer: Consumer,
     task: Task,
     /// Whether an assignment change may be pending.
-    has_news: bool,
+    may_have_update: bool,
     /// The time of the next auto-commit.
-    commits_at: Instant,
+    next_auto_commit_at: Instant,
     /// The commit in flight before a revocation.
-    last_commit: Option<BoxFuture<'static, Result<(), Error>>>,
+    revocation_commit: Option<BoxFuture<'static, Result<(), Error>>>,
 }
 
 /// State shared by the consumer and its membership task.
@@ -125,26 +128,26 @@ struct Shared {
     coordinator: Coordinator,
     membership: Mutex<Membership>,
     /// Wakes the membership task.
-    work: Notify,
+    wake_task: Notify,
     /// Wakes `poll` when the membership state has changed.
-    news: Notify,
+    state_changed: Notify,
 }
 
 /// The membership task, aborted on drop.
 struct Task {
     handle: JoinHandle<()>,
     /// The task's result, kept because a `JoinHandle` yields it only once.
-    end: Option<Result<(), JoinError>>,
+    result: Option<Result<(), JoinError>>,
 }
 
 impl Task {
     /// Never returns. If the task panics in application code, such as an assignor, panics in the
     /// caller too.
-    async fn failed(&mut self) -> Infallible {
-        if self.end.is_none() {
-            self.end = Some((&mut self.handle).await);
+    async fn propagate_panic(&mut self) -> Infallible {
+        if self.result.is_none() {
+            self.result = Some((&mut self.handle).await);
         }
-        match &self.end {
+        match &self.result {
             Some(Err(error)) if error.is_panic() => {
                 panic!("group membership task panicked: {error}")
             }
@@ -178,22 +181,22 @@ impl GroupConsumer {
             ),
             membership: Mutex::new(Membership::new(
                 options.clone(),
-                cluster.doors().entropy.uuid(),
+                cluster.env().entropy.uuid(),
                 Instant::now(),
             )),
-            work: Notify::new(),
-            news: Notify::new(),
+            wake_task: Notify::new(),
+            state_changed: Notify::new(),
             cluster,
             options,
         });
-        let task = Task { handle: tokio::spawn(task::run(shared.clone())), end: None };
+        let task = Task { handle: tokio::spawn(task::run(shared.clone())), result: None };
         Self {
             shared,
             consumer,
             task,
-            has_news: false,
-            commits_at: Instant::now(),
-            last_commit: None,
+            may_have_update: false,
+            next_auto_commit_at: Instant::now(),
+            revocation_commit: None,
         }
     }
 
@@ -232,8 +235,8 @@ impl GroupConsumer {
 
     fn set_subscription(&mut self, subscription: Subscription) {
         self.shared.membership().subscribe(subscription);
-        self.has_news = true;
-        self.shared.work.notify_one();
+        self.may_have_update = true;
+        self.shared.wake_task.notify_one();
     }
 
     /// The member's identity and generation, for committing offsets on its behalf.
@@ -257,22 +260,22 @@ impl GroupConsumer {
     /// [`GroupAuthorizationFailed`]: protocol::ErrorCode::GroupAuthorizationFailed
     pub async fn poll(&mut self, at_most: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         let deadline = after(Instant::now(), at_most);
-        self.commit_if_due();
+        self.maybe_auto_commit();
         loop {
-            self.say_it_polls()?;
-            if self.has_news {
-                if !self.obey(deadline).await? {
+            self.reset_poll_timer()?;
+            if self.may_have_update {
+                if !self.reconcile(deadline).await? {
                     return Ok(Vec::new());
                 }
-                self.has_news = false;
+                self.may_have_update = false;
             }
             let left = deadline.saturating_duration_since(Instant::now());
             // Wake up in time to reset the poll timer during a long poll.
             let wait = left.min(self.shared.options.max_poll_interval / 2);
             select! {
                 biased;
-                never = self.task.failed() => match never {},
-                () = self.shared.news.notified() => self.has_news = true,
+                never = self.task.propagate_panic() => match never {},
+                () = self.shared.state_changed.notified() => self.may_have_update = true,
                 records = self.consumer.poll(wait) => {
                     let records = records?;
                     if !records.is_empty() || wait == left {
@@ -283,11 +286,11 @@ impl GroupConsumer {
         }
     }
 
-    fn say_it_polls(&mut self) -> Result<(), Error> {
-        if self.shared.membership().polled(Instant::now())? {
+    fn reset_poll_timer(&mut self) -> Result<(), Error> {
+        if self.shared.membership().on_poll(Instant::now())? {
             // The member was inactive and may have lost its partitions without a notification.
-            self.has_news = true;
-            self.shared.work.notify_one();
+            self.may_have_update = true;
+            self.shared.wake_task.notify_one();
         }
         Ok(())
     }
@@ -301,8 +304,8 @@ impl GroupConsumer {
     /// If the final commit or the listener fails.
     pub async fn close(mut self) -> Result<(), Error> {
         let at_most = self.shared.cluster.options().connection.request_timeout;
-        self.forget_what_was_only_begun();
-        let committed = self.commit_last(after(Instant::now(), at_most)).await;
+        self.drop_unfinished_assignments();
+        let committed = self.commit_before_revocation(after(Instant::now(), at_most)).await;
         let unfinished = self.shared.membership().unfinished_commits();
         let committed =
             committed.and(match timeout(at_most, self.shared.commit(&unfinished)).await {
@@ -310,17 +313,18 @@ impl GroupConsumer {
                 Err(_) => Err(self.timed_out()),
             });
         // Keep the task running: a commit in the listener may have to wait for the next generation.
-        let told = self.give_up_all().await;
+        let revoked = self.revoke_all().await;
         self.task.handle.abort();
-        let left = self.shared.membership().leave("the consumer is being closed");
-        if let Step::Leave(farewell) = left {
-            let leaving = self.shared.coordinator.ask(async |to| farewell.say(&to).await);
+        let step = self.shared.membership().leave("the consumer is being closed");
+        if let Step::Leave(request) = step {
+            let leaving =
+                self.shared.coordinator.call(async |connection| request.send(&connection).await);
             if !matches!(timeout(at_most, leaving).await, Ok(Ok(_))) {
                 tracing::debug!(group = %self.shared.options.group_id, "failed to leave the group");
             }
         }
         self.consumer.close().await;
-        committed.and(told)
+        committed.and(revoked)
     }
 }
 

@@ -9,8 +9,9 @@ pub mod connection;
 pub mod consumer;
 mod coordinator;
 mod deadline;
-pub mod door;
+mod deprecated;
 pub mod endpoint;
+pub mod env;
 pub mod error;
 pub mod frame;
 pub mod group;
@@ -26,16 +27,22 @@ pub mod warnings;
 mod fake;
 
 pub use admin::{Admin, ConfigResource, NewTopic};
-pub use cluster::{Cluster, ClusterOptions, Doors};
-pub use connection::{Answer, Connection, ConnectionOptions};
+pub use cluster::{Cluster, ClusterOptions, Env};
+pub use connection::{Connection, ConnectionOptions, ResponseFuture};
 pub use consumer::{Consumer, ConsumerOptions, ConsumerRecord, OffsetReset};
 pub use endpoint::Endpoint;
 pub use error::{Disconnect, Error};
 pub use group::{
-    GroupConsumer, GroupMetadata, GroupOptions, GroupProtocol, OffsetAndMetadata, Offsets,
-    Rebalance, RebalanceListener, Told,
+    GroupConsumer, GroupMetadata, GroupOptions, GroupProtocol, ListenerFuture, OffsetAndMetadata,
+    Offsets, Rebalance, RebalanceListener,
 };
-pub use offsets::{Isolation, Place};
+pub use offsets::{Isolation, OffsetSpec};
 pub use producer::{Acks, Delivery, Producer, ProducerOptions, ProducerRecord};
 pub use protocol;
 pub use serialization::{Deserialize, Json, Nullable, Raw, Serialize, Text};
+
+#[allow(deprecated)]
+pub use crate::deprecated::{cluster::Doors, connection::Answer, group::Told, offsets::Place};
+
+#[allow(deprecated)]
+pub use crate::deprecated::door;

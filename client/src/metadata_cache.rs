@@ -73,7 +73,7 @@ pub struct MetadataCache {
 #[derive(Debug)]
 struct Entry {
     topic: Arc<Topic>,
-    learnt_at: Instant,
+    updated_at: Instant,
     /// Set when an error showed that the entry is out of date.
     is_stale: bool,
 }
@@ -107,13 +107,13 @@ impl MetadataCache {
     #[must_use]
     pub fn topic_and_age(&self, name: &TopicName, now: Instant) -> Option<(&Arc<Topic>, Duration)> {
         let entry = self.topics.get(name).filter(|entry| !entry.is_stale)?;
-        Some((&entry.topic, now.saturating_duration_since(entry.learnt_at)))
+        Some((&entry.topic, now.saturating_duration_since(entry.updated_at)))
     }
 
     /// The topics that were last updated more than `age_max` ago.
     #[must_use]
-    pub fn old(&self, now: Instant, age_max: Duration) -> Vec<TopicName> {
-        let is_old = |entry: &Entry| now.saturating_duration_since(entry.learnt_at) > age_max;
+    pub fn topics_older_than(&self, now: Instant, age_max: Duration) -> Vec<TopicName> {
+        let is_old = |entry: &Entry| now.saturating_duration_since(entry.updated_at) > age_max;
         self.topics
             .iter()
             .filter(|(_, entry)| is_old(entry))
@@ -129,8 +129,8 @@ impl MetadataCache {
 
     /// When a topic was last updated.
     #[must_use]
-    pub fn learnt_at(&self, name: &TopicName) -> Option<Instant> {
-        self.topics.get(name).map(|entry| entry.learnt_at)
+    pub fn updated_at(&self, name: &TopicName) -> Option<Instant> {
+        self.topics.get(name).map(|entry| entry.updated_at)
     }
 
     /// Looks up a topic's name by id, even if its entry is old or stale.
@@ -194,7 +194,7 @@ impl MetadataCache {
         for topic in &response.topics {
             let Some(name) = &topic.name else { continue };
             if topic.error_code.is_none() {
-                self.learn(name, topic, now);
+                self.update_topic(name, topic, now);
                 continue;
             }
             errors.insert(name.clone(), topic.error_code);
@@ -205,32 +205,32 @@ impl MetadataCache {
         errors
     }
 
-    fn learn(&mut self, name: &TopicName, response: &MetadataResponseTopic, now: Instant) {
+    fn update_topic(&mut self, name: &TopicName, response: &MetadataResponseTopic, now: Instant) {
         let id = Some(response.topic_id).filter(|id| *id != TopicId::default());
-        let known = self.topics.get(name).filter(|entry| entry.topic.id == id);
+        let cached = self.topics.get(name).filter(|entry| entry.topic.id == id);
         let partitions = response.partitions.iter().map(|partition| {
-            let known = known.and_then(|e| e.topic.partitions.get(&partition.partition_index));
+            let cached = cached.and_then(|e| e.topic.partitions.get(&partition.partition_index));
             // A re-created topic restarts its epochs. Without topic ids, re-creation is
             // undetectable, so accept a lower epoch once the cached leader has been cleared.
-            let is_kept = |known: &Partition| id.is_some() || known.leader.is_some();
-            match known.filter(|known| is_kept(known)) {
-                Some(known) if partition.leader_epoch < known.leader_epoch => known.clone(),
+            let is_kept = |cached: &Partition| id.is_some() || cached.leader.is_some();
+            match cached.filter(|cached| is_kept(cached)) {
+                Some(cached) if partition.leader_epoch < cached.leader_epoch => cached.clone(),
                 _ => Partition::from(partition),
             }
         });
         let indices = response.partitions.iter().map(|partition| partition.partition_index);
         // Partitions are never removed from a topic, so a response with fewer is stale.
-        let before = known.filter(|_| id.is_some()).map(|entry| entry.topic.partitions.clone());
+        let before = cached.filter(|_| id.is_some()).map(|entry| entry.topic.partitions.clone());
         let mut all = before.unwrap_or_default();
         all.extend(indices.zip(partitions));
         let topic =
             Topic { name: name.clone(), id, is_internal: response.is_internal, partitions: all };
-        let entry = Entry { topic: Arc::new(topic), learnt_at: now, is_stale: false };
+        let entry = Entry { topic: Arc::new(topic), updated_at: now, is_stale: false };
         self.topics.insert(name.clone(), entry);
     }
 
     /// Applies a leader hint from a response (KIP-951). Returns whether the cache changed.
-    pub fn learn_leader(&mut self, of: &TopicPartition, leader: Leader) -> bool {
+    pub fn update_leader(&mut self, of: &TopicPartition, leader: Leader) -> bool {
         if !self.brokers.contains_key(&leader.id) {
             return false;
         }

@@ -12,6 +12,9 @@ use protocol::{
 
 use crate::{connection::Connection, error::Error};
 
+#[allow(deprecated)]
+pub use crate::deprecated::offsets::*;
+
 /// The first ListOffsets version that supports [`MAX_TIMESTAMP`].
 const MAX_TIMESTAMP_FROM: i16 = 7;
 
@@ -25,7 +28,7 @@ const MAX_TIMESTAMP_FROM: i16 = 7;
 /// # let _ = this_year;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum OffsetSpec {
     /// An explicit offset.
     At(Offset),
     /// The log start offset.
@@ -60,7 +63,7 @@ impl Isolation {
 
 /// The result of an offset lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct ListedOffset {
     /// The offset, or `None` if no record matches.
     pub offset: Option<Offset>,
     /// The record's timestamp, or `None` for the start or end of the log.
@@ -71,20 +74,20 @@ pub struct Found {
 
 /// One partition's ListOffsets query: a timestamp or sentinel, and the current leader epoch.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Question {
+pub(crate) struct OffsetQuery {
     timestamp: Timestamp,
     leader_epoch: LeaderEpoch,
 }
 
-impl Question {
+impl OffsetQuery {
     /// Returns `None` for an explicit offset, which needs no lookup.
-    pub(crate) fn new(place: Place, leader_epoch: LeaderEpoch) -> Option<Self> {
-        let timestamp = match place {
-            Place::At(_) => return None,
-            Place::Beginning => EARLIEST,
-            Place::End => LATEST,
-            Place::Time(timestamp) => Timestamp(timestamp.0.max(0)),
-            Place::LatestTime => MAX_TIMESTAMP,
+    pub(crate) fn new(spec: OffsetSpec, leader_epoch: LeaderEpoch) -> Option<Self> {
+        let timestamp = match spec {
+            OffsetSpec::At(_) => return None,
+            OffsetSpec::Beginning => EARLIEST,
+            OffsetSpec::End => LATEST,
+            OffsetSpec::Time(timestamp) => Timestamp(timestamp.0.max(0)),
+            OffsetSpec::LatestTime => MAX_TIMESTAMP,
         };
         Some(Self { timestamp, leader_epoch })
     }
@@ -95,7 +98,7 @@ impl Question {
     }
 
     /// The query for the end of the same partition.
-    pub(crate) fn of_the_end(&self) -> Self {
+    pub(crate) fn for_log_end(&self) -> Self {
         Self { timestamp: LATEST, ..*self }
     }
 }
@@ -104,27 +107,27 @@ impl Question {
 pub(crate) async fn list(
     connection: &Connection,
     isolation: Isolation,
-    questions: &BTreeMap<TopicPartition, Question>,
-) -> Result<BTreeMap<TopicPartition, Result<Found, Error>>, Error> {
-    let needs_max = questions.values().any(|question| question.timestamp == MAX_TIMESTAMP);
+    queries: &BTreeMap<TopicPartition, OffsetQuery>,
+) -> Result<BTreeMap<TopicPartition, Result<ListedOffset, Error>>, Error> {
+    let needs_max = queries.values().any(|query| query.timestamp == MAX_TIMESTAMP);
     let versions = ListOffsetsRequest::VERSIONS;
     let min = if needs_max { MAX_TIMESTAMP_FROM } else { *versions.start() };
     let version = connection.version_within::<ListOffsetsRequest>(min..=*versions.end())?;
     let request = ListOffsetsRequest {
         isolation_level: isolation.level(),
-        topics: by_topic(questions),
+        topics: by_topic(queries),
         ..Default::default()
     };
-    Ok(answers(connection.call_at(&request, version).await?))
+    Ok(parse_response(connection.call_at(&request, version).await?))
 }
 
-fn by_topic(questions: &BTreeMap<TopicPartition, Question>) -> Vec<ListOffsetsTopic> {
+fn by_topic(queries: &BTreeMap<TopicPartition, OffsetQuery>) -> Vec<ListOffsetsTopic> {
     let mut topics: BTreeMap<&TopicName, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for (TopicPartition { topic, partition }, question) in questions {
+    for (TopicPartition { topic, partition }, query) in queries {
         topics.entry(topic).or_default().push(ListOffsetsPartition {
             partition_index: *partition,
-            current_leader_epoch: question.leader_epoch,
-            timestamp: question.timestamp,
+            current_leader_epoch: query.leader_epoch,
+            timestamp: query.timestamp,
         });
     }
     let topic =
@@ -132,19 +135,21 @@ fn by_topic(questions: &BTreeMap<TopicPartition, Question>) -> Vec<ListOffsetsTo
     topics.into_iter().map(topic).collect()
 }
 
-fn answers(response: ListOffsetsResponse) -> BTreeMap<TopicPartition, Result<Found, Error>> {
-    let mut answers = BTreeMap::new();
+fn parse_response(
+    response: ListOffsetsResponse,
+) -> BTreeMap<TopicPartition, Result<ListedOffset, Error>> {
+    let mut results = BTreeMap::new();
     for topic in response.topics {
-        for answer in topic.partitions {
+        for entry in topic.partitions {
             let partition =
-                TopicPartition { topic: topic.name.clone(), partition: answer.partition_index };
-            let found = Error::check(answer.error_code, &partition, None).map(|()| Found {
-                offset: Some(answer.offset).filter(|offset| offset.0 >= 0),
-                timestamp: Some(answer.timestamp).filter(|timestamp| timestamp.0 >= 0),
-                leader_epoch: Some(answer.leader_epoch).filter(|epoch| epoch.0 >= 0),
+                TopicPartition { topic: topic.name.clone(), partition: entry.partition_index };
+            let found = Error::check(entry.error_code, &partition, None).map(|()| ListedOffset {
+                offset: Some(entry.offset).filter(|offset| offset.0 >= 0),
+                timestamp: Some(entry.timestamp).filter(|timestamp| timestamp.0 >= 0),
+                leader_epoch: Some(entry.leader_epoch).filter(|epoch| epoch.0 >= 0),
             });
-            answers.insert(partition, found);
+            results.insert(partition, found);
         }
     }
-    answers
+    results
 }

@@ -17,7 +17,10 @@ pub use self::{
     murmur2::murmur2,
     round_robin::RoundRobin,
 };
-use crate::{door::Entropy, metadata_cache::Topic, producer::ProducerRecord};
+use crate::{env::Entropy, metadata_cache::Topic, producer::ProducerRecord};
+
+#[allow(deprecated)]
+pub use crate::deprecated::partitioner::*;
 
 /// Chooses the partition of a record that does not specify one.
 ///
@@ -53,12 +56,12 @@ use crate::{door::Entropy, metadata_cache::Topic, producer::ProducerRecord};
 pub trait Partitioner: Send + Sync + fmt::Debug + 'static {
     /// The record's partition, or `None` if the topic has no partitions. Returning a partition that
     /// does not exist fails the record.
-    fn partition(&self, choice: &Choice<'_>) -> Option<PartitionIndex>;
+    fn partition(&self, context: &PartitionContext<'_>) -> Option<PartitionIndex>;
 }
 
 /// The inputs of a partitioner.
 #[derive(Clone, Copy, Debug)]
-pub struct Choice<'a> {
+pub struct PartitionContext<'a> {
     /// The record.
     pub record: &'a ProducerRecord,
     /// The current metadata of the record's topic.

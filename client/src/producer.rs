@@ -6,11 +6,11 @@
 
 mod accumulator;
 mod batch;
-mod lane;
+mod delivery;
 mod options;
+mod partition_queue;
 mod record;
 mod sender;
-mod sent;
 
 use std::{
     fmt,
@@ -26,20 +26,23 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use self::{accumulator::Accumulator, sent::Teller};
+use self::{accumulator::Accumulator, delivery::DeliveryNotifier};
 use crate::{
     cluster::{Cluster, Pool},
     deadline::after,
     error::Error,
     metadata_cache::Topic,
-    partitioner::Choice,
+    partitioner::PartitionContext,
 };
 
 pub use self::{
+    delivery::DeliveryFuture,
     options::{Acks, ProducerOptions},
     record::{Delivery, ProducerRecord},
-    sent::Sent,
 };
+
+#[allow(deprecated)]
+pub use crate::deprecated::producer::*;
 
 /// A Kafka producer. Share it by reference or in an `Arc`.
 ///
@@ -76,12 +79,12 @@ pub struct Producer {
 struct Shared {
     cluster: Cluster,
     options: ProducerOptions,
-    accumulator: Mutex<Accumulator<Teller>>,
-    room: Arc<Semaphore>,
+    accumulator: Mutex<Accumulator<DeliveryNotifier>>,
+    buffer_space: Arc<Semaphore>,
     /// Wakes the sender when a batch becomes ready earlier than it expects.
-    work: Notify,
+    wake_sender: Notify,
     /// Notified when batches complete.
-    settled: Notify,
+    batch_completed: Notify,
 }
 
 impl Producer {
@@ -92,12 +95,12 @@ impl Producer {
     #[must_use]
     pub fn new(cluster: Cluster, options: ProducerOptions) -> Self {
         let settings = options.settings(cluster.options().backoff);
-        let room = options.buffer_bytes.min(Semaphore::MAX_PERMITS);
+        let buffer_space = options.buffer_bytes.min(Semaphore::MAX_PERMITS);
         let shared = Arc::new(Shared {
             accumulator: Mutex::new(Accumulator::new(settings)),
-            room: Arc::new(Semaphore::new(room)),
-            work: Notify::new(),
-            settled: Notify::new(),
+            buffer_space: Arc::new(Semaphore::new(buffer_space)),
+            wake_sender: Notify::new(),
+            batch_completed: Notify::new(),
             options,
             cluster: cluster.clone(),
         });
@@ -123,7 +126,7 @@ impl Producer {
     /// # Errors
     /// If the topic or partition does not exist, the record is too large, or the buffer stays full
     /// for `block_max`.
-    pub async fn queue(&self, record: ProducerRecord) -> Result<Sent, Error> {
+    pub async fn queue(&self, record: ProducerRecord) -> Result<DeliveryFuture, Error> {
         let size = record.size_in_bytes_max();
         let options = &self.shared.options;
         let max = options.request_bytes_max.min(options.buffer_bytes) - HEADER_SIZE;
@@ -132,22 +135,22 @@ impl Producer {
         }
         let topic = self.topic(&record).await?;
         let size = u32::try_from(size).map_err(|_| Error::RecordTooLarge { size, max })?;
-        let room = self.room(size).await?;
-        self.shared.append(&topic, &record, room)
+        let permit = self.reserve_buffer(size).await?;
+        self.shared.append(&topic, &record, permit)
     }
 
     /// Reserves `bytes` of buffer space.
-    async fn room(&self, bytes: u32) -> Result<OwnedSemaphorePermit, Error> {
-        let acquire = || self.shared.room.clone().acquire_many_owned(bytes);
-        let room = match acquire().now_or_never() {
-            Some(room) => room,
+    async fn reserve_buffer(&self, bytes: u32) -> Result<OwnedSemaphorePermit, Error> {
+        let acquire = || self.shared.buffer_space.clone().acquire_many_owned(bytes);
+        let permit = match acquire().now_or_never() {
+            Some(reservation) => reservation,
             // The buffer is full, or tokio's cooperative budget is used up.
             None => {
                 let after = self.shared.options.block_max;
                 timeout(after, acquire()).await.map_err(|_| Error::BufferFull { after })?
             }
         };
-        Ok(room.expect("this semaphore is never closed"))
+        Ok(permit.expect("this semaphore is never closed"))
     }
 
     /// The metadata of the record's topic. A missing partition triggers a refresh, because it may
@@ -165,24 +168,24 @@ impl Producer {
         let deadline = after(Instant::now(), options.block_max);
         // A single attempt can outlast the deadline if brokers are unresponsive.
         let left = || deadline.saturating_duration_since(Instant::now());
-        let mut attempts = cluster.attempts(options.block_max);
+        let mut retries = cluster.retries(options.block_max);
         let subject = format!("topic {}", record.topic);
-        let mut failure = Error::answer(ErrorCode::RequestTimedOut, subject, None);
+        let mut failure = Error::from_code(ErrorCode::RequestTimedOut, subject, None);
         loop {
             match timeout(left(), cluster.topic(&record.topic)).await {
                 Err(_elapsed) => return Err(failure),
                 Ok(Ok(topic)) if has_partition(&topic) => return Ok(topic),
                 Ok(Ok(_)) => {
                     failure = no_such_partition(record, record.partition);
-                    attempts.after(failure.clone()).await?;
+                    retries.back_off_if_retriable(failure.clone()).await?;
                     // Other records keep using the cached metadata, which a failed refresh leaves
                     // as is.
-                    let asking = cluster.ask_again(from_ref(&record.topic));
-                    let _known = timeout(left(), asking).await;
+                    let refresh = cluster.force_refresh(from_ref(&record.topic));
+                    let _refreshed = timeout(left(), refresh).await;
                 }
                 Ok(Err(error)) => {
                     failure = error.clone();
-                    attempts.after(error).await?;
+                    retries.back_off_if_retriable(error).await?;
                 }
             }
         }
@@ -203,14 +206,14 @@ impl Producer {
     /// ```
     pub async fn flush(&self) {
         let before = self.shared.accumulator().flush();
-        self.shared.work.notify_one();
+        self.shared.wake_sender.notify_one();
         loop {
-            let mut settled = std::pin::pin!(self.shared.settled.notified());
-            settled.as_mut().enable();
-            if self.shared.accumulator().is_settled(before) {
+            let mut batch_completed = std::pin::pin!(self.shared.batch_completed.notified());
+            batch_completed.as_mut().enable();
+            if self.shared.accumulator().is_complete(before) {
                 return;
             }
-            settled.await;
+            batch_completed.await;
         }
     }
 }
@@ -220,28 +223,28 @@ impl Shared {
         &self,
         topic: &Topic,
         record: &ProducerRecord,
-        room: OwnedSemaphorePermit,
-    ) -> Result<Sent, Error> {
-        let doors = self.cluster.doors();
+        permit: OwnedSemaphorePermit,
+    ) -> Result<DeliveryFuture, Error> {
+        let env = self.cluster.env();
         let partition = record.partition.or_else(|| {
             let batch_bytes = self.options.batch_bytes;
-            let choice = Choice { record, topic, batch_bytes, entropy: &*doors.entropy };
-            self.options.partitioner.partition(&choice)
+            let context = PartitionContext { record, topic, batch_bytes, entropy: &*env.entropy };
+            self.options.partitioner.partition(&context)
         });
         let partition = partition
             .filter(|index| topic.partitions.contains_key(index))
             .ok_or_else(|| no_such_partition(record, partition))?;
         let to = TopicPartition { topic: record.topic.clone(), partition };
-        let timestamp = record.timestamp.unwrap_or_else(|| doors.clock.now());
-        let begin = || (Instant::now(), Teller::new(to.clone()));
-        let added = self.accumulator().append(&to, record, timestamp, begin);
+        let timestamp = record.timestamp.unwrap_or_else(|| env.clock.now());
+        let new_batch = || (Instant::now(), DeliveryNotifier::new(to.clone()));
+        let added = self.accumulator().append(&to, record, timestamp, new_batch);
         if added.is_due_earlier {
-            self.work.notify_one();
+            self.wake_sender.notify_one();
         }
-        Ok(added.token.sent(added.index, timestamp, room))
+        Ok(added.token.register(added.index, timestamp, permit))
     }
 
-    fn accumulator(&self) -> MutexGuard<'_, Accumulator<Teller>> {
+    fn accumulator(&self) -> MutexGuard<'_, Accumulator<DeliveryNotifier>> {
         self.accumulator.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -251,7 +254,7 @@ fn no_such_partition(record: &ProducerRecord, partition: Option<PartitionIndex>)
         Some(partition) => format!("{}-{partition}", record.topic),
         None => record.topic.to_string(),
     };
-    Error::answer(ErrorCode::UnknownTopicOrPartition, subject, None)
+    Error::from_code(ErrorCode::UnknownTopicOrPartition, subject, None)
 }
 
 impl Drop for Producer {

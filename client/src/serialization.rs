@@ -33,8 +33,11 @@ use serde::de::DeserializeOwned;
 
 use crate::error::Error;
 
+#[allow(deprecated)]
+pub use crate::deprecated::serialization::*;
+
 /// A codec's error. Any error type or string converts to it with `into()`.
-pub type Reason = Box<dyn std::error::Error + Send + Sync>;
+pub type CodecError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Serializes values of type `T`.
 ///
@@ -60,7 +63,7 @@ pub trait Serialize<T: ?Sized> {
     ///
     /// # Errors
     /// If the value cannot be serialized.
-    fn serialize(&self, topic: &TopicName, value: &T) -> Result<Option<Bytes>, Reason>;
+    fn serialize(&self, topic: &TopicName, value: &T) -> Result<Option<Bytes>, CodecError>;
 }
 
 /// Deserializes values of type `T`.
@@ -88,14 +91,14 @@ pub trait Deserialize<T> {
     ///
     /// # Errors
     /// If the bytes are not a valid `T`.
-    fn deserialize(&self, topic: &TopicName, bytes: Option<&Bytes>) -> Result<T, Reason>;
+    fn deserialize(&self, topic: &TopicName, bytes: Option<&Bytes>) -> Result<T, CodecError>;
 }
 
 /// Rejects null, for codecs that cannot represent it.
 ///
 /// # Errors
 /// If `bytes` is `None`. Wrap the codec in [`Nullable`] to accept null.
-pub fn not_null(bytes: Option<&Bytes>) -> Result<&Bytes, Reason> {
+pub fn not_null(bytes: Option<&Bytes>) -> Result<&Bytes, CodecError> {
     bytes.ok_or_else(|| "unexpected null".into())
 }
 
@@ -104,13 +107,13 @@ pub fn not_null(bytes: Option<&Bytes>) -> Result<&Bytes, Reason> {
 pub struct Raw;
 
 impl<T: AsRef<[u8]> + ?Sized> Serialize<T> for Raw {
-    fn serialize(&self, _: &TopicName, value: &T) -> Result<Option<Bytes>, Reason> {
+    fn serialize(&self, _: &TopicName, value: &T) -> Result<Option<Bytes>, CodecError> {
         Ok(Some(Bytes::copy_from_slice(value.as_ref())))
     }
 }
 
 impl<T: From<Bytes>> Deserialize<T> for Raw {
-    fn deserialize(&self, _: &TopicName, bytes: Option<&Bytes>) -> Result<T, Reason> {
+    fn deserialize(&self, _: &TopicName, bytes: Option<&Bytes>) -> Result<T, CodecError> {
         Ok(T::from(not_null(bytes)?.clone()))
     }
 }
@@ -120,13 +123,13 @@ impl<T: From<Bytes>> Deserialize<T> for Raw {
 pub struct Text;
 
 impl<T: AsRef<str> + ?Sized> Serialize<T> for Text {
-    fn serialize(&self, _: &TopicName, value: &T) -> Result<Option<Bytes>, Reason> {
+    fn serialize(&self, _: &TopicName, value: &T) -> Result<Option<Bytes>, CodecError> {
         Ok(Some(Bytes::copy_from_slice(value.as_ref().as_bytes())))
     }
 }
 
 impl<T: From<String>> Deserialize<T> for Text {
-    fn deserialize(&self, _: &TopicName, bytes: Option<&Bytes>) -> Result<T, Reason> {
+    fn deserialize(&self, _: &TopicName, bytes: Option<&Bytes>) -> Result<T, CodecError> {
         Ok(T::from(std::str::from_utf8(not_null(bytes)?)?.to_owned()))
     }
 }
@@ -138,13 +141,13 @@ impl<T: From<String>> Deserialize<T> for Text {
 pub struct Json;
 
 impl<T: serde::Serialize + ?Sized> Serialize<T> for Json {
-    fn serialize(&self, _: &TopicName, value: &T) -> Result<Option<Bytes>, Reason> {
+    fn serialize(&self, _: &TopicName, value: &T) -> Result<Option<Bytes>, CodecError> {
         Ok(Some(serde_json::to_vec(value)?.into()))
     }
 }
 
 impl<T: DeserializeOwned> Deserialize<T> for Json {
-    fn deserialize(&self, _: &TopicName, bytes: Option<&Bytes>) -> Result<T, Reason> {
+    fn deserialize(&self, _: &TopicName, bytes: Option<&Bytes>) -> Result<T, CodecError> {
         Ok(serde_json::from_slice(not_null(bytes)?)?)
     }
 }
@@ -165,13 +168,17 @@ impl<T: DeserializeOwned> Deserialize<T> for Json {
 pub struct Nullable<C>(pub C);
 
 impl<T, C: Serialize<T>> Serialize<Option<T>> for Nullable<C> {
-    fn serialize(&self, topic: &TopicName, value: &Option<T>) -> Result<Option<Bytes>, Reason> {
+    fn serialize(&self, topic: &TopicName, value: &Option<T>) -> Result<Option<Bytes>, CodecError> {
         value.as_ref().map_or(Ok(None), |value| self.0.serialize(topic, value))
     }
 }
 
 impl<T, C: Deserialize<T>> Deserialize<Option<T>> for Nullable<C> {
-    fn deserialize(&self, topic: &TopicName, bytes: Option<&Bytes>) -> Result<Option<T>, Reason> {
+    fn deserialize(
+        &self,
+        topic: &TopicName,
+        bytes: Option<&Bytes>,
+    ) -> Result<Option<T>, CodecError> {
         bytes.map(|bytes| self.0.deserialize(topic, Some(bytes))).transpose()
     }
 }
@@ -196,7 +203,7 @@ impl fmt::Display for Part {
 
 impl Part {
     /// Wraps a codec's error with the topic and the part.
-    pub(crate) fn error(self, topic: &TopicName, reason: Reason) -> Error {
+    pub(crate) fn error(self, topic: &TopicName, reason: CodecError) -> Error {
         Error::Serialization { topic: topic.clone(), part: self, source: reason.into() }
     }
 }

@@ -11,7 +11,7 @@ const WARNING_DELAY: Duration = Duration::from_secs(1);
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A failure after a pause this long starts a new series.
-const ROW_PAUSE_MAX: Duration = Duration::from_secs(60);
+const SERIES_GAP_MAX: Duration = Duration::from_secs(60);
 
 /// Decides when a repeated failure should be logged.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ impl Warnings {
     /// Records a failure. Returns whether to log it now.
     pub fn are_due(&mut self) -> bool {
         let now = Instant::now();
-        if self.last.replace(now).is_none_or(|last| now - last > ROW_PAUSE_MAX) {
+        if self.last.replace(now).is_none_or(|last| now - last > SERIES_GAP_MAX) {
             self.next = None;
         }
         let due = now >= *self.next.get_or_insert(now + WARNING_DELAY);
@@ -57,7 +57,7 @@ mod tests {
         assert!(warnings.are_due());
         warnings.end();
         assert!(!warnings.are_due());
-        sleep(2 * ROW_PAUSE_MAX).await;
+        sleep(2 * SERIES_GAP_MAX).await;
         assert!(!warnings.are_due(), "a new series starts with the delay");
     }
 }

@@ -8,14 +8,14 @@ use std::{
     time::Duration,
 };
 
-use metadata::BALANCED_AT_ONCE_MAX;
+use metadata::ELECTIONS_PER_ROUND_MAX;
 use tokio::time::sleep;
 
 use crate::{controller::locked, heartbeats::Sessions, quorum_loop::Proposer, raft::Quorum};
 
 /// The delay before the next round if one hit the election limit. It lets brokers apply the changes
 /// and other requests be decided.
-const PAUSE: Duration = Duration::from_secs(1);
+const NEXT_ROUND_DELAY: Duration = Duration::from_secs(1);
 
 /// The task that balances leaders while this node is the active controller.
 pub(crate) struct Balancer {
@@ -27,12 +27,12 @@ pub(crate) struct Balancer {
 
 impl Balancer {
     pub(crate) async fn run(self) {
-        let _needed = self.quorum.needs("the leader balancer");
+        let _panic_guard = self.quorum.panic_guard("the leader balancer");
         let mut pause = self.interval;
         loop {
             sleep(pause).await;
             pause = self.interval;
-            if self.quorum.leads().is_none() {
+            if self.quorum.leading_term().is_none() {
                 continue;
             }
             let full = locked(&self.sessions).full_log_dirs().clone();
@@ -42,8 +42,8 @@ impl Balancer {
             match balanced.await {
                 Ok(0) => {}
                 Ok(partitions) => {
-                    if partitions >= BALANCED_AT_ONCE_MAX {
-                        pause = PAUSE.min(self.interval);
+                    if partitions >= ELECTIONS_PER_ROUND_MAX {
+                        pause = NEXT_ROUND_DELAY.min(self.interval);
                     }
                     tracing::info!(partitions, "moved leadership back to preferred replicas");
                 }

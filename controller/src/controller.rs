@@ -14,7 +14,7 @@ use std::{
 };
 
 use client::{
-    door::{Clock, Entropy},
+    env::{Clock, Entropy},
     net::Net,
 };
 use metadata::{ClusterImage, DecideContext, Decision, Settings};
@@ -36,12 +36,12 @@ use tokio::{
 };
 
 use crate::{
-    Error, Formatted, QuorumInfo, VoterEndpoint, VoterKey, Witness,
+    Error, Formatted, Observer, QuorumInfo, VoterEndpoint, VoterKey,
     balancer::Balancer,
     decision_counts::DecisionCounter,
     downgrades::Downgrades,
     events::EventLog,
-    founding::{self, Founding, VoterIdentityRequest, VoterIdentityResponse},
+    fencing::BrokerFencer,
     heartbeats::Sessions,
     message::{
         append::{RaftAppendRequest, RaftAppendResponse},
@@ -49,12 +49,12 @@ use crate::{
         vote::{RaftVoteRequest, RaftVoteResponse},
     },
     metadata_poll::{MetadataPollRequest, MetadataPollResponse, MetadataPolls},
-    probe::{self, Prober, Registered},
+    probe::{self, BrokerIncarnation, Prober},
     published::Published,
+    quorum_bootstrap::{self, QuorumBootstrap, VoterIdentityRequest, VoterIdentityResponse},
     quorum_loop::{Proposer, QuorumLoop, queue},
     raft::{Quorum, QuorumConfig, QuorumParts},
     recovery,
-    watchdog::Watchdog,
 };
 
 /// The configuration of a controller.
@@ -117,7 +117,7 @@ impl ControllerConfig {
 
 /// The injected I/O of a controller.
 #[derive(Clone, Debug)]
-pub struct ControllerDoors {
+pub struct ControllerEnv {
     /// Opens the store.
     pub stores: Arc<dyn Stores>,
     /// Connects to the other voters and to brokers.
@@ -127,7 +127,7 @@ pub struct ControllerDoors {
     /// Generates topic ids.
     pub entropy: Arc<dyn Entropy>,
     /// Receives the controller's state changes.
-    pub witness: Arc<dyn Witness>,
+    pub observer: Arc<dyn Observer>,
 }
 
 /// How long shutdown waits for the quorum's tasks to release the store.
@@ -142,18 +142,18 @@ pub struct Controller {
     quorum: Arc<Quorum>,
     published: Arc<Published>,
     events: Arc<EventLog>,
-    decided: Arc<DecisionCounter>,
+    decision_counter: Arc<DecisionCounter>,
     proposer: Proposer,
     polls: MetadataPolls,
     /// Reports broken heartbeat connections to the prober.
-    breaks: mpsc::Sender<Registered>,
+    disconnects: mpsc::Sender<BrokerIncarnation>,
     sessions: Arc<Mutex<Sessions>>,
     cluster_id: Arc<str>,
     key: VoterKey,
     /// The initial voters, if they were given when this node was formatted.
-    founders: Vec<VoterKey>,
+    initial_voters: Vec<VoterKey>,
     /// Whether this node is one of the initial voters.
-    is_founder: bool,
+    is_initial_voter: bool,
     /// Whether this node formatted itself automatically.
     is_automatic: bool,
     settings: Arc<Settings>,
@@ -169,12 +169,11 @@ impl Controller {
     /// # Errors
     /// The store cannot be opened, is not formatted, belongs to another node or has data that this
     /// build cannot read; or the settings are inconsistent.
-    pub async fn start(config: ControllerConfig, doors: ControllerDoors) -> Result<Self, Error> {
-        let (store, Formatted { format, bootstrap }) =
-            recovery::open_store(&config, &doors).await?;
+    pub async fn start(config: ControllerConfig, env: ControllerEnv) -> Result<Self, Error> {
+        let (store, Formatted { format, bootstrap }) = recovery::open_store(&config, &env).await?;
         let is_automatic = crate::format::is_automatic(&*store)?;
         let cluster_id: Arc<str> = format.cluster_id.into();
-        let founders: Vec<_> = format.voters.keys().copied().collect();
+        let initial_voters: Vec<_> = format.voters.keys().copied().collect();
         let quorum_config = QuorumConfig {
             cluster_id: cluster_id.clone(),
             key: format.key,
@@ -186,60 +185,62 @@ impl Controller {
             snapshot_entries_kept: config.snapshot_entries_kept,
         };
         let published = Arc::new(Published::default());
-        let (events, decided) = (Arc::<EventLog>::default(), Arc::<DecisionCounter>::default());
+        let (events, decision_counter) =
+            (Arc::<EventLog>::default(), Arc::<DecisionCounter>::default());
         let parts = QuorumParts {
             store: store.clone(),
-            net: doors.net.clone(),
+            net: env.net.clone(),
             published: published.clone(),
             events: events.clone(),
-            witness: doors.witness.clone(),
+            observer: env.observer.clone(),
         };
         let quorum = Quorum::start(quorum_config, parts).await?;
         let quorum = Arc::new(quorum);
         // A quorum that was formatted without voters discovers them. A newcomer skips this, because
         // its quorum already exists.
-        let is_listed = founders.is_empty() && !config.listed_voters.is_empty();
-        let finds_voters = is_listed && !quorum.is_waiting();
+        let is_listed = initial_voters.is_empty() && !config.listed_voters.is_empty();
+        let discovers_voters = is_listed && !quorum.is_catching_up();
         let settings = Arc::new(config.settings);
 
         let (proposer, requests) = queue();
         let quorum_loop = QuorumLoop {
             quorum: quorum.clone(),
             published: published.clone(),
-            decided: decided.clone(),
+            decision_counter: decision_counter.clone(),
             node: config.node_id,
-            clock: doors.clock.clone(),
-            entropy: doors.entropy,
-            witness: doors.witness,
+            clock: env.clock.clone(),
+            entropy: env.entropy,
+            observer: env.observer,
             cluster_id: cluster_id.clone(),
             settings: settings.clone(),
             bootstrap,
         };
         let sessions = Arc::new(Mutex::new(Sessions::new(config.broker_session_timeout)));
-        let watchdog = Watchdog {
+        let fencer = BrokerFencer {
             node: config.node_id,
             // At least two heartbeats must be missed.
-            patience: (config.broker_session_timeout / 2).max(2 * config.broker_heartbeat_interval),
-            net: doors.net.clone(),
+            isolation_timeout: (config.broker_session_timeout / 2)
+                .max(2 * config.broker_heartbeat_interval),
+            net: env.net.clone(),
             quorum: quorum.clone(),
             published: published.clone(),
             sessions: sessions.clone(),
             proposer: proposer.clone(),
         };
-        let (breaks, broken) = mpsc::channel(probe::BREAKS_MAX);
+        let (disconnects, disconnected) = mpsc::channel(probe::DISCONNECTS_QUEUED_MAX);
         let prober = Prober {
             node: config.node_id,
-            net: doors.net.clone(),
+            net: env.net.clone(),
             quorum: quorum.clone(),
             published: published.clone(),
             sessions: sessions.clone(),
             proposer: proposer.clone(),
             heartbeat_interval: config.broker_heartbeat_interval,
-            breaks: broken,
+            disconnects: disconnected,
         };
         let mut tasks = vec![
             tokio::spawn(quorum_loop.run(requests)),
-            tokio::spawn(watchdog.run()),
+            tokio::spawn(fencer.run()),
             tokio::spawn(prober.run()),
         ];
         let (electing, beating) = (quorum.clone(), quorum.clone());
@@ -252,35 +253,37 @@ impl Controller {
             let sessions = sessions.clone();
             tasks.push(tokio::spawn(Balancer { quorum, proposer, sessions, interval }.run()));
         }
-        if quorum.is_waiting() {
+        if quorum.is_catching_up() {
             let (quorum, store) = (quorum.clone(), store.clone());
-            tasks.push(tokio::spawn(async move { quorum.take_part_once_filled(store).await }));
+            tasks.push(tokio::spawn(
+                async move { quorum.enable_voting_when_caught_up(store).await },
+            ));
         }
-        if finds_voters {
-            let founding = Founding {
+        if discovers_voters {
+            let quorum_bootstrap = QuorumBootstrap {
                 cluster_id: cluster_id.clone(),
                 key: format.key,
                 listed: config.listed_voters,
                 quorum: quorum.clone(),
                 store: store.clone(),
-                net: doors.net,
+                net: env.net,
             };
-            tasks.push(tokio::spawn(founding.run()));
+            tasks.push(tokio::spawn(quorum_bootstrap.run()));
         }
         let controller = Self {
             quorum,
-            polls: MetadataPolls::new(published.clone(), doors.clock),
+            polls: MetadataPolls::new(published.clone(), env.clock),
             published,
             events,
-            decided,
+            decision_counter,
             proposer,
-            breaks,
+            disconnects,
             sessions,
             cluster_id,
             key: format.key,
-            is_founder: finds_voters || !founders.is_empty(),
+            is_initial_voter: discovers_voters || !initial_voters.is_empty(),
             is_automatic,
-            founders,
+            initial_voters,
             settings,
             store: Mutex::new(Some(store)),
             tasks: Mutex::new(tasks),
@@ -304,7 +307,7 @@ impl Controller {
         }
         let store = locked(&self.store).take();
         if let Some(store) = store
-            && timeout(RELEASE_TIMEOUT, released(&store)).await.is_err()
+            && timeout(RELEASE_TIMEOUT, wait_for_release(&store)).await.is_err()
         {
             tracing::warn!("controller store is still in use after shutdown");
         }
@@ -338,9 +341,9 @@ impl Controller {
     /// all of its voters have been up at the same time.
     ///
     /// Returns immediately if this node is not an initial voter.
-    pub async fn founded(&self) {
-        if self.is_founder {
-            self.quorum.has_voters().await;
+    pub async fn wait_for_bootstrap(&self) {
+        if self.is_initial_voter {
+            self.quorum.wait_for_membership().await;
         }
     }
 
@@ -354,7 +357,7 @@ impl Controller {
     /// Whether this node is the active controller.
     #[must_use]
     pub fn is_active(&self) -> bool {
-        self.quorum.leads().is_some()
+        self.quorum.leading_term().is_some()
     }
 
     /// This node's view of the quorum, for DescribeQuorum.
@@ -366,7 +369,7 @@ impl Controller {
     /// The leader's term, node id and endpoint, if a leader is known. This node is returned only
     /// while it is the active controller.
     #[must_use]
-    pub fn leading(&self) -> Option<(i64, BrokerId, VoterEndpoint)> {
+    pub fn leader_info(&self) -> Option<(i64, BrokerId, VoterEndpoint)> {
         let (term, leader, endpoint) = self.quorum.leader()?;
         Some((i64::try_from(term).unwrap_or(i64::MAX), leader.node_id, endpoint))
     }
@@ -388,19 +391,19 @@ impl Controller {
         &self,
         request: BrokerRegistrationRequest,
     ) -> Result<BrokerRegistrationResponse, ErrorCode> {
-        let term = self.quorum.leads().ok_or(ErrorCode::NotController)?;
+        let term = self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
         let (sessions, own_id) = (self.sessions.clone(), self.key.node_id);
         self.decide(move |image, context| {
             let (id, now) = (request.broker_id, Instant::now());
             let mut sessions = locked(&sessions);
-            sessions.follow(Some(term), image, now);
+            sessions.update_term(Some(term), image, now);
             // A broker replaces the old incarnation if it has the same endpoint, or runs in this
             // process. Any other may be a duplicate of a live broker whose heartbeats have not
             // reached this new controller yet.
             let is_alive = sessions.is_alive(id, image, now)
                 || id != own_id
-                    && sessions.is_awaited(id, image, now)
-                    && !listens_there(&request, image);
+                    && sessions.is_in_grace_period(id, image, now)
+                    && !has_same_endpoint(&request, image);
             drop(sessions);
             image.register_broker(&request, is_alive, context)
         })
@@ -419,17 +422,17 @@ impl Controller {
         request: BrokerHeartbeatRequest,
     ) -> Result<BrokerHeartbeatResponse, ErrorCode> {
         let image = self.image();
-        let term = self.quorum.leads().ok_or(ErrorCode::NotController)?;
+        let term = self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
         let (id, epoch) = (request.broker_id, request.broker_epoch);
         if image.brokers().get(id).is_some_and(|broker| broker.epoch == epoch) {
             let now = Instant::now();
             let mut sessions = locked(&self.sessions);
-            sessions.follow(Some(term), &image, now);
+            sessions.update_term(Some(term), &image, now);
             sessions.touch(id, epoch, now);
-            sessions.progressed(id, request.current_metadata_offset.0, self.applied_index());
-            sessions.told_full(id, &request.full_log_dirs);
+            sessions.record_progress(id, request.current_metadata_offset.0, self.applied_index());
+            sessions.set_full_log_dirs(id, &request.full_log_dirs);
         }
-        self.quorum.confirm().await.ok_or(ErrorCode::NotController)?;
+        self.quorum.confirm_leadership().await.ok_or(ErrorCode::NotController)?;
         let image = self.image();
         let is_full = !request.full_log_dirs.is_empty();
         let decision = image.heartbeat(&request, &self.settings);
@@ -441,16 +444,17 @@ impl Controller {
             }
         };
         if is_full {
-            self.relieve_leader(id).await?;
+            self.move_leaders_off_full_dirs(id).await?;
         }
         Ok(response)
     }
 
     /// Moves leadership off the broker's full log directories.
-    async fn relieve_leader(&self, id: BrokerId) -> Result<(), ErrorCode> {
+    async fn move_leaders_off_full_dirs(&self, id: BrokerId) -> Result<(), ErrorCode> {
         let full = locked(&self.sessions).full_log_dirs().clone();
-        if self.image().relieve_leader(id, &full).response > 0 {
-            let partitions = self.decide(move |image, _| image.relieve_leader(id, &full)).await?;
+        if self.image().move_leaders_off_full_dirs(id, &full).response > 0 {
+            let partitions =
+                self.decide(move |image, _| image.move_leaders_off_full_dirs(id, &full)).await?;
             tracing::warn!(broker = %id, partitions, "moving leadership off the broker: disk almost full");
         }
         Ok(())
@@ -459,7 +463,7 @@ impl Controller {
     /// Reports that a broker's heartbeat connection broke, which triggers a probe.
     pub fn broker_disconnected(&self, id: BrokerId, epoch: BrokerEpoch) {
         // If the queue is full, the broker is probed later for its missed heartbeats.
-        let _ = self.breaks.try_send((id, epoch));
+        let _ = self.disconnects.try_send((id, epoch));
     }
 
     /// Handles AllocateProducerIds.
@@ -512,14 +516,14 @@ impl Controller {
         if *request.cluster_id != *self.cluster_id {
             return Err(ErrorCode::InconsistentClusterId);
         }
-        self.polls.until_news(&request).await;
+        self.polls.wait_for_update(&request).await;
         // Confirm leadership before reading, so that an active controller's response includes
         // everything committed earlier.
-        let is_active = self.quorum.confirm().await.is_some();
-        let leading = self.leading();
-        let mut response = self.polls.answer(&request);
+        let is_active = self.quorum.confirm_leadership().await.is_some();
+        let leader_info = self.leader_info();
+        let mut response = self.polls.respond(&request);
         response.active_controller = BrokerId(-1);
-        if let Some((term, leader, endpoint)) = leading {
+        if let Some((term, leader, endpoint)) = leader_info {
             response.term = term;
             response.active_controller = leader;
             response.active_endpoint = Some(endpoint);
@@ -536,7 +540,7 @@ impl Controller {
         F: FnOnce(&ClusterImage, &mut DecideContext<'_>) -> Decision<R> + Send + 'static,
     {
         // A standby controller rejects the request without queueing it.
-        self.quorum.leads().ok_or(ErrorCode::NotController)?;
+        self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
         self.proposer.submit(decide).await
     }
 }
@@ -555,20 +559,20 @@ impl Controller {
             tracing::warn!(sender = %request.asking, %error, "VoterIdentity request failed");
             ErrorCode::BrokerNotAvailable
         };
-        let founded = self.quorum.is_founded().await.map_err(unavailable)?;
+        let founded = self.quorum.is_initialized().await.map_err(unavailable)?;
         let mut voters = self.quorum.voters().await.map_err(unavailable)?;
         if voters.is_empty() {
             let store = locked(&self.store).clone().ok_or(ErrorCode::BrokerNotAvailable)?;
-            let promised = founding::promised(&*store).map_err(unavailable)?;
-            let promised = promised.map(|promised| promised.into_iter().collect());
-            voters = promised.unwrap_or_else(|| self.founders.clone());
+            let pinned = quorum_bootstrap::pinned_voters(&*store).map_err(unavailable)?;
+            let pinned = pinned.map(|pinned| pinned.into_iter().collect());
+            voters = pinned.unwrap_or_else(|| self.initial_voters.clone());
         }
         Ok(VoterIdentityResponse {
             cluster_id: self.cluster_id.to_string(),
             key: self.key,
             voters,
             founded,
-            is_newcomer: self.quorum.is_waiting(),
+            is_newcomer: self.quorum.is_catching_up(),
             ..VoterIdentityResponse::default()
         })
     }
@@ -590,7 +594,7 @@ impl Controller {
 }
 
 /// Whether the request shares an endpoint with the existing registration of the same broker id.
-fn listens_there(request: &BrokerRegistrationRequest, image: &ClusterImage) -> bool {
+fn has_same_endpoint(request: &BrokerRegistrationRequest, image: &ClusterImage) -> bool {
     let Some(last) = image.brokers().get(request.broker_id) else { return false };
     request.listeners.iter().any(|listener| {
         let mut before = last.endpoints.iter();
@@ -600,7 +604,7 @@ fn listens_there(request: &BrokerRegistrationRequest, image: &ClusterImage) -> b
 
 /// Waits until this is the last reference to the store. The quorum's tasks end shortly after
 /// openraft's core.
-async fn released(store: &Arc<dyn Store>) {
+async fn wait_for_release(store: &Arc<dyn Store>) {
     while Arc::strong_count(store) > 1 {
         sleep(Duration::from_millis(1)).await;
     }

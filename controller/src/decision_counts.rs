@@ -7,13 +7,13 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use metadata::{Candidacy, Event, record::FenceReason};
+use metadata::{ElectionKind, Event, record::FenceReason};
 
 /// A snapshot of the counters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecisionCounts {
     /// Leader elections, by kind.
-    pub elections: BTreeMap<Candidacy, u64>,
+    pub elections: BTreeMap<ElectionKind, u64>,
     /// Partitions that lost their leader and had no replacement.
     pub leaderless: u64,
     /// Fenced brokers, by reason. The reason is `Unknown` if `metadata.version` cannot encode it.
@@ -25,7 +25,7 @@ pub struct DecisionCounts {
 impl Default for DecisionCounts {
     /// Starts every kind and reason at zero, so that none is missing from the metrics.
     fn default() -> Self {
-        use Candidacy::{Eligible, InSync, LastKnownLeader, Unclean};
+        use ElectionKind::{Eligible, InSync, LastKnownLeader, Unclean};
         use FenceReason::{Gone, ShutDown, Silent, Unknown, Wish};
         let elections = [InSync, Eligible, LastKnownLeader, Unclean];
         let fencings = [Unknown, Silent, Gone, Wish, ShutDown];
@@ -52,11 +52,11 @@ impl DecisionCounter {
             Event::Fenced(_, reason) => *counts.fencings.entry(*reason).or_default() += 1,
             Event::Unfenced(_) => counts.unfencings += 1,
             Event::LeaderChanged(change) => match change.to {
-                Some((_, candidacy)) => *counts.elections.entry(candidacy).or_default() += 1,
+                Some((_, kind)) => *counts.elections.entry(kind).or_default() += 1,
                 None => counts.leaderless += 1,
             },
             Event::Registered(_)
-            | Event::Leaving(_)
+            | Event::ControlledShutdown(_)
             | Event::LostDirectories(..)
             | Event::Unregistered(_) => {}
         }

@@ -22,13 +22,13 @@ pub(crate) struct Downgrades {
 
 impl Downgrades {
     pub(crate) async fn run(self) {
-        let _needed = self.quorum.needs("the metadata.version downgrade task");
-        let mut known = self.published.current();
+        let _panic_guard = self.quorum.panic_guard("the metadata.version downgrade task");
+        let mut previous = self.published.current();
         loop {
-            self.published.applied_after(known.index()).await;
+            self.published.wait_for_entry_after(previous.index()).await;
             let current = self.published.current();
             let (level, before) =
-                (current.image.metadata_version(), known.image.metadata_version());
+                (current.image.metadata_version(), previous.image.metadata_version());
             if level < before {
                 tracing::info!(%level, "metadata.version downgraded; replacing the log with a snapshot");
                 while let Err(error @ Error::Snapshot(_)) = self.quorum.snapshot_and_purge().await {
@@ -36,7 +36,7 @@ impl Downgrades {
                     sleep(RETRY_PAUSE).await;
                 }
             }
-            known = current;
+            previous = current;
         }
     }
 }

@@ -10,7 +10,9 @@ pub(crate) fn log_elections(events: &[Event]) {
     let [mut elected, mut unclean, mut stopped, mut offline]: [PartitionSummary; 4] =
         Default::default();
     for event in events {
-        if let Event::Leaving(broker) | Event::Fenced(broker, FenceReason::ShutDown) = event {
+        if let Event::ControlledShutdown(broker) | Event::Fenced(broker, FenceReason::ShutDown) =
+            event
+        {
             shutting_down.insert(*broker);
         }
     }

@@ -84,11 +84,11 @@ impl ClusterEventsRequest {
 /// The most recent cluster events.
 #[derive(Debug, Default)]
 pub(crate) struct EventLog {
-    told: Mutex<Told>,
+    state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
-struct Told {
+struct State {
     events: VecDeque<ClusterEvent>,
     /// The term of the last stamped entry. An entry of a later term means a controller change.
     term: u64,
@@ -98,22 +98,22 @@ struct Told {
 
 impl EventLog {
     /// Continues after a snapshot at `position`. A snapshot yields no events.
-    pub(crate) fn begin_after(&self, position: Option<Position>) {
-        let mut told = self.told();
-        told.term = position.map_or(0, |position| position.term);
-        told.index = position.map_or(-1, |position| signed(position.index));
+    pub(crate) fn reset_to(&self, position: Option<Position>) {
+        let mut state = self.state();
+        state.term = position.map_or(0, |position| position.term);
+        state.index = position.map_or(-1, |position| signed(position.index));
     }
 
     /// Records the events of an applied entry.
-    pub(crate) fn tell(&self, position: Position, stamp: Stamp, events: Vec<Event>) {
-        let mut told = self.told();
-        told.index = signed(position.index);
-        let entry = ClusterEvent { index: told.index, timestamp: stamp.at, ..Default::default() };
-        if position.term > told.term && stamp.by >= BrokerId(0) {
-            told.term = position.term;
+    pub(crate) fn record(&self, position: Position, stamp: Stamp, events: Vec<Event>) {
+        let mut state = self.state();
+        state.index = signed(position.index);
+        let entry = ClusterEvent { index: state.index, timestamp: stamp.at, ..Default::default() };
+        if position.term > state.term && stamp.by >= BrokerId(0) {
+            state.term = position.term;
             let reason = Some(format!("elected in term {}", position.term));
             let kind = "controller-changed".to_owned();
-            told.push(ClusterEvent { kind, reason, broker: stamp.by, ..entry.clone() });
+            state.push(ClusterEvent { kind, reason, broker: stamp.by, ..entry.clone() });
         }
         // Only broker events are searched for causes, because one entry can have 100,000 leader
         // changes.
@@ -125,32 +125,32 @@ impl EventLog {
                 causes.push(event);
                 None
             };
-            told.push(describe(event, ClusterEvent { because, ..entry.clone() }));
+            state.push(describe(event, ClusterEvent { because, ..entry.clone() }));
         }
     }
 
     /// Builds the response to a ClusterEvents request.
-    pub(crate) fn answer(&self, request: &ClusterEventsRequest) -> ClusterEventsResponse {
-        let told = self.told();
+    pub(crate) fn respond(&self, request: &ClusterEventsRequest) -> ClusterEventsResponse {
+        let state = self.state();
         let limit = usize::try_from(request.limit).unwrap_or(0).min(RESPONSE_EVENTS_MAX);
         // Events are sorted by log index.
-        let known = told.events.partition_point(|event| event.index <= request.after_index);
-        let asked = told.events.len() - known;
-        let left_out = asked.saturating_sub(limit);
+        let skipped = state.events.partition_point(|event| event.index <= request.after_index);
+        let matching = state.events.len() - skipped;
+        let left_out = matching.saturating_sub(limit);
         ClusterEventsResponse {
-            index: told.index,
+            index: state.index,
             left_out: i32::try_from(left_out).unwrap_or(i32::MAX),
-            events: told.events.range(known + left_out..).cloned().collect(),
+            events: state.events.range(skipped + left_out..).cloned().collect(),
             ..ClusterEventsResponse::default()
         }
     }
 
-    fn told(&self) -> MutexGuard<'_, Told> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Told {
+impl State {
     fn push(&mut self, event: ClusterEvent) {
         if self.events.len() == EVENTS_KEPT_MAX {
             self.events.pop_front();
@@ -161,27 +161,27 @@ impl Told {
 
 /// Converts an event to its wire form.
 fn describe(event: &Event, entry: ClusterEvent) -> ClusterEvent {
-    let of_broker = |kind: &str, broker: &BrokerId, reason| ClusterEvent {
+    let broker_event = |kind: &str, broker: &BrokerId, reason| ClusterEvent {
         kind: kind.to_owned(),
         broker: *broker,
         reason,
         ..entry.clone()
     };
     match event {
-        Event::Registered(broker) => of_broker("broker-registered", broker, None),
-        Event::Unfenced(broker) => of_broker("broker-unfenced", broker, None),
-        Event::Fenced(broker, why) => of_broker("broker-fenced", broker, Some(why.to_string())),
-        Event::Leaving(broker) => of_broker("broker-leaving", broker, None),
+        Event::Registered(broker) => broker_event("broker-registered", broker, None),
+        Event::Unfenced(broker) => broker_event("broker-unfenced", broker, None),
+        Event::Fenced(broker, why) => broker_event("broker-fenced", broker, Some(why.to_string())),
+        Event::ControlledShutdown(broker) => broker_event("broker-leaving", broker, None),
         Event::LostDirectories(broker, count) => {
             let reason = format!("{count} of its log directories failed");
-            of_broker("broker-lost-directories", broker, Some(reason))
+            broker_event("broker-lost-directories", broker, Some(reason))
         }
-        Event::Unregistered(broker) => of_broker("broker-unregistered", broker, None),
+        Event::Unregistered(broker) => broker_event("broker-unregistered", broker, None),
         Event::LeaderChanged(LeaderChange { topic, partition, from, to, leader_epoch, .. }) => {
             let kind = if to.is_some() { "leader-changed" } else { "partition-offline" };
             ClusterEvent {
                 kind: kind.to_owned(),
-                reason: to.map(|(_, candidacy)| candidacy.to_string()),
+                reason: to.map(|(_, kind)| kind.to_string()),
                 topic: Some(topic.clone()),
                 partition: *partition,
                 previous_leader: from.unwrap_or_default(),
@@ -195,21 +195,21 @@ fn describe(event: &Event, entry: ClusterEvent) -> ClusterEvent {
 
 /// Describes the broker event as the cause of the leader change, if it is one.
 fn cause(event: &Event, change: &LeaderChange) -> Option<String> {
-    let leads_no_more = |broker: &BrokerId| change.from == Some(*broker);
+    let was_leader = |broker: &BrokerId| change.from == Some(*broker);
     match event {
-        Event::Fenced(broker, why) if leads_no_more(broker) => {
+        Event::Fenced(broker, why) if was_leader(broker) => {
             Some(format!("broker {broker} was fenced: {why}"))
         }
-        Event::Leaving(broker) if leads_no_more(broker) => {
+        Event::ControlledShutdown(broker) if was_leader(broker) => {
             Some(format!("broker {broker} is shutting down"))
         }
-        Event::LostDirectories(broker, count) if leads_no_more(broker) => {
+        Event::LostDirectories(broker, count) if was_leader(broker) => {
             Some(format!("{count} log directories of broker {broker} failed"))
         }
-        Event::Registered(broker) if leads_no_more(broker) => {
+        Event::Registered(broker) if was_leader(broker) => {
             Some(format!("broker {broker} restarted"))
         }
-        Event::Unregistered(broker) if leads_no_more(broker) => {
+        Event::Unregistered(broker) if was_leader(broker) => {
             Some(format!("broker {broker} was unregistered"))
         }
         Event::Unfenced(broker) if change.from.is_none() => {
@@ -221,7 +221,7 @@ fn cause(event: &Event, change: &LeaderChange) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use metadata::{Candidacy, record::FenceReason};
+    use metadata::{ElectionKind, record::FenceReason};
     use protocol::PartitionEpoch;
 
     use super::*;
@@ -234,30 +234,30 @@ mod tests {
         Stamp { at: Timestamp(at), by: BrokerId(3) }
     }
 
-    fn ask(log: &EventLog, after_index: i64, limit: i32) -> (Vec<(i64, String)>, i32, i64) {
-        let answer = log.answer(&ClusterEventsRequest { after_index, limit });
-        let events = answer.events.into_iter().map(|event| (event.index, event.kind)).collect();
-        (events, answer.left_out, answer.index)
+    fn query(log: &EventLog, after_index: i64, limit: i32) -> (Vec<(i64, String)>, i32, i64) {
+        let response = log.respond(&ClusterEventsRequest { after_index, limit });
+        let events = response.events.into_iter().map(|event| (event.index, event.kind)).collect();
+        (events, response.left_out, response.index)
     }
 
     #[test]
     fn returns_the_latest_events_after_an_index_in_order() {
         let log = EventLog::default();
-        log.begin_after(Some(position(1, 5)));
+        log.reset_to(Some(position(1, 5)));
         let fenced = Event::Fenced(BrokerId(1), FenceReason::Gone);
-        log.tell(position(1, 6), stamp(100), vec![fenced, Event::Unfenced(BrokerId(2))]);
-        log.tell(position(1, 7), stamp(101), vec![]);
-        log.tell(position(1, 8), stamp(102), vec![Event::Registered(BrokerId(1))]);
+        log.record(position(1, 6), stamp(100), vec![fenced, Event::Unfenced(BrokerId(2))]);
+        log.record(position(1, 7), stamp(101), vec![]);
+        log.record(position(1, 8), stamp(102), vec![Event::Registered(BrokerId(1))]);
         let kinds = |all: &[(i64, &str)]| -> Vec<_> {
             all.iter().map(|(index, kind)| (*index, (*kind).to_owned())).collect()
         };
         let all = [(6, "broker-fenced"), (6, "broker-unfenced"), (8, "broker-registered")];
-        assert_eq!(ask(&log, -1, 10), (kinds(&all), 0, 8));
-        assert_eq!(ask(&log, -1, 2), (kinds(&all[1..]), 1, 8));
-        assert_eq!(ask(&log, 6, 10), (kinds(&all[2..]), 0, 8));
-        assert_eq!(ask(&log, 8, 10), (vec![], 0, 8));
-        assert_eq!(ask(&log, -1, -1), (vec![], 3, 8));
-        let first = &log.answer(&ClusterEventsRequest::default()).events[0];
+        assert_eq!(query(&log, -1, 10), (kinds(&all), 0, 8));
+        assert_eq!(query(&log, -1, 2), (kinds(&all[1..]), 1, 8));
+        assert_eq!(query(&log, 6, 10), (kinds(&all[2..]), 0, 8));
+        assert_eq!(query(&log, 8, 10), (vec![], 0, 8));
+        assert_eq!(query(&log, -1, -1), (vec![], 3, 8));
+        let first = &log.respond(&ClusterEventsRequest::default()).events[0];
         assert_eq!((first.timestamp, first.broker), (Timestamp(100), BrokerId(1)));
         assert_eq!(first.reason.as_deref(), Some("its listener refuses connections"));
     }
@@ -269,7 +269,7 @@ mod tests {
                 topic: "t".into(),
                 partition: PartitionIndex(0),
                 from: from.map(BrokerId),
-                to: to.map(|id| (BrokerId(id), Candidacy::Eligible)),
+                to: to.map(|id| (BrokerId(id), ElectionKind::Eligible)),
                 leader_epoch: LeaderEpoch(3),
                 partition_epoch: PartitionEpoch(4),
             })
@@ -282,39 +282,39 @@ mod tests {
             Event::Unfenced(BrokerId(3)),
             moves(None, Some(3)),
         ];
-        log.tell(position(0, 1), stamp(0), events);
-        let told = log.answer(&ClusterEventsRequest::default()).events;
-        let because: Vec<_> = told.iter().map(|event| event.because.as_deref()).collect();
+        log.record(position(0, 1), stamp(0), events);
+        let recorded = log.respond(&ClusterEventsRequest::default()).events;
+        let because: Vec<_> = recorded.iter().map(|event| event.because.as_deref()).collect();
         let silent = "broker 1 was fenced: it was silent for its session timeout";
         let back = "broker 3 was unfenced";
         assert_eq!(because, [None, Some(silent), None, None, Some(back)]);
-        let kinds: Vec<_> = told.iter().map(|event| event.kind.as_str()).collect();
+        let kinds: Vec<_> = recorded.iter().map(|event| event.kind.as_str()).collect();
         assert_eq!((kinds[1], kinds[4]), ("partition-offline", "leader-changed"));
-        assert_eq!(told[4].reason.as_deref(), Some("eligible"));
+        assert_eq!(recorded[4].reason.as_deref(), Some("eligible"));
     }
 
     #[test]
     fn stamped_entry_of_a_new_term_is_a_controller_change() {
         let log = EventLog::default();
-        log.begin_after(Some(position(4, 5)));
-        log.tell(position(4, 6), stamp(1), vec![]);
-        assert!(ask(&log, -1, 10).0.is_empty());
+        log.reset_to(Some(position(4, 5)));
+        log.record(position(4, 6), stamp(1), vec![]);
+        assert!(query(&log, -1, 10).0.is_empty());
         // An older build does not stamp its entries.
-        log.tell(position(5, 7), Stamp::default(), vec![]);
-        log.tell(position(5, 8), stamp(2), vec![]);
-        log.tell(position(5, 9), stamp(3), vec![]);
-        assert_eq!(ask(&log, -1, 10).0, [(8, "controller-changed".to_owned())]);
+        log.record(position(5, 7), Stamp::default(), vec![]);
+        log.record(position(5, 8), stamp(2), vec![]);
+        log.record(position(5, 9), stamp(3), vec![]);
+        assert_eq!(query(&log, -1, 10).0, [(8, "controller-changed".to_owned())]);
     }
 
     #[test]
     fn oldest_events_are_evicted() {
         let log = EventLog::default();
         for index in 0..EVENTS_KEPT_MAX as u64 + 1 {
-            log.tell(position(0, index), stamp(0), vec![Event::Unfenced(BrokerId(1))]);
+            log.record(position(0, index), stamp(0), vec![Event::Unfenced(BrokerId(1))]);
         }
-        let answer = log.answer(&ClusterEventsRequest::default());
-        assert_eq!(answer.events.len(), RESPONSE_EVENTS_MAX);
-        assert_eq!(answer.left_out as usize, EVENTS_KEPT_MAX - RESPONSE_EVENTS_MAX);
-        assert_eq!(log.told().events.front().unwrap().index, 1);
+        let response = log.respond(&ClusterEventsRequest::default());
+        assert_eq!(response.events.len(), RESPONSE_EVENTS_MAX);
+        assert_eq!(response.left_out as usize, EVENTS_KEPT_MAX - RESPONSE_EVENTS_MAX);
+        assert_eq!(log.state().events.front().unwrap().index, 1);
     }
 }

@@ -80,7 +80,7 @@ pub fn format(stores: &dyn Stores, dir: &Path, format: &Format) -> Result<(), Er
 /// Those of [`format()`].
 pub fn format_newcomer(stores: &dyn Stores, dir: &Path, format: &Format) -> Result<(), Error> {
     let mut batch = Batch::new();
-    batch.put(keys::UNFILLED, Vec::new());
+    batch.put(keys::CATCHING_UP, Vec::new());
     write(stores, dir, format, batch)
 }
 
@@ -108,8 +108,8 @@ pub(crate) fn become_newcomer(store: &dyn Store, known: DirectoryId) -> Result<(
     let mut stored = stored.map_err(|source| Error::Value { what: "format", source })?;
     stored.key.directory_id = known;
     let mut batch = Batch::new();
-    batch.put(keys::FORMAT, stored.to_bytes()).put(keys::UNFILLED, Vec::new());
-    batch.delete(keys::AUTOMATIC).delete(keys::FOUNDERS);
+    batch.put(keys::FORMAT, stored.to_bytes()).put(keys::CATCHING_UP, Vec::new());
+    batch.delete(keys::AUTOMATIC).delete(keys::INITIAL_VOTERS);
     Ok(store.write(batch, Durability::Synced)?)
 }
 
@@ -147,7 +147,7 @@ pub fn formatted(stores: &dyn Stores, dir: &Path) -> Result<Option<Formatted>, E
 ///
 /// # Errors
 /// A store error.
-pub fn has_begun(stores: &dyn Stores, dir: &Path) -> Result<bool, Error> {
+pub fn has_voted(stores: &dyn Stores, dir: &Path) -> Result<bool, Error> {
     Ok(stores.open(dir)?.get(keys::VOTE)?.is_some())
 }
 
@@ -191,8 +191,8 @@ mod tests {
         let stores = MemoryStores::default();
         let dir = Path::new("metadata");
         let key = VoterKey { node_id: BrokerId(2), ..example().key };
-        let stranger = Format { key, ..example() };
-        assert!(matches!(format(&stores, dir, &stranger), Err(Error::Settings(_))));
+        let non_voter = Format { key, ..example() };
+        assert!(matches!(format(&stores, dir, &non_voter), Err(Error::Settings(_))));
         assert_eq!(formatted(&stores, dir).unwrap(), None);
     }
 

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 /// The number of other brokers that must be silent before the controller suspects its own network.
 /// A single one may just be paused.
-const OTHERS_MIN: usize = 2;
+const SILENT_BROKERS_MIN: usize = 2;
 
 /// The heartbeat sessions of all brokers.
 #[derive(Debug)]
@@ -21,9 +21,9 @@ pub(crate) struct Sessions {
     term: Option<u64>,
     /// Since when this node has been inactive in that term, because it is stalled or may have been
     /// replaced.
-    away_since: Option<Instant>,
+    inactive_since: Option<Instant>,
     /// Since when this node has been able to receive heartbeats without interruption.
-    listens_since: Option<Instant>,
+    listening_since: Option<Instant>,
     by_broker: BTreeMap<BrokerId, Session>,
     /// The full log directories from each broker's last heartbeat.
     full_log_dirs: FullLogDirs,
@@ -35,7 +35,7 @@ struct Session {
     /// The session expires at this time unless a heartbeat arrives.
     deadline: Instant,
     /// `None` for a grace session that has had no heartbeat yet.
-    heard_at: Option<Instant>,
+    last_heartbeat: Option<Instant>,
     progress: Progress,
 }
 
@@ -60,8 +60,8 @@ impl Sessions {
         Self {
             timeout,
             term: None,
-            away_since: None,
-            listens_since: None,
+            inactive_since: None,
+            listening_since: None,
             by_broker: BTreeMap::new(),
             full_log_dirs: FullLogDirs::new(),
         }
@@ -70,39 +70,39 @@ impl Sessions {
     /// Updates the term in which this node is the active controller; `None` if it is not. A new
     /// term restarts all sessions. If the old term resumes, sessions are extended by the inactive
     /// time.
-    pub(crate) fn follow(&mut self, term: Option<u64>, image: &ClusterImage, now: Instant) {
+    pub(crate) fn update_term(&mut self, term: Option<u64>, image: &ClusterImage, now: Instant) {
         let Some(term) = term else {
-            self.away_since.get_or_insert(now);
+            self.inactive_since.get_or_insert(now);
             return;
         };
-        let away = self.away_since.take().map_or(Duration::ZERO, |since| now - since);
-        if self.term != Some(term) || !away.is_zero() {
-            self.listens_since = Some(now);
+        let inactive = self.inactive_since.take().map_or(Duration::ZERO, |since| now - since);
+        if self.term != Some(term) || !inactive.is_zero() {
+            self.listening_since = Some(now);
         }
         if self.term == Some(term) {
             let latest = now + self.timeout;
             for session in self.by_broker.values_mut() {
-                session.deadline = (session.deadline + away).min(latest);
+                session.deadline = (session.deadline + inactive).min(latest);
             }
             return;
         }
         self.term = Some(term);
         self.by_broker.clear();
         self.full_log_dirs.clear();
-        self.give_chances(image, now);
+        self.start_grace_sessions(image, now);
     }
 
     /// Records that this node could not receive heartbeats since `since`.
-    pub(crate) fn was_away_since(&mut self, since: Instant) {
-        self.away_since.get_or_insert(since);
+    pub(crate) fn mark_inactive_since(&mut self, since: Instant) {
+        self.inactive_since.get_or_insert(since);
     }
 
     /// Gives a grace session to every unfenced broker that has no session.
-    fn give_chances(&mut self, image: &ClusterImage, now: Instant) {
+    fn start_grace_sessions(&mut self, image: &ClusterImage, now: Instant) {
         for broker in image.brokers().iter().filter(|broker| !broker.fenced) {
             let (epoch, deadline) = (broker.epoch, now + self.timeout);
             let session =
-                Session { epoch, deadline, heard_at: None, progress: Progress::default() };
+                Session { epoch, deadline, last_heartbeat: None, progress: Progress::default() };
             self.by_broker.entry(broker.id).or_insert(session);
         }
     }
@@ -111,22 +111,22 @@ impl Sessions {
     pub(crate) fn touch(&mut self, id: BrokerId, epoch: BrokerEpoch, now: Instant) {
         let progress = self.by_broker.get(&id).map(|known| known.progress).unwrap_or_default();
         let deadline = now + self.timeout;
-        let session = Session { epoch, deadline, heard_at: Some(now), progress };
+        let session = Session { epoch, deadline, last_heartbeat: Some(now), progress };
         self.by_broker.insert(id, session);
     }
 
     /// Records the metadata index from the heartbeat just received. `own_index` is this
     /// controller's applied index.
-    pub(crate) fn progressed(&mut self, id: BrokerId, applied_index: i64, own_index: i64) {
+    pub(crate) fn record_progress(&mut self, id: BrokerId, applied_index: i64, own_index: i64) {
         let Some(session) = self.by_broker.get_mut(&id) else { return };
         session.progress.applied_index = applied_index;
         if applied_index >= own_index {
-            session.progress.caught_up_at = session.heard_at;
+            session.progress.caught_up_at = session.last_heartbeat;
         }
     }
 
     /// Records the log directories that a broker reports as too full for produce requests.
-    pub(crate) fn told_full(&mut self, id: BrokerId, log_dirs: &[DirectoryId]) {
+    pub(crate) fn set_full_log_dirs(&mut self, id: BrokerId, log_dirs: &[DirectoryId]) {
         self.full_log_dirs.insert(id, log_dirs.to_vec());
     }
 
@@ -136,9 +136,9 @@ impl Sessions {
     }
 
     /// The brokers that have sent a heartbeat, each with its time and the broker's progress.
-    pub(crate) fn heard(&self) -> impl Iterator<Item = (BrokerId, Instant, Progress)> {
+    pub(crate) fn heartbeats(&self) -> impl Iterator<Item = (BrokerId, Instant, Progress)> {
         let sessions = self.by_broker.iter();
-        sessions.filter_map(|(id, session)| Some((*id, session.heard_at?, session.progress)))
+        sessions.filter_map(|(id, session)| Some((*id, session.last_heartbeat?, session.progress)))
     }
 
     /// Whether a broker is unfenced and has a live session with at least one heartbeat. A fenced
@@ -147,56 +147,71 @@ impl Sessions {
         let unfenced = image.brokers().get(id).is_some_and(|broker| !broker.fenced);
         let session = self.by_broker.get(&id);
         unfenced
-            && session.is_some_and(|session| session.heard_at.is_some() && now < session.deadline)
+            && session
+                .is_some_and(|session| session.last_heartbeat.is_some() && now < session.deadline)
     }
 
     /// Whether an unfenced broker is in its grace session: its heartbeats went to the previous
     /// controller, and the first one here may still arrive.
-    pub(crate) fn is_awaited(&self, id: BrokerId, image: &ClusterImage, now: Instant) -> bool {
+    pub(crate) fn is_in_grace_period(
+        &self,
+        id: BrokerId,
+        image: &ClusterImage,
+        now: Instant,
+    ) -> bool {
         let unfenced = image.brokers().get(id).is_some_and(|broker| !broker.fenced);
         let session = self.by_broker.get(&id);
         unfenced
-            && session.is_some_and(|session| session.heard_at.is_none() && now < session.deadline)
+            && session
+                .is_some_and(|session| session.last_heartbeat.is_none() && now < session.deadline)
     }
 
     /// The brokers with a session whose last heartbeat is at least `time` old, or that have sent
     /// none.
-    pub(crate) fn silent_for(&self, time: Duration, now: Instant) -> Vec<(BrokerId, BrokerEpoch)> {
+    pub(crate) fn overdue_by(&self, time: Duration, now: Instant) -> Vec<(BrokerId, BrokerEpoch)> {
         let sessions = self.by_broker.iter();
         sessions
-            .filter(|(_, session)| session.heard_at.is_none_or(|heard_at| now >= heard_at + time))
+            .filter(|(_, session)| {
+                session.last_heartbeat.is_none_or(|last_heartbeat| now >= last_heartbeat + time)
+            })
             .map(|(id, session)| (*id, session.epoch))
             .collect()
     }
 
     /// Whether a broker other than `own` has sent a heartbeat in this term and still has a session.
-    pub(crate) fn has_heard_another_than(&self, own: BrokerId) -> bool {
-        self.by_broker.iter().any(|(id, session)| *id != own && session.heard_at.is_some())
+    pub(crate) fn has_heartbeat_from_other(&self, own: BrokerId) -> bool {
+        self.by_broker.iter().any(|(id, session)| *id != own && session.last_heartbeat.is_some())
     }
 
     /// Whether there are several other brokers and none has sent a heartbeat for `duration`. Fenced
     /// brokers count, because they send heartbeats too.
-    pub(crate) fn has_heard_nobody_but(
+    pub(crate) fn all_others_silent(
         &self,
         own: BrokerId,
         image: &ClusterImage,
-        for_so_long: Duration,
+        duration: Duration,
         now: Instant,
     ) -> bool {
         let others = image.brokers().iter().filter(|broker| broker.id != own).count();
         let sessions = self.by_broker.iter().filter(|(id, _)| **id != own);
-        let heard = sessions.filter_map(|(_, session)| session.heard_at).max();
-        let is_silent = |since: Instant| now >= since + for_so_long;
-        others >= OTHERS_MIN
-            && self.away_since.is_none()
-            && self.listens_since.is_some_and(is_silent)
-            && heard.is_none_or(is_silent)
+        let latest = sessions.filter_map(|(_, session)| session.last_heartbeat).max();
+        let is_silent = |since: Instant| now >= since + duration;
+        others >= SILENT_BROKERS_MIN
+            && self.inactive_since.is_none()
+            && self.listening_since.is_some_and(is_silent)
+            && latest.is_none_or(is_silent)
     }
 
     /// Whether this broker epoch has sent a heartbeat after `then`.
-    pub(crate) fn was_heard_since(&self, id: BrokerId, epoch: BrokerEpoch, then: Instant) -> bool {
+    pub(crate) fn has_heartbeat_since(
+        &self,
+        id: BrokerId,
+        epoch: BrokerEpoch,
+        then: Instant,
+    ) -> bool {
         self.by_broker.get(&id).is_some_and(|session| {
-            session.epoch == epoch && session.heard_at.is_some_and(|heard_at| heard_at > then)
+            session.epoch == epoch
+                && session.last_heartbeat.is_some_and(|last_heartbeat| last_heartbeat > then)
         })
     }
 
@@ -207,12 +222,12 @@ impl Sessions {
         image: &ClusterImage,
         now: Instant,
     ) -> Vec<(BrokerId, BrokerEpoch)> {
-        if self.away_since.is_some() {
+        if self.inactive_since.is_some() {
             return Vec::new();
         }
         let is_unfenced = |id| image.brokers().get(id).is_some_and(|broker| !broker.fenced);
         self.by_broker.retain(|id, session| now < session.deadline || is_unfenced(*id));
-        self.give_chances(image, now);
+        self.start_grace_sessions(image, now);
         let silent = self.by_broker.iter().filter(|(_, session)| now >= session.deadline);
         silent.map(|(id, session)| (*id, session.epoch)).collect()
     }
@@ -249,7 +264,7 @@ mod tests {
     #[test]
     fn expired_broker_is_returned_until_it_is_fenced() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
-        sessions.follow(Some(1), &image(false), start);
+        sessions.update_term(Some(1), &image(false), start);
         sessions.touch(BROKER, EPOCH, start + TIMEOUT / 2);
         assert!(sessions.expire(&image(false), start + TIMEOUT).is_empty());
         let late = start + TIMEOUT * 3 / 2;
@@ -278,51 +293,54 @@ mod tests {
             image.clone()
         };
         let (two, three) = (register(2), register(3));
-        sessions.follow(Some(1), &three, start);
-        let is_deaf =
-            |sessions: &Sessions, image, at| sessions.has_heard_nobody_but(BROKER, image, long, at);
-        assert!(!is_deaf(&sessions, &three, start), "the term has only just started");
-        assert!(is_deaf(&sessions, &three, start + long));
-        assert!(!is_deaf(&sessions, &two, start + long), "a single other broker may be paused");
+        sessions.update_term(Some(1), &three, start);
+        let is_isolated =
+            |sessions: &Sessions, image, at| sessions.all_others_silent(BROKER, image, long, at);
+        assert!(!is_isolated(&sessions, &three, start), "the term has only just started");
+        assert!(is_isolated(&sessions, &three, start + long));
+        assert!(!is_isolated(&sessions, &two, start + long), "a single other broker may be paused");
         sessions.touch(BrokerId(3), EPOCH, start + long);
         sessions.touch(BROKER, EPOCH, start + 2 * long);
-        assert!(!is_deaf(&sessions, &three, start + long));
-        assert!(is_deaf(&sessions, &three, start + 2 * long), "the local broker does not count");
-        sessions.follow(None, &three, start + 2 * long);
-        assert!(!is_deaf(&sessions, &three, start + 2 * long));
+        assert!(!is_isolated(&sessions, &three, start + long));
+        assert!(
+            is_isolated(&sessions, &three, start + 2 * long),
+            "the local broker does not count"
+        );
+        sessions.update_term(None, &three, start + 2 * long);
+        assert!(!is_isolated(&sessions, &three, start + 2 * long));
     }
 
     #[test]
     fn missed_heartbeats_are_detected_before_the_session_expires() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
-        sessions.follow(Some(1), &image(false), start);
-        assert_eq!(sessions.silent_for(TIMEOUT / 4, start), [(BROKER, EPOCH)]);
-        let heard = start + TIMEOUT / 8;
-        sessions.touch(BROKER, EPOCH, heard);
-        assert!(sessions.was_heard_since(BROKER, EPOCH, start));
-        assert!(!sessions.was_heard_since(BROKER, EPOCH, heard));
-        assert!(sessions.silent_for(TIMEOUT / 4, heard).is_empty());
-        assert_eq!(sessions.silent_for(TIMEOUT / 4, heard + TIMEOUT / 4), [(BROKER, EPOCH)]);
+        sessions.update_term(Some(1), &image(false), start);
+        assert_eq!(sessions.overdue_by(TIMEOUT / 4, start), [(BROKER, EPOCH)]);
+        let heartbeat_at = start + TIMEOUT / 8;
+        sessions.touch(BROKER, EPOCH, heartbeat_at);
+        assert!(sessions.has_heartbeat_since(BROKER, EPOCH, start));
+        assert!(!sessions.has_heartbeat_since(BROKER, EPOCH, heartbeat_at));
+        assert!(sessions.overdue_by(TIMEOUT / 4, heartbeat_at).is_empty());
+        assert_eq!(sessions.overdue_by(TIMEOUT / 4, heartbeat_at + TIMEOUT / 4), [(BROKER, EPOCH)]);
     }
 
     #[test]
     fn progress_tracks_the_applied_index_and_last_caught_up_time() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
-        sessions.follow(Some(1), &image(false), start);
-        assert_eq!(sessions.heard().count(), 0);
+        sessions.update_term(Some(1), &image(false), start);
+        assert_eq!(sessions.heartbeats().count(), 0);
         sessions.touch(BROKER, EPOCH, start);
-        sessions.progressed(BROKER, 7, 7);
+        sessions.record_progress(BROKER, 7, 7);
         let later = start + TIMEOUT / 2;
         sessions.touch(BROKER, EPOCH, later);
-        sessions.progressed(BROKER, 8, 9);
+        sessions.record_progress(BROKER, 8, 9);
         let progress = Progress { applied_index: 8, caught_up_at: Some(start) };
-        assert_eq!(sessions.heard().collect::<Vec<_>>(), [(BROKER, later, progress)]);
+        assert_eq!(sessions.heartbeats().collect::<Vec<_>>(), [(BROKER, later, progress)]);
     }
 
     #[test]
     fn fenced_broker_does_not_expire() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
-        sessions.follow(Some(1), &image(true), start);
+        sessions.update_term(Some(1), &image(true), start);
         sessions.touch(BROKER, EPOCH, start);
         assert!(sessions.expire(&image(true), start + TIMEOUT).is_empty());
     }
@@ -330,9 +348,9 @@ mod tests {
     #[test]
     fn new_controller_waits_a_full_session_before_fencing() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
-        sessions.follow(Some(1), &image(false), start);
+        sessions.update_term(Some(1), &image(false), start);
         let later = start + TIMEOUT / 2;
-        sessions.follow(Some(2), &image(false), later);
+        sessions.update_term(Some(2), &image(false), later);
         assert!(sessions.expire(&image(false), start + TIMEOUT).is_empty());
         assert_eq!(sessions.expire(&image(false), later + TIMEOUT), [(BROKER, EPOCH)]);
     }
@@ -340,7 +358,7 @@ mod tests {
     #[test]
     fn only_an_unfenced_broker_with_a_heartbeat_is_alive() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
-        sessions.follow(Some(1), &image(false), start);
+        sessions.update_term(Some(1), &image(false), start);
         assert!(!sessions.is_alive(BROKER, &image(false), start));
         sessions.touch(BROKER, EPOCH, start);
         assert!(sessions.is_alive(BROKER, &image(false), start + TIMEOUT / 2));
@@ -351,10 +369,10 @@ mod tests {
     #[test]
     fn sessions_are_extended_by_the_inactive_time() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
-        sessions.follow(Some(1), &image(false), start);
+        sessions.update_term(Some(1), &image(false), start);
         sessions.touch(BROKER, EPOCH, start);
-        sessions.follow(None, &image(false), start + TIMEOUT / 2);
-        sessions.follow(Some(1), &image(false), start + TIMEOUT);
+        sessions.update_term(None, &image(false), start + TIMEOUT / 2);
+        sessions.update_term(Some(1), &image(false), start + TIMEOUT);
         let end = start + TIMEOUT + TIMEOUT / 2;
         assert!(sessions.expire(&image(false), end - TIMEOUT / 4).is_empty());
         assert_eq!(sessions.expire(&image(false), end), [(BROKER, EPOCH)]);
@@ -363,36 +381,36 @@ mod tests {
     #[test]
     fn sessions_are_extended_after_a_process_pause() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
-        sessions.follow(Some(1), &image(false), start);
+        sessions.update_term(Some(1), &image(false), start);
         sessions.touch(BROKER, EPOCH, start);
         let end = start + 3 * TIMEOUT;
-        sessions.was_away_since(start);
-        sessions.follow(Some(1), &image(false), end);
+        sessions.mark_inactive_since(start);
+        sessions.update_term(Some(1), &image(false), end);
         assert!(sessions.expire(&image(false), end + TIMEOUT / 2).is_empty());
         assert_eq!(sessions.expire(&image(false), end + TIMEOUT), [(BROKER, EPOCH)]);
         // The extension is capped at one timeout, even for a heartbeat right after the pause.
         sessions.touch(BROKER, EPOCH, end);
-        sessions.was_away_since(start);
-        sessions.follow(Some(1), &image(false), end);
+        sessions.mark_inactive_since(start);
+        sessions.update_term(Some(1), &image(false), end);
         assert_eq!(sessions.expire(&image(false), end + TIMEOUT), [(BROKER, EPOCH)]);
     }
 
     #[test]
     fn grace_period_ends_with_a_heartbeat_or_the_timeout() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
-        assert!(!sessions.is_awaited(BROKER, &image(false), start));
-        sessions.follow(Some(1), &image(false), start);
-        assert!(sessions.is_awaited(BROKER, &image(false), start));
-        assert!(!sessions.is_awaited(BROKER, &image(true), start));
-        assert!(!sessions.is_awaited(BROKER, &image(false), start + TIMEOUT));
+        assert!(!sessions.is_in_grace_period(BROKER, &image(false), start));
+        sessions.update_term(Some(1), &image(false), start);
+        assert!(sessions.is_in_grace_period(BROKER, &image(false), start));
+        assert!(!sessions.is_in_grace_period(BROKER, &image(true), start));
+        assert!(!sessions.is_in_grace_period(BROKER, &image(false), start + TIMEOUT));
         sessions.touch(BROKER, EPOCH, start);
-        assert!(!sessions.is_awaited(BROKER, &image(false), start));
+        assert!(!sessions.is_in_grace_period(BROKER, &image(false), start));
     }
 
     #[test]
     fn broker_that_dies_right_after_unfencing_expires() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
-        sessions.follow(Some(1), &image(true), start);
+        sessions.update_term(Some(1), &image(true), start);
         assert!(sessions.expire(&image(false), start).is_empty());
         assert_eq!(sessions.expire(&image(false), start + TIMEOUT), [(BROKER, EPOCH)]);
     }
@@ -400,8 +418,8 @@ mod tests {
     #[test]
     fn standby_controller_expires_no_sessions() {
         let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
-        sessions.follow(Some(1), &image(false), start);
-        sessions.follow(None, &image(false), start);
+        sessions.update_term(Some(1), &image(false), start);
+        sessions.update_term(None, &image(false), start);
         assert!(sessions.expire(&image(false), start + 2 * TIMEOUT).is_empty());
     }
 }

@@ -16,8 +16,8 @@ use std::ops::Range;
 
 pub(crate) const FORMAT: &[u8] = b"format";
 pub(crate) const AUTOMATIC: &[u8] = b"raft/automatic";
-pub(crate) const FOUNDERS: &[u8] = b"raft/founders";
-pub(crate) const UNFILLED: &[u8] = b"raft/unfilled";
+pub(crate) const INITIAL_VOTERS: &[u8] = b"raft/founders";
+pub(crate) const CATCHING_UP: &[u8] = b"raft/unfilled";
 pub(crate) const VOTE: &[u8] = b"raft/vote";
 pub(crate) const COMMITTED: &[u8] = b"raft/committed";
 pub(crate) const PURGED: &[u8] = b"raft/purged";
@@ -65,7 +65,7 @@ mod tests {
         assert!(keys.iter().map(|key| log_index(key)).eq(indexes));
         let all = log_from(0);
         assert!(keys.iter().all(|key| all.contains(key)));
-        let others = [FOUNDERS, VOTE, COMMITTED, PURGED, SNAPSHOT];
+        let others = [INITIAL_VOTERS, VOTE, COMMITTED, PURGED, SNAPSHOT];
         assert!(others.iter().all(|key| !all.contains(&key.to_vec())));
     }
 }

@@ -4,26 +4,30 @@ mod balancer;
 pub mod blocking;
 mod controller;
 mod decision_counts;
+mod deprecated;
 mod downgrades;
 mod election_log;
 mod error;
 pub mod events;
+mod fencing;
 pub mod format;
-pub mod founding;
 mod heartbeats;
 mod keys;
 pub mod metadata_poll;
+mod observer;
 mod probe;
 mod published;
+pub mod quorum_bootstrap;
 mod quorum_loop;
 mod raft;
 mod recovery;
-mod watchdog;
-mod witness;
 
-pub use controller::{Controller, ControllerConfig, ControllerDoors};
+pub use controller::{Controller, ControllerConfig, ControllerEnv};
 pub use decision_counts::DecisionCounts;
 pub use error::Error;
 pub use format::{Format, Formatted};
+pub use observer::{HardState, Milestone, NoopObserver, Observer};
 pub use raft::{QuorumInfo, QuorumVoter, VoterEndpoint, VoterKey, message};
-pub use witness::{Milestone, Nobody, Vow, Witness};
+
+#[allow(deprecated)]
+pub use crate::deprecated::root::*;

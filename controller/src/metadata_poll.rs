@@ -11,14 +11,14 @@ use std::{
 };
 
 use bytes::Bytes;
-use client::door::Clock;
+use client::env::Clock;
 use metadata::RecordBatch;
 use protocol::{BrokerId, ErrorCode, Stored, Timestamp};
 use tokio::{sync::Semaphore, time::sleep};
 
 use crate::{
     VoterEndpoint,
-    published::{AppliedImage, News, Published},
+    published::{AppliedImage, Published, Update},
 };
 
 /// The maximum number of waiting polls, which exceeds any cluster's broker count. Further polls get
@@ -93,32 +93,33 @@ impl MetadataPolls {
     }
 
     /// Waits until an entry after the poll's index is applied, or the poll times out.
-    pub(crate) async fn until_news(&self, request: &MetadataPollRequest) {
-        let Ok(_place) = self.waiting.try_acquire() else { return };
+    pub(crate) async fn wait_for_update(&self, request: &MetadataPollRequest) {
+        let Ok(_permit) = self.waiting.try_acquire() else { return };
         let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0);
         let wait = Duration::from_millis(wait_ms).min(WAIT_MAX);
         tokio::select! {
             biased;
-            () = self.published.applied_after(request.applied_index) => {}
+            () = self.published.wait_for_entry_after(request.applied_index) => {}
             () = sleep(wait) => {}
         }
     }
 
     /// Builds a response with the changes applied after the poll's index.
-    pub(crate) fn answer(&self, request: &MetadataPollRequest) -> MetadataPollResponse {
+    pub(crate) fn respond(&self, request: &MetadataPollRequest) -> MetadataPollResponse {
         let index = request.applied_index;
         let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).min(RESPONSE_BYTES_MAX);
         let wall_clock = self.clock.now();
         let mut response = MetadataPollResponse { index, wall_clock, ..Default::default() };
-        let news = (bytes_max > 0).then(|| self.published.news(index, bytes_max)).flatten();
-        match news {
+        let update =
+            (bytes_max > 0).then(|| self.published.update_after(index, bytes_max)).flatten();
+        match update {
             None => {}
-            Some(News::Snapshot(applied)) => {
+            Some(Update::Snapshot(applied)) => {
                 let (index, bytes) = self.snapshot(&applied);
                 response.index = index;
                 response.snapshot = Some(bytes);
             }
-            Some(News::Changes { changes, index }) => {
+            Some(Update::Changes { changes, index }) => {
                 response.index = index;
                 response.entries = changes
                     .into_iter()

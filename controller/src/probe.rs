@@ -44,7 +44,7 @@ use crate::{
 
 /// The maximum number of queued disconnects. Beyond it, brokers are probed when they miss
 /// heartbeats.
-pub(crate) const BREAKS_MAX: usize = 1024;
+pub(crate) const DISCONNECTS_QUEUED_MAX: usize = 1024;
 
 /// The maximum number of concurrent probes.
 const PROBES_MAX: usize = 128;
@@ -59,7 +59,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 const HEARTBEATS_MISSED: u32 = 2;
 
 /// One registration of a broker: its id and broker epoch.
-pub(crate) type Registered = (BrokerId, BrokerEpoch);
+pub(crate) type BrokerIncarnation = (BrokerId, BrokerEpoch);
 
 /// The task that probes brokers while this node is the active controller.
 pub(crate) struct Prober {
@@ -72,33 +72,33 @@ pub(crate) struct Prober {
     /// `broker.heartbeat.interval.ms`.
     pub heartbeat_interval: Duration,
     /// The brokers whose heartbeat connection broke.
-    pub breaks: mpsc::Receiver<Registered>,
+    pub disconnects: mpsc::Receiver<BrokerIncarnation>,
 }
 
 /// Why a broker is probed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sign {
+enum ProbeReason {
     /// The broker's heartbeat connection broke.
-    Break,
+    Disconnect,
     /// The broker has missed heartbeats.
-    Silence,
+    MissedHeartbeats,
 }
 
 /// The result of a probe.
-struct Probed {
-    whom: Registered,
+struct ProbeResult {
+    target: BrokerIncarnation,
     /// If all endpoints refused, the start of the first refused attempt.
     refused: Option<Instant>,
 }
 
-type Probes = FuturesUnordered<BoxFuture<'static, Probed>>;
+type Probes = FuturesUnordered<BoxFuture<'static, ProbeResult>>;
 
 impl Prober {
     pub(crate) async fn run(mut self) {
         let quorum = self.quorum.clone();
-        let _needed = quorum.needs("the broker prober");
-        while quorum.activated().await.is_ok() {
-            if let Some(term) = quorum.leads() {
+        let _panic_guard = quorum.panic_guard("the broker prober");
+        while quorum.wait_for_leadership().await.is_ok() {
+            if let Some(term) = quorum.leading_term() {
                 self.probe_while_active(term).await;
             }
         }
@@ -106,29 +106,29 @@ impl Prober {
 
     async fn probe_while_active(&mut self, term: u64) {
         let image = self.published.current().image.clone();
-        locked(&self.sessions).follow(Some(term), &image, Instant::now());
+        locked(&self.sessions).update_term(Some(term), &image, Instant::now());
         let quorum = self.quorum.clone();
-        let mut deposed = std::pin::pin!(quorum.deposed());
+        let mut deposed = std::pin::pin!(quorum.wait_for_leadership_loss());
         let mut probes = Probes::new();
-        let mut under_way = BTreeSet::new();
-        let mut look_at = Instant::now();
+        let mut in_flight = BTreeSet::new();
+        let mut next_check = Instant::now();
         loop {
             tokio::select! {
                 biased;
                 () = &mut deposed => return,
-                Some(probed) = probes.next(), if !probes.is_empty() => {
-                    under_way.remove(&probed.whom);
-                    self.conclude(&probed).await;
+                Some(result) = probes.next(), if !probes.is_empty() => {
+                    in_flight.remove(&result.target);
+                    self.fence_if_refused(&result).await;
                 }
-                Some(broken) = self.breaks.recv() => {
-                    self.probe(broken, Sign::Break, &mut under_way, &probes);
+                Some(broken) = self.disconnects.recv() => {
+                    self.probe(broken, ProbeReason::Disconnect, &mut in_flight, &probes);
                 }
-                () = sleep_until(look_at) => {
-                    look_at = Instant::now() + self.heartbeat_interval;
+                () = sleep_until(next_check) => {
+                    next_check = Instant::now() + self.heartbeat_interval;
                     let missed = self.heartbeat_interval * HEARTBEATS_MISSED;
-                    let silent = locked(&self.sessions).silent_for(missed, Instant::now());
-                    for whom in silent {
-                        self.probe(whom, Sign::Silence, &mut under_way, &probes);
+                    let silent = locked(&self.sessions).overdue_by(missed, Instant::now());
+                    for target in silent {
+                        self.probe(target, ProbeReason::MissedHeartbeats, &mut in_flight, &probes);
                     }
                 }
             }
@@ -139,41 +139,43 @@ impl Prober {
     /// or replaced.
     fn probe(
         &self,
-        whom: Registered,
-        sign: Sign,
-        under_way: &mut BTreeSet<Registered>,
+        target: BrokerIncarnation,
+        reason: ProbeReason,
+        in_flight: &mut BTreeSet<BrokerIncarnation>,
         probes: &Probes,
     ) {
         let image = self.published.current().image.clone();
-        let registration = image.brokers().get(whom.0);
-        let Some(broker) = registration.filter(|broker| broker.epoch == whom.1 && !broker.fenced)
+        let registration = image.brokers().get(target.0);
+        let Some(broker) = registration.filter(|broker| broker.epoch == target.1 && !broker.fenced)
         else {
             return;
         };
-        if under_way.len() >= PROBES_MAX || !under_way.insert(whom) {
+        if in_flight.len() >= PROBES_MAX || !in_flight.insert(target) {
             return;
         }
         let (net, endpoints, own) = (self.net.clone(), broker.endpoints.clone(), self.node);
         probes.push(Box::pin(async move {
-            let Some(refused) = when_refused(&*net, &endpoints).await else {
-                return Probed { whom, refused: None };
+            let Some(refused) = probe_endpoints(&*net, &endpoints).await else {
+                return ProbeResult { target, refused: None };
             };
             let others = image.brokers().iter();
             let others: Vec<_> = others
-                .filter(|other| !other.fenced && other.id != whom.0 && other.id != own)
+                .filter(|other| !other.fenced && other.id != target.0 && other.id != own)
                 .flat_map(|other| &other.endpoints)
                 .collect();
-            let counts = match sign {
-                Sign::Break if others.is_empty() => true,
+            let is_conclusive = match reason {
+                ProbeReason::Disconnect if others.is_empty() => true,
                 _ => reaches_any(&*net, others.into_iter()).await,
             };
-            Probed { whom, refused: counts.then_some(refused) }
+            ProbeResult { target, refused: is_conclusive.then_some(refused) }
         }));
     }
 
-    async fn conclude(&self, probed: &Probed) {
-        let Probed { whom: (id, epoch), refused: Some(tried) } = *probed else { return };
-        if locked(&self.sessions).was_heard_since(id, epoch, tried) {
+    async fn fence_if_refused(&self, result: &ProbeResult) {
+        let ProbeResult { target: (id, epoch), refused: Some(attempted_at) } = *result else {
+            return;
+        };
+        if locked(&self.sessions).has_heartbeat_since(id, epoch, attempted_at) {
             return;
         }
         tracing::info!(
@@ -183,7 +185,7 @@ impl Prober {
         let sessions = self.sessions.clone();
         let fenced = self.proposer.submit(move |image, context| {
             // A heartbeat arrived while this decision was queued.
-            if locked(&sessions).was_heard_since(id, epoch, tried) {
+            if locked(&sessions).has_heartbeat_since(id, epoch, attempted_at) {
                 return Decision::unchanged(());
             }
             image.fence_broker(id, epoch, FenceReason::Gone, context.settings)
@@ -211,24 +213,27 @@ async fn reaches_any(net: &dyn Net, endpoints: impl Iterator<Item = &BrokerEndpo
 
 /// If all endpoints refuse connections, returns the start of the first refused attempt. An
 /// unreachable endpoint makes the probe inconclusive.
-pub(crate) async fn when_refused(net: &dyn Net, endpoints: &[BrokerEndpoint]) -> Option<Instant> {
+pub(crate) async fn probe_endpoints(
+    net: &dyn Net,
+    endpoints: &[BrokerEndpoint],
+) -> Option<Instant> {
     let mut first = None;
     for endpoint in endpoints {
-        let tried = timeout(PROBE_TIME_MAX, when_refused_at(net, endpoint)).await.ok()?;
-        first = first.or(Some(tried));
+        let attempted_at = timeout(PROBE_TIME_MAX, wait_for_refusal(net, endpoint)).await.ok()?;
+        first = first.or(Some(attempted_at));
     }
     first
 }
 
 /// Connects until the endpoint refuses, and returns the start of that attempt. Does not return
 /// while a connection stays open.
-async fn when_refused_at(net: &dyn Net, endpoint: &BrokerEndpoint) -> Instant {
+async fn wait_for_refusal(net: &dyn Net, endpoint: &BrokerEndpoint) -> Instant {
     loop {
-        let tried = Instant::now();
+        let attempted_at = Instant::now();
         match net.connect(&endpoint.host, endpoint.port).await {
             // No request is sent, so the read only returns when the connection closes.
             Ok(mut connection) => drop(connection.read_u8().await),
-            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => return tried,
+            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => return attempted_at,
             // The connection may have been reset right after it was established.
             Err(_) => {}
         }
@@ -252,10 +257,10 @@ mod tests {
     async fn only_a_refused_connection_means_the_process_is_gone() {
         let listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
         let port = listener.local_addr().port();
-        assert_eq!(when_refused(&Tcp, &[endpoint(port)]).await, None);
+        assert_eq!(probe_endpoints(&Tcp, &[endpoint(port)]).await, None);
         drop(listener);
-        assert!(when_refused(&Tcp, &[endpoint(port)]).await.is_some());
-        assert_eq!(when_refused(&Tcp, &[]).await, None);
+        assert!(probe_endpoints(&Tcp, &[endpoint(port)]).await.is_some());
+        assert_eq!(probe_endpoints(&Tcp, &[]).await, None);
     }
 
     #[tokio::test]
@@ -265,13 +270,13 @@ mod tests {
         let dies = async move {
             let accepted = listener.accept().await.unwrap();
             // The process cannot send a heartbeat after this instant.
-            let last_words = Instant::now();
+            let exited_at = Instant::now();
             drop(listener);
             drop(accepted);
-            last_words
+            exited_at
         };
-        let (refused, last_words) = tokio::join!(when_refused(&Tcp, &endpoints), dies);
-        assert!(refused.unwrap() > last_words);
+        let (refused, exited_at) = tokio::join!(probe_endpoints(&Tcp, &endpoints), dies);
+        assert!(refused.unwrap() > exited_at);
     }
 
     #[tokio::test]
@@ -309,7 +314,7 @@ mod tests {
 
     #[tokio::test]
     async fn immediate_reset_is_retried() {
-        assert!(when_refused(&Closing::default(), &[endpoint(9092)]).await.is_some());
+        assert!(probe_endpoints(&Closing::default(), &[endpoint(9092)]).await.is_some());
     }
 
     #[tokio::test]
@@ -317,6 +322,6 @@ mod tests {
         let gone = Tcp.listen("127.0.0.1", 0).await.unwrap().local_addr().port();
         let listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
         let endpoints = [endpoint(gone), endpoint(listener.local_addr().port())];
-        assert_eq!(when_refused(&Tcp, &endpoints).await, None);
+        assert_eq!(probe_endpoints(&Tcp, &endpoints).await, None);
     }
 }

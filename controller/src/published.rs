@@ -47,7 +47,7 @@ pub(crate) struct Change {
 
 /// The update for a reader at a given index.
 #[derive(Debug)]
-pub(crate) enum News {
+pub(crate) enum Update {
     /// The changes after the reader's index, and the index that they lead to.
     Changes { changes: Vec<Change>, index: i64 },
     /// The whole image, because the changes are no longer retained.
@@ -84,27 +84,27 @@ impl Published {
     /// Publishes the image and the changes of newly applied entries.
     pub(crate) fn advance(&self, applied: AppliedImage, changes: Vec<Change>) {
         let mut recent = self.recent();
-        changes.into_iter().for_each(|change| recent.keep(change));
-        self.show(recent, applied);
+        changes.into_iter().for_each(|change| recent.push(change));
+        self.publish(recent, applied);
     }
 
     /// Publishes an image from a snapshot, and drops the retained changes.
-    pub(crate) fn restart(&self, applied: AppliedImage) {
+    pub(crate) fn reset(&self, applied: AppliedImage) {
         let mut recent = self.recent();
         *recent = Recent { floor: applied.index(), ..Recent::default() };
-        self.show(recent, applied);
+        self.publish(recent, applied);
     }
 
     /// Swaps the image under the lock, so that [`Published::update_after`] sees a matching image
     /// and changes.
-    fn show(&self, recent: MutexGuard<'_, Recent>, applied: AppliedImage) {
+    fn publish(&self, recent: MutexGuard<'_, Recent>, applied: AppliedImage) {
         self.current.store(Arc::new(applied));
         drop(recent);
         self.applied.notify_waiters();
     }
 
     /// Waits until an entry after this index is applied.
-    pub(crate) async fn applied_after(&self, index: i64) {
+    pub(crate) async fn wait_for_entry_after(&self, index: i64) {
         loop {
             let mut applied = std::pin::pin!(self.applied.notified());
             applied.as_mut().enable();
@@ -117,14 +117,14 @@ impl Published {
 
     /// The update for a reader at `index`, or `None` if it is current. Changes are limited to about
     /// `bytes_max` bytes, but the first is always included.
-    pub(crate) fn news(&self, index: i64, bytes_max: usize) -> Option<News> {
+    pub(crate) fn update_after(&self, index: i64, bytes_max: usize) -> Option<Update> {
         let recent = self.recent();
         let current = self.current();
         if current.index() <= index {
             return None;
         }
         if index < recent.floor {
-            return Some(News::Snapshot(current));
+            return Some(Update::Snapshot(current));
         }
         let (mut changes, mut bytes) = (Vec::new(), 0);
         for change in recent.changes.iter().filter(|change| change.index > index) {
@@ -133,11 +133,11 @@ impl Published {
                 && let Some(last) = changes.last()
             {
                 let Change { index, .. } = *last;
-                return Some(News::Changes { changes, index });
+                return Some(Update::Changes { changes, index });
             }
             changes.push(change.clone());
         }
-        Some(News::Changes { changes, index: current.index() })
+        Some(Update::Changes { changes, index: current.index() })
     }
 
     /// Whether all changes after an index are retained.
@@ -151,13 +151,13 @@ impl Published {
 }
 
 impl Recent {
-    fn keep(&mut self, change: Change) {
+    fn push(&mut self, change: Change) {
         self.bytes += size(&change.batch);
         self.changes.push_back(change);
         while self.changes.len() > CHANGES_KEPT_MAX || self.bytes > CHANGES_KEPT_BYTES_MAX {
-            let Some(forgotten) = self.changes.pop_front() else { break };
-            self.bytes -= size(&forgotten.batch);
-            self.floor = forgotten.index;
+            let Some(evicted) = self.changes.pop_front() else { break };
+            self.bytes -= size(&evicted.batch);
+            self.floor = evicted.index;
         }
     }
 }
@@ -185,9 +185,9 @@ mod tests {
         Change { index, batch: RecordBatch { records: vec![Bytes::from(vec![0; bytes])] } }
     }
 
-    fn indexes(news: Option<News>) -> (Vec<i64>, i64) {
-        match news {
-            Some(News::Changes { changes, index }) => {
+    fn indexes(update: Option<Update>) -> (Vec<i64>, i64) {
+        match update {
+            Some(Update::Changes { changes, index }) => {
                 (changes.iter().map(|change| change.index).collect(), index)
             }
             other => panic!("{other:?}"),
@@ -197,27 +197,27 @@ mod tests {
     #[test]
     fn update_has_the_changes_after_an_index() {
         let published = Published::default();
-        assert!(published.news(-1, 100).is_none());
+        assert!(published.update_after(-1, 100).is_none());
         published.advance(applied(3), vec![change(1, 1), change(3, 1)]);
-        assert_eq!(indexes(published.news(-1, 100)), (vec![1, 3], 3));
-        assert_eq!(indexes(published.news(1, 100)), (vec![3], 3));
-        assert!(published.news(3, 100).is_none());
-        assert!(published.news(7, 100).is_none());
+        assert_eq!(indexes(published.update_after(-1, 100)), (vec![1, 3], 3));
+        assert_eq!(indexes(published.update_after(1, 100)), (vec![3], 3));
+        assert!(published.update_after(3, 100).is_none());
+        assert!(published.update_after(7, 100).is_none());
     }
 
     #[test]
     fn entry_without_changes_advances_the_index() {
         let published = Published::default();
         published.advance(applied(4), vec![]);
-        assert_eq!(indexes(published.news(3, 100)), (vec![], 4));
+        assert_eq!(indexes(published.update_after(3, 100)), (vec![], 4));
     }
 
     #[test]
     fn update_respects_the_size_limit_but_has_at_least_one_change() {
         let published = Published::default();
         published.advance(applied(9), vec![change(1, 60), change(2, 60), change(5, 60)]);
-        assert_eq!(indexes(published.news(-1, 130)), (vec![1, 2], 2));
-        assert_eq!(indexes(published.news(2, 10)), (vec![5], 9));
+        assert_eq!(indexes(published.update_after(-1, 130)), (vec![1, 2], 2));
+        assert_eq!(indexes(published.update_after(2, 10)), (vec![5], 9));
     }
 
     #[test]
@@ -225,18 +225,18 @@ mod tests {
         let published = Published::default();
         let large = CHANGES_KEPT_BYTES_MAX / 2;
         published.advance(applied(3), vec![change(1, large), change(2, large), change(3, large)]);
-        assert!(matches!(published.news(0, 100), Some(News::Snapshot(_))));
-        assert_eq!(indexes(published.news(1, usize::MAX)), (vec![2, 3], 3));
+        assert!(matches!(published.update_after(0, 100), Some(Update::Snapshot(_))));
+        assert_eq!(indexes(published.update_after(1, usize::MAX)), (vec![2, 3], 3));
     }
 
     #[test]
     fn snapshot_drops_earlier_changes() {
         let published = Published::default();
         published.advance(applied(3), vec![change(1, 1), change(3, 1)]);
-        published.restart(applied(8));
-        assert!(matches!(published.news(3, 100), Some(News::Snapshot(_))));
+        published.reset(applied(8));
+        assert!(matches!(published.update_after(3, 100), Some(Update::Snapshot(_))));
         published.advance(applied(9), vec![change(9, 1)]);
-        assert_eq!(indexes(published.news(8, 100)), (vec![9], 9));
+        assert_eq!(indexes(published.update_after(8, 100)), (vec![9], 9));
     }
 
     #[tokio::test]
@@ -244,7 +244,7 @@ mod tests {
         let published = Arc::new(Published::default());
         let waiting = tokio::spawn({
             let published = published.clone();
-            async move { published.applied_after(1).await }
+            async move { published.wait_for_entry_after(1).await }
         });
         tokio::task::yield_now().await;
         published.advance(applied(1), vec![]);

@@ -11,7 +11,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use client::door::{Clock, Entropy};
+use client::env::{Clock, Entropy};
 use metadata::{
     ClusterImage, DecideContext, Decision, Event, MetadataRecord, MetadataVersion, RecordBatch,
     Settings,
@@ -22,9 +22,9 @@ use tokio::sync::{mpsc, oneshot};
 use crate::{
     decision_counts::DecisionCounter,
     election_log::log_elections,
+    observer::Observer,
     published::Published,
     raft::{Outcome, Proposal, Quorum, Rejected, Stamp},
-    witness::Witness,
 };
 
 /// The capacity of the request queue. Further callers wait.
@@ -58,11 +58,11 @@ impl Proposer {
         R: Send + 'static,
         F: FnOnce(&ClusterImage, &mut DecideContext<'_>) -> Decision<R> + Send + 'static,
     {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let request = Request { decide: Some(decide), response: None, reply };
         let queued = self.queue.send(Box::new(request)).await;
         queued.map_err(|_| ErrorCode::NotController)?;
-        answer.await.map_err(|_| ErrorCode::NotController)?
+        response.await.map_err(|_| ErrorCode::NotController)?
     }
 }
 
@@ -76,7 +76,7 @@ pub(crate) trait Pending: Send {
     ) -> Vec<MetadataRecord>;
 
     /// Sends the stored response, or the error.
-    fn answer(self: Box<Self>, outcome: Result<(), ErrorCode>);
+    fn respond(self: Box<Self>, outcome: Result<(), ErrorCode>);
 }
 
 struct Request<R, F> {
@@ -101,11 +101,11 @@ where
         records
     }
 
-    fn answer(self: Box<Self>, outcome: Result<(), ErrorCode>) {
+    fn respond(self: Box<Self>, outcome: Result<(), ErrorCode>) {
         let Self { response, reply, .. } = *self;
-        let answer = outcome.map(|()| response.expect("a successful request has been decided"));
+        let result = outcome.map(|()| response.expect("a successful request has been decided"));
         // The caller may have been cancelled.
-        let _ = reply.send(answer);
+        let _ = reply.send(result);
     }
 }
 
@@ -114,12 +114,12 @@ where
 pub(crate) struct QuorumLoop {
     pub quorum: Arc<Quorum>,
     pub published: Arc<Published>,
-    pub decided: Arc<DecisionCounter>,
+    pub decision_counter: Arc<DecisionCounter>,
     /// This node.
     pub node: BrokerId,
     pub clock: Arc<dyn Clock>,
     pub entropy: Arc<dyn Entropy>,
-    pub witness: Arc<dyn Witness>,
+    pub observer: Arc<dyn Observer>,
     pub cluster_id: Arc<str>,
     pub settings: Arc<Settings>,
     /// The records of a new cluster's first entry.
@@ -140,11 +140,11 @@ struct Draft {
 }
 
 impl Draft {
-    fn on(scratch: ClusterImage) -> Self {
+    fn new(scratch: ClusterImage) -> Self {
         Self { scratch, batch: RecordBatch::default(), bytes: 0, events: Vec::new() }
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.batch.records.len() < RECORDS_PER_PROPOSAL_MAX && self.bytes < BYTES_PER_PROPOSAL_MAX
     }
 
@@ -176,7 +176,7 @@ impl Draft {
 }
 
 /// A decided batch of requests with its proposal.
-struct Decided {
+struct DecidedBatch {
     requests: Requests,
     proposal: Proposal,
     events: Vec<Event>,
@@ -193,30 +193,30 @@ pub(crate) fn queue() -> (Proposer, Queue) {
 impl QuorumLoop {
     /// Runs until every [`Proposer`] is dropped.
     pub(crate) async fn run(self, mut queue: Queue) {
-        let _needed = self.quorum.needs("the quorum loop");
+        let _panic_guard = self.quorum.panic_guard("the quorum loop");
         let mut drained = Vec::new();
         while queue.recv_many(&mut drained, REQUESTS_PER_PROPOSAL_MAX).await > 0 {
             let mut requests: Requests = drained.drain(..).collect();
             while !requests.is_empty() {
-                self.round(&mut requests).await;
+                self.process_batch(&mut requests).await;
             }
         }
     }
 
     /// Decides as many requests as fit in one entry, proposes the entry and responds.
-    async fn round(&self, requests: &mut Requests) {
-        if self.quorum.leads().is_none() {
-            return answer(std::mem::take(requests), Err(ErrorCode::NotController));
+    async fn process_batch(&self, requests: &mut Requests) {
+        if self.quorum.leading_term().is_none() {
+            return respond_all(std::mem::take(requests), Err(ErrorCode::NotController));
         }
-        let Decided { requests: mut decided, proposal, events, after } = self.decide(requests);
+        let DecidedBatch { requests: mut decided, proposal, events, after } = self.decide(requests);
         if bug!(PublishUncommittedMetadata) {
             self.acknowledge(std::mem::take(&mut decided), after);
         }
         if let Err(error) = self.propose(proposal).await {
-            return answer(decided, Err(error));
+            return respond_all(decided, Err(error));
         }
         for event in &events {
-            self.decided.count(event);
+            self.decision_counter.count(event);
         }
         log_elections(&events);
         self.acknowledge(decided, after);
@@ -224,18 +224,18 @@ impl QuorumLoop {
 
     fn acknowledge(&self, requests: Requests, after: Option<i64>) {
         if let Some(after) = after {
-            self.witness.acknowledged(self.node, after);
+            self.observer.acknowledged(self.node, after);
         }
-        answer(requests, Ok(()));
+        respond_all(requests, Ok(()));
     }
 
-    fn decide(&self, requests: &mut Requests) -> Decided {
+    fn decide(&self, requests: &mut Requests) -> DecidedBatch {
         let applied = self.published.current();
-        let mut draft = Draft::on(ClusterImage::clone(&applied.image));
+        let mut draft = Draft::new(ClusterImage::clone(&applied.image));
         if draft.scratch.features().level(MetadataVersion::FEATURE) == 0 {
             draft.add(&self.bootstrap).expect("the bootstrap records are below the size limit");
         }
-        let minimum = draft.scratch.agree_on_min_insync_replicas(&self.settings);
+        let minimum = draft.scratch.init_cluster_min_insync_replicas(&self.settings);
         draft.add(minimum.as_slice()).expect("one config record is below the size limit");
 
         let mut context = DecideContext {
@@ -245,34 +245,39 @@ impl QuorumLoop {
             new_id: &mut || self.entropy.uuid(),
         };
         let mut decided = Requests::new();
-        while draft.has_room()
+        while draft.has_capacity()
             && let Some(mut request) = requests.pop_front()
         {
             let records = request.decide(&draft.scratch, &mut context);
             match draft.add(&records) {
                 Ok(()) => decided.push_back(request),
-                Err(error) => request.answer(Err(error)),
+                Err(error) => request.respond(Err(error)),
             }
         }
         let Draft { batch, events, .. } = draft;
         let stamp = Stamp { at: self.clock.now(), by: self.node };
         let after = (!batch.records.is_empty()).then(|| applied.index());
         let proposal = Proposal { base: applied.changed, batch, stamp };
-        Decided { requests: decided, proposal, events, after }
+        DecidedBatch { requests: decided, proposal, events, after }
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<(), ErrorCode> {
         if proposal.batch.records.is_empty() {
             // A read-only response is valid only if leadership is confirmed after the read, because
             // the process may have been paused before it.
-            return self.quorum.confirm().await.map(drop).ok_or(ErrorCode::NotController);
+            return self
+                .quorum
+                .confirm_leadership()
+                .await
+                .map(drop)
+                .ok_or(ErrorCode::NotController);
         }
         let outcome = tokio::select! {
             biased;
             outcome = self.quorum.propose(proposal) => outcome,
             // An isolated leader could wait forever. If the entry is committed later, its base
             // determines whether it applies.
-            () = self.quorum.replaced() => Err(Rejected::NotLeader),
+            () = self.quorum.wait_for_replacement() => Err(Rejected::NotLeader),
         };
         match outcome {
             Ok(Outcome::Replayed) => Ok(()),
@@ -286,8 +291,8 @@ impl QuorumLoop {
     }
 }
 
-fn answer(requests: Requests, outcome: Result<(), ErrorCode>) {
+fn respond_all(requests: Requests, outcome: Result<(), ErrorCode>) {
     for request in requests {
-        request.answer(outcome);
+        request.respond(outcome);
     }
 }

@@ -3,13 +3,12 @@
 //! The rest of the crate can propose records, check whether this node is the active controller, and
 //! pass in the other voters' requests.
 
-mod alarm;
-mod answers;
 mod election;
+mod fault_handler;
+mod handlers;
 mod incoming;
 mod latency;
 mod leadership;
-mod levels;
 mod log_store;
 pub mod message;
 mod network;
@@ -21,6 +20,7 @@ mod state_machine;
 mod stored;
 mod timer;
 mod type_config;
+mod upgrade_check;
 mod watch;
 mod writer;
 
@@ -46,8 +46,8 @@ use tokio::{
 
 pub use self::type_config::{VoterEndpoint, VoterKey};
 use self::{
-    alarm::{Alarm, Armed},
-    incoming::Incoming,
+    fault_handler::{FaultHandler, PanicGuard},
+    incoming::IncomingSnapshot,
     latency::Latencies,
     log_store::{LogEnd, LogStore},
     network::Network,
@@ -55,7 +55,7 @@ use self::{
     peer_link::{CALL_TIME_MAX, Links},
     runtime::Instant as RuntimeInstant,
     snapshots::Snapshots,
-    state_machine::{Shown, StateMachine},
+    state_machine::{Publisher, StateMachine},
     timer::ElectionTimer,
     type_config::{LogId, TypeConfig},
 };
@@ -64,7 +64,7 @@ pub(crate) use self::{
     stored::Position,
     type_config::{Outcome, Proposal, Stamp},
 };
-use crate::{Error, Witness, blocking, events::EventLog, published::Published};
+use crate::{Error, Observer, blocking, events::EventLog, published::Published};
 
 /// The configuration of the quorum.
 #[derive(Clone, Debug)]
@@ -92,7 +92,7 @@ pub(crate) struct QuorumParts {
     pub net: Arc<dyn Net>,
     pub published: Arc<Published>,
     pub events: Arc<EventLog>,
-    pub witness: Arc<dyn Witness>,
+    pub observer: Arc<dyn Observer>,
 }
 
 /// How long a snapshot may take to be built and stored.
@@ -112,11 +112,11 @@ pub(crate) struct Quorum {
     config: QuorumConfig,
     network: Network,
     published: Arc<Published>,
-    alarm: Arc<Alarm>,
-    witness: Arc<dyn Witness>,
-    incoming: Mutex<Incoming>,
+    fault_handler: Arc<FaultHandler>,
+    observer: Arc<dyn Observer>,
+    incoming: Mutex<IncomingSnapshot>,
     /// The cluster id and target of the last misdirected request, so that it is logged only once.
-    last_mistaken: Mutex<Option<(String, VoterKey)>>,
+    last_misdirected: Mutex<Option<(String, VoterKey)>>,
     /// `None` unless this node started as a newcomer.
     newcomer: Option<Newcomer>,
     log: LogEnd,
@@ -125,7 +125,7 @@ pub(crate) struct Quorum {
     /// Held exclusively while this node votes, and shared while it handles a leader's request.
     ballot_lock: RwLock<()>,
     /// Whether this leader is resigning, so that another voter can be elected.
-    gives_way: AtomicBool,
+    is_resigning: AtomicBool,
 }
 
 /// Why a proposal failed.
@@ -171,25 +171,35 @@ impl Quorum {
     /// # Errors
     /// The store cannot be read, or the settings are inconsistent.
     pub(crate) async fn start(config: QuorumConfig, parts: QuorumParts) -> Result<Self, Error> {
-        let QuorumParts { store, net, published, events, witness } = parts;
+        let QuorumParts { store, net, published, events, observer } = parts;
         let raft_config = raft_config(&config)?;
-        let (alarm, latencies) = (Arc::<Alarm>::default(), Arc::<Mutex<Latencies>>::default());
-        let shown = Shown {
+        let (fault_handler, latencies) =
+            (Arc::<FaultHandler>::default(), Arc::<Mutex<Latencies>>::default());
+        let publisher = Publisher {
             node: config.key.node_id,
             published: published.clone(),
             events,
-            witness: witness.clone(),
+            observer: observer.clone(),
         };
         let loading = {
-            let (alarm, latencies) = (alarm.clone(), latencies.clone());
+            let (fault_handler, latencies) = (fault_handler.clone(), latencies.clone());
             let election_timeout = config.election_timeout;
             move || {
-                let witness = shown.witness.clone();
-                let log =
-                    LogStore::open(store.clone(), shown.node, witness, latencies, alarm.clone())?;
+                let observer = publisher.observer.clone();
+                let log = LogStore::open(
+                    store.clone(),
+                    publisher.node,
+                    observer,
+                    latencies,
+                    fault_handler.clone(),
+                )?;
                 let newcomer = Newcomer::load(&*store, log.has_voted(), election_timeout)?;
-                let machine =
-                    StateMachine::load(&log, Arc::new(Snapshots::new(store)), shown, alarm)?;
+                let machine = StateMachine::load(
+                    &log,
+                    Arc::new(Snapshots::new(store)),
+                    publisher,
+                    fault_handler,
+                )?;
                 Ok::<_, Error>((log, newcomer.filter(|_| !bug!(WipedVoterVotes)), machine))
             }
         };
@@ -204,25 +214,26 @@ impl Quorum {
         let raft =
             Raft::new(config.key, Arc::new(raft_config), network.clone(), log.clone(), machine)
                 .await;
-        let raft = raft.map_err(stopped)?;
+        let raft = raft.map_err(stopped_error)?;
         let _first = network.metrics.set(raft.metrics());
-        let may_have_promised = log.has_voted() && !bug!(VoteImmediatelyAfterRestart);
-        let timer = ElectionTimer::new(config.election_timeout, may_have_promised, Instant::now());
+        let may_have_granted_lease = log.has_voted() && !bug!(VoteImmediatelyAfterRestart);
+        let timer =
+            ElectionTimer::new(config.election_timeout, may_have_granted_lease, Instant::now());
         let quorum = Self {
             raft,
             config,
             network,
             published,
-            alarm,
-            witness,
+            fault_handler,
+            observer,
             incoming: Mutex::default(),
-            last_mistaken: Mutex::default(),
+            last_misdirected: Mutex::default(),
             newcomer,
             log: log.end(),
             timer: Mutex::new(timer),
             latencies,
             ballot_lock: RwLock::new(()),
-            gives_way: AtomicBool::new(false),
+            is_resigning: AtomicBool::new(false),
         };
         if let Err(error) = quorum.join().await {
             quorum.shut_down().await;
@@ -234,39 +245,39 @@ impl Quorum {
     /// Writes the initial membership into an empty log; every initial voter writes the same one. A
     /// single voter is elected immediately.
     async fn join(&self) -> Result<(), Error> {
-        let has_voters = self.is_founded().await?;
+        let has_voters = self.is_initialized().await?;
         if !has_voters {
             if self.config.voters.is_empty() {
                 // The voters are still to be discovered, or this node waits for a leader to contact
                 // it.
                 return Ok(());
             }
-            self.found(self.config.voters.clone()).await?;
+            self.initialize(self.config.voters.clone()).await?;
         }
         // Query the core, because metrics may not have been published yet.
         let key = self.config.key;
         let alone = self
             .raft
             .with_raft_state(move |state| state.membership_state.effective().voter_ids().eq([key]));
-        if !alone.await.map_err(stopped)? {
+        if !alone.await.map_err(stopped_error)? {
             return Ok(());
         }
         if has_voters {
             // Otherwise `initialize` has already started an election.
-            self.raft.trigger().elect(false).await.map_err(stopped)?;
+            self.raft.trigger().elect(false).await.map_err(stopped_error)?;
         }
-        let activated = timeout(ACTIVATION_TIMEOUT, self.activated()).await;
+        let activated = timeout(ACTIVATION_TIMEOUT, self.wait_for_leadership()).await;
         activated.unwrap_or(Err(Error::NotActive(ACTIVATION_TIMEOUT)))
     }
 
     /// Whether this node's Raft state is initialized: its log is not empty, or it has received a
     /// vote request.
-    pub(crate) async fn is_founded(&self) -> Result<bool, Error> {
-        self.raft.is_initialized().await.map_err(stopped)
+    pub(crate) async fn is_initialized(&self) -> Result<bool, Error> {
+        self.raft.is_initialized().await.map_err(stopped_error)
     }
 
     /// Writes the initial membership, if the log is still empty.
-    pub(crate) async fn found(
+    pub(crate) async fn initialize(
         &self,
         voters: BTreeMap<VoterKey, VoterEndpoint>,
     ) -> Result<(), Error> {
@@ -276,7 +287,7 @@ impl Quorum {
             // Another voter initialized first, and this node has already received its entries.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(RaftError::APIError(error)) => Err(Error::Settings(error.to_string())),
-            Err(RaftError::Fatal(fatal)) => Err(stopped(fatal)),
+            Err(RaftError::Fatal(fatal)) => Err(stopped_error(fatal)),
         }
     }
 
@@ -285,11 +296,11 @@ impl Quorum {
         let voters = |state: &openraft::RaftState<TypeConfig>| {
             state.membership_state.effective().voter_ids().collect()
         };
-        self.raft.with_raft_state(voters).await.map_err(stopped)
+        self.raft.with_raft_state(voters).await.map_err(stopped_error)
     }
 
     /// Waits until the log has a membership.
-    pub(crate) async fn has_voters(&self) {
+    pub(crate) async fn wait_for_membership(&self) {
         let mut metrics = self.raft.metrics();
         while metrics.borrow_and_update().membership_config.voter_ids().next().is_none() {
             if metrics.changed().await.is_err() {
@@ -299,8 +310,8 @@ impl Quorum {
     }
 
     /// Stops the quorum because of an unrecoverable fault.
-    pub(crate) fn give_up(&self, error: Error) {
-        self.alarm.raise(error);
+    pub(crate) fn fail(&self, error: Error) {
+        self.fault_handler.raise(error);
     }
 
     /// Waits until the quorum stops on this node. Apart from shutdown, that happens only on a fault
@@ -316,22 +327,22 @@ impl Quorum {
         };
         tokio::select! {
             biased;
-            reason = self.alarm.raised() => reason,
+            reason = self.fault_handler.wait_for_fault() => reason,
             () = core_ends => self.stop_reason(),
         }
     }
 
     /// Returns a guard that stops the quorum if the caller panics while holding it. `place` names
     /// the caller in the error.
-    pub(crate) fn needs(&self, place: &str) -> Armed<'_> {
-        self.alarm.arm(place.to_owned())
+    pub(crate) fn panic_guard(&self, place: &str) -> PanicGuard<'_> {
+        self.fault_handler.panic_guard(place.to_owned())
     }
 
     fn stop_reason(&self) -> Error {
         let state = self.raft.metrics().borrow_watched().running_state.clone();
-        match (self.alarm.reason(), state) {
+        match (self.fault_handler.reason(), state) {
             (Some(reason), _) => reason.clone(),
-            (None, Err(fatal)) => stopped(fatal),
+            (None, Err(fatal)) => stopped_error(fatal),
             (None, Ok(())) => Error::Stopped("the Raft task exited".to_owned()),
         }
     }
@@ -360,11 +371,11 @@ impl Quorum {
             let endpoint = metrics.membership_config.membership().get_node(&leader)?.clone();
             (metrics.current_term, leader, endpoint)
         };
-        if leader == self.config.key && self.leads().is_none() {
+        if leader == self.config.key && self.leading_term().is_none() {
             return None;
         }
-        let moved_to = self.config.listed.get(&leader.node_id).cloned();
-        Some((term, leader, moved_to.unwrap_or(endpoint)))
+        let configured = self.config.listed.get(&leader.node_id).cloned();
+        Some((term, leader, configured.unwrap_or(endpoint)))
     }
 
     /// This node's view of the quorum.
@@ -380,14 +391,14 @@ impl Quorum {
             let matched = metrics.replication.as_ref()?.get(&voter)?;
             Some(after(matched.map(|id| id.index)))
         };
-        let heard_of = |voter: VoterKey| {
+        let since_last_ack = |voter: VoterKey| {
             let acknowledged = (*metrics.heartbeat.as_ref()?.get(&voter)?)?;
             (voter != self.config.key).then(|| acknowledged.elapsed())
         };
         let membership = metrics.membership_config.membership();
         let voter = |key: VoterKey| {
             let endpoint = membership.get_node(&key).cloned().unwrap_or_default();
-            let (log_end, silent_for) = (end_of(key), heard_of(key));
+            let (log_end, silent_for) = (end_of(key), since_last_ack(key));
             (key, QuorumVoter { endpoint, log_end, silent_for })
         };
         QuorumInfo {
@@ -401,12 +412,12 @@ impl Quorum {
     /// Takes a snapshot now, and purges the entries that it covers.
     pub(crate) async fn snapshot_and_purge(&self) -> Result<(), Error> {
         let Some(last) = self.published.current().last.map(LogId::from) else { return Ok(()) };
-        self.raft.trigger().snapshot().await.map_err(stopped)?;
+        self.raft.trigger().snapshot().await.map_err(stopped_error)?;
         let wait = self.raft.wait(Some(SNAPSHOT_TIMEOUT));
         let failed = |error: WaitError| Error::Snapshot(error.to_string());
         let built = wait.metrics(|metrics| metrics.snapshot >= Some(last), "snapshot built").await;
         built.map_err(failed)?;
-        self.raft.trigger().purge_log(last.index).await.map_err(stopped)?;
+        self.raft.trigger().purge_log(last.index).await.map_err(stopped_error)?;
         let purged = wait.metrics(|metrics| metrics.purged >= Some(last), "log purged").await;
         purged.map(drop).map_err(failed)
     }
@@ -425,7 +436,7 @@ impl std::fmt::Debug for Quorum {
     }
 }
 
-fn stopped(fatal: Fatal<TypeConfig>) -> Error {
+fn stopped_error(fatal: Fatal<TypeConfig>) -> Error {
     Error::Stopped(fatal.to_string())
 }
 

@@ -13,8 +13,8 @@ use store::Store;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    ControllerConfig, ControllerDoors, Error, Format, Formatted, VoterKey, blocking, format,
-    founding::{self, VoterIdentityResponse},
+    ControllerConfig, ControllerEnv, Error, Format, Formatted, VoterKey, blocking, format,
+    quorum_bootstrap::{self, VoterIdentityResponse},
 };
 
 /// How long a damaged voter waits for a quorum of the others before it gives up.
@@ -29,9 +29,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// restore it from.
 pub(crate) async fn open_store(
     config: &ControllerConfig,
-    doors: &ControllerDoors,
+    env: &ControllerEnv,
 ) -> Result<(Arc<dyn Store>, Formatted), Error> {
-    let loss = match open(config, doors).await {
+    let loss = match open(config, env).await {
         Err(Error::Store(error)) if error.is_damage() => Error::StoreDamaged(error),
         Err(missing @ Error::Unformatted { .. }) => missing,
         opened => return opened,
@@ -45,22 +45,22 @@ pub(crate) async fn open_store(
         "controller store has lost synced data; waiting for a quorum of the other voters to \
          recover from"
     );
-    let Some(key) = own_key_from_quorum(config, doors).await else { return Err(loss) };
-    let (stores, path) = (Arc::clone(&doors.stores), config.store_dir.clone());
+    let Some(key) = own_key_from_quorum(config, env).await else { return Err(loss) };
+    let (stores, path) = (Arc::clone(&env.stores), config.store_dir.clone());
     let format = Format { cluster_id: config.cluster_id.clone(), key, voters: [].into() };
     blocking::run(move || {
         stores.destroy(&path)?;
         format::format_newcomer(&*stores, &path, &format)
     })
     .await?;
-    open(config, doors).await
+    open(config, env).await
 }
 
 async fn open(
     config: &ControllerConfig,
-    doors: &ControllerDoors,
+    env: &ControllerEnv,
 ) -> Result<(Arc<dyn Store>, Formatted), Error> {
-    let (stores, config) = (Arc::clone(&doors.stores), config.clone());
+    let (stores, config) = (Arc::clone(&env.stores), config.clone());
     blocking::run(move || {
         let store = stores.open(&config.store_dir)?;
         let formatted = check_format(&*store, &config)?;
@@ -87,22 +87,19 @@ fn check_format(store: &dyn Store, config: &ControllerConfig) -> Result<Formatte
 
 /// Waits until a majority of the voters, excluding this node, is intact, and returns this node's
 /// key from their voter set.
-async fn own_key_from_quorum(
-    config: &ControllerConfig,
-    doors: &ControllerDoors,
-) -> Option<VoterKey> {
+async fn own_key_from_quorum(config: &ControllerConfig, env: &ControllerEnv) -> Option<VoterKey> {
     let deadline = Instant::now() + QUORUM_WAIT_MAX;
-    let asking = VoterKey { node_id: config.node_id, directory_id: DirectoryId::ZERO };
-    let mut census = Census::new(&config.cluster_id, config.node_id);
+    let sender = VoterKey { node_id: config.node_id, directory_id: DirectoryId::ZERO };
+    let mut survey = VoterSurvey::new(&config.cluster_id, config.node_id);
     while Instant::now() < deadline {
-        let identify = |at| founding::identify(&*doors.net, at, &config.cluster_id, asking);
+        let identify = |at| quorum_bootstrap::identify(&*env.net, at, &config.cluster_id, sender);
         let mut responses: FuturesUnordered<_> =
             config.other_controllers.iter().map(identify).collect();
         while let Some(response) = responses.next().await {
-            match response.map(|response| census.count(&response)) {
-                Ok(Finding::Refillable(key)) => return Some(key),
-                Ok(Finding::NeverRefillable) => return None,
-                Ok(Finding::Undecided) | Err(_) => {}
+            match response.map(|response| survey.count(&response)) {
+                Ok(SurveyResult::Recoverable(key)) => return Some(key),
+                Ok(SurveyResult::Unrecoverable) => return None,
+                Ok(SurveyResult::Undecided) | Err(_) => {}
             }
         }
         sleep(RETRY_PAUSE).await;
@@ -112,40 +109,42 @@ async fn own_key_from_quorum(
 
 /// Counts the other voters that have an intact log.
 #[derive(Debug)]
-struct Census<'a> {
+struct VoterSurvey<'a> {
     cluster_id: &'a str,
     own: BrokerId,
-    whole: BTreeSet<VoterKey>,
+    intact: BTreeSet<VoterKey>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Finding {
+enum SurveyResult {
     Undecided,
-    Refillable(VoterKey),
+    Recoverable(VoterKey),
     /// This node is not a voter, or the others cannot form a quorum without it.
-    NeverRefillable,
+    Unrecoverable,
 }
 
-impl<'a> Census<'a> {
+impl<'a> VoterSurvey<'a> {
     fn new(cluster_id: &'a str, own: BrokerId) -> Self {
-        Self { cluster_id, own, whole: BTreeSet::new() }
+        Self { cluster_id, own, intact: BTreeSet::new() }
     }
 
-    fn count(&mut self, other: &VoterIdentityResponse) -> Finding {
-        let is_whole = other.error_code.is_none()
+    fn count(&mut self, other: &VoterIdentityResponse) -> SurveyResult {
+        let is_intact = other.error_code.is_none()
             && other.cluster_id == self.cluster_id
             && other.founded
             && !other.is_newcomer
             && other.key.node_id != self.own
             && other.voters.contains(&other.key);
-        if !is_whole {
-            return Finding::Undecided;
+        if !is_intact {
+            return SurveyResult::Undecided;
         }
-        self.whole.insert(other.key);
+        self.intact.insert(other.key);
         match other.voters.iter().find(|voter| voter.node_id == self.own) {
-            Some(key) if self.whole.len() > other.voters.len() / 2 => Finding::Refillable(*key),
-            Some(_) if other.voters.len() >= 3 => Finding::Undecided,
-            _ => Finding::NeverRefillable,
+            Some(key) if self.intact.len() > other.voters.len() / 2 => {
+                SurveyResult::Recoverable(*key)
+            }
+            Some(_) if other.voters.len() >= 3 => SurveyResult::Undecided,
+            _ => SurveyResult::Unrecoverable,
         }
     }
 }
@@ -166,22 +165,22 @@ mod tests {
 
     #[test]
     fn store_is_replaced_only_when_a_majority_of_others_is_intact() {
-        let mut census = Census::new("cluster", BrokerId(1));
-        let not_whole = [
+        let mut survey = VoterSurvey::new("cluster", BrokerId(1));
+        let not_intact = [
             VoterIdentityResponse { is_newcomer: true, ..voter(3, 3) },
             VoterIdentityResponse { founded: false, ..voter(3, 3) },
             VoterIdentityResponse { cluster_id: "other".to_owned(), ..voter(3, 3) },
         ];
-        for response in [voter(2, 3), voter(2, 3)].iter().chain(&not_whole) {
-            assert_eq!(census.count(response), Finding::Undecided);
+        for response in [voter(2, 3), voter(2, 3)].iter().chain(&not_intact) {
+            assert_eq!(survey.count(response), SurveyResult::Undecided);
         }
-        assert_eq!(census.count(&voter(3, 3)), Finding::Refillable(1.into()));
+        assert_eq!(survey.count(&voter(3, 3)), SurveyResult::Recoverable(1.into()));
     }
 
     #[test]
     fn one_of_two_voters_and_a_non_voter_are_unrecoverable() {
-        let finding = |own, of| Census::new("cluster", BrokerId(own)).count(&voter(2, of));
-        assert_eq!(finding(1, 2), Finding::NeverRefillable);
-        assert_eq!(finding(4, 3), Finding::NeverRefillable);
+        let result = |own, of| VoterSurvey::new("cluster", BrokerId(own)).count(&voter(2, of));
+        assert_eq!(result(1, 2), SurveyResult::Unrecoverable);
+        assert_eq!(result(4, 3), SurveyResult::Unrecoverable);
     }
 }

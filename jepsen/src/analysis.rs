@@ -72,8 +72,8 @@ pub fn analysis<'h>(history: &'h History, options: &Options) -> Verdict<'h> {
         }
     }
     let mut verdict = Verdict { errors, allowed, suspect: BTreeSet::new() };
-    let unsettled = [Anomaly::InconsistentOffsets, Anomaly::Duplicate];
-    let keys = unsettled.into_iter().flat_map(|anomaly| verdict.found(anomaly));
+    let ambiguous = [Anomaly::InconsistentOffsets, Anomaly::Duplicate];
+    let keys = ambiguous.into_iter().flat_map(|anomaly| verdict.found(anomaly));
     verdict.suspect = keys.filter_map(Finding::key).collect();
     verdict
 }
@@ -88,9 +88,9 @@ impl<'h> Verdict<'h> {
     /// Whether every key behaved as a linearizable log, regardless of the options.
     #[must_use]
     pub fn linearizable(&self) -> bool {
-        let against =
+        let violations =
             [Anomaly::InconsistentOffsets, Anomaly::Duplicate, Anomaly::NonlinearizableLog];
-        against.into_iter().all(|anomaly| self.found(anomaly).is_empty())
+        violations.into_iter().all(|anomaly| self.found(anomaly).is_empty())
     }
 
     /// All findings of an anomaly, allowed or not.
@@ -110,8 +110,12 @@ impl fmt::Display for Verdict<'_> {
                 write!(f, "\n{anomaly}: {}{note}", found.len())?;
                 for finding in found.iter().take(SHOWN_MAX) {
                     let suspect = finding.key().is_some_and(|key| self.suspect.contains(&key));
-                    let doubtful = suspect && *anomaly > Anomaly::Duplicate;
-                    write!(f, "\n {finding}{}", if doubtful { "\n  (a suspect key)" } else { "" })?;
+                    let is_suspect = suspect && *anomaly > Anomaly::Duplicate;
+                    write!(
+                        f,
+                        "\n {finding}{}",
+                        if is_suspect { "\n  (a suspect key)" } else { "" }
+                    )?;
                 }
                 if found.len() > SHOWN_MAX {
                     write!(f, "\n and {} more", found.len() - SHOWN_MAX)?;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::facts::Facts;
 use crate::op::Key;
-use crate::step::{Setback, Skip};
+use crate::step::{Nonmonotonic, Skip};
 
 mod aborted_read;
 mod duplicate;
@@ -110,17 +110,17 @@ anomalies! {
     /// One operation's polls skipped a value.
     IntPollSkip, "int-poll-skip", int_poll_skip, Skip<'h>;
     /// One operation's polls repeated a value or went backwards.
-    IntNonmonotonicPoll, "int-nonmonotonic-poll", int_nonmonotonic_poll, Setback<'h>;
+    IntNonmonotonicPoll, "int-nonmonotonic-poll", int_nonmonotonic_poll, Nonmonotonic<'h>;
     /// A process skipped a value between two operations' polls.
     PollSkip, "poll-skip", poll_skip, Skip<'h>;
     /// A process repeated a value or went backwards between two operations' polls.
-    NonmonotonicPoll, "nonmonotonic-poll", nonmonotonic_poll, Setback<'h>;
+    NonmonotonicPoll, "nonmonotonic-poll", nonmonotonic_poll, Nonmonotonic<'h>;
     /// Another value lies between two sends of one operation.
     IntSendSkip, "int-send-skip", int_send_skip, Skip<'h>;
     /// Two sends of one operation appear in the log in reverse order.
-    IntNonmonotonicSend, "int-nonmonotonic-send", int_nonmonotonic_send, Setback<'h>;
+    IntNonmonotonicSend, "int-nonmonotonic-send", int_nonmonotonic_send, Nonmonotonic<'h>;
     /// Two sends of one process appear in the log in reverse order.
-    NonmonotonicSend, "nonmonotonic-send", nonmonotonic_send, Setback<'h>;
+    NonmonotonicSend, "nonmonotonic-send", nonmonotonic_send, Nonmonotonic<'h>;
     /// A key's log is not linearizable.
     NonlinearizableLog, "nonlinearizable-log", nonlinearizable_log, NonlinearizableLog<'h>;
 }
@@ -147,10 +147,10 @@ impl Finding<'_> {
             Self::IntPollSkip(skip) | Self::PollSkip(skip) | Self::IntSendSkip(skip) => {
                 Some(skip.key)
             }
-            Self::IntNonmonotonicPoll(setback)
-            | Self::NonmonotonicPoll(setback)
-            | Self::IntNonmonotonicSend(setback)
-            | Self::NonmonotonicSend(setback) => Some(setback.key),
+            Self::IntNonmonotonicPoll(evidence)
+            | Self::NonmonotonicPoll(evidence)
+            | Self::IntNonmonotonicSend(evidence)
+            | Self::NonmonotonicSend(evidence) => Some(evidence.key),
             Self::NonlinearizableLog(evidence) => Some(evidence.key()),
         }
     }

@@ -26,12 +26,12 @@ impl Display for Brief<'_> {
 /// Writes the first items of a list of `total`, followed by the number omitted.
 pub(crate) fn list<T: Display>(
     f: &mut fmt::Formatter<'_>,
-    things: &[T],
+    items: &[T],
     total: usize,
 ) -> fmt::Result {
-    let shown = things.len().min(LISTED_MAX);
-    for (i, thing) in things[..shown].iter().enumerate() {
-        write!(f, "{}{thing}", if i == 0 { "" } else { " " })?;
+    let shown = items.len().min(LISTED_MAX);
+    for (i, item) in items[..shown].iter().enumerate() {
+        write!(f, "{}{item}", if i == 0 { "" } else { " " })?;
     }
     if total > shown {
         write!(f, " and {} more", total - shown)?;

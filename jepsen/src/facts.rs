@@ -47,19 +47,19 @@ impl<'h> Facts<'h> {
     /// must be correct even if the poll's transaction aborts.
     fn logs(&self) -> Logs {
         let mut logs = Logs::new();
-        let mut note = |key, offset, value| {
+        let mut observe = |key, offset, value| {
             logs.entry(key).or_default().entry(offset).or_default().insert(value);
         };
         for op in self.history.outcomes() {
             if self.must_have_committed(op) {
                 for (key, value, offset) in op.sends() {
                     if let Some(offset) = offset {
-                        note(key, offset, value);
+                        observe(key, offset, value);
                     }
                 }
             }
             for (key, record) in op.reads() {
-                note(key, record.offset, record.value);
+                observe(key, record.offset, record.value);
             }
         }
         logs
@@ -131,7 +131,10 @@ impl<'h> Partition<'h> {
 
     /// Every value that an ok poll returned.
     pub fn values_read(&self) -> impl Iterator<Item = Value> {
-        let of_ok = |readers: &Vec<&Op>| readers.iter().any(|op| op.is_ok());
-        self.readers_of.iter().filter(move |(_, readers)| of_ok(readers)).map(|(value, _)| *value)
+        let has_ok_reader = |readers: &Vec<&Op>| readers.iter().any(|op| op.is_ok());
+        self.readers_of
+            .iter()
+            .filter(move |(_, readers)| has_ok_reader(readers))
+            .map(|(value, _)| *value)
     }
 }

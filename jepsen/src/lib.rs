@@ -3,6 +3,7 @@
 mod analysis;
 pub mod anomaly;
 mod brief;
+mod deprecated;
 pub mod edn;
 mod facts;
 mod history;
@@ -18,5 +19,8 @@ pub use facts::{Facts, Partition};
 pub use history::{DecodeError, History, HistoryError};
 pub use op::{Action, Key, Kind, Mop, Offset, Op, Polled, Process, Record, Value};
 pub use recorder::{Pending, Recorder, Thread};
-pub use step::{Setback, Skip};
+pub use step::{Nonmonotonic, Skip};
 pub use version_order::{Appearance, VersionOrder};
+
+#[allow(deprecated)]
+pub use crate::deprecated::root::*;

@@ -30,12 +30,12 @@ impl Pending {
     /// # Panics
     ///
     /// If that micro-operation is not a send.
-    pub fn sent(&mut self, place: usize, told: Offset) {
-        let mop = self.op.action.mops_mut().get_mut(place);
+    pub fn sent(&mut self, mop_index: usize, reported_offset: Offset) {
+        let mop = self.op.action.mops_mut().get_mut(mop_index);
         let Some(Mop::Send { offset, .. }) = mop else {
-            panic!("micro-operation {place} is not a send")
+            panic!("micro-operation {mop_index} is not a send")
         };
-        *offset = Some(told);
+        *offset = Some(reported_offset);
     }
 
     /// Records the result of the poll at `mop_index`.
@@ -43,9 +43,11 @@ impl Pending {
     /// # Panics
     ///
     /// If that micro-operation is not a poll.
-    pub fn polled(&mut self, place: usize, records: Polled) {
-        let mop = self.op.action.mops_mut().get_mut(place);
-        let Some(Mop::Poll(polled)) = mop else { panic!("micro-operation {place} is not a poll") };
+    pub fn polled(&mut self, mop_index: usize, records: Polled) {
+        let mop = self.op.action.mops_mut().get_mut(mop_index);
+        let Some(Mop::Poll(polled)) = mop else {
+            panic!("micro-operation {mop_index} is not a poll")
+        };
         *polled = Some(records);
     }
 
@@ -55,10 +57,10 @@ impl Pending {
     ///
     /// If the operation is not [`Action::LatestOffsets`].
     pub fn latest(&mut self, key: Key, latest: Offset) {
-        let Action::LatestOffsets(answers) = &mut self.op.action else {
+        let Action::LatestOffsets(offsets) = &mut self.op.action else {
             panic!("expected a latest-offsets operation, got {}", self.op.action.name())
         };
-        answers.insert(key, Some(latest));
+        offsets.insert(key, Some(latest));
     }
 
     /// Records a rebalance that changed the assignment of these keys.
@@ -113,7 +115,7 @@ impl Recorder {
     /// If there is no such thread.
     pub fn invoke(&mut self, thread: Thread, time: i64, action: Action) -> Pending {
         if self.open.contains_key(&thread) {
-            self.give_up(thread, time);
+            self.abandon(thread, time);
         }
         let process = *self.processes.get(&thread).expect("threads are numbered below concurrency");
         let index = self.push(time, Kind::Invoke, Process::Client(process), action);
@@ -123,19 +125,19 @@ impl Recorder {
 
     /// Completes an operation that took effect.
     pub fn ok(&mut self, pending: Pending, time: i64) {
-        self.end(pending, time, Kind::Ok);
+        self.complete(pending, time, Kind::Ok);
     }
 
     /// Completes an operation that definitely did not take effect. Once a request was sent, only a
     /// definite error response proves that.
     pub fn fail(&mut self, pending: Pending, time: i64) {
-        self.end(pending, time, Kind::Fail);
+        self.complete(pending, time, Kind::Fail);
     }
 
     /// Completes an indeterminate operation. The thread becomes a new process, so the caller must
     /// replace its clients.
     pub fn info(&mut self, pending: Pending, time: i64) {
-        self.end(pending, time, Kind::Info);
+        self.complete(pending, time, Kind::Info);
     }
 
     /// Records a crash: the thread's clients are torn down and will be replaced.
@@ -161,7 +163,7 @@ impl Recorder {
     /// [`HistoryError::SentTwice`] when the clients sent a value twice.
     pub fn finish(mut self, time: i64) -> Result<History, HistoryError> {
         while let Some((&thread, _)) = self.open.first_key_value() {
-            self.give_up(thread, time);
+            self.abandon(thread, time);
         }
         History::new(self.ops)
     }
@@ -174,7 +176,7 @@ impl Recorder {
 
     /// Completes an operation, unless its process was retired, which has completed it as
     /// indeterminate.
-    fn end(&mut self, pending: Pending, time: i64, kind: Kind) {
+    fn complete(&mut self, pending: Pending, time: i64, kind: Kind) {
         let Pending { thread, process, mut op } = pending;
         if self.processes.get(&thread) != Some(&process) {
             return;
@@ -187,7 +189,7 @@ impl Recorder {
         }
     }
 
-    fn give_up(&mut self, thread: Thread, time: i64) {
+    fn abandon(&mut self, thread: Thread, time: i64) {
         let Some(invocation) = self.open.remove(&thread) else { return };
         let mut op = self.ops[invocation].clone();
         (op.index, op.time, op.kind) = (self.ops.len(), time, Kind::Info);
@@ -262,7 +264,7 @@ mod tests {
         recorder.ok(subscribe, 3);
         let _ = recorder.invoke(Thread(0), 4, Action::Poll(vec![Mop::Poll(None)]));
         let history = recorder.finish(5).unwrap();
-        let told: Vec<_> = history.ops().iter().map(|op| (op.kind, op.process)).collect();
+        let actual: Vec<_> = history.ops().iter().map(|op| (op.kind, op.process)).collect();
         let (first, second) = (Process::Client(0), Process::Client(1));
         let expected = [
             (Kind::Invoke, first),
@@ -272,7 +274,7 @@ mod tests {
             (Kind::Invoke, second),
             (Kind::Info, second),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(actual, expected);
     }
 
     #[test]
@@ -280,7 +282,7 @@ mod tests {
         let mut recorder = Recorder::new(2);
         let _ = recorder.invoke(Thread(0), 0, Action::Send(vec![SEND]));
         let _ = recorder.invoke(Thread(1), 0, Action::Send(vec![SEND]));
-        let refused = HistoryError::SentTwice { key: Key(1), value: Value(7), index: 1 };
-        assert_eq!(recorder.finish(1), Err(refused));
+        let expected = HistoryError::SentTwice { key: Key(1), value: Value(7), index: 1 };
+        assert_eq!(recorder.finish(1), Err(expected));
     }
 }

@@ -11,7 +11,7 @@ use crate::facts::Facts;
 use crate::op::{Action, Key, Kind, Offset, Op, Process, Value};
 
 /// The limit on skipped values listed in a finding.
-const SKIPPED_NAMED_MAX: usize = 32;
+const SKIPPED_LISTED_MAX: usize = 32;
 
 /// One step along the log of a key.
 #[derive(Debug, Clone, Copy)]
@@ -37,7 +37,7 @@ pub struct Skip<'h> {
 
 /// Two consecutive values of which the second does not come after the first in the log.
 #[derive(Debug, Clone)]
-pub struct Setback<'h> {
+pub struct Nonmonotonic<'h> {
     pub key: Key,
     pub values: [Value; 2],
     /// The second value's index minus the first's: zero or negative.
@@ -59,29 +59,34 @@ impl<'h> Step<'h> {
         (delta > 1).then(|| {
             let log =
                 facts.partition(key).map_or(&[][..], |partition| partition.order().by_index());
-            let skipped = log[from + 1..to].iter().copied().take(SKIPPED_NAMED_MAX).collect();
+            let skipped = log[from + 1..to].iter().copied().take(SKIPPED_LISTED_MAX).collect();
             Skip { key, values, delta, skipped, ops }
         })
     }
 
     /// The step as a nonmonotonic one, if it does not advance.
-    pub(crate) fn setback(&self) -> Option<Setback<'h>> {
+    pub(crate) fn nonmonotonic(&self) -> Option<Nonmonotonic<'h>> {
         let Self { key, values, ops, .. } = *self;
         let delta = self.delta();
-        (delta < 1).then_some(Setback { key, values, delta, ops })
+        (delta < 1).then_some(Nonmonotonic { key, values, delta, ops })
     }
 }
 
 /// A value that an operation sent or polled, with its offset if known.
 #[derive(Debug, Clone, Copy)]
-struct Place<'h> {
+struct Observation<'h> {
     value: Value,
     offset: Option<Offset>,
     op: &'h Op,
 }
 
 /// The step between two observations, if both values are in the version order.
-fn step<'h>(facts: &Facts<'_>, key: Key, from: Place<'h>, to: Place<'h>) -> Option<Step<'h>> {
+fn step<'h>(
+    facts: &Facts<'_>,
+    key: Key,
+    from: Observation<'h>,
+    to: Observation<'h>,
+) -> Option<Step<'h>> {
     let order = facts.partition(key)?.order();
     let from_index = order.index_of(from.value, from.offset)?;
     let to_index = order.index_of(to.value, to.offset)?;
@@ -94,16 +99,16 @@ fn step<'h>(facts: &Facts<'_>, key: Key, from: Place<'h>, to: Place<'h>) -> Opti
 }
 
 /// The values that an operation polled, in order.
-fn polled(op: &Op) -> impl Iterator<Item = (Key, Place<'_>)> {
-    let place = move |(key, record): (Key, crate::op::Record)| {
-        (key, Place { value: record.value, offset: Some(record.offset), op })
+fn polled(op: &Op) -> impl Iterator<Item = (Key, Observation<'_>)> {
+    let observation = move |(key, record): (Key, crate::op::Record)| {
+        (key, Observation { value: record.value, offset: Some(record.offset), op })
     };
-    op.reads().map(place)
+    op.reads().map(observation)
 }
 
 /// The values that an operation sent, in order.
-fn sent(op: &Op) -> impl Iterator<Item = (Key, Place<'_>)> {
-    op.sends().map(move |(key, value, offset)| (key, Place { value, offset, op }))
+fn sent(op: &Op) -> impl Iterator<Item = (Key, Observation<'_>)> {
+    op.sends().map(move |(key, value, offset)| (key, Observation { value, offset, op }))
 }
 
 /// Visits the steps within each operation's polls, whatever its outcome. Skips keys that were
@@ -111,8 +116,8 @@ fn sent(op: &Op) -> impl Iterator<Item = (Key, Place<'_>)> {
 pub(crate) fn within_polls<'h>(facts: &Facts<'h>, mut visit: impl FnMut(Step<'h>)) {
     for op in facts.history().outcomes() {
         let rebalanced: BTreeSet<&Key> = op.rebalance_log.iter().flatten().collect();
-        let places = polled(op).filter(|(key, _)| !rebalanced.contains(key));
-        within(facts, places, &mut visit);
+        let observations = polled(op).filter(|(key, _)| !rebalanced.contains(key));
+        within(facts, observations, &mut visit);
     }
 }
 
@@ -125,11 +130,11 @@ pub(crate) fn within_sends<'h>(facts: &Facts<'h>, mut visit: impl FnMut(Step<'h>
 
 fn within<'h>(
     facts: &Facts<'h>,
-    places: impl Iterator<Item = (Key, Place<'h>)>,
+    observations: impl Iterator<Item = (Key, Observation<'h>)>,
     visit: &mut impl FnMut(Step<'h>),
 ) {
-    let mut last: BTreeMap<Key, Place<'h>> = BTreeMap::new();
-    for (key, to) in places {
+    let mut last: BTreeMap<Key, Observation<'h>> = BTreeMap::new();
+    for (key, to) in observations {
         if let Some(from) = last.insert(key, to) {
             step(facts, key, from, to).into_iter().for_each(&mut *visit);
         }
@@ -151,26 +156,26 @@ pub(crate) fn between_sends<'h>(facts: &Facts<'h>, visit: impl FnMut(Step<'h>)) 
 
 /// Visits each process's steps between operations. Positions are kept only for the keys of the
 /// latest assignment or subscription.
-fn between<'h, P: Iterator<Item = (Key, Place<'h>)>>(
+fn between<'h, P: Iterator<Item = (Key, Observation<'h>)>>(
     facts: &Facts<'h>,
-    places: impl Fn(&'h Op) -> P,
-    remembers: impl Fn(Kind) -> bool,
-    looks_at: impl Fn(Kind) -> bool,
+    observations: impl Fn(&'h Op) -> P,
+    advances: impl Fn(Kind) -> bool,
+    is_checked: impl Fn(Kind) -> bool,
     mut visit: impl FnMut(Step<'h>),
 ) {
-    let mut processes: BTreeMap<Process, BTreeMap<Key, Place<'h>>> = BTreeMap::new();
-    for op in facts.history().outcomes().filter(|op| looks_at(op.kind)) {
+    let mut processes: BTreeMap<Process, BTreeMap<Key, Observation<'h>>> = BTreeMap::new();
+    for op in facts.history().outcomes().filter(|op| is_checked(op.kind)) {
         let last = processes.entry(op.process).or_default();
-        forget(last, op);
-        let mut next: BTreeMap<Key, [Place<'h>; 2]> = BTreeMap::new();
-        for (key, place) in places(op) {
-            next.entry(key).and_modify(|[_, last]| *last = place).or_insert([place; 2]);
+        reset_positions(last, op);
+        let mut next: BTreeMap<Key, [Observation<'h>; 2]> = BTreeMap::new();
+        for (key, observation) in observations(op) {
+            next.entry(key).and_modify(|[_, last]| *last = observation).or_insert([observation; 2]);
         }
         for (key, [first, latest]) in next {
             if let Some(from) = last.get(&key) {
                 step(facts, key, *from, first).into_iter().for_each(&mut visit);
             }
-            if remembers(op.kind) {
+            if advances(op.kind) {
                 last.insert(key, latest);
             }
         }
@@ -178,7 +183,7 @@ fn between<'h, P: Iterator<Item = (Key, Place<'h>)>>(
 }
 
 /// Drops the positions that an assignment or subscription resets, unless it definitely failed.
-fn forget(last: &mut BTreeMap<Key, Place<'_>>, op: &Op) {
+fn reset_positions(last: &mut BTreeMap<Key, Observation<'_>>, op: &Op) {
     match &op.action {
         _ if op.kind == Kind::Fail => {}
         Action::Assign { seek_to_beginning: true, .. } => last.clear(),
@@ -198,7 +203,7 @@ impl fmt::Display for Skip<'_> {
     }
 }
 
-impl fmt::Display for Setback<'_> {
+impl fmt::Display for Nonmonotonic<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [from, to] = self.values;
         match self.delta.unsigned_abs() {

@@ -103,8 +103,9 @@ mod tests {
     #[test]
     fn first_and_last_appearances_are_by_dense_index() {
         let order = example();
-        let places = order.appearances().iter().map(|(v, a)| (v.0, a.first_index, a.last_index));
-        assert_eq!(places.collect::<Vec<_>>(), [(1, 0, 1), (2, 1, 1), (3, 1, 3), (4, 3, 4)]);
+        let appearances =
+            order.appearances().iter().map(|(v, a)| (v.0, a.first_index, a.last_index));
+        assert_eq!(appearances.collect::<Vec<_>>(), [(1, 0, 1), (2, 1, 1), (3, 1, 3), (4, 3, 4)]);
         assert_eq!(order.offset_at(3), Some(Offset(5)));
         assert_eq!(order.offset_at(5), None);
     }

@@ -21,7 +21,7 @@ use storage::disk::{Disk, Mode};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    cast::Cast,
+    cluster_view::ClusterView,
     machine::Machine,
     property::{
         CONTROLLER_ELECTED, DELETION_COMPLETES, LEADERS_ELECTED, NO_CORRUPTION_REPLICATED,
@@ -30,13 +30,16 @@ use crate::{
     world::World,
 };
 
+#[allow(deprecated)]
+pub use crate::deprecated::convergence::*;
+
 /// The time limit for elections, failure detection and catch-up together.
 const TIME_MAX: Duration = Duration::from_secs(90);
 
 /// The maximum decompressed size of a batch.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
-const GLANCE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Waits until the cluster has converged. Producers may still be running.
 ///
@@ -44,8 +47,8 @@ const GLANCE: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// A [`Violation`].
-pub async fn until_settled(world: &World) -> Result<()> {
-    until(world, look).await
+pub async fn wait_for_convergence(world: &World) -> Result<()> {
+    wait_for(world, check_converged).await
 }
 
 /// Like [`wait_for_convergence`], and also waits until every replica's high watermark has reached
@@ -53,22 +56,26 @@ pub async fn until_settled(world: &World) -> Result<()> {
 ///
 /// # Errors
 /// A [`Violation`].
-pub async fn until_at_rest(world: &World) -> Result<()> {
-    until(world, |world| look(world).and_then(|()| everything_is_committed(&world.cast))).await
+pub async fn wait_for_quiescence(world: &World) -> Result<()> {
+    wait_for(world, |world| check_converged(world).and_then(|()| check_all_committed(&world.cast)))
+        .await
 }
 
-async fn until(world: &World, look: impl Fn(&World) -> Result<(), Violation>) -> Result<()> {
+async fn wait_for(
+    world: &World,
+    check_converged: impl Fn(&World) -> Result<(), Violation>,
+) -> Result<()> {
     let deadline = Instant::now() + TIME_MAX;
-    while let Err(unsettled) = look(world) {
+    while let Err(violation) = check_converged(world) {
         if Instant::now() >= deadline {
-            world.trace.note(format_args!("not converged: {unsettled}"));
-            return if world.is_blind { Ok(()) } else { Err(unsettled.into()) };
+            world.trace.note(format_args!("not converged: {violation}"));
+            return if world.is_blind { Ok(()) } else { Err(violation.into()) };
         }
-        sleep(GLANCE).await;
+        sleep(POLL_INTERVAL).await;
     }
     if !world.is_blind {
-        a_controller_is_active(world).await?;
-        if let Err(error) = world.until_everybody_knows().await {
+        check_active_controller(world).await?;
+        if let Err(error) = world.wait_for_metadata_propagation().await {
             let details = format!("a broker still serves stale metadata: {error:#}");
             return Err(Violation { property: PUBLISHED_PREFIX, partition: None, details }.into());
         }
@@ -77,29 +84,30 @@ async fn until(world: &World, look: impl Fn(&World) -> Result<(), Violation>) ->
     Ok(())
 }
 
-fn look(world: &World) -> Result<(), Violation> {
-    every_partition_has_a_leader(&world.cast)?;
-    every_replica_is_in_sync(&world.cast)?;
+fn check_converged(world: &World) -> Result<(), Violation> {
+    check_leaders(&world.cast)?;
+    check_full_isrs(&world.cast)?;
     // A blind run ignores the remaining checks, and reading the logs is expensive.
     if world.is_blind {
         return Ok(());
     }
-    no_log_is_left_of_what_is_deleted(world)?;
-    all_logs_are_equal(world)
+    check_no_stray_logs(world)?;
+    check_logs_equal(world)
 }
 
 /// Only a controller that currently has a quorum responds to DescribeQuorum.
-async fn a_controller_is_active(world: &World) -> Result<(), Violation> {
-    let asking = async { Ok(Admin::new(world.client().await?).describe_quorum().await?) };
-    let answer: Result<_> = timeout(TIME_MAX, asking).await.unwrap_or_else(|late| Err(late.into()));
-    answer.map(drop).map_err(|error| {
+async fn check_active_controller(world: &World) -> Result<(), Violation> {
+    let request = async { Ok(Admin::new(world.client().await?).describe_quorum().await?) };
+    let result: Result<_> =
+        timeout(TIME_MAX, request).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    result.map(drop).map_err(|error| {
         let details = format!("no controller is active: {error:#}");
         Violation { property: CONTROLLER_ELECTED, partition: None, details }
     })
 }
 
-fn every_partition_has_a_leader(cast: &Cast) -> Result<(), Violation> {
-    for (at, partition) in partitions(cast) {
+fn check_leaders(view: &ClusterView) -> Result<(), Violation> {
+    for (at, partition) in partitions(view) {
         if partition.leader.is_none() {
             let details = format!("no leader: {partition:?}");
             return Err(Violation { property: LEADERS_ELECTED, partition: Some(at), details });
@@ -108,8 +116,8 @@ fn every_partition_has_a_leader(cast: &Cast) -> Result<(), Violation> {
     Ok(())
 }
 
-fn every_replica_is_in_sync(cast: &Cast) -> Result<(), Violation> {
-    for (at, partition) in partitions(cast) {
+fn check_full_isrs(view: &ClusterView) -> Result<(), Violation> {
+    for (at, partition) in partitions(view) {
         if partition.isr.len() != partition.replicas.len() {
             let details = format!("under-replicated: {partition:?}");
             return Err(Violation { property: REPLICAS_CONVERGE, partition: Some(at), details });
@@ -119,12 +127,12 @@ fn every_replica_is_in_sync(cast: &Cast) -> Result<(), Violation> {
 }
 
 /// Checks that every replica's high watermark has reached its log end offset.
-pub(crate) fn everything_is_committed(cast: &Cast) -> Result<(), Violation> {
-    for (at, partition) in partitions(cast) {
+pub(crate) fn check_all_committed(view: &ClusterView) -> Result<(), Violation> {
+    for (at, partition) in partitions(view) {
         let mut replicas = partition.replicas.iter();
-        if let Some(behind) = replicas.find(|broker| !cast.is_committed_on(&at, **broker)) {
+        if let Some(lagging) = replicas.find(|broker| !view.is_committed_on(&at, **broker)) {
             let details =
-                format!("the high watermark of node {behind} is below its log end offset");
+                format!("the high watermark of node {lagging} is below its log end offset");
             return Err(Violation { property: REPLICAS_CONVERGE, partition: Some(at), details });
         }
     }
@@ -132,29 +140,29 @@ pub(crate) fn everything_is_committed(cast: &Cast) -> Result<(), Violation> {
 }
 
 /// Checks that the logs of deleted topics are gone, also on brokers that were offline at the time.
-fn no_log_is_left_of_what_is_deleted(world: &World) -> Result<(), Violation> {
+fn check_no_stray_logs(world: &World) -> Result<(), Violation> {
     let partitions = partitions(&world.cast);
     for machine in world.brokers() {
-        let own = partitions.iter().filter(|(_, one)| one.replicas.contains(&machine.id()));
-        let own: BTreeSet<String> = own.map(|(at, _)| at.to_string()).collect();
+        let assigned = partitions.iter().filter(|(_, one)| one.replicas.contains(&machine.id()));
+        let assigned: BTreeSet<String> = assigned.map(|(at, _)| at.to_string()).collect();
         let logs = machine.logs().into_iter().filter_map(|log| {
             let name = log.file_name()?.to_str()?.to_owned();
             let index = name.rsplit_once('-')?.1;
             (index == "delete" || index.parse::<u32>().is_ok()).then_some(name)
         });
-        if let Some(left) = logs.into_iter().find(|name| !own.contains(name)) {
+        if let Some(stray) = logs.into_iter().find(|name| !assigned.contains(name)) {
             let details =
-                format!("node {} still has log {left}, which is not assigned to it", machine.id());
+                format!("node {} still has log {stray}, which is not assigned to it", machine.id());
             return Err(Violation { property: DELETION_COMPLETES, partition: None, details });
         }
     }
     Ok(())
 }
 
-fn all_logs_are_equal(world: &World) -> Result<(), Violation> {
-    let (image, in_files) = (world.cast.image(), Overrides::default());
+fn check_logs_equal(world: &World) -> Result<(), Violation> {
+    let (image, static_overrides) = (world.cast.image(), Overrides::default());
     for (at, partition) in partitions(&world.cast) {
-        let layers = image.configs().layers(at.topic.as_str(), &in_files);
+        let layers = image.configs().layers(at.topic.as_str(), &static_overrides);
         // Replicas compact independently, so compacted logs are compared in a normal form.
         let config = TopicConfig::resolve(&layers);
         let is_compacted = config.cleanup_policy.compact;
@@ -165,7 +173,7 @@ fn all_logs_are_equal(world: &World) -> Result<(), Violation> {
         let mut logs: BTreeMap<BrokerId, Result<Vec<u8>>> =
             partition.replicas.iter().map(read).collect();
         if config.retention_bytes.is_some() {
-            begin_together(&mut logs);
+            trim_to_common_start(&mut logs);
         }
         let mut logs = logs.into_iter();
         let Some((first, expected)) = logs.next() else { continue };
@@ -190,7 +198,7 @@ fn all_logs_are_equal(world: &World) -> Result<(), Violation> {
         }
         // Compacted logs were already decoded record by record.
         let whole = expected.ok().filter(|_| !is_compacted);
-        if let Some(details) = whole.and_then(|log| damage(&log)) {
+        if let Some(details) = whole.and_then(|log| find_corruption(&log)) {
             return Err(Violation {
                 property: NO_CORRUPTION_REPLICATED,
                 partition: Some(at),
@@ -202,13 +210,13 @@ fn all_logs_are_equal(world: &World) -> Result<(), Violation> {
 }
 
 /// Trims the logs to the highest first offset, because replicas apply retention independently.
-fn begin_together(logs: &mut BTreeMap<BrokerId, Result<Vec<u8>>>) {
+fn trim_to_common_start(logs: &mut BTreeMap<BrokerId, Result<Vec<u8>>>) {
     let first = |log: &Vec<u8>| BatchHeader::parse(log).ok().map(|first| first.base_offset);
     let latest = logs.values().flatten().filter_map(first).max();
     for log in logs.values_mut().flatten() {
-        let gone = Batches::new(log).map_while(Result::ok);
-        let gone = gone.take_while(|(header, _)| Some(header.base_offset) < latest);
-        let length = gone.map(|(_, batch)| batch.len()).sum::<usize>();
+        let trimmed = Batches::new(log).map_while(Result::ok);
+        let trimmed = trimmed.take_while(|(header, _)| Some(header.base_offset) < latest);
+        let length = trimmed.map(|(_, batch)| batch.len()).sum::<usize>();
         log.drain(..length);
     }
 }
@@ -229,18 +237,18 @@ fn compacted(log: &[u8]) -> Result<Vec<u8>> {
             };
         }
     }
-    let mut left = end.0.to_be_bytes().to_vec();
+    let mut normal_form = end.0.to_be_bytes().to_vec();
     for (key, (offset, value)) in records {
-        left.extend(offset.0.to_be_bytes());
-        left.extend(key.unwrap_or_default());
-        left.extend(value);
+        normal_form.extend(offset.0.to_be_bytes());
+        normal_form.extend(key.unwrap_or_default());
+        normal_form.extend(value);
     }
-    Ok(left)
+    Ok(normal_form)
 }
 
 /// Describes any corruption in a log that all replicas share. Faults corrupt only one replica,
 /// whose disk has been replaced by now, so remaining corruption was replicated.
-fn damage(log: &[u8]) -> Option<String> {
+fn find_corruption(log: &[u8]) -> Option<String> {
     Batches::new(log).find_map(|batch| match batch {
         Ok((header, batch)) => {
             let error = validate(batch).err()?;
@@ -253,8 +261,8 @@ fn damage(log: &[u8]) -> Option<String> {
     })
 }
 
-fn partitions(cast: &Cast) -> Vec<(TopicPartition, metadata::Partition)> {
-    let image = cast.image();
+fn partitions(view: &ClusterView) -> Vec<(TopicPartition, metadata::Partition)> {
+    let image = view.image();
     let topics = image.topics().iter().flat_map(|topic| {
         topic.partitions().map(|(index, partition)| {
             let at = TopicPartition { topic: topic.name.clone(), partition: index };

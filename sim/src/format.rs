@@ -1,6 +1,6 @@
 //! Formats a node's directories, like `ottla format`.
 
-use broker::{Doors, FormatMode, InitialControllers, config::BrokerConfig, format_node};
+use broker::{Env, FormatMode, InitialControllers, config::BrokerConfig, format_node};
 
 /// The id of every simulated cluster.
 const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
@@ -9,8 +9,8 @@ const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
 /// or on a replaced disk.
 pub(crate) fn format(
     config: &BrokerConfig,
-    doors: &Doors,
+    env: &Env,
     initial: &InitialControllers,
 ) -> Result<(), broker::Error> {
-    format_node(config, doors, CLUSTER_ID, initial, FormatMode::MissingOnly).map(drop)
+    format_node(config, env, CLUSTER_ID, initial, FormatMode::MissingOnly).map(drop)
 }

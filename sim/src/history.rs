@@ -15,6 +15,9 @@ use protocol::{ErrorCode, Offset, TopicName, TopicPartition};
 
 use crate::trace::now;
 
+#[allow(deprecated)]
+pub use crate::deprecated::history::*;
+
 /// A logical process. The id is unique in a run and belongs to one client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProcessId(pub u32);
@@ -29,7 +32,7 @@ pub struct Op {
     /// The type of the entry.
     pub kind: Kind,
     /// The operation.
-    pub act: Act,
+    pub act: ClientAction,
 }
 
 /// Jepsen's entry types: an invocation, or one of three outcomes.
@@ -64,7 +67,7 @@ impl Reason {
 
 /// A client operation, with its arguments and results.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Act {
+pub enum ClientAction {
     /// Produces a record.
     Send {
         /// The target partition, if known.
@@ -74,7 +77,7 @@ pub enum Act {
         /// The offset, if the produce response reported one.
         offset: Option<Offset>,
         /// The producer's settings.
-        care: Care,
+        care: ProducerMode,
     },
     /// Polls for records.
     Poll {
@@ -95,12 +98,12 @@ pub enum Act {
     },
 }
 
-impl Act {
+impl ClientAction {
     /// Applies `log_of` to every partition that the operation names.
-    fn about(self, log_of: impl Fn(TopicPartition) -> TopicPartition) -> Self {
+    fn map_partitions(self, log_of: impl Fn(TopicPartition) -> TopicPartition) -> Self {
         match self {
-            Self::Send { partition, value, offset, care } => {
-                Self::Send { partition: partition.map(log_of), value, offset, care }
+            Self::Send { partition, value, offset, care: mode } => {
+                Self::Send { partition: partition.map(log_of), value, offset, care: mode }
             }
             Self::Poll { records } => {
                 let record = |(at, offset, value)| (log_of(at), offset, value);
@@ -120,7 +123,7 @@ impl Act {
 
 /// The producer settings that determine a record's guarantees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Care {
+pub struct ProducerMode {
     /// The `acks` setting.
     pub acks: Acks,
     /// Whether the producer is idempotent, so that a record appears at most once.
@@ -129,7 +132,7 @@ pub struct Care {
 
 /// The acknowledgements that guarantee durability on a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Pledge {
+pub enum DurabilityGuarantee {
     /// Records acknowledged with acks=all are durable.
     #[default]
     OfAll,
@@ -142,50 +145,50 @@ pub enum Pledge {
 
 /// The recorded operations, and the guarantees to check them against.
 #[derive(Clone, Debug, Default)]
-pub struct Account {
+pub struct HistoryLog {
     /// The entries, in the order of recording.
     pub ops: Vec<Op>,
     processes: u32,
     /// The number of times that each topic was deleted and recreated.
     recreations: BTreeMap<TopicName, u32>,
-    pledges: BTreeMap<TopicName, Pledge>,
+    guarantees: BTreeMap<TopicName, DurabilityGuarantee>,
     read_to_the_end: BTreeSet<TopicPartition>,
 }
 
-impl Account {
+impl HistoryLog {
     /// The guarantee of a topic. The default is [`DurabilityGuarantee::OfAll`].
     #[must_use]
-    pub fn pledge_of(&self, topic: &TopicName) -> Pledge {
-        self.pledges.get(topic).copied().unwrap_or_default()
+    pub fn guarantee_of(&self, topic: &TopicName) -> DurabilityGuarantee {
+        self.guarantees.get(topic).copied().unwrap_or_default()
     }
 
     /// Sets the guarantee of a topic. Call it before the topic is used.
-    pub fn pledge(&mut self, topic: &TopicName, pledge: Pledge) {
-        let topic = self.name_of(topic);
-        self.pledges.insert(topic, pledge);
+    pub fn set_guarantee(&mut self, topic: &TopicName, guarantee: DurabilityGuarantee) {
+        let topic = self.incarnation_name(topic);
+        self.guarantees.insert(topic, guarantee);
     }
 
     /// Records that these partitions were read to their ends after the last send.
-    pub fn read_to_the_end(&mut self, partitions: &[TopicPartition]) {
+    pub fn mark_read_to_end(&mut self, partitions: &[TopicPartition]) {
         let logs: Vec<_> = partitions.iter().map(|at| self.log_of(at.clone())).collect();
         self.read_to_the_end.extend(logs);
     }
 
-    fn add(&mut self, process: ProcessId, kind: Kind, act: Act) {
-        let act = act.about(|partition| self.log_of(partition));
-        if let (Kind::Invoke, Act::Send { partition, .. }) = (&kind, &act) {
+    fn add(&mut self, process: ProcessId, kind: Kind, operation: ClientAction) {
+        let operation = operation.map_partitions(|partition| self.log_of(partition));
+        if let (Kind::Invoke, ClientAction::Send { partition, .. }) = (&kind, &operation) {
             // A new record invalidates an earlier read to the end.
             match partition {
                 Some(partition) => drop(self.read_to_the_end.remove(partition)),
                 None => self.read_to_the_end.clear(),
             }
         }
-        self.ops.push(Op { process, at: now(), kind, act });
+        self.ops.push(Op { process, at: now(), kind, act: operation });
     }
 
     /// The history's name for the current incarnation of a topic: `orders`, then `orders#2` after
     /// it was recreated.
-    fn name_of(&self, topic: &TopicName) -> TopicName {
+    fn incarnation_name(&self, topic: &TopicName) -> TopicName {
         match self.recreations.get(topic) {
             Some(count) => TopicName::from(format!("{topic}#{}", count + 1).as_str()),
             None => topic.clone(),
@@ -193,7 +196,7 @@ impl Account {
     }
 
     fn log_of(&self, TopicPartition { topic, partition }: TopicPartition) -> TopicPartition {
-        TopicPartition { topic: self.name_of(&topic), partition }
+        TopicPartition { topic: self.incarnation_name(&topic), partition }
     }
 
     /// Whether a partition was read to its end after the last send.
@@ -205,51 +208,51 @@ impl Account {
 
 /// The history of a run, as it is being recorded. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct History(Arc<Mutex<Account>>);
+pub struct History(Arc<Mutex<HistoryLog>>);
 
 impl History {
     /// Allocates a new process id.
     #[must_use]
     pub fn new_process(&self) -> ProcessId {
-        let mut account = self.account();
-        account.processes += 1;
-        ProcessId(account.processes)
+        let mut log = self.log();
+        log.processes += 1;
+        ProcessId(log.processes)
     }
 
     /// Sets the guarantee of a topic. Call it before the topic is used.
-    pub fn pledge(&self, topic: &TopicName, pledge: Pledge) {
-        self.account().pledge(topic, pledge);
+    pub fn set_guarantee(&self, topic: &TopicName, guarantee: DurabilityGuarantee) {
+        self.log().set_guarantee(topic, guarantee);
     }
 
     /// Records that these partitions were read to their ends after the last send.
-    pub fn read_to_the_end(&self, partitions: &[TopicPartition]) {
-        self.account().read_to_the_end(partitions);
+    pub fn mark_read_to_end(&self, partitions: &[TopicPartition]) {
+        self.log().mark_read_to_end(partitions);
     }
 
     /// Records that a topic was deleted and recreated, so that later operations on its name refer
     /// to new logs. Call it before any client uses the new topic.
-    pub fn recreated(&self, topic: &TopicName) {
-        *self.account().recreations.entry(topic.clone()).or_default() += 1;
+    pub fn mark_recreated(&self, topic: &TopicName) {
+        *self.log().recreations.entry(topic.clone()).or_default() += 1;
     }
 
     /// Records an invocation or a completion.
-    pub fn note(&self, process: ProcessId, kind: Kind, act: Act) {
-        self.account().add(process, kind, act);
+    pub fn record(&self, process: ProcessId, kind: Kind, operation: ClientAction) {
+        self.log().add(process, kind, operation);
     }
 
     /// Records the invocation and the success of an instantaneous operation.
-    pub fn note_done(&self, process: ProcessId, act: Act) {
-        self.note(process, Kind::Invoke, act.clone());
-        self.note(process, Kind::Ok, act);
+    pub fn record_completed(&self, process: ProcessId, operation: ClientAction) {
+        self.record(process, Kind::Invoke, operation.clone());
+        self.record(process, Kind::Ok, operation);
     }
 
     /// Takes everything recorded so far, and leaves the history empty.
     #[must_use]
-    pub fn take(&self) -> Account {
-        std::mem::take(&mut self.account())
+    pub fn take(&self) -> HistoryLog {
+        std::mem::take(&mut self.log())
     }
 
-    fn account(&self) -> MutexGuard<'_, Account> {
+    fn log(&self) -> MutexGuard<'_, HistoryLog> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -257,17 +260,17 @@ impl History {
 /// The processes of one client. The pool grows to the client's peak number of concurrent
 /// operations.
 #[derive(Clone, Debug, Default)]
-pub struct Lanes(Arc<Mutex<Vec<ProcessId>>>);
+pub struct ProcessPool(Arc<Mutex<Vec<ProcessId>>>);
 
-impl Lanes {
+impl ProcessPool {
     /// Takes an idle process, or allocates one.
     #[must_use]
-    pub fn enter(&self, history: &History) -> ProcessId {
+    pub fn acquire(&self, history: &History) -> ProcessId {
         self.idle().pop().unwrap_or_else(|| history.new_process())
     }
 
     /// Returns a process whose operation has completed with a known outcome.
-    pub fn leave(&self, process: ProcessId) {
+    pub fn release(&self, process: ProcessId) {
         self.idle().push(process);
     }
 

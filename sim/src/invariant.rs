@@ -16,9 +16,12 @@ pub mod topics;
 pub use crate::deprecated::invariant::*;
 use crate::machine::CleanStops;
 
+#[allow(deprecated)]
+pub use crate::deprecated::invariant_items::*;
+
 /// The durability of an acknowledged record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Promise {
+pub enum AckGuarantee {
     /// The record is never lost.
     Kept,
     /// Only a power loss can lose the record, and it loses a suffix of the log. A record written

@@ -5,14 +5,15 @@
     reason = "madsim intercepts the standard Instant, which tokio re-exports here"
 )]
 
-pub mod cast;
+pub mod checker;
+pub mod cluster_spec;
+pub mod cluster_view;
 pub mod convergence;
 mod deprecated;
-pub mod door;
+pub mod env;
 mod format;
 pub mod history;
 pub mod invariant;
-pub mod judge;
 mod latency;
 pub mod logs;
 pub mod machine;
@@ -23,7 +24,6 @@ pub mod planted_bugs;
 pub mod property;
 pub mod run;
 pub mod scenario;
-pub mod shape;
 pub mod store;
 pub mod trace;
 pub mod workload;
@@ -31,3 +31,15 @@ pub mod world;
 
 #[allow(deprecated)]
 pub use crate::deprecated::museum;
+
+#[allow(deprecated)]
+pub use crate::deprecated::cast;
+
+#[allow(deprecated)]
+pub use crate::deprecated::door;
+
+#[allow(deprecated)]
+pub use crate::deprecated::judge;
+
+#[allow(deprecated)]
+pub use crate::deprecated::shape;

@@ -16,8 +16,11 @@ use tracing_subscriber::{
     registry,
 };
 
+#[allow(deprecated)]
+pub use crate::deprecated::logs::*;
+
 /// The module that logs truncations.
-const FOLLOWERS: &str = "broker::partition::truncation";
+const TRUNCATION_TARGET: &str = "broker::replica_manager::partition::truncation";
 
 // Each run has its own thread.
 thread_local! {
@@ -33,11 +36,11 @@ thread_local! {
 pub fn listener() -> Dispatch {
     // Off by default, since injected faults cause many warnings.
     let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned());
-    let for_people = layer().with_writer(stderr).without_time().with_ansi(false);
-    let of_followers = Targets::new().with_target(FOLLOWERS, LevelFilter::INFO);
+    let printer = layer().with_writer(stderr).without_time().with_ansi(false);
+    let truncation_filter = Targets::new().with_target(TRUNCATION_TARGET, LevelFilter::INFO);
     let subscriber = registry()
-        .with(for_people.with_filter(EnvFilter::new(filter)))
-        .with(Listener.with_filter(of_followers));
+        .with(printer.with_filter(EnvFilter::new(filter)))
+        .with(CaptureLayer.with_filter(truncation_filter));
     Dispatch::new(subscriber)
 }
 
@@ -53,7 +56,7 @@ pub fn truncations_of(partition: &TopicPartition) -> Vec<Range<Offset>> {
 
 /// Whether a broker has logged a warning about lost records in a partition.
 #[must_use]
-pub fn warn_of_losses(partition: &TopicPartition) -> bool {
+pub fn has_loss_warning(partition: &TopicPartition) -> bool {
     WARNINGS.with_borrow(|all| all.contains(&partition.to_string()))
 }
 
@@ -79,9 +82,9 @@ impl Visit for Truncation {
     }
 }
 
-struct Listener;
+struct CaptureLayer;
 
-impl<S: Subscriber> Layer<S> for Listener {
+impl<S: Subscriber> Layer<S> for CaptureLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let mut line = Truncation::default();
         event.record(&mut line);

@@ -15,10 +15,10 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use broker::{
-    Doors, Error, InitialControllers, Node,
+    Env, Error, InitialControllers, Node,
     config::{BrokerConfig, Sources},
 };
-use client::door::Entropy;
+use client::env::Entropy;
 use madsim::{
     rand::random,
     runtime::{Handle, NodeHandle},
@@ -35,19 +35,22 @@ use tokio::{
 };
 
 use crate::{
-    cast::Cast,
-    door::{SeededEntropy, SkewedClock},
+    cluster_spec::{ClusterSpec, NodeSpec},
+    cluster_view::ClusterView,
+    env::{SeededEntropy, SkewedClock},
     format::format,
     latency::{Delayed, Latency},
     net::{DELAY_MAX, Network},
-    observer::{DiskFiles, Ending, Observer},
-    shape::{NodeShape, Shape},
+    observer::{DiskFiles, ExitKind, Observer},
     store::SimStores,
     trace::{Trace, now},
 };
 
+#[allow(deprecated)]
+pub use crate::deprecated::machine::*;
+
 /// The poll interval of the waits in this module.
-const GLANCE: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The time limits for a node to start serving and to stop. Only a blocked link can delay a node
 /// this long, and links are healed by then.
@@ -65,7 +68,7 @@ pub struct Machine {
 }
 
 struct Shared {
-    shape: NodeShape,
+    spec: NodeSpec,
     address: IpAddr,
     node: NodeId,
     /// Whether it must be formatted before its first start. A single node formats itself.
@@ -80,24 +83,24 @@ struct Shared {
     entropy: Arc<dyn Entropy>,
     network: Network,
     trace: Trace,
-    cast: Cast,
+    cast: ClusterView,
     observer: Observer,
-    life: Mutex<Life>,
+    state: Mutex<MachineState>,
     /// Shared with the current [`Reservation`], so that only one fault at a time targets the
     /// process.
-    hand: Arc<()>,
+    reservation: Arc<()>,
 }
 
 /// An exclusive claim on a machine's process. No other fault targets the process while it exists.
 #[derive(Debug)]
-pub struct Hold(#[expect(dead_code, reason = "only the reference count matters")] Arc<()>);
+pub struct Reservation(#[expect(dead_code, reason = "only the reference count matters")] Arc<()>);
 
 /// The state of the current process, and facts about earlier ones.
 #[derive(Default)]
-struct Life {
+struct MachineState {
     process: Option<Arc<Process>>,
     /// The error with which the last process exited.
-    last_words: Option<String>,
+    exit_error: Option<String>,
     /// The last process exited because no controller registered or unfenced it.
     found_no_controller: bool,
     /// A sync failure was injected. Cleared when the process ends.
@@ -118,7 +121,7 @@ struct Life {
 struct Process {
     serves: AtomicBool,
     /// A shutdown was requested.
-    is_to_stop: AtomicBool,
+    stop_requested: AtomicBool,
     stop: Notify,
 }
 
@@ -126,10 +129,10 @@ struct Process {
 ///
 /// # Errors
 /// The settings are invalid.
-pub(crate) fn configuration(shape: &Shape, of: &NodeShape) -> Result<BrokerConfig> {
+pub(crate) fn configuration(spec: &ClusterSpec, node_spec: &NodeSpec) -> Result<BrokerConfig> {
     let sources = Sources {
-        sets: shape.settings_of(of),
-        hostname: of.address().to_string(),
+        sets: spec.settings_of(node_spec),
+        hostname: node_spec.address().to_string(),
         ..Sources::default()
     };
     Ok(BrokerConfig::load(&sources).context("loading the node's configuration")?.config)
@@ -139,22 +142,22 @@ impl Machine {
     /// Creates a powered machine with an empty disk and no process. Its stores live in `directory`,
     /// on the real file system.
     pub(crate) fn new(
-        shape: &Shape,
-        own: &NodeShape,
+        spec: &ClusterSpec,
+        node_spec: &NodeSpec,
         network: &Network,
         trace: &Trace,
         directory: &Path,
-        (cast, observer): (&Cast, &Observer),
+        (cast, observer): (&ClusterView, &Observer),
     ) -> Result<Self> {
-        let address = own.address();
+        let address = node_spec.address();
         let node = Handle::current().create_node().name(address.to_string()).build();
         let shared = Shared {
-            shape: *own,
+            spec: *node_spec,
             address,
             node: node.id(),
-            needs_format: !shape.is_single(),
-            initial: shape.initial_controllers(own),
-            config: configuration(shape, own)?,
+            needs_format: !spec.is_single(),
+            initial: spec.initial_controllers(node_spec),
+            config: configuration(spec, node_spec)?,
             disk: SimDisk::new(random()),
             stores: SimStores::new(Arc::new(RocksStores::strict()), directory, random()),
             latency: Latency::of(node.id()),
@@ -164,8 +167,8 @@ impl Machine {
             trace: trace.clone(),
             cast: cast.clone(),
             observer: observer.clone(),
-            life: Mutex::default(),
-            hand: Arc::default(),
+            state: Mutex::default(),
+            reservation: Arc::default(),
         };
         let machine = Self { shared: Arc::new(shared) };
         tokio::spawn(machine.clone().resume_blocked_workers());
@@ -176,7 +179,7 @@ impl Machine {
     async fn resume_blocked_workers(self) {
         loop {
             self.shared.latency.worker_unblocked().await;
-            if !self.life().is_paused {
+            if !self.state().is_paused {
                 Handle::current().resume(self.shared.node);
             }
         }
@@ -186,45 +189,45 @@ impl Machine {
     pub fn start(&self) {
         let Shared { node, disk, network, address, .. } = &*self.shared;
         let process = Arc::new(Process::default());
-        let before = self.life().process.replace(Arc::clone(&process));
+        let before = self.state().process.replace(Arc::clone(&process));
         assert!(before.is_none(), "the machine already runs a process");
         self.note("start");
         {
-            let mut life = self.life();
-            (life.last_words, life.found_no_controller) = (None, false);
+            let mut state = self.state();
+            (state.exit_error, state.found_no_controller) = (None, false);
         }
         network.power_on(*address);
-        let doors = self.doors(disk.reopen());
+        let env = self.env(disk.reopen());
         Handle::current().restart(*node);
-        let running = self.clone().run(Arc::clone(&process), doors);
+        let running = self.clone().run(Arc::clone(&process), env);
         let running = self.madsim_node().spawn(running);
         let machine = self.clone();
         tokio::spawn(async move {
             // A killed process returns no result.
-            if let Ok(last_words) = running.await {
-                machine.exited(&process, last_words);
+            if let Ok(exit_error) = running.await {
+                machine.exited(&process, exit_error);
             }
         });
     }
 
     /// The equivalent of `main`. Returns the error message with which the process exits.
-    async fn run(self, process: Arc<Process>, doors: Doors) -> Result<(), String> {
+    async fn run(self, process: Arc<Process>, env: Env) -> Result<(), String> {
         let config = self.shared.config.clone();
-        if self.shared.needs_format && !self.life().is_formatted {
-            let own = &self.shared.shape;
-            let replaced = InitialControllers::Replaced(own.controllers_directory());
-            let initial = if self.life().is_replaced { &replaced } else { &self.shared.initial };
-            format(&config, &doors, initial).map_err(|error| error.to_string())?;
-            self.life().is_formatted = true;
+        if self.shared.needs_format && !self.state().is_formatted {
+            let node_spec = &self.shared.spec;
+            let replaced = InitialControllers::Replaced(node_spec.controllers_directory());
+            let initial = if self.state().is_replaced { &replaced } else { &self.shared.initial };
+            format(&config, &env, initial).map_err(|error| error.to_string())?;
+            self.state().is_formatted = true;
         }
-        let node = Node::start(config, doors).await.map_err(|error| {
-            self.life().found_no_controller =
+        let node = Node::start(config, env).await.map_err(|error| {
+            self.state().found_no_controller =
                 matches!(error, Error::NotRegistered { .. } | Error::NotInService(_));
             error.to_string()
         })?;
         self.note("serving");
         process.serves.store(true, Ordering::SeqCst);
-        if self.shared.shape.is_broker {
+        if self.shared.spec.is_broker {
             self.shared.observer.process_serves(self.id());
         }
         let failure = select! {
@@ -237,87 +240,88 @@ impl Machine {
         failure.map_or(Ok(()), Err)
     }
 
-    fn exited(&self, process: &Arc<Process>, last_words: Result<(), String>) {
-        if !self.life().process.as_ref().is_some_and(|current| Arc::ptr_eq(current, process)) {
+    fn exited(&self, process: &Arc<Process>, exit_error: Result<(), String>) {
+        if !self.state().process.as_ref().is_some_and(|current| Arc::ptr_eq(current, process)) {
             return;
         }
-        match &last_words {
+        match &exit_error {
             Ok(()) => self.note("exited"),
-            Err(words) => self.note(format_args!("exited: {words}")),
+            Err(message) => self.note(format_args!("exited: {message}")),
         }
-        let ending = if last_words.is_ok() { Ending::Clean } else { Ending::Killed };
-        self.end_process(ending);
-        let mut life = self.life();
-        if last_words.is_ok() {
-            let power_losses = life.power_losses;
-            life.clean_stops.insert(power_losses, now());
+        let exit_kind = if exit_error.is_ok() { ExitKind::Clean } else { ExitKind::Killed };
+        self.end_process(exit_kind);
+        let mut state = self.state();
+        if exit_error.is_ok() {
+            let power_losses = state.power_losses;
+            state.clean_stops.insert(power_losses, now());
         }
-        life.last_words = last_words.err();
+        state.exit_error = exit_error.err();
     }
 
     /// Kills the process, like `kill -9`. Does nothing if there is none.
     pub fn kill(&self) {
         if self.is_running() {
             self.note("kill -9");
-            self.end_process(Ending::Killed);
+            self.end_process(ExitKind::Killed);
         }
     }
 
     /// Cuts the machine's power, which may lose unsynced data.
     pub fn lose_power(&self) {
-        self.end_process(Ending::PowerLost);
+        self.end_process(ExitKind::PowerLost);
         let batches = self.shared.stores.lose_power();
         self.shared.network.power_off(self.shared.address);
         {
-            let mut life = self.life();
-            life.power_losses += 1;
-            life.power_lost_at = Some(now());
+            let mut state = self.state();
+            state.power_losses += 1;
+            state.power_lost_at = Some(now());
         }
         self.note(format_args!("power lost, and {batches} batches of the store"));
     }
 
     /// Ends the process. From this instant it has no effect, not even through its destructors.
-    fn end_process(&self, ending: Ending) {
+    fn end_process(&self, exit_kind: ExitKind) {
         let Shared { node, disk, stores, network, address, observer, .. } = &*self.shared;
         // A failed sync loses its data, like a power loss.
-        let may_have_lost = std::mem::take(&mut self.life().may_fail_to_sync);
-        observer.process_ended(self.id(), if may_have_lost { Ending::PowerLost } else { ending });
-        disk.crash(match ending {
-            Ending::PowerLost => Crash::Power,
-            Ending::Clean | Ending::Killed => Crash::Process,
+        let may_have_lost = std::mem::take(&mut self.state().may_fail_to_sync);
+        observer
+            .process_ended(self.id(), if may_have_lost { ExitKind::PowerLost } else { exit_kind });
+        disk.crash(match exit_kind {
+            ExitKind::PowerLost => Crash::Power,
+            ExitKind::Clean | ExitKind::Killed => Crash::Process,
         });
         stores.crash_process();
         self.latency().process_ended();
         network.process_ended(*address);
         Handle::current().kill(*node);
-        let mut life = self.life();
-        life.process = None;
-        life.is_paused = false;
+        let mut state = self.state();
+        state.process = None;
+        state.is_paused = false;
     }
 
     /// Fails one sync after `syncs` successful ones. Its data is lost; the device otherwise keeps
     /// working.
     pub fn fail_a_sync_after(&self, syncs: u64) {
         self.note(format_args!("a sync is going to fail, after {syncs} more"));
-        self.life().may_fail_to_sync = true;
+        self.state().may_fail_to_sync = true;
         self.shared.disk.fail_after(Call::Sync, syncs);
     }
 
     /// Reports an injected disk fault to the observer, which then tolerates the resulting damage.
-    pub fn disk_is_damaged(&self) {
+    pub fn mark_disk_damaged(&self) {
         self.shared.observer.disk_damaged(self.id());
     }
 
     /// Like [`Machine::mark_disk_damaged`], for damage that lasts until the disk is replaced.
-    pub fn disk_rots(&self) {
-        self.disk_is_damaged();
-        self.life().needs_new_disk = true;
+    pub fn mark_disk_for_replacement(&self) {
+        self.mark_disk_damaged();
+        self.state().needs_new_disk = true;
     }
 
     /// Whether the disk must be replaced.
     #[must_use]
     pub fn needs_new_disk(&self) -> bool {
-        self.life().needs_new_disk
+        self.state().needs_new_disk
     }
 
     /// Pauses the process, like `SIGSTOP`. The machine still accepts the bytes that peers send.
@@ -326,13 +330,13 @@ impl Machine {
         if self.is_running() {
             self.note("pause");
             Handle::current().pause(self.shared.node);
-            self.life().is_paused = true;
+            self.state().is_paused = true;
         }
     }
 
     /// Resumes the process, if it was paused.
-    pub fn go_on(&self) {
-        if std::mem::take(&mut self.life().is_paused) {
+    pub fn resume(&self) {
+        if std::mem::take(&mut self.state().is_paused) {
             self.note("go on");
             Handle::current().resume(self.shared.node);
         }
@@ -354,8 +358,8 @@ impl Machine {
         files.sync_dir(Path::new("/")).context("syncing the wiped disk")?;
         self.shared.observer.wiped(self.id());
         {
-            let mut life = self.life();
-            (life.is_formatted, life.needs_new_disk) = (false, false);
+            let mut state = self.state();
+            (state.is_formatted, state.needs_new_disk) = (false, false);
         }
         self.note("has a new disk");
         Ok(())
@@ -372,8 +376,8 @@ impl Machine {
         files.remove_dir_all(metadata).context("wiping the metadata directory")?;
         files.sync_dir(Path::new("/")).context("syncing the wiped disk")?;
         self.shared.stores.destroy_all().context("destroying the stores")?;
-        self.shared.observer.forgot(self.id());
-        self.life().is_replaced = true;
+        self.shared.observer.controller_store_lost(self.id());
+        self.state().is_replaced = true;
         Ok(())
     }
 
@@ -382,34 +386,34 @@ impl Machine {
         self.kill();
         self.note("its controller's store is damaged");
         self.shared.stores.damage(&self.shared.config.metadata_log_dir.join("controller"))?;
-        self.shared.observer.forgot(self.id());
-        self.life().store_was_damaged = true;
+        self.shared.observer.controller_store_lost(self.id());
+        self.state().store_was_damaged = true;
         Ok(())
     }
 
     /// Whether its controller has ever lost synced data.
     pub(crate) fn has_lost_store(&self) -> bool {
-        let life = self.life();
-        life.store_was_damaged || life.is_replaced
+        let state = self.state();
+        state.store_was_damaged || state.is_replaced
     }
 
     /// Reserves the process, unless it is already reserved.
     #[must_use]
-    pub fn take_hold(&self) -> Option<Hold> {
-        let hand = &self.shared.hand;
-        (Arc::strong_count(hand) == 1).then(|| Hold(Arc::clone(hand)))
+    pub fn try_reserve(&self) -> Option<Reservation> {
+        let reservation = &self.shared.reservation;
+        (Arc::strong_count(reservation) == 1).then(|| Reservation(Arc::clone(reservation)))
     }
 
     /// Clears all lasting faults. Kills a process whose disk or store has failed, since it would
     /// soon exit anyway.
     pub fn recover(&self) {
-        self.go_on();
+        self.resume();
         self.clock().skew(0);
         self.latency().reset();
         let disk = self.disk();
         let has_failed = disk.has_failed() || self.stores().has_failed();
-        disk.mend();
-        self.stores().mend();
+        disk.clear_faults();
+        self.stores().cancel_failures();
         if has_failed || disk.is_down() {
             self.kill();
         }
@@ -424,7 +428,7 @@ impl Machine {
         self.shared.disk.crash_after(changes);
         let watched = async {
             while !self.shared.disk.is_down() && !self.serves() && self.is_running() {
-                sleep(GLANCE).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         timeout(START_TIME_MAX, watched).await.context("the node neither crashed nor started")?;
@@ -438,7 +442,7 @@ impl Machine {
         self.shared.disk.crash_after(changes);
         let deadline = Instant::now() + at_most;
         while !self.shared.disk.is_down() && Instant::now() < deadline && self.is_running() {
-            sleep(GLANCE).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.crash(crash);
     }
@@ -458,21 +462,21 @@ impl Machine {
     /// # Errors
     /// The shutdown timed out or failed.
     pub async fn stop(&self) -> Result<()> {
-        let Some(process) = self.life().process.clone() else { return Ok(()) };
+        let Some(process) = self.state().process.clone() else { return Ok(()) };
         self.note("stop");
-        process.is_to_stop.store(true, Ordering::SeqCst);
+        process.stop_requested.store(true, Ordering::SeqCst);
         process.stop.notify_one();
         let ended = async {
             while self.is_running() {
-                sleep(GLANCE).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         timeout(STOP_TIME_MAX, ended).await.context("the node did not stop in time")?;
-        let last_words = self.life().last_words.take();
+        let exit_error = self.state().exit_error.take();
         ensure!(
-            last_words.is_none(),
+            exit_error.is_none(),
             "the node stopped with an error: {}",
-            last_words.unwrap_or_default()
+            exit_error.unwrap_or_default()
         );
         Ok(())
     }
@@ -481,15 +485,15 @@ impl Machine {
     ///
     /// # Errors
     /// The node exited or timed out.
-    pub async fn until_it_serves(&self) -> Result<()> {
+    pub async fn wait_until_serving(&self) -> Result<()> {
         let serving = async {
             while self.is_running() && !self.serves() {
-                sleep(GLANCE).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         timeout(START_TIME_MAX, serving).await.context("the node did not start in time")?;
-        let last_words = self.life().last_words.take();
-        ensure!(self.serves(), "the node exited: {}", last_words.unwrap_or_default());
+        let exit_error = self.state().exit_error.take();
+        ensure!(self.serves(), "the node exited: {}", exit_error.unwrap_or_default());
         Ok(())
     }
 
@@ -497,40 +501,40 @@ impl Machine {
     ///
     /// # Errors
     /// The node keeps running, or exits without an error.
-    pub async fn until_it_gives_up(&self) -> Result<String> {
+    pub async fn wait_for_exit_error(&self) -> Result<String> {
         let ended = async {
             while self.is_running() {
-                sleep(GLANCE).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         timeout(STOP_TIME_MAX, ended).await.context("the node did not exit in time")?;
-        self.life().last_words.take().context("the node stopped without an error")
+        self.state().exit_error.take().context("the node stopped without an error")
     }
 
     /// The error with which the process exited, unless it only failed to find a controller.
     #[must_use]
-    pub fn gave_up(&self) -> Option<String> {
-        let life = self.life();
-        life.last_words.clone().filter(|_| !life.found_no_controller)
+    pub fn fatal_error(&self) -> Option<String> {
+        let state = self.state();
+        state.exit_error.clone().filter(|_| !state.found_no_controller)
     }
 
     /// Whether a process is running.
     #[must_use]
     pub fn is_running(&self) -> bool {
-        self.life().process.is_some()
+        self.state().process.is_some()
     }
 
     /// Whether the process is shutting down.
     #[must_use]
     pub fn is_stopping(&self) -> bool {
-        let process = self.life().process.clone();
-        process.is_some_and(|process| process.is_to_stop.load(Ordering::SeqCst))
+        let process = self.state().process.clone();
+        process.is_some_and(|process| process.stop_requested.load(Ordering::SeqCst))
     }
 
     /// Whether the process serves requests.
     #[must_use]
     pub fn serves(&self) -> bool {
-        let process = self.life().process.clone();
+        let process = self.state().process.clone();
         process.is_some_and(|process| process.serves.load(Ordering::SeqCst))
     }
 
@@ -538,15 +542,15 @@ impl Machine {
     /// `None` if the response may have been in flight during the last power loss.
     #[must_use]
     pub fn power_losses_of_sender(&self) -> Option<u32> {
-        let life = self.life();
-        let is_clear = life.power_lost_at.is_none_or(|at| now() > at + DELAY_MAX);
-        is_clear.then_some(life.power_losses)
+        let state = self.state();
+        let is_clear = state.power_lost_at.is_none_or(|at| now() > at + DELAY_MAX);
+        is_clear.then_some(state.power_losses)
     }
 
     /// The times of the node's clean shutdowns.
     #[must_use]
     pub fn clean_stops(&self) -> CleanStops {
-        self.life().clean_stops.clone()
+        self.state().clean_stops.clone()
     }
 
     /// The disk, for fault injection.
@@ -593,7 +597,7 @@ impl Machine {
     /// The current time on the machine's wall clock.
     #[must_use]
     pub fn wall_clock(&self) -> Timestamp {
-        client::door::Clock::now(&*self.shared.clock)
+        client::env::Clock::now(&*self.shared.clock)
     }
 
     /// The machine's IP address.
@@ -605,7 +609,7 @@ impl Machine {
     /// The node id.
     #[must_use]
     pub fn id(&self) -> BrokerId {
-        self.shared.shape.id
+        self.shared.spec.id
     }
 
     /// Whether this is the only node of its cluster.
@@ -616,8 +620,8 @@ impl Machine {
 
     /// The node's id, roles and rack.
     #[must_use]
-    pub fn shape(&self) -> &NodeShape {
-        &self.shared.shape
+    pub fn spec(&self) -> &NodeSpec {
+        &self.shared.spec
     }
 
     /// Adds a line about this machine to the trace.
@@ -625,21 +629,21 @@ impl Machine {
         self.shared.trace.note(format_args!("node {}: {line}", self.id()));
     }
 
-    fn doors(&self, disk: SimDisk) -> Doors {
+    fn env(&self, disk: SimDisk) -> Env {
         let Shared { network, stores, clock, entropy, address, cast, observer, .. } = &*self.shared;
         let latency = &self.shared.latency;
         let files = DiskFiles::new(disk.clone(), self.shared.config.log_dirs.clone());
-        let seat = observer.process_started(self.id(), Arc::new(files));
+        let process_observer = observer.process_started(self.id(), Arc::new(files));
         let open_files_max = [1, 4, 16, usize::MAX][usize::from(random::<u8>() % 4)];
-        Doors {
-            net: Delayed::new(network.door(*address), latency),
+        Env {
+            net: Delayed::new(network.for_machine(*address), latency),
             connections_max: usize::MAX,
             disk: Delayed::new(Arc::new(CachedDisk::new(Arc::new(disk), open_files_max)), latency),
             stores: Delayed::new(Arc::clone(stores), latency),
             clock: Arc::clone(clock) as _,
             entropy: Arc::clone(entropy),
             quorum_runtime: tokio::runtime::Handle::current(),
-            witness: cast.before(seat),
+            witness: cast.wrap_observer(process_observer),
         }
     }
 
@@ -647,8 +651,8 @@ impl Machine {
         Handle::current().get_node(self.shared.node).expect("the node was created with the machine")
     }
 
-    fn life(&self) -> MutexGuard<'_, Life> {
-        self.shared.life.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, MachineState> {
+        self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

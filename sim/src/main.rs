@@ -48,10 +48,10 @@ fn main() -> ExitCode {
             }
             ExitCode::SUCCESS
         }
-        options => match Request::parse(options) {
-            Ok(request) => request.play(),
-            Err(complaint) => {
-                eprintln!("{complaint}");
+        options => match Options::parse(options) {
+            Ok(request) => request.run(),
+            Err(message) => {
+                eprintln!("{message}");
                 ExitCode::from(2)
             }
         },
@@ -68,14 +68,14 @@ fn print_bug(bug: &sim::planted_bugs::PlantedBug, name: &str, properties: &[&str
 
 /// The parsed command line.
 #[cfg(madsim)]
-struct Request {
+struct Options {
     plan: sim::run::Plan,
     /// The output file for the client history.
     history: Option<std::path::PathBuf>,
 }
 
 #[cfg(madsim)]
-impl Request {
+impl Options {
     /// Parses the options. The error is the message to print.
     fn parse(options: &[&str]) -> Result<Self, String> {
         let (mut seed, mut name, mut bug, mut history) = (None, None, None, None);
@@ -90,8 +90,8 @@ impl Request {
             match *option {
                 "--seed" => {
                     let number = value.parse::<u64>();
-                    let no_seed = |_| format!("invalid seed {value}: expected a number");
-                    seed = Some(number.map_err(no_seed)?);
+                    let invalid_seed = |_| format!("invalid seed {value}: expected a number");
+                    seed = Some(number.map_err(invalid_seed)?);
                 }
                 "--scenario" => name = Some(value),
                 "--bug" => {
@@ -111,10 +111,10 @@ impl Request {
         Ok(Self { plan: sim::run::Plan { scenario, seed, bug, is_blind }, history })
     }
 
-    fn play(&self) -> ExitCode {
+    fn run(&self) -> ExitCode {
         let sim::run::Plan { seed, bug, .. } = self.plan;
-        let played = sim::run::run(self.plan);
-        match &played {
+        let result = sim::run::run(self.plan);
+        match &result {
             Ok(outcome) => {
                 let simulated = outcome.simulated.as_secs_f64();
                 println!("seed {seed} trace {:016x}", outcome.trace);
@@ -136,29 +136,29 @@ impl Request {
                 }
             }
         }
-        let testimony = match &played {
+        let report = match &result {
             Ok(outcome) => Some(&outcome.testimony),
             Err(failure) => failure.testimony.as_ref(),
         };
-        let is_told = testimony.is_none_or(|testimony| self.tell(testimony));
-        if played.is_err() {
+        let is_written = report.is_none_or(|report| self.report_history(report));
+        if result.is_err() {
             println!("add --history FILE.edn to write the client history for Jepsen's checker");
-            println!("reproduce: {}", self.again());
+            println!("reproduce: {}", self.reproduce_command());
         }
-        if played.is_ok() && is_told { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+        if result.is_ok() && is_written { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }
 
     /// Prints the anomalies of the history and writes it to the output file. Returns false if the
     /// write failed.
-    fn tell(&self, testimony: &sim::judge::Testimony) -> bool {
-        let (seed, anomalies) = (self.plan.seed, testimony.anomalies());
+    fn report_history(&self, report: &sim::checker::HistoryReport) -> bool {
+        let (seed, anomalies) = (self.plan.seed, report.anomalies());
         if !anomalies.is_empty() {
             println!("seed {seed} history: {}", anomalies.join(", "));
         } else if self.plan.is_blind {
             println!("seed {seed} history: nothing");
         }
         let Some(file) = &self.history else { return true };
-        let history = testimony.history();
+        let history = report.history();
         let is_json = file.extension().is_some_and(|extension| extension == "json");
         let text = if is_json { history.to_json() } else { history.to_edn() };
         #[allow(clippy::disallowed_methods, reason = "writes to the real file system")]
@@ -170,12 +170,12 @@ impl Request {
     }
 
     /// The command that reproduces this run.
-    fn again(&self) -> String {
+    fn reproduce_command(&self) -> String {
         let sim::run::Plan { scenario, seed, bug, is_blind } = self.plan;
-        let mut again = format!("cargo xtask sim --scenario {} --seed {seed}", scenario.name);
+        let mut command = format!("cargo xtask sim --scenario {} --seed {seed}", scenario.name);
         if let Some(bug) = bug {
-            again = format!("{again} --bug {bug:?}");
+            command = format!("{command} --bug {bug:?}");
         }
-        if is_blind { format!("{again} --blind") } else { again }
+        if is_blind { format!("{command} --blind") } else { command }
     }
 }

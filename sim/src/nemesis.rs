@@ -15,11 +15,11 @@ pub mod pause;
 pub mod power_loss;
 pub mod reset;
 pub mod restart;
+pub mod schedule;
 pub mod silence;
 mod slow_disk;
 pub mod slow_link;
 pub mod store_error;
-pub mod storm;
 pub mod wipe;
 
 use std::time::Duration;
@@ -32,12 +32,18 @@ use tokio::time::{Instant, sleep};
 
 use crate::{machine::Machine, world::World};
 
+#[allow(deprecated)]
+pub use crate::deprecated::nemesis::*;
+
+#[allow(deprecated)]
+pub use crate::deprecated::nemesis_storm as storm;
+
 /// The delay between killing a process and restarting it, in which its tasks are dropped.
-const BURIAL: Duration = Duration::from_millis(2);
+const TEARDOWN_DELAY: Duration = Duration::from_millis(2);
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Chaos {
+pub enum FaultKind {
     /// `kill -9`.
     Kill,
     /// Repeated `kill -9` during startup.
@@ -91,103 +97,103 @@ pub enum Chaos {
 }
 
 /// The faults for a single node that lose no unsynced writes.
-pub const WITHOUT_POWER_LOSS: &[Chaos] = &[
-    Chaos::Kill,
-    Chaos::KillWhileStarting,
-    Chaos::KillWithinChange,
-    Chaos::Restart,
-    Chaos::Cut,
-    Chaos::Reset,
-    Chaos::Silence,
-    Chaos::Slowness,
-    Chaos::ClockJump,
+pub const WITHOUT_POWER_LOSS: &[FaultKind] = &[
+    FaultKind::Kill,
+    FaultKind::KillWhileStarting,
+    FaultKind::KillWithinChange,
+    FaultKind::Restart,
+    FaultKind::Cut,
+    FaultKind::Reset,
+    FaultKind::Silence,
+    FaultKind::Slowness,
+    FaultKind::ClockJump,
 ];
 
 /// All faults for a single node.
-pub const EVERYTHING: &[Chaos] = &[
-    Chaos::Kill,
-    Chaos::KillWhileStarting,
-    Chaos::KillWithinChange,
-    Chaos::PowerLoss,
-    Chaos::PowerLossWhileStarting,
-    Chaos::PowerLossWithinChange,
-    Chaos::Restart,
-    Chaos::Cut,
-    Chaos::Reset,
-    Chaos::Silence,
-    Chaos::Slowness,
-    Chaos::ClockJump,
+pub const SINGLE_NODE_FAULTS: &[FaultKind] = &[
+    FaultKind::Kill,
+    FaultKind::KillWhileStarting,
+    FaultKind::KillWithinChange,
+    FaultKind::PowerLoss,
+    FaultKind::PowerLossWhileStarting,
+    FaultKind::PowerLossWithinChange,
+    FaultKind::Restart,
+    FaultKind::Cut,
+    FaultKind::Reset,
+    FaultKind::Silence,
+    FaultKind::Slowness,
+    FaultKind::ClockJump,
 ];
 
 /// All faults for a cluster of several nodes.
-pub const OF_A_CLUSTER: &[Chaos] = &[
-    Chaos::Kill,
-    Chaos::KillWhileStarting,
-    Chaos::KillWithinChange,
-    Chaos::KillWhileJoining,
-    Chaos::PowerLoss,
-    Chaos::PowerLossWhileStarting,
-    Chaos::PowerLossWithinChange,
-    Chaos::PowerLossAfterVote,
-    Chaos::WidePowerLoss,
-    Chaos::Wipe,
-    Chaos::Restart,
-    Chaos::Election,
-    Chaos::Pause,
-    Chaos::Cut,
-    Chaos::QuorumLoss,
-    Chaos::DoubleFailover,
-    Chaos::Reset,
-    Chaos::Silence,
-    Chaos::Slowness,
-    Chaos::LateDuplicates,
-    Chaos::ClockJump,
-    Chaos::BitRot,
-    Chaos::IoError,
-    Chaos::FullDisk,
-    Chaos::StoreError,
+pub const CLUSTER_FAULTS: &[FaultKind] = &[
+    FaultKind::Kill,
+    FaultKind::KillWhileStarting,
+    FaultKind::KillWithinChange,
+    FaultKind::KillWhileJoining,
+    FaultKind::PowerLoss,
+    FaultKind::PowerLossWhileStarting,
+    FaultKind::PowerLossWithinChange,
+    FaultKind::PowerLossAfterVote,
+    FaultKind::WidePowerLoss,
+    FaultKind::Wipe,
+    FaultKind::Restart,
+    FaultKind::Election,
+    FaultKind::Pause,
+    FaultKind::Cut,
+    FaultKind::QuorumLoss,
+    FaultKind::DoubleFailover,
+    FaultKind::Reset,
+    FaultKind::Silence,
+    FaultKind::Slowness,
+    FaultKind::LateDuplicates,
+    FaultKind::ClockJump,
+    FaultKind::BitRot,
+    FaultKind::IoError,
+    FaultKind::FullDisk,
+    FaultKind::StoreError,
 ];
 
-impl Chaos {
+impl FaultKind {
     /// Injects the fault into a machine, and returns when it is over.
     ///
     /// # Errors
     /// The node failed to start or stop, or the injection itself failed.
-    pub async fn strike(self, world: &World, on: &Machine) -> Result<()> {
-        world.trace.note(format_args!("nemesis: {self:?} of node {}", on.id()));
+    pub async fn inject(self, world: &World, target: &Machine) -> Result<()> {
+        world.trace.note(format_args!("nemesis: {self:?} of node {}", target.id()));
         match self {
-            Self::Kill => kill::strike(on).await,
-            Self::KillWhileStarting => kill::strike_while_starting(on).await?,
-            Self::KillWithinChange => kill::strike_within_a_change(on).await,
-            Self::KillWhileJoining => kill::strike_while_joining(world, on).await,
-            Self::PowerLoss => power_loss::strike(on).await,
-            Self::PowerLossWhileStarting => power_loss::strike_while_starting(on).await?,
-            Self::PowerLossWithinChange => power_loss::strike_within_a_change(on).await,
-            Self::PowerLossAfterVote => power_loss::strike_after_a_vote(world, on).await,
-            Self::WidePowerLoss => power_loss::strike_many(world).await,
-            Self::Wipe => wipe::strike(on).await?,
-            Self::Restart => restart::strike(on).await?,
-            Self::Election => election::strike(world).await,
-            Self::Pause => pause::strike(on).await,
-            Self::Cut => partition::strike(world, on).await,
-            Self::QuorumLoss => partition::strike_active_controller(world).await,
-            Self::DoubleFailover => double_failover::strike(world).await,
-            Self::Reset => reset::strike(world, on),
-            Self::Silence => silence::strike(world, on),
-            Self::Slowness if thread_rng().gen_bool(0.5) => slow_disk::strike(on).await,
-            Self::Slowness => slow_link::strike(world, on).await,
-            Self::LateDuplicates => late_duplicate::strike(world).await,
-            Self::ClockJump => clock::strike(on),
-            Self::BitRot => bit_rot::strike(on).await?,
-            Self::IoError => io_error::strike(on).await,
-            Self::FullDisk => full_disk::strike(on).await,
-            Self::StoreError => store_error::strike(world, on).await?,
+            Self::Kill => kill::inject(target).await,
+            Self::KillWhileStarting => kill::inject_while_starting(target).await?,
+            Self::KillWithinChange => kill::inject_during_disk_change(target).await,
+            Self::KillWhileJoining => kill::inject_while_joining(world, target).await,
+            Self::PowerLoss => power_loss::inject(target).await,
+            Self::PowerLossWhileStarting => power_loss::inject_while_starting(target).await?,
+            Self::PowerLossWithinChange => power_loss::inject_during_disk_change(target).await,
+            Self::PowerLossAfterVote => power_loss::inject_after_vote(world, target).await,
+            Self::WidePowerLoss => power_loss::inject_on_many(world).await,
+            Self::Wipe => wipe::inject(target).await?,
+            Self::Restart => restart::inject(target).await?,
+            Self::Election => election::inject(world).await,
+            Self::Pause => pause::inject(target).await,
+            Self::Cut => partition::inject(world, target).await,
+            Self::QuorumLoss => partition::isolate_active_controller(world).await,
+            Self::DoubleFailover => double_failover::inject(world).await,
+            Self::Reset => reset::inject(world, target),
+            Self::Silence => silence::inject(world, target),
+            Self::Slowness if thread_rng().gen_bool(0.5) => slow_disk::inject(target).await,
+            Self::Slowness => slow_link::inject(world, target).await,
+            Self::LateDuplicates => late_duplicate::inject(world).await,
+            Self::ClockJump => clock::inject(target),
+            Self::BitRot => bit_rot::inject(target).await?,
+            Self::IoError => io_error::inject(target).await,
+            Self::FullDisk => full_disk::inject(target).await,
+            Self::StoreError => store_error::inject(world, target).await?,
         }
         Ok(())
     }
 
     /// Picks a machine on which this fault is likely to matter.
-    fn victim(self, world: &World) -> &Machine {
+    fn pick_target(self, world: &World) -> &Machine {
         let mut voters: Vec<_> = world.controllers().collect();
         // The active controller neither requests nor grants votes.
         voters.retain(|voter| world.cast.active_controller() != Some(voter.id()));
@@ -195,7 +201,7 @@ impl Chaos {
             Self::PowerLossAfterVote if !voters.is_empty() => {
                 voters[thread_rng().gen_range(0..voters.len())]
             }
-            _ => anybody(world),
+            _ => pick_machine(world),
         }
     }
 
@@ -247,7 +253,7 @@ impl Chaos {
 
     /// Whether the data loss occurs at the start of the fault.
     #[must_use]
-    pub fn strikes_at_once(self) -> bool {
+    pub fn loses_data_immediately(self) -> bool {
         matches!(self, Self::PowerLoss | Self::Wipe)
     }
 
@@ -262,12 +268,16 @@ impl Chaos {
 ///
 /// # Errors
 /// A fault's injection failed; see [`FaultKind::inject`].
-pub async fn rampage(world: &World, repertoire: &[Chaos], at_least: Duration) -> Result<()> {
+pub async fn inject_sequentially(
+    world: &World,
+    faults: &[FaultKind],
+    at_least: Duration,
+) -> Result<()> {
     let end = Instant::now() + at_least;
     while Instant::now() < end {
         sleep(Duration::from_millis(thread_rng().gen_range(20..2_500))).await;
-        let chaos = repertoire[thread_rng().gen_range(0..repertoire.len())];
-        chaos.strike(world, world.lone()).await?;
+        let fault = faults[thread_rng().gen_range(0..faults.len())];
+        fault.inject(world, world.single_machine()).await?;
     }
     Ok(())
 }
@@ -278,14 +288,14 @@ pub async fn rampage(world: &World, repertoire: &[Chaos], at_least: Duration) ->
 /// A node fails to start.
 pub async fn heal(world: &World) -> Result<()> {
     world.trace.note("heal");
-    world.network.mend();
+    world.network.heal();
     for machine in world.machines() {
         machine.recover();
         if machine.needs_new_disk() {
             machine.wipe()?;
         }
     }
-    sleep(BURIAL).await;
+    sleep(TEARDOWN_DELAY).await;
     for machine in world.machines().iter().filter(|machine| !machine.is_running()) {
         machine.start();
     }
@@ -293,25 +303,25 @@ pub async fn heal(world: &World) -> Result<()> {
     // need the other nodes to be running.
     let stopping = world.machines().iter().filter(|machine| machine.is_stopping());
     join_all(stopping.map(restart_stopping)).await;
-    world.until_all_serve().await
+    world.wait_until_all_serve().await
 }
 
 async fn restart_stopping(machine: &Machine) {
     restart::stop_or_kill(machine).await;
-    sleep(BURIAL).await;
+    sleep(TEARDOWN_DELAY).await;
     machine.start();
 }
 
 /// Picks a machine: half of the time the active controller, a lagging replica or a leader,
 /// otherwise any machine.
-fn anybody(world: &World) -> &Machine {
+fn pick_machine(world: &World) -> &Machine {
     let mut rng = thread_rng();
     let machines = world.machines();
     let mut roles: Vec<BrokerId> = Vec::new();
     if rng.gen_bool(0.5) {
         match (rng.gen_range(0..10), world.cast.active_controller()) {
             (0..4, Some(active)) => roles.push(active),
-            (4..6, _) => roles.extend(world.cast.stragglers()),
+            (4..6, _) => roles.extend(world.cast.out_of_sync_replicas()),
             _ => roles.extend(world.cast.leaders()),
         }
     }
@@ -322,22 +332,22 @@ fn anybody(world: &World) -> &Machine {
 }
 
 /// Polls `condition` until it holds or `limit` has passed.
-async fn lurk(patience: Duration, glance: Duration, has_come: impl Fn() -> bool) {
-    let deadline = Instant::now() + patience;
-    while !has_come() && Instant::now() < deadline {
-        sleep(glance).await;
+async fn poll_until(limit: Duration, interval: Duration, condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + limit;
+    while !condition() && Instant::now() < deadline {
+        sleep(interval).await;
     }
 }
 
 /// A random duration: usually below 300 ms, sometimes up to 5 s.
-fn a_while() -> Duration {
+fn random_duration() -> Duration {
     let mut rng = thread_rng();
     let most = if rng.gen_bool(0.2) { 5_000 } else { 300 };
     Duration::from_millis(rng.gen_range(1..most))
 }
 
 /// A random duration with a log-uniform distribution.
-fn between(least: Duration, most: Duration) -> Duration {
+fn log_uniform(least: Duration, most: Duration) -> Duration {
     let (least, most) = (least.as_secs_f64().ln(), most.as_secs_f64().ln());
     Duration::from_secs_f64(thread_rng().gen_range(least..most).exp())
 }

@@ -42,10 +42,10 @@ pub use requests::Request;
 const BACKLOG_MAX: usize = 128;
 
 /// The interval at which delivery over a blocked link is retried.
-const RETRANSMISSION: Duration = Duration::from_millis(10);
+const RETRANSMISSION_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How long a duplicated request waits for its response.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The first port for the client ends of connections.
 const EPHEMERAL_PORT_FIRST: u16 = 32_768;
@@ -64,10 +64,10 @@ struct State {
     listeners: BTreeMap<SocketAddr, mpsc::Sender<Arrival>>,
     connections: Vec<Weak<Connection>>,
     /// The blocked one-way links, each with its number of active blocks.
-    cuts: BTreeMap<Link, usize>,
+    blocked_links: BTreeMap<Link, usize>,
     /// The blocked pairs of source address and destination port, each with its number of active
     /// blocks. They apply to both directions of a connection.
-    port_cuts: BTreeMap<(IpAddr, u16), usize>,
+    blocked_ports: BTreeMap<(IpAddr, u16), usize>,
     /// Machines that can open connections, but are unreachable on their own ports.
     unreachable: BTreeSet<IpAddr>,
     /// The extra delay of each slow link.
@@ -79,7 +79,7 @@ struct State {
     response_loss: BTreeMap<i16, f64>,
     responses_lost: u64,
     /// The number of calls to [`Network::heal`].
-    mends: u64,
+    heal_count: u64,
 }
 
 /// A one-way link: the source and the destination address.
@@ -99,35 +99,35 @@ impl Network {
 
     /// The [`Net`] of the machine with this address.
     #[must_use]
-    pub fn door(&self, address: IpAddr) -> Arc<dyn Net> {
-        Arc::new(Door { network: self.clone(), address })
+    pub fn for_machine(&self, address: IpAddr) -> Arc<dyn Net> {
+        Arc::new(MachineNet { network: self.clone(), address })
     }
 
     /// Blocks the links between two machines in both directions.
-    pub fn cut(&self, one: IpAddr, other: IpAddr) {
-        self.cut_one_way(one, other);
-        self.cut_one_way(other, one);
+    pub fn block(&self, one: IpAddr, other: IpAddr) {
+        self.block_one_way(one, other);
+        self.block_one_way(other, one);
     }
 
     /// Blocks one direction. Data sent meanwhile arrives after the link is unblocked. Blocks are
     /// counted, so each one needs its own [`Network::unblock_one_way`].
-    pub fn cut_one_way(&self, from: IpAddr, to: IpAddr) {
-        *self.state().cuts.entry((from, to)).or_default() += 1;
+    pub fn block_one_way(&self, from: IpAddr, to: IpAddr) {
+        *self.state().blocked_links.entry((from, to)).or_default() += 1;
     }
 
     /// Removes one block from a direction. Does nothing if there is none.
-    pub fn mend_one_way(&self, from: IpAddr, to: IpAddr) {
-        take_back(&mut self.state().cuts, (from, to));
+    pub fn unblock_one_way(&self, from: IpAddr, to: IpAddr) {
+        remove_block(&mut self.state().blocked_links, (from, to));
     }
 
     /// Blocks a machine's connections to one port on all machines.
-    pub fn cut_from_port(&self, from: IpAddr, port: u16) {
-        *self.state().port_cuts.entry((from, port)).or_default() += 1;
+    pub fn block_port(&self, from: IpAddr, port: u16) {
+        *self.state().blocked_ports.entry((from, port)).or_default() += 1;
     }
 
     /// Removes one block added by [`Network::block_port`]. Does nothing if there is none.
-    pub fn mend_to_port(&self, from: IpAddr, port: u16) {
-        take_back(&mut self.state().port_cuts, (from, port));
+    pub fn unblock_port(&self, from: IpAddr, port: u16) {
+        remove_block(&mut self.state().blocked_ports, (from, port));
     }
 
     /// Blocks inbound connections to a machine, like a misconfigured firewall. Its outbound
@@ -163,25 +163,25 @@ impl Network {
     }
 
     /// Clears all link faults, and cancels pending duplicates.
-    pub fn mend(&self) {
+    pub fn heal(&self) {
         let mut state = self.state();
-        state.cuts.clear();
-        state.port_cuts.clear();
+        state.blocked_links.clear();
+        state.blocked_ports.clear();
         state.unreachable.clear();
         state.slowness.clear();
         state.response_loss.clear();
-        state.mends += 1;
+        state.heal_count += 1;
     }
 
     /// Resends a random recent request after `delay`, unless the network is healed first.
-    pub async fn send_again(&self, late: Duration) {
-        let (request, mends) = {
+    pub async fn send_again(&self, delay: Duration) {
+        let (request, heal_count) = {
             let state = self.state();
-            (state.recent.any(), state.mends)
+            (state.recent.random(), state.heal_count)
         };
         let Some(request) = request else { return };
-        sleep(late).await;
-        if self.state().mends == mends {
+        sleep(delay).await;
+        if self.state().heal_count == heal_count {
             self.send(request).await;
         }
     }
@@ -203,13 +203,13 @@ impl Network {
         let Ok(mut stream) = self.connect(from, to) else { return };
         if stream.write_all(&frame).await.is_ok() {
             // Keep the connection open: a server that sees EOF first may not handle the request.
-            let _answer = timeout(ANSWER_TIME_MAX, stream.read_u8()).await;
+            let _response = timeout(RESPONSE_TIMEOUT, stream.read_u8()).await;
         }
     }
 
     /// Resets the connections between two machines, like a firewall that lost its connection table.
     pub fn reset(&self, one: IpAddr, other: IpAddr) {
-        for connection in self.state().living_connections() {
+        for connection in self.state().open_connections() {
             if connection.is_between(one, other) {
                 connection.reset();
             }
@@ -219,7 +219,7 @@ impl Network {
     /// Silently drops all further data on the connections between two machines, like a firewall
     /// that discards packets of unknown connections.
     pub fn silence(&self, one: IpAddr, other: IpAddr) {
-        for connection in self.state().living_connections() {
+        for connection in self.state().open_connections() {
             if connection.is_between(one, other) {
                 connection.silence();
             }
@@ -231,7 +231,7 @@ impl Network {
         let mut state = self.state();
         state.without_power.insert(address);
         state.listeners.retain(|listening, _| listening.ip() != address);
-        for connection in state.living_connections() {
+        for connection in state.open_connections() {
             connection.forget(address);
         }
     }
@@ -288,8 +288,8 @@ impl Network {
         is_lost
     }
 
-    fn note_request(&self, request: Request) {
-        self.state().recent.note(request);
+    fn record_request(&self, request: Request) {
+        self.state().recent.record(request);
     }
 
     /// The delay of a segment that is sent now.
@@ -298,22 +298,22 @@ impl Network {
     }
 
     /// Waits until the link is not blocked.
-    async fn passable(&self, link: Link, service: Service) {
+    async fn wait_until_unblocked(&self, link: Link, service: Service) {
         while self.is_blocked(link, service) {
-            sleep(RETRANSMISSION).await;
+            sleep(RETRANSMISSION_INTERVAL).await;
         }
     }
 }
 
 impl State {
     fn is_blocked(&self, link: Link, (opener, to): Service) -> bool {
-        self.cuts.contains_key(&link)
+        self.blocked_links.contains_key(&link)
             || self.without_power.contains(&link.1)
-            || self.port_cuts.contains_key(&(opener, to.port()))
+            || self.blocked_ports.contains_key(&(opener, to.port()))
             || opener != to.ip() && self.unreachable.contains(&to.ip())
     }
 
-    fn living_connections(&self) -> impl Iterator<Item = Arc<Connection>> {
+    fn open_connections(&self) -> impl Iterator<Item = Arc<Connection>> {
         self.connections.iter().filter_map(Weak::upgrade)
     }
 
@@ -323,8 +323,8 @@ impl State {
     }
 }
 
-fn take_back<K: Ord>(cuts: &mut BTreeMap<K, usize>, key: K) {
-    if let Entry::Occupied(mut count) = cuts.entry(key) {
+fn remove_block<K: Ord>(blocked_links: &mut BTreeMap<K, usize>, key: K) {
+    if let Entry::Occupied(mut count) = blocked_links.entry(key) {
         *count.get_mut() -= 1;
         if *count.get() == 0 {
             count.remove();
@@ -358,7 +358,7 @@ fn latency() -> Duration {
 }
 
 #[derive(Debug)]
-struct Door {
+struct MachineNet {
     network: Network,
     address: IpAddr,
 }
@@ -368,7 +368,7 @@ fn resolve(host: &str) -> io::Result<IpAddr> {
     host.parse().map_err(|_| io::Error::other(format!("{host} is not an IP address")))
 }
 
-impl Net for Door {
+impl Net for MachineNet {
     fn listen(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
         let listener = resolve(host).and_then(|address| {
             if address != self.address && !address.is_unspecified() {
@@ -387,8 +387,8 @@ impl Net for Door {
             let to = to?;
             sleep(network.delay((from, to.ip()))).await;
             let service = (from, to);
-            network.passable((from, to.ip()), service).await;
-            network.passable((to.ip(), from), service).await;
+            network.wait_until_unblocked((from, to.ip()), service).await;
+            network.wait_until_unblocked((to.ip(), from), service).await;
             network.connect(from, to)
         })
     }

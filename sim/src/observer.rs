@@ -17,6 +17,8 @@
 
 pub mod coverage;
 pub mod disk;
+#[cfg(test)]
+pub(crate) mod fixture;
 mod invariant;
 pub(crate) mod log;
 pub(crate) mod losses;
@@ -24,16 +26,14 @@ pub(crate) mod model;
 pub(crate) mod partition;
 pub(crate) mod quorum;
 pub(crate) mod replica;
-#[cfg(test)]
-pub(crate) mod story;
 
 use std::{
     fmt,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use broker::witness::{Event, ReplicaId};
-use controller::{Milestone, Vow};
+use broker::observer::{Event, ReplicaId};
+use controller::{HardState, Milestone};
 use metadata::{ClusterImage, MetadataRecord, config::Overrides};
 use protocol::{BrokerId, Offset, TopicName};
 use tokio::sync::Notify;
@@ -43,8 +43,8 @@ pub use disk::{DiskFiles, LogFiles};
 
 use crate::{
     observer::{
-        disk::Found,
-        model::{Judged, Model},
+        disk::DiskLog,
+        model::{CheckResult, Model},
         partition::PartitionId,
         quorum::Quorum,
     },
@@ -52,9 +52,12 @@ use crate::{
     trace::Trace,
 };
 
+#[allow(deprecated)]
+pub use crate::deprecated::observer::*;
+
 /// The way in which a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub enum ExitKind {
     /// A graceful shutdown: all files are synced and closed.
     Clean,
     /// A kill or an error exit: all writes survive.
@@ -95,19 +98,19 @@ impl Observer {
         &self,
         broker: BrokerId,
         files: Arc<dyn LogFiles>,
-    ) -> Arc<dyn broker::witness::Witness> {
-        let life = self.model().process_started(broker);
-        Arc::new(Seat { observer: self.clone(), broker, life, files })
+    ) -> Arc<dyn broker::observer::Observer> {
+        let incarnation = self.model().process_started(broker);
+        Arc::new(ProcessObserver { observer: self.clone(), broker, incarnation, files })
     }
 
     /// Records that a broker has started to serve requests.
     pub fn process_serves(&self, broker: BrokerId) {
-        self.judge(|model| model.serves(broker));
+        self.check(|model| model.serves(broker));
     }
 
     /// Records the end of a node's process. Its later events are ignored.
-    pub fn process_ended(&self, broker: BrokerId, ending: Ending) {
-        self.model().process_ended(broker, ending);
+    pub fn process_ended(&self, broker: BrokerId, exit_kind: ExitKind) {
+        self.model().process_ended(broker, exit_kind);
     }
 
     /// Records that the log directories of a stopped node were emptied.
@@ -116,8 +119,8 @@ impl Observer {
     }
 
     /// Records that the controller of a stopped node lost its store.
-    pub fn forgot(&self, controller: BrokerId) {
-        self.model().quorum.forgot(controller);
+    pub fn controller_store_lost(&self, controller: BrokerId) {
+        self.model().quorum.voter_lost_disk(controller);
     }
 
     /// Records an injected disk fault, so that the damage is not reported as a violation.
@@ -131,8 +134,8 @@ impl Observer {
     }
 
     /// Counts a coverage point that the observer cannot detect itself.
-    pub fn reach(&self, place: &'static str) {
-        self.model().coverage.reach(place);
+    pub fn reach(&self, point: &'static str) {
+        self.model().coverage.reach(point);
     }
 
     /// The hit count of each coverage point.
@@ -158,12 +161,12 @@ impl Observer {
     }
 
     /// Runs a check on the model, unless a violation was already found.
-    fn judge(&self, judge: impl FnOnce(&mut Model) -> Judged) {
+    fn check(&self, check: impl FnOnce(&mut Model) -> CheckResult) {
         if self.violation().is_some() {
             return;
         }
-        let judged = judge(&mut self.model());
-        if let Err(violation) = judged {
+        let result = check(&mut self.model());
+        if let Err(violation) = result {
             self.0.trace.note(&violation);
             *self.0.violation.lock().unwrap_or_else(PoisonError::into_inner) = Some(violation);
             self.0.violated.notify_one();
@@ -182,46 +185,47 @@ impl fmt::Debug for Observer {
 }
 
 /// The event hook of one process of a node.
-struct Seat {
+struct ProcessObserver {
     observer: Observer,
     broker: BrokerId,
-    life: u32,
+    incarnation: u32,
     files: Arc<dyn LogFiles>,
 }
 
-impl Seat {
+impl ProcessObserver {
     /// Runs a check if this process is still alive. The destructors of a dead process may still
     /// emit events.
-    fn judge(&self, judge: impl FnOnce(&mut Model) -> Judged) {
-        self.observer
-            .judge(|model| if model.lives(self.broker, self.life) { judge(model) } else { Ok(()) });
+    fn check(&self, check: impl FnOnce(&mut Model) -> CheckResult) {
+        self.observer.check(|model| {
+            if model.is_alive(self.broker, self.incarnation) { check(model) } else { Ok(()) }
+        });
     }
 
     /// Reads a replica's log from the disk, if it exists.
-    fn find(&self, replica: ReplicaId) -> Option<Found> {
+    fn read_log(&self, replica: ReplicaId) -> Option<DiskLog> {
         let files = self.files.partition(&self.directory(replica)?, replica.topic)?;
-        Some(Found::read(&files))
+        Some(DiskLog::read(&files))
     }
 
     /// Reads a replica's durable data, starting at the segment that holds the previous synced end.
-    fn find_on_device(&self, replica: ReplicaId, synced_end: Offset) -> Option<Found> {
-        let of = PartitionId { topic: replica.topic, partition: replica.partition };
-        let from = self.observer.model().synced_end(of, replica.broker);
+    fn read_durable_log(&self, replica: ReplicaId, synced_end: Offset) -> Option<DiskLog> {
+        let partition_id = PartitionId { topic: replica.topic, partition: replica.partition };
+        let from = self.observer.model().synced_end(partition_id, replica.broker);
         if synced_end <= from {
             return None;
         }
         let files = self.files.on_device(&self.directory(replica)?, replica.topic, from)?;
-        Some(Found::read_synced(&files, synced_end))
+        Some(DiskLog::read_synced(&files, synced_end))
     }
 
     fn directory(&self, replica: ReplicaId) -> Option<String> {
-        let of = PartitionId { topic: replica.topic, partition: replica.partition };
-        let name = self.observer.model().name(of)?;
+        let partition_id = PartitionId { topic: replica.topic, partition: replica.partition };
+        let name = self.observer.model().name(partition_id)?;
         Some(format!("{}-{}", name.topic, name.partition))
     }
 }
 
-impl broker::witness::Witness for Seat {
+impl broker::observer::Observer for ProcessObserver {
     fn saw(&self, replica: ReplicaId, event: &Event<'_>) {
         // After a violation the model no longer advances, so each event would reread more of the
         // disk.
@@ -229,19 +233,19 @@ impl broker::witness::Witness for Seat {
             return;
         }
         let found = match event {
-            Event::Opened { .. } => self.find(replica),
-            Event::Synced { synced_end } => self.find_on_device(replica, *synced_end),
+            Event::Opened { .. } => self.read_log(replica),
+            Event::Synced { synced_end } => self.read_durable_log(replica, *synced_end),
             _ => None,
         };
-        self.judge(|model| model.saw(replica, event, found));
+        self.check(|model| model.on_replica_event(replica, event, found));
     }
 
     fn published(&self, broker: BrokerId, index: i64, image: &ClusterImage) {
-        self.judge(|model| model.published(broker, index, image));
+        self.check(|model| model.published(broker, index, image));
     }
 }
 
-impl controller::Witness for Seat {
+impl controller::Observer for ProcessObserver {
     fn applied(
         &self,
         node: BrokerId,
@@ -250,37 +254,37 @@ impl controller::Witness for Seat {
         records: &[MetadataRecord],
         image: &ClusterImage,
     ) {
-        self.judge(|model| model.applied(node, term, index, records, image));
+        self.check(|model| model.applied(node, term, index, records, image));
     }
 
     fn restored(&self, node: BrokerId, _: u64, index: u64, image: &ClusterImage) {
-        self.judge(|model| model.restored(node, index, image));
+        self.check(|model| model.restored(node, index, image));
     }
 
-    fn vowed(&self, node: BrokerId, vow: Vow) {
-        self.judge(|model| model.vowed(node, vow));
+    fn vowed(&self, node: BrokerId, hard_state: HardState) {
+        self.check(|model| model.on_hard_state(node, hard_state));
     }
 
-    fn remembered(&self, node: BrokerId, vows: &[Vow]) {
-        self.judge(|model| model.remembered(node, vows));
+    fn remembered(&self, node: BrokerId, hard_states: &[HardState]) {
+        self.check(|model| model.on_recovered(node, hard_states));
     }
 
     fn reached(&self, node: BrokerId, milestone: Milestone, index: u64) {
-        self.judge(|model| model.reached(node, milestone, index));
+        self.check(|model| model.reached(node, milestone, index));
     }
 
     fn active(&self, node: BrokerId, term: u64) {
-        self.judge(|model| model.active(node, term));
+        self.check(|model| model.active(node, term));
     }
 
     fn acknowledged(&self, node: BrokerId, after: i64) {
-        self.judge(|model| model.acknowledged(node, after));
+        self.check(|model| model.acknowledged(node, after));
     }
 }
 
-impl fmt::Debug for Seat {
+impl fmt::Debug for ProcessObserver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Seat({}, {})", self.broker, self.life)
+        write!(f, "Seat({}, {})", self.broker, self.incarnation)
     }
 }
 

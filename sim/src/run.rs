@@ -16,8 +16,8 @@ use tokio::select;
 
 pub use self::scenario::Scenario;
 use crate::{
+    checker::HistoryReport,
     history::History,
-    judge::Testimony,
     logs,
     observer::Observer,
     property::Violation,
@@ -58,7 +58,7 @@ pub struct Outcome {
     /// The simulated duration.
     pub simulated: Duration,
     /// The checked client history.
-    pub testimony: Testimony,
+    pub testimony: HistoryReport,
     /// The failure that a blind run ignored.
     pub not_minded: Option<anyhow::Error>,
 }
@@ -71,7 +71,7 @@ pub struct Failure {
     /// The number of times that the planted bug's code ran.
     pub times_met: u64,
     /// The client history up to the failure.
-    pub testimony: Option<Testimony>,
+    pub testimony: Option<HistoryReport>,
 }
 
 impl Failure {
@@ -99,15 +99,15 @@ pub fn run(plan: Plan) -> Result<Outcome, Failure> {
     let thread = std::thread::spawn(move || {
         let _listening = tracing::dispatcher::set_default(&listener);
         Bug::arm(plan.bug);
-        let evidence = Evidence::default();
-        let played = catch_unwind(AssertUnwindSafe(|| play(plan, &evidence)));
-        let played = played.unwrap_or_else(|panic| Err(evidence.cause_of(&*panic)));
+        let state = RunState::default();
+        let result = catch_unwind(AssertUnwindSafe(|| simulate(plan, &state)));
+        let result = result.unwrap_or_else(|panic| Err(state.cause_of(&*panic)));
         let times_met = Bug::times_met();
         Bug::arm(None);
-        evidence.judge(plan, played).map_err(|(error, testimony)| Failure {
+        state.finish(plan, result).map_err(|(error, report)| Failure {
             error,
             times_met,
-            testimony,
+            testimony: report,
         })
     });
     thread.join().expect("the thread catches its panics")
@@ -115,14 +115,14 @@ pub fn run(plan: Plan) -> Result<Outcome, Failure> {
 
 /// The state of a run that survives a panic.
 #[derive(Default)]
-struct Evidence {
+struct RunState {
     trace: Trace,
     history: History,
     simulated: Cell<Duration>,
     observer: OnceCell<Observer>,
 }
 
-impl Evidence {
+impl RunState {
     /// The cause of a panic. The observer's violation takes precedence, since the node probably
     /// panicked on the same defect.
     fn cause_of(&self, panic: &(dyn Any + Send)) -> anyhow::Error {
@@ -132,47 +132,47 @@ impl Evidence {
         }
     }
 
-    fn judge(
+    fn finish(
         &self,
         plan: Plan,
-        played: Result<()>,
-    ) -> Result<Outcome, (anyhow::Error, Option<Testimony>)> {
-        let testimony = match Testimony::hear(&self.history.take()) {
-            Ok(testimony) => testimony,
-            Err(error) => return Err((played.err().unwrap_or(error), None)),
+        result: Result<()>,
+    ) -> Result<Outcome, (anyhow::Error, Option<HistoryReport>)> {
+        let report = match HistoryReport::check(&self.history.take()) {
+            Ok(report) => report,
+            Err(error) => return Err((result.err().unwrap_or(error), None)),
         };
-        let (error, not_minded) = match played {
+        let (error, not_minded) = match result {
             Err(error) if !plan.is_blind => (Some(error), None),
-            played => (testimony.violation().map(anyhow::Error::from), played.err()),
+            result => (report.violation().map(anyhow::Error::from), result.err()),
         };
         match error {
-            Some(error) => Err((error, Some(testimony))),
+            Some(error) => Err((error, Some(report))),
             None => {
                 let (trace, simulated) = (self.trace.hash(), self.simulated.get());
-                Ok(Outcome { trace, simulated, testimony, not_minded })
+                Ok(Outcome { trace, simulated, testimony: report, not_minded })
             }
         }
     }
 }
 
-fn play(Plan { scenario, seed, is_blind, .. }: Plan, evidence: &Evidence) -> Result<()> {
+fn simulate(Plan { scenario, seed, is_blind, .. }: Plan, state: &RunState) -> Result<()> {
     let directory = tempfile::Builder::new().prefix("ottla-sim-").tempdir()?;
     let mut runtime = Runtime::with_seed_and_config(seed, Config::default());
     runtime.set_time_limit(SIMULATED_TIME_MAX);
     runtime.block_on(async {
-        let mut world = World::new(directory.path(), scenario.shape(), evidence.trace.clone())?;
-        (world.history, world.is_blind) = (evidence.history.clone(), is_blind);
-        let observer = evidence.observer.get_or_init(|| world.observer.clone());
-        let played = select! {
+        let mut world = World::new(directory.path(), scenario.spec(), state.trace.clone())?;
+        (world.history, world.is_blind) = (state.history.clone(), is_blind);
+        let observer = state.observer.get_or_init(|| world.observer.clone());
+        let result = select! {
             biased;
             violation = observer.violated(), if !is_blind => Err(violation.into()),
-            played = scenario.play(world) => played,
+            result = scenario.run(world) => result,
         };
-        for (place, times) in observer.reached() {
-            tracing::info!(target: "sim", "reached {times} times: {place}");
+        for (point, times) in observer.reached() {
+            tracing::info!(target: "sim", "reached {times} times: {point}");
         }
-        evidence.simulated.set(now());
-        played
+        state.simulated.set(now());
+        result
     })
 }
 

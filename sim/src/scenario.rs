@@ -1,41 +1,44 @@
 //! The scenarios, grouped by cluster shape. Each combines workloads, faults and checks.
 
+mod acks_one;
 mod client_library;
 mod cluster;
 mod compaction;
 mod coordinators;
 mod damaged_store;
 mod deleted_records;
-mod directed;
 mod epochs;
 mod failover;
 mod full_disk;
+mod group_fixture;
 mod group_members;
 mod groups;
-mod interregnum;
-mod leader_alone;
-mod ledger;
-mod minimum;
+mod interim_leader;
+mod min_isr;
+mod new_topics;
 mod offsets_log;
 mod owners;
-mod power;
+mod partition_fixture;
+mod power_loss;
 mod quorum;
 mod rebalances;
 mod recreation;
 mod replaced_disk;
 mod silence;
+mod single_node_faults;
 mod slow_disk;
 mod slow_quorum;
-mod story;
 mod swarm;
 mod unclean;
 mod upgrade;
-mod young_topics;
 
 use anyhow::{Context, Result, bail};
 
 pub use crate::run::Scenario;
-use crate::{deprecated, shape::Shape};
+use crate::{cluster_spec::ClusterSpec, deprecated};
+
+#[allow(deprecated)]
+pub use crate::deprecated::scenario::*;
 
 macro_rules! scenarios {
     ($($group:ident on ($shape:expr) { $($module:ident::$name:ident,)+ })+) => {
@@ -51,7 +54,7 @@ macro_rules! scenarios {
 }
 
 scenarios! {
-    CLUSTER_SWARMS on (Shape::of_the_seed) {
+    CLUSTER_SWARMS on (ClusterSpec::random) {
         cluster::cluster_swarm_all_faults,
         cluster::cluster_swarm_no_faults,
     }
@@ -59,7 +62,7 @@ scenarios! {
         groups::group_swarm_all_faults,
         groups::group_swarm_no_faults,
     }
-    CLUSTER_STORIES on (three_nodes) {
+    COMBINED_NODES on (three_nodes) {
         failover::acked_records_survive_leader_crash,
         failover::acked_records_survive_leader_isolation,
         failover::acked_records_survive_one_power_loss,
@@ -68,18 +71,18 @@ scenarios! {
         failover::producer_leaves_isolated_leader,
         failover::in_flight_batches_are_deduplicated_after_failover,
         failover::double_failover_leaves_equal_logs,
-        interregnum::interim_leader_truncates_unreplicated_records,
+        interim_leader::interim_leader_truncates_unreplicated_records,
         failover::rolling_restart_loses_nothing,
         failover::controller_failover_during_metadata_change,
-        power::synced_records_survive_cluster_power_loss,
-        power::cluster_power_loss_loses_only_unsynced_tail,
+        power_loss::synced_records_survive_cluster_power_loss,
+        power_loss::cluster_power_loss_loses_only_unsynced_tail,
         upgrade::metadata_version_upgrade_and_downgrade,
     }
     FULL_FOLLOWER on (full_disk::three_brokers_with_endless_lag) {
         full_disk::full_follower_leaves_the_isr_until_it_has_space,
     }
-    STORIES_WITH_CONTROLLERS_APART on (three_brokers) {
-        leader_alone::acks_1_loss_begins_at_next_leader_epoch,
+    SEPARATE_CONTROLLERS on (three_brokers) {
+        acks_one::acks_1_loss_begins_at_next_leader_epoch,
         full_disk::follower_recovers_from_full_disk,
         unclean::partition_stays_offline_without_unclean_election,
         unclean::unclean_election_logs_lost_records,
@@ -87,10 +90,10 @@ scenarios! {
         epochs::stale_broker_epoch_cannot_join_isr,
         epochs::replayed_alter_partition_does_not_expand_isr,
         epochs::empty_leader_epoch_does_not_claim_earlier_records,
-        minimum::elr_replica_leads_after_last_isr_member_loses_data,
-        minimum::last_follower_serves_recently_acked_records,
-        minimum::pending_produce_is_not_acked_below_min_isr,
-        minimum::lowered_min_isr_acks_nothing_on_deposed_leader,
+        min_isr::elr_replica_leads_after_last_isr_member_loses_data,
+        min_isr::last_follower_serves_recently_acked_records,
+        min_isr::pending_produce_is_not_acked_below_min_isr,
+        min_isr::lowered_min_isr_acks_nothing_on_deposed_leader,
         quorum::controller_without_quorum_loses_its_brokers,
         quorum::unreachable_controller_resigns,
         quorum::config_change_is_visible_on_all_brokers,
@@ -112,11 +115,11 @@ scenarios! {
         unclean::follower_discards_log_if_divergence_point_is_deleted,
         unclean::follower_emptied_by_retention_truncates_after_unclean_election,
         unclean::wiped_follower_restarts_log_after_unclean_election,
-        young_topics::log_creation_is_retried_after_full_disk,
-        young_topics::new_log_keeps_first_segment_after_power_loss,
-        young_topics::late_leader_keeps_first_batches_in_order,
+        new_topics::log_creation_is_retried_after_full_disk,
+        new_topics::new_log_keeps_first_segment_after_power_loss,
+        new_topics::late_leader_keeps_first_batches_in_order,
     }
-    GROUP_STORIES on (ledger::three_nodes_with_groups) {
+    GROUPS_ON_COMBINED_NODES on (group_fixture::three_nodes_with_groups) {
         coordinators::committed_offset_survives_coordinator_crash,
         coordinators::recreated_topic_has_no_committed_offsets,
         coordinators::deposed_coordinator_stops_serving_offsets,
@@ -126,30 +129,30 @@ scenarios! {
         owners::partition_has_one_owner_across_rebalances,
         recreation::member_reads_recreated_topic_from_start,
     }
-    GROUP_STORIES_WITH_CONTROLLERS_APART on (ledger::three_brokers_with_groups) {
+    GROUPS_WITH_SEPARATE_CONTROLLERS on (group_fixture::three_brokers_with_groups) {
         coordinators::coordinator_deposed_while_loading_returns_not_coordinator,
         coordinators::paused_coordinator_serves_no_stale_offsets,
         coordinators::new_coordinator_loads_before_serving,
         rebalances::groups_in_every_state_survive_coordinator_failover,
     }
-    STORIES_OF_THE_OFFSETS on (offsets_log::three_brokers_of_which_one_is_enough) {
+    OFFSETS_LOG on (offsets_log::three_brokers_with_min_isr_one) {
         offsets_log::coordinator_matches_offsets_log_after_truncation,
         offsets_log::coordinator_matches_offsets_log_after_unclean_election,
         offsets_log::coordinator_matches_offsets_log_after_recreation,
     }
-    STORIES_OF_QUIET_GROUPS on (group_members::with_short_memory_for_offsets) {
+    OFFSET_EXPIRY on (group_members::with_short_offset_retention) {
         group_members::offsets_of_active_group_do_not_expire,
     }
     LOST_RESPONSES on (owners::with_long_sessions) {
         owners::lost_heartbeat_responses_fence_no_member,
     }
-    STORIES_OF_FIVE on (power::five_brokers) {
-        power::acked_records_survive_power_loss_of_fewer_than_min_isr,
+    FIVE_BROKERS on (power_loss::five_brokers) {
+        power_loss::acked_records_survive_power_loss_of_fewer_than_min_isr,
     }
-    STORIES_OF_FIVE_CONTROLLERS on (quorum::five_controllers) {
+    FIVE_CONTROLLERS on (quorum::five_controllers) {
         quorum::minority_controller_yields_to_quorum,
     }
-    STORIES_OF_INTRODUCED_CONTROLLERS on (quorum::three_introduced_controllers) {
+    INITIAL_CONTROLLERS on (quorum::three_initial_controllers) {
         quorum::wiped_voter_does_not_elect_stale_controller,
     }
     QUORUM_FAULTS on (slow_quorum::three_controllers) {
@@ -159,37 +162,37 @@ scenarios! {
         damaged_store::damaged_voter_neither_votes_nor_leads_until_refilled,
         slow_quorum::leader_with_a_hung_disk_is_replaced,
     }
-    STORIES_OF_SNAPSHOTS on (quorum::with_short_memory) {
+    SNAPSHOTS on (quorum::with_frequent_snapshots) {
         quorum::lagging_node_catches_up_from_snapshot,
     }
-    SINGLE_SWARMS on (Shape::single) {
+    SINGLE_SWARMS on (ClusterSpec::single) {
         swarm::single_node_swarm_synced,
         swarm::single_node_swarm_unsynced_kills,
         swarm::single_node_swarm_unsynced_power_loss,
         client_library::client_survives_kills_and_power_loss,
     }
-    SINGLE_STORIES on (Shape::single) {
-        directed::crash_during_recovery_loses_nothing,
+    SINGLE_NODE_FAULTS on (ClusterSpec::single) {
+        single_node_faults::crash_during_recovery_loses_nothing,
         slow_disk::created_topic_is_visible_at_once_on_a_slow_disk,
-        directed::crash_during_format_is_recoverable,
-        directed::existing_log_dir_survives_power_loss,
-        directed::full_disk_rejects_produce_and_serves_fetch,
-        directed::failed_fsync_stops_acknowledgements,
-        directed::restart_after_failed_fsync_ignores_page_cache,
-        directed::corrupt_batch_is_never_served,
-        directed::corrupt_base_offset_is_not_served_after_restart,
+        single_node_faults::crash_during_format_is_recoverable,
+        single_node_faults::existing_log_dir_survives_power_loss,
+        single_node_faults::full_disk_rejects_produce_and_serves_fetch,
+        single_node_faults::failed_fsync_stops_acknowledgements,
+        single_node_faults::restart_after_failed_fsync_ignores_page_cache,
+        single_node_faults::corrupt_batch_is_never_served,
+        single_node_faults::corrupt_base_offset_is_not_served_after_restart,
     }
 }
 
 /// Three combined nodes that shrink the ISR quickly.
-fn three_nodes() -> Shape {
-    Shape::combined(3).with("replica.lag.time.max.ms=2000")
+fn three_nodes() -> ClusterSpec {
+    ClusterSpec::combined(3).with("replica.lag.time.max.ms=2000")
 }
 
 /// Three brokers that shrink the ISR quickly, and three separate controllers that stay up when
 /// brokers fail. Automatic leader rebalancing is off.
-fn three_brokers() -> Shape {
-    Shape::separate(3, 3)
+fn three_brokers() -> ClusterSpec {
+    ClusterSpec::separate(3, 3)
         .with("replica.lag.time.max.ms=2000")
         .with("ottla.log.dir.free.bytes.min=0")
         .with("auto.leader.rebalance.enable=false")
@@ -207,32 +210,32 @@ pub fn all() -> impl Iterator<Item = &'static Scenario> {
 /// No scenario has that name.
 pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
     let Some(name) = name else {
-        let (round, turn) = (seed / 10, seed % 10);
-        let groups = match turn {
+        let (round, slot) = (seed / 10, seed % 10);
+        let groups = match slot {
             6 => return Ok(&GROUP_SWARMS[0]),
             7 => &[SINGLE_SWARMS][..],
             8 => &[
-                CLUSTER_STORIES,
-                STORIES_WITH_CONTROLLERS_APART,
+                COMBINED_NODES,
+                SEPARATE_CONTROLLERS,
                 FULL_FOLLOWER,
-                GROUP_STORIES,
-                GROUP_STORIES_WITH_CONTROLLERS_APART,
-                STORIES_OF_THE_OFFSETS,
-                STORIES_OF_QUIET_GROUPS,
+                GROUPS_ON_COMBINED_NODES,
+                GROUPS_WITH_SEPARATE_CONTROLLERS,
+                OFFSETS_LOG,
+                OFFSET_EXPIRY,
                 LOST_RESPONSES,
-                STORIES_OF_FIVE,
-                STORIES_OF_FIVE_CONTROLLERS,
-                STORIES_OF_INTRODUCED_CONTROLLERS,
-                STORIES_OF_SNAPSHOTS,
+                FIVE_BROKERS,
+                FIVE_CONTROLLERS,
+                INITIAL_CONTROLLERS,
+                SNAPSHOTS,
                 QUORUM_FAULTS,
             ],
-            9 => &[SINGLE_STORIES],
+            9 => &[SINGLE_NODE_FAULTS],
             _ => return Ok(&CLUSTER_SWARMS[0]),
         };
         let round = usize::try_from(round).unwrap_or(usize::MAX);
-        let mut endlessly = groups.iter().copied().flatten().cycle();
+        let mut cycle = groups.iter().copied().flatten().cycle();
         let count: usize = groups.iter().map(|group| group.len()).sum();
-        return endlessly.nth(round % count).context("empty scenario group");
+        return cycle.nth(round % count).context("empty scenario group");
     };
     let name = deprecated::current_scenario_name(name);
     match all().find(|scenario| scenario.name == name) {

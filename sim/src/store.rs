@@ -19,8 +19,8 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use store::{Batch, Durability, Entry, Error, Operation, Order, Store, Stores};
 
 /// RocksDB's error message when its timer rejects a task, and the limit of retries.
-const TIMER_AT_WORK: &str = "Failed to register periodic task";
-const OPENINGS_MAX: u32 = 1000;
+const TIMER_BUSY: &str = "Failed to register periodic task";
+const OPEN_ATTEMPTS_MAX: u32 = 1000;
 
 /// A factory of stores that simulate crashes.
 #[derive(Debug)]
@@ -59,7 +59,7 @@ impl SimStores {
     }
 
     /// The real store's directory: one level below the root.
-    fn place(&self, path: &Path) -> PathBuf {
+    fn real_path(&self, path: &Path) -> PathBuf {
         let names = path.components().filter_map(|component| match component {
             Component::Normal(name) => name.to_str(),
             _ => None,
@@ -104,7 +104,7 @@ impl SimStores {
     }
 
     /// Cancels the injected failures that have not occurred yet.
-    pub fn mend(&self) {
+    pub fn cancel_failures(&self) {
         for volume in locked(&self.volumes).values() {
             locked(volume).fails_after = None;
         }
@@ -112,10 +112,10 @@ impl SimStores {
 
     /// Damages the files of a closed store, so that it loses synced data.
     pub(crate) fn damage(&self, path: &Path) -> anyhow::Result<()> {
-        let place = self.place(path);
+        let real_path = self.real_path(path);
         // The real store has never been synced, so sync it first to give it durable data to lose.
-        self.open_base(&place)?.write(Batch::new(), Durability::Synced)?;
-        Ok(damage::strike(&place, &mut locked(&self.rng))?)
+        self.open_base(&real_path)?.write(Batch::new(), Durability::Synced)?;
+        Ok(damage::inject(&real_path, &mut locked(&self.rng))?)
     }
 
     /// Destroys all stores, to simulate a new disk. They must be closed.
@@ -132,16 +132,16 @@ impl SimStores {
     /// Opens the real store, with retries. RocksDB's timer is a real thread on the real clock.
     /// While it briefly runs a task, it rejects new tasks scheduled by the simulated clock, which
     /// is behind.
-    fn open_base(&self, place: &Path) -> Result<Arc<dyn Store>, Error> {
-        for _ in 0..OPENINGS_MAX {
-            match self.inner.open(place) {
-                Err(Error::Open { reason, .. }) if reason.contains(TIMER_AT_WORK) => {
+    fn open_base(&self, real_path: &Path) -> Result<Arc<dyn Store>, Error> {
+        for _ in 0..OPEN_ATTEMPTS_MAX {
+            match self.inner.open(real_path) {
+                Err(Error::Open { reason, .. }) if reason.contains(TIMER_BUSY) => {
                     std::thread::yield_now();
                 }
                 opened => return opened,
             }
         }
-        self.inner.open(place)
+        self.inner.open(real_path)
     }
 }
 
@@ -153,7 +153,7 @@ impl Stores for SimStores {
             if volume.base.is_some() {
                 return Err(Error::InUse { path: path.to_owned() });
             }
-            volume.base = Some(self.open_base(&self.place(path))?);
+            volume.base = Some(self.open_base(&self.real_path(path))?);
             volume.make_durable()?;
             volume.openings += 1;
             volume.openings
@@ -167,7 +167,7 @@ impl Stores for SimStores {
             locked(&self.volumes).extend(volume.map(|volume| (path.to_owned(), volume)));
             return Err(Error::InUse { path: path.to_owned() });
         }
-        self.inner.destroy(&self.place(path))
+        self.inner.destroy(&self.real_path(path))
     }
 }
 

@@ -3,16 +3,16 @@
 
 pub mod churn;
 pub mod consume;
-pub mod gamble;
 pub mod latest;
 pub mod members;
+pub mod poll_recorder;
 pub mod produce;
 pub mod producer_ids;
 pub mod registers;
 pub mod sender;
 pub mod shared_topics;
 pub mod topics;
-pub mod witness;
+pub mod unclean_topic;
 
 use std::{
     sync::{
@@ -30,19 +30,28 @@ use tokio::time::sleep;
 #[allow(deprecated)]
 pub use crate::deprecated::workload::*;
 
+#[allow(deprecated)]
+pub use crate::deprecated::workload_items::*;
+
+#[allow(deprecated)]
+pub use crate::deprecated::workload_gamble as gamble;
+
+#[allow(deprecated)]
+pub use crate::deprecated::workload_witness as witness;
+
 /// Signals workloads to stop. Clones share the signal.
 #[derive(Clone, Debug, Default)]
-pub struct Curtain(Arc<AtomicBool>);
+pub struct StopSignal(Arc<AtomicBool>);
 
-impl Curtain {
+impl StopSignal {
     /// Stops the workloads from starting new operations.
-    pub fn fall(&self) {
+    pub fn stop(&self) {
         self.0.store(true, Ordering::SeqCst);
     }
 
     /// Whether [`Self::stop`] was called.
     #[must_use]
-    pub fn has_fallen(&self) -> bool {
+    pub fn is_stopped(&self) -> bool {
         self.0.load(Ordering::SeqCst)
     }
 }

@@ -1,6 +1,6 @@
 //! The simulated world: a network, the machines of one cluster, and a host for clients.
 
-mod verbs;
+mod operations;
 
 use std::{
     fmt, fs,
@@ -11,19 +11,19 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use client::{Cluster, ClusterOptions, ConnectionOptions, Doors, Endpoint};
+use client::{Cluster, ClusterOptions, ConnectionOptions, Endpoint, Env};
 use madsim::{rand::random, runtime::Handle};
 use protocol::BrokerId;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    cast::Cast,
-    door::{SeededEntropy, SkewedClock},
+    cluster_spec::{BROKER_PORT, ClusterSpec, NodeSpec, address_of},
+    cluster_view::ClusterView,
+    env::{SeededEntropy, SkewedClock},
     history::History,
     machine::{Machine, configuration},
     net::Network,
     observer::Observer,
-    shape::{BROKER_PORT, NodeShape, Shape, address_of},
     trace::Trace,
 };
 
@@ -31,7 +31,7 @@ use crate::{
 const CLIENTS: BrokerId = BrokerId(200);
 
 /// How long a client retries. It is longer than any injected fault.
-const PATIENCE: Duration = Duration::from_secs(120);
+const CLIENT_RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The pause between two bootstrap attempts.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
@@ -44,18 +44,18 @@ pub struct World {
     /// The trace of the run.
     pub trace: Trace,
     /// The current roles of the nodes: leaders, ISRs and the active controller.
-    pub cast: Cast,
+    pub cast: ClusterView,
     /// The checker of the nodes' internal invariants.
     pub observer: Observer,
     /// The history of client operations.
     pub history: History,
     /// Whether only the client history is checked, and the observer's violations are ignored.
     pub is_blind: bool,
-    shape: Arc<Shape>,
+    spec: Arc<ClusterSpec>,
     machines: Arc<[Machine]>,
     /// The broker that lost data and has not caught up yet. No other broker may lose data
     /// meanwhile.
-    loss: Arc<Mutex<Option<BrokerId>>>,
+    pending_loss: Arc<Mutex<Option<BrokerId>>>,
 }
 
 impl World {
@@ -63,18 +63,18 @@ impl World {
     ///
     /// # Errors
     /// The settings are invalid, or a directory cannot be created.
-    pub fn new(directory: &Path, shape: Shape, trace: Trace) -> Result<Self> {
+    pub fn new(directory: &Path, spec: ClusterSpec, trace: Trace) -> Result<Self> {
         let carrier = Handle::current().create_node().name("network").build();
         let network = Network::new(carrier);
-        let cast = Cast::default();
-        let of_all = configuration(&shape, &shape.nodes[0])?;
-        let voters = shape.nodes.iter().filter(|node| node.is_controller).count();
-        let observer = Observer::new(&trace, of_all.static_overrides, voters);
+        let cast = ClusterView::default();
+        let config = configuration(&spec, &spec.nodes[0])?;
+        let voters = spec.nodes.iter().filter(|node| node.is_controller).count();
+        let observer = Observer::new(&trace, config.static_overrides, voters);
         let machine = |node| {
             let directory = stores_of(directory, node)?;
-            Machine::new(&shape, node, &network, &trace, &directory, (&cast, &observer))
+            Machine::new(&spec, node, &network, &trace, &directory, (&cast, &observer))
         };
-        let machines = shape.nodes.iter().map(machine).collect::<Result<Vec<_>>>()?;
+        let machines = spec.nodes.iter().map(machine).collect::<Result<Vec<_>>>()?;
         Ok(Self {
             network,
             trace,
@@ -82,9 +82,9 @@ impl World {
             observer,
             history: History::default(),
             is_blind: false,
-            shape: Arc::new(shape),
+            spec: Arc::new(spec),
             machines: machines.into(),
-            loss: Arc::default(),
+            pending_loss: Arc::default(),
         })
     }
 
@@ -96,16 +96,16 @@ impl World {
         for machine in self.machines() {
             machine.start();
         }
-        self.until_all_serve().await
+        self.wait_until_all_serve().await
     }
 
     /// Waits until all nodes serve.
     ///
     /// # Errors
     /// A node exits or times out.
-    pub async fn until_all_serve(&self) -> Result<()> {
+    pub async fn wait_until_all_serve(&self) -> Result<()> {
         for machine in self.machines() {
-            let serves = machine.until_it_serves().await;
+            let serves = machine.wait_until_serving().await;
             serves.with_context(|| format!("node {}", machine.id()))?;
         }
         Ok(())
@@ -113,8 +113,8 @@ impl World {
 
     /// The spec of the cluster.
     #[must_use]
-    pub fn shape(&self) -> &Shape {
-        &self.shape
+    pub fn spec(&self) -> &ClusterSpec {
+        &self.spec
     }
 
     /// All machines, in the order of their ids.
@@ -125,12 +125,12 @@ impl World {
 
     /// The machines with the broker role.
     pub fn brokers(&self) -> impl Iterator<Item = &Machine> {
-        self.machines().iter().filter(|machine| machine.shape().is_broker)
+        self.machines().iter().filter(|machine| machine.spec().is_broker)
     }
 
     /// The machines with the controller role.
     pub fn controllers(&self) -> impl Iterator<Item = &Machine> {
-        self.machines().iter().filter(|machine| machine.shape().is_controller)
+        self.machines().iter().filter(|machine| machine.spec().is_controller)
     }
 
     /// The machine with this node id.
@@ -148,8 +148,8 @@ impl World {
     /// # Panics
     /// If the cluster has several nodes.
     #[must_use]
-    pub fn lone(&self) -> &Machine {
-        assert!(self.shape.is_single(), "the cluster has more than one machine");
+    pub fn single_machine(&self) -> &Machine {
+        assert!(self.spec.is_single(), "the cluster has more than one machine");
         &self.machines[0]
     }
 
@@ -158,20 +158,21 @@ impl World {
     /// # Errors
     /// No broker responds.
     pub async fn client(&self) -> Result<Cluster> {
-        self.client_by(self.brokers().map(Machine::address).collect(), PATIENCE).await
+        self.connect_client(self.brokers().map(Machine::address).collect(), CLIENT_RETRY_TIMEOUT)
+            .await
     }
 
     /// Connects a client that never retries, so that the caller sees the outcome of every attempt.
     ///
     /// # Errors
     /// No broker responds.
-    pub async fn hasty_client(&self) -> Result<Cluster> {
+    pub async fn client_without_retries(&self) -> Result<Cluster> {
         let addresses: Vec<_> = self.brokers().map(Machine::address).collect();
-        let patience = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + CLIENT_RETRY_TIMEOUT;
         loop {
             // Only the bootstrap is retried.
-            match self.client_by(addresses.clone(), Duration::ZERO).await {
-                Err(_) if Instant::now() < patience => sleep(RECONNECT_PAUSE).await,
+            match self.connect_client(addresses.clone(), Duration::ZERO).await {
+                Err(_) if Instant::now() < deadline => sleep(RECONNECT_PAUSE).await,
                 connected => return connected,
             }
         }
@@ -182,12 +183,12 @@ impl World {
     /// # Errors
     /// The node does not respond.
     pub async fn client_of(&self, machine: &Machine) -> Result<Cluster> {
-        self.client_by(vec![machine.address()], PATIENCE).await
+        self.connect_client(vec![machine.address()], CLIENT_RETRY_TIMEOUT).await
     }
 
-    async fn client_by(&self, addresses: Vec<IpAddr>, retry_for: Duration) -> Result<Cluster> {
-        let doors = Doors {
-            net: self.network.door(self.clients()),
+    async fn connect_client(&self, addresses: Vec<IpAddr>, retry_for: Duration) -> Result<Cluster> {
+        let env = Env {
+            net: self.network.for_machine(self.clients()),
             clock: Arc::new(SkewedClock::new(Instant::now(), 0)),
             entropy: Arc::new(SeededEntropy::new(random())),
         };
@@ -203,7 +204,7 @@ impl World {
         let bootstrap = addresses.into_iter();
         let bootstrap =
             bootstrap.map(|address| Endpoint { host: address.to_string(), port: BROKER_PORT });
-        let connected = Cluster::connect(doors, bootstrap.collect(), options).await;
+        let connected = Cluster::connect(env, bootstrap.collect(), options).await;
         connected.context("connecting a client")
     }
 
@@ -224,13 +225,13 @@ impl World {
     }
 
     /// The broker that lost data and has not caught up yet.
-    pub(crate) fn loss(&self) -> MutexGuard<'_, Option<BrokerId>> {
-        self.loss.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn pending_loss(&self) -> MutexGuard<'_, Option<BrokerId>> {
+        self.pending_loss.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Creates the real directory for one machine's RocksDB files.
-fn stores_of(directory: &Path, node: &NodeShape) -> Result<PathBuf> {
+fn stores_of(directory: &Path, node: &NodeSpec) -> Result<PathBuf> {
     let own = directory.join(node.id.to_string());
     fs::create_dir(&own).with_context(|| format!("creating {}", own.display()))?;
     Ok(own)

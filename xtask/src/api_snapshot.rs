@@ -12,7 +12,7 @@ mod traits;
 
 use crate::project::Project;
 use crate::released::{self, COMMIT};
-use crate::toolchain::{SIMULATION_FLAGS, Toolchain, World};
+use crate::toolchain::{BuildMode, SIMULATION_FLAGS, Toolchain};
 use anyhow::{Context, Result, bail, ensure};
 use paths::PublicPaths;
 use rustdoc_types::{Crate, FORMAT_VERSION};
@@ -36,8 +36,8 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     released::extract(&project, &directory.join("source"))?;
 
     let libraries = [&RELEASED[..], &INTERNAL].concat();
-    let mut crates = document(&toolchain, World::Real, &directory, &libraries)?;
-    crates.extend(document(&toolchain, World::Simulation, &directory, &["sim"])?);
+    let mut crates = document(&toolchain, BuildMode::Real, &directory, &libraries)?;
+    crates.extend(document(&toolchain, BuildMode::Simulation, &directory, &["sim"])?);
     let paths = PublicPaths::new(&crates);
 
     for krate in &crates {
@@ -61,16 +61,16 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
 /// Runs rustdoc on `packages` of the sources in `directory`, and parses its JSON.
 fn document(
     toolchain: &Toolchain,
-    world: World,
+    mode: BuildMode,
     directory: &Path,
     packages: &[&str],
 ) -> Result<Vec<Crate>> {
     // Not the checkout's target directory: cargo would mistake one commit's crates for the other's.
-    let (target, cfg) = match world {
-        World::Real => (directory.join("target"), ""),
-        World::Simulation => (directory.join("target/sim"), SIMULATION_FLAGS),
+    let (target, cfg) = match mode {
+        BuildMode::Real => (directory.join("target"), ""),
+        BuildMode::Simulation => (directory.join("target/sim"), SIMULATION_FLAGS),
     };
-    let mut command = toolchain.cargo(world, "doc");
+    let mut command = toolchain.cargo(mode, "doc");
     command.current_dir(directory.join("source")).env("CARGO_TARGET_DIR", &target);
     // JSON output is unstable, and `RUSTC_BOOTSTRAP` enables it on a stable toolchain.
     command.env("RUSTC_BOOTSTRAP", "1");

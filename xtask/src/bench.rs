@@ -4,7 +4,7 @@
 use crate::clients;
 use crate::project::Project;
 use crate::sim;
-use crate::toolchain::{Toolchain, World};
+use crate::toolchain::{BuildMode, Toolchain};
 use anyhow::{Context, Result, bail};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -12,14 +12,14 @@ use std::process::{Command, ExitCode};
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     let project = Project::locate()?;
     let toolchain = Toolchain::prepare(&project)?;
-    build(toolchain.cargo(World::Real, "build").args(["--release", "--package", "bench"]))?;
+    build(toolchain.cargo(BuildMode::Real, "build").args(["--release", "--package", "bench"]))?;
     let program = project.target.join("release/bench");
     if let [word] = arguments
         && word == "list"
     {
-        return pass_on(Command::new(program).arg("list"));
+        return run_for_exit_code(Command::new(program).arg("list"));
     }
-    let mut ottla = toolchain.cargo(World::Real, "build");
+    let mut ottla = toolchain.cargo(BuildMode::Real, "build");
     build(ottla.args(["--release", "--package", "broker", "--bin", "ottla"]))?;
 
     let directory = project.target.join("bench");
@@ -30,19 +30,19 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     run.arg("run").args(arguments);
     run.arg("--ottla").arg(project.target.join("release/ottla"));
     run.arg("--dir").arg(&directory).arg("--results").arg(&results);
-    if is_of_a_cluster(arguments) {
+    if is_cluster_run(arguments) {
         build(&mut sim::build(&toolchain))?;
         run.arg("--sim").arg(sim::program(&project));
     } else if let Some(rdkafka) = rdkafka(&project)? {
         run.arg("--rdkafka").arg(rdkafka);
     }
-    let code = pass_on(&mut run)?;
-    eprintln!("full results: {}", shown(&results));
+    let code = run_for_exit_code(&mut run)?;
+    eprintln!("full results: {}", relative_to_current_dir(&results));
     Ok(code)
 }
 
 /// Whether the first positional argument selects the cluster benchmarks.
-fn is_of_a_cluster(arguments: &[String]) -> bool {
+fn is_cluster_run(arguments: &[String]) -> bool {
     let mut words = arguments.iter().filter(|argument| !argument.starts_with("--"));
     words.next().is_some_and(|word| word == "cluster")
 }
@@ -67,12 +67,12 @@ fn build(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-fn pass_on(command: &mut Command) -> Result<ExitCode> {
+fn run_for_exit_code(command: &mut Command) -> Result<ExitCode> {
     let status = command.status().context("running bench")?;
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn shown(path: &Path) -> String {
+fn relative_to_current_dir(path: &Path) -> String {
     let here = std::env::current_dir().unwrap_or_default();
     path.strip_prefix(here).unwrap_or(path).display().to_string()
 }

@@ -3,36 +3,36 @@
 //! `clients/workload.py`.
 
 mod at_defaults;
+mod cli;
 mod java;
 mod kill;
-mod own;
 mod shipped_config;
 mod tour;
 
+pub(crate) use cli::cli_commands;
 pub(crate) use java::{client as java, dump_log_segments};
 pub(crate) use kill::kill_under_load;
-pub(crate) use own::own_commands;
 pub(crate) use shipped_config::shipped_config;
 pub(crate) use tour::tour;
 
 use self::at_defaults::AtDefaults;
 use crate::cluster::{self, Cluster};
-use crate::node::{Node, QUICK_GROUPS};
+use crate::node::{FAST_GROUP_SETTINGS, Node};
 use crate::project::{Project, installed};
 use crate::python;
-use crate::step::{Level, Outcome, Stage};
-use crate::toolchain::World;
+use crate::step::{Level, Outcome, StepContext};
+use crate::toolchain::BuildMode;
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 /// The timeout for the checks of one client, which normally take a few minutes.
-const CLIENT: Duration = Duration::from_secs(600);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The adapter binaries of the Rust client libraries.
-const OTTLA: &str = "ottla-client-checks";
-const RDKAFKA: &str = "rdkafka-clients";
+const OTTLA_ADAPTER: &str = "ottla-client-checks";
+const RDKAFKA_PROGRAM: &str = "rdkafka-clients";
 
 /// Without `--full` this client runs against a cluster only, and the others against a single node only.
 const CLUSTER_CLIENT: &str = "confluent_kafka";
@@ -40,212 +40,212 @@ const CLUSTER_CLIENT: &str = "confluent_kafka";
 /// The Node.js client, pinned to the version that the tests were written against.
 const KAFKAJS: &str = "kafkajs@2.2.4";
 
-pub(crate) fn confluent_kafka(stage: &mut Stage<'_>) -> Result<Outcome> {
-    python_client(stage, "with_confluent_kafka.py")
+pub(crate) fn confluent_kafka(context: &mut StepContext<'_>) -> Result<Outcome> {
+    python_client(context, "with_confluent_kafka.py")
 }
 
-pub(crate) fn kafka_python(stage: &mut Stage<'_>) -> Result<Outcome> {
-    python_client(stage, "with_kafka_python.py")
+pub(crate) fn kafka_python(context: &mut StepContext<'_>) -> Result<Outcome> {
+    python_client(context, "with_kafka_python.py")
 }
 
-pub(crate) fn aiokafka(stage: &mut Stage<'_>) -> Result<Outcome> {
-    python_client(stage, "with_aiokafka.py")
+pub(crate) fn aiokafka(context: &mut StepContext<'_>) -> Result<Outcome> {
+    python_client(context, "with_aiokafka.py")
 }
 
-pub(crate) fn kcat(stage: &mut Stage<'_>) -> Result<Outcome> {
+pub(crate) fn kcat(context: &mut StepContext<'_>) -> Result<Outcome> {
     if !installed("python3") {
         return Ok(Outcome::Skipped("python3 is missing".into()));
     }
-    if !has_kcat(stage) {
+    if !has_kcat(context) {
         return Ok(Outcome::Skipped(
             "kcat is missing (Debian, Ubuntu: apt-get install kcat)".into(),
         ));
     }
-    let clients = stage.project.clients();
+    let clients = context.project.clients();
     let program = || python::program(Path::new("python3"), &clients, "with_kcat.py");
-    everywhere(stage, "kcat", program, &[])?;
-    passed(stage)
+    check_node_and_cluster(context, "kcat", program, &[])?;
+    count_passed(context)
 }
 
 /// Tests the `client` crate. Its adapter is a workspace member and shares the node's build.
-pub(crate) fn ottla_library(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let adapter = debug_binary(stage, OTTLA)?.display().to_string();
-    adapter_client(stage, "ottla-library", &["ottla", &adapter])
+pub(crate) fn ottla_library(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let adapter = debug_binary(context, OTTLA_ADAPTER)?.display().to_string();
+    adapter_client(context, "ottla-library", &["ottla", &adapter])
 }
 
-pub(crate) fn rdkafka(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let adapter = match rdkafka_program(stage)? {
+pub(crate) fn rdkafka(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let adapter = match rdkafka_program(context)? {
         Ok(program) => program.display().to_string(),
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };
-    adapter_client(stage, "rdkafka", &["rdkafka", &adapter, "adapter"])
+    adapter_client(context, "rdkafka", &["rdkafka", &adapter, "adapter"])
 }
 
 /// Tests kafkajs, which is installed from npm on first use.
-pub(crate) fn kafkajs(stage: &mut Stage<'_>) -> Result<Outcome> {
+pub(crate) fn kafkajs(context: &mut StepContext<'_>) -> Result<Outcome> {
     for tool in ["python3", "node", "npm"] {
         if !installed(tool) {
             return Ok(Outcome::Skipped(format!("{tool} is missing")));
         }
     }
-    let folder = stage.project.target.join("kafkajs");
+    let folder = context.project.target.join("kafkajs");
     let modules = folder.join("node_modules");
     // The stamp is written last, so it marks a complete installation.
     let stamp = folder.join("installed");
     if !std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == KAFKAJS) {
         let mut install = Command::new("npm");
         install.args(["install", "--no-audit", "--no-fund", "--prefix"]).arg(&folder).arg(KAFKAJS);
-        stage.journal.run(&mut install, CLIENT).context("fetching kafkajs")?;
+        context.log.run(&mut install, CLIENT_TIMEOUT).context("fetching kafkajs")?;
         std::fs::write(&stamp, KAFKAJS).context("marking kafkajs as complete")?;
     }
-    let clients = stage.project.clients();
+    let clients = context.project.clients();
     let adapter = clients.join("kafkajs/adapter.js").display().to_string();
     let program = || {
         let mut program = python::program(Path::new("python3"), &clients, "with_process.py");
         program.env("NODE_PATH", &modules).arg("--only-groups");
         program
     };
-    client(stage, "kafkajs", program, &["kafkajs", "node", &adapter])
+    client(context, "kafkajs", program, &["kafkajs", "node", &adapter])
 }
 
 /// Tests a Python client, in the virtual environment that holds all of them.
-fn python_client(stage: &mut Stage<'_>, file: &str) -> Result<Outcome> {
-    let clients = stage.project.clients();
+fn python_client(context: &mut StepContext<'_>, file: &str) -> Result<Outcome> {
+    let clients = context.project.clients();
     let requirements = std::fs::read_to_string(clients.join("requirements.txt"))
         .context("reading the clients' requirements")?;
-    let python = match python::environment(stage.project, "clients", &requirements) {
+    let python = match python::environment(context.project, "clients", &requirements) {
         Ok(python) => python,
-        Err(error) => return Outcome::without(error),
+        Err(error) => return Outcome::skip_if_missing(error),
     };
     let name = file.trim_start_matches("with_").trim_end_matches(".py");
-    client(stage, name, || python::program(&python, &clients, file), &[])
+    client(context, name, || python::program(&python, &clients, file), &[])
 }
 
 /// Tests a client that runs as a separate adapter process, driven by the Python checks.
-fn adapter_client(stage: &mut Stage<'_>, name: &str, adapter: &[&str]) -> Result<Outcome> {
+fn adapter_client(context: &mut StepContext<'_>, name: &str, adapter: &[&str]) -> Result<Outcome> {
     if !installed("python3") {
         return Ok(Outcome::Skipped("python3 is missing".into()));
     }
-    let clients = stage.project.clients();
+    let clients = context.project.clients();
     let program = || python::program(Path::new("python3"), &clients, "with_process.py");
-    client(stage, name, program, adapter)
+    client(context, name, program, adapter)
 }
 
 /// Runs the checks of a client that supports consumer groups. `--full` repeats the group checks
 /// with default settings.
 fn client(
-    stage: &mut Stage<'_>,
+    context: &mut StepContext<'_>,
     name: &str,
     program: impl Fn() -> Command,
     adapter: &[&str],
 ) -> Result<Outcome> {
-    let at_defaults = (stage.level == Level::Full)
-        .then(|| AtDefaults::start(stage, name, &program, adapter))
+    let at_defaults = (context.level == Level::Full)
+        .then(|| AtDefaults::start(context, name, &program, adapter))
         .transpose()?;
-    everywhere(stage, name, program, adapter)?;
+    check_node_and_cluster(context, name, program, adapter)?;
     at_defaults.map_or(Ok(()), AtDefaults::finish)?;
-    passed(stage)
+    count_passed(context)
 }
 
 /// Runs a client's checks against a single node, and against a cluster whose topics have a replica
 /// on every node. Without `--full` it uses only one of the two: see [`CLUSTER_CLIENT`].
-fn everywhere(
-    stage: &mut Stage<'_>,
+fn check_node_and_cluster(
+    context: &mut StepContext<'_>,
     name: &str,
     program: impl Fn() -> Command,
     adapter: &[&str],
 ) -> Result<()> {
-    let is_full = stage.level == Level::Full;
+    let is_full = context.level == Level::Full;
     if is_full || name != CLUSTER_CLIENT {
-        with_node(stage, name, |stage, node| {
+        with_node(context, name, |context, node| {
             let mut program = program();
             program.args(["--bootstrap", &node.bootstrap(), "--data-dir"]).arg(&node.data);
-            stage.journal.run(program.args(adapter), CLIENT)
+            context.log.run(program.args(adapter), CLIENT_TIMEOUT)
         })?;
     }
     if is_full || name == CLUSTER_CLIENT {
-        with_cluster(stage, name, |stage, cluster| {
+        with_cluster(context, name, |context, cluster| {
             let mut program = program();
-            tell_of(cluster, &mut program);
+            pass_cluster(cluster, &mut program);
             program.arg("--data-dir").arg(cluster.node_data());
-            stage.journal.run(program.args(adapter), CLIENT)
+            context.log.run(program.args(adapter), CLIENT_TIMEOUT)
         })?;
     }
     Ok(())
 }
 
 /// Passes the cluster's addresses, size and process id to a client's checks.
-fn tell_of(cluster: &Cluster, program: &mut Command) {
+fn pass_cluster(cluster: &Cluster, program: &mut Command) {
     program.env("REPLICATION_FACTOR", cluster::NODES.to_string());
     program.env("CLUSTER_PID", cluster.pid().to_string());
     program.args(["--bootstrap", &cluster.bootstraps()]);
 }
 
 /// Reports the number of passed checks, counted in the step's log.
-fn passed(stage: &Stage<'_>) -> Result<Outcome> {
-    let checks = stage.journal.text()?.lines().filter(|line| line.starts_with("ok ")).count();
+fn count_passed(context: &StepContext<'_>) -> Result<Outcome> {
+    let checks = context.log.text()?.lines().filter(|line| line.starts_with("ok ")).count();
     Ok(Outcome::Passed(format!("{checks} checks")))
 }
 
 /// Starts a cluster, runs `work`, and stops the cluster.
 fn with_cluster(
-    stage: &mut Stage<'_>,
+    context: &mut StepContext<'_>,
     name: &str,
-    work: impl FnOnce(&mut Stage<'_>, &Cluster) -> Result<()>,
+    work: impl FnOnce(&mut StepContext<'_>, &Cluster) -> Result<()>,
 ) -> Result<()> {
-    let binary = ottla(stage)?;
-    let data = clusters(stage).join(name);
-    let cluster = Cluster::start(cluster::free_ports()?, &binary, data, &QUICK_GROUPS)?;
+    let binary = ottla(context)?;
+    let data = clusters_directory(context).join(name);
+    let cluster = Cluster::start(cluster::free_ports()?, &binary, data, &FAST_GROUP_SETTINGS)?;
     let log = cluster.log();
-    work(stage, &cluster)
+    work(context, &cluster)
         .and_then(|()| cluster.stop())
         .with_context(|| format!("the cluster's log is {}", log.display()))
 }
 
 /// Starts a node, runs `work`, and stops the node. Its files remain for the DumpLogSegments step.
 fn with_node(
-    stage: &mut Stage<'_>,
+    context: &mut StepContext<'_>,
     name: &str,
-    work: impl FnOnce(&mut Stage<'_>, &mut Node) -> Result<()>,
+    work: impl FnOnce(&mut StepContext<'_>, &mut Node) -> Result<()>,
 ) -> Result<()> {
-    let binary = ottla(stage)?;
-    let mut node = Node::start(&binary, nodes(stage).join(name), &QUICK_GROUPS)?;
+    let binary = ottla(context)?;
+    let mut node = Node::start(&binary, nodes_directory(context).join(name), &FAST_GROUP_SETTINGS)?;
     let log = node.log();
-    work(stage, &mut node)
+    work(context, &mut node)
         .and_then(|()| node.stop())
         .with_context(|| format!("the node's log is {}", log.display()))
 }
 
 /// The parent of the data directories of single nodes.
-fn nodes(stage: &Stage<'_>) -> PathBuf {
-    stage.project.target.join("nodes")
+fn nodes_directory(context: &StepContext<'_>) -> PathBuf {
+    context.project.target.join("nodes")
 }
 
 /// The parent of the data directories of clusters.
-fn clusters(stage: &Stage<'_>) -> PathBuf {
-    stage.project.target.join("clusters")
+fn clusters_directory(context: &StepContext<'_>) -> PathBuf {
+    context.project.target.join("clusters")
 }
 
 /// Builds the debug binary, which has all assertions enabled.
-pub(crate) fn ottla(stage: &mut Stage<'_>) -> Result<PathBuf> {
-    debug_binary(stage, "ottla")
+pub(crate) fn ottla(context: &mut StepContext<'_>) -> Result<PathBuf> {
+    debug_binary(context, "ottla")
 }
 
 /// Builds a binary of the workspace from the crates that the step `tests` compiled.
-fn debug_binary(stage: &mut Stage<'_>, name: &str) -> Result<PathBuf> {
-    let mut build = stage.cargo(World::Real, "build");
+fn debug_binary(context: &mut StepContext<'_>, name: &str) -> Result<PathBuf> {
+    let mut build = context.cargo(BuildMode::Real, "build");
     // Cargo resolves the features of `cargo test` only for the same packages and with a test among
     // the targets. Any other selection compiles most crates a second time.
     build.args(["--quiet", "--workspace", "--exclude", "sim", "--test", "cli"]);
-    stage.build(build.args(["--bin", name]))?;
-    Ok(stage.project.target.join("debug").join(name))
+    context.build(build.args(["--bin", name]))?;
+    Ok(context.project.target.join("debug").join(name))
 }
 
 /// Builds the rdkafka client program, or returns the reason why it cannot be built.
-fn rdkafka_program(stage: &mut Stage<'_>) -> Result<Result<PathBuf, String>> {
-    match rdkafka_build(stage.project, false) {
+fn rdkafka_program(context: &mut StepContext<'_>) -> Result<Result<PathBuf, String>> {
+    match rdkafka_build(context.project, false) {
         Ok((mut build, program)) => {
-            stage.build(&mut build)?;
+            context.build(&mut build)?;
             Ok(Ok(program))
         }
         Err(missing) => Ok(Err(missing)),
@@ -270,22 +270,22 @@ pub(crate) fn rdkafka_build(
         build.arg("--release");
     }
     let profile = if release { "release" } else { "debug" };
-    Ok((build, target.join(profile).join(RDKAFKA)))
+    Ok((build, target.join(profile).join(RDKAFKA_PROGRAM)))
 }
 
 /// Whether kcat is available. Except with `--quick`, installs it if that needs no password.
-fn has_kcat(stage: &mut Stage<'_>) -> bool {
-    if installed("kcat") || stage.level == Level::Quick || !installed("apt-get") {
+fn has_kcat(context: &mut StepContext<'_>) -> bool {
+    if installed("kcat") || context.level == Level::Quick || !installed("apt-get") {
         return installed("kcat");
     }
     // Only CI may use sudo: a developer has not agreed to that.
-    let ways = if std::env::var_os("CI").is_some() { 2 } else { 1 };
+    let attempts = if std::env::var_os("CI").is_some() { 2 } else { 1 };
     let mut apt = |arguments: &str| {
-        ["apt-get", "sudo -n apt-get"].iter().take(ways).any(|apt| {
+        ["apt-get", "sudo -n apt-get"].iter().take(attempts).any(|apt| {
             let mut command = Command::new("sh");
             command.args(["-c", &format!("{apt} {arguments} --yes --quiet")]);
             let command = command.env("DEBIAN_FRONTEND", "noninteractive");
-            stage.journal.run(command, CLIENT).is_ok()
+            context.log.run(command, CLIENT_TIMEOUT).is_ok()
         })
     };
     apt("install kcat") || (apt("update") && apt("install kcat"))

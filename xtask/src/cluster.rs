@@ -1,6 +1,6 @@
 //! A real three-node cluster on loopback, started with `ottla dev`.
 
-use crate::node::{stop, until_listed};
+use crate::node::{stop, wait_for_brokers};
 use anyhow::{Context, Result};
 use std::fs::File;
 use std::net::{Ipv4Addr, TcpListener};
@@ -14,10 +14,10 @@ pub(crate) const NODES: u16 = 3;
 /// The range that is searched for consecutive free ports.
 const PORTS: std::ops::Range<u16> = 20_000..30_000;
 /// The distance from a node's client port to its controller port.
-pub(crate) const CONTROLLERS_ABOVE: u16 = 1000;
+pub(crate) const CONTROLLER_PORT_OFFSET: u16 = 1000;
 
 /// The distance from a node's client port to its metrics port.
-const METRICS_ABOVE: u16 = 2000;
+const METRICS_PORT_OFFSET: u16 = 2000;
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
@@ -55,16 +55,16 @@ impl Cluster {
             .with_context(|| format!("starting {}", binary.display()))?;
         let mut cluster = Self { data, port, child };
         for node in 0..NODES {
-            until_listed(&mut cluster.child, port + node, u32::from(NODES))?;
+            wait_for_brokers(&mut cluster.child, port + node, u32::from(NODES))?;
         }
         Ok(cluster)
     }
 
     /// The addresses of all nodes, so that clients can bootstrap while one is down.
     pub(crate) fn bootstraps(&self) -> String {
-        let places: Vec<_> =
+        let addresses: Vec<_> =
             (1..=NODES).map(|node| format!("127.0.0.1:{}", self.port_of(node))).collect();
-        places.join(",")
+        addresses.join(",")
     }
 
     /// The client port of a node. Node ids start at 1.
@@ -106,20 +106,20 @@ impl Drop for Cluster {
 
 /// The number of port blocks already handed out or skipped. A block is never reused: the ports of a
 /// killed node look free until it restarts.
-static ROWS_PASSED: AtomicUsize = AtomicUsize::new(0);
+static BLOCKS_USED: AtomicUsize = AtomicUsize::new(0);
 
 /// The first of [`NODES`] consecutive ports that are currently free, as are the matching controller
 /// and metrics ports. No two calls return the same port.
 pub(crate) fn free_ports() -> Result<u16> {
     let is_free = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-    let passed = ROWS_PASSED.load(Ordering::Relaxed);
-    let mut rows = (passed..).zip(PORTS.step_by(usize::from(NODES)).skip(passed));
+    let used = BLOCKS_USED.load(Ordering::Relaxed);
+    let mut blocks = (used..).zip(PORTS.step_by(usize::from(NODES)).skip(used));
     let all_free = |first: &u16| {
-        let above = [0, CONTROLLERS_ABOVE, METRICS_ABOVE];
+        let above = [0, CONTROLLER_PORT_OFFSET, METRICS_PORT_OFFSET];
         (0..NODES).all(|node| above.iter().all(|above| is_free(first + above + node)))
     };
-    let free = rows.find(|(_, first)| all_free(first));
-    let (row, first) = free.context("no block of consecutive ports is free")?;
-    ROWS_PASSED.store(row + 1, Ordering::Relaxed);
+    let free = blocks.find(|(_, first)| all_free(first));
+    let (block, first) = free.context("no block of consecutive ports is free")?;
+    BLOCKS_USED.store(block + 1, Ordering::Relaxed);
     Ok(first)
 }

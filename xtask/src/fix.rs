@@ -1,24 +1,24 @@
 //! `cargo xtask fix`: applies clippy's suggestions and formats the sources.
 
 use crate::project::Project;
-use crate::toolchain::{Toolchain, World};
+use crate::toolchain::{BuildMode, Toolchain};
 use anyhow::{Result, bail};
 use std::process::{Command, ExitCode};
 
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
-    if let Some(surplus) = arguments.first() {
-        bail!("fix takes no arguments, got {surplus:?}");
+    if let Some(argument) = arguments.first() {
+        bail!("fix takes no arguments, got {argument:?}");
     }
     let project = Project::locate()?;
     let toolchain = Toolchain::prepare(&project)?;
-    let fix = |world| {
-        let mut command = toolchain.cargo(world, "clippy");
+    let fix = |mode| {
+        let mut command = toolchain.cargo(mode, "clippy");
         command.args(["--fix", "--allow-dirty", "--allow-staged", "--all-targets"]);
         command
     };
-    let mut real = fix(World::Real);
+    let mut real = fix(BuildMode::Real);
     real.args(["--workspace", "--exclude", "sim"]);
-    let mut simulation = fix(World::Simulation);
+    let mut simulation = fix(BuildMode::Simulation);
     simulation.args(["--package", "sim"]);
     let mut format = Command::new(env!("CARGO"));
     format.current_dir(&project.root).args(["fmt", "--all"]);

@@ -5,7 +5,7 @@
 
 mod imports;
 
-use crate::step::{Outcome, Stage};
+use crate::step::{Outcome, StepContext};
 use crate::tidy::tracked_files;
 use anyhow::{Context, Result, ensure};
 use imports::Import;
@@ -19,21 +19,50 @@ struct Layering {
     layers: &'static [&'static [&'static str]],
 }
 
-const CRATES: &[Layering] = &[Layering {
-    source: "broker/src",
-    layers: &[
-        &["runtime"],
-        &["config", "error", "metrics"],
-        &["security"],
-        &["network"],
-        &["cluster"],
-        &["replica_manager"],
-        &["coordinators"],
-        &["api", "admin"],
-        &["node"],
-        &["cli"],
-    ],
-}];
+const CRATES: &[Layering] = &[
+    Layering {
+        source: "broker/src",
+        layers: &[
+            &["runtime"],
+            &["config", "error", "metrics"],
+            &["security"],
+            &["network"],
+            &["cluster"],
+            &["replica_manager"],
+            &["coordinators"],
+            &["api", "admin"],
+            &["node"],
+            &["cli"],
+        ],
+    },
+    Layering {
+        source: "sim/src",
+        layers: &[
+            &["trace"],
+            &["logs"],
+            &["format"],
+            &["env"],
+            &["cluster_spec"],
+            &["cluster_view"],
+            &["net"],
+            &["store"],
+            &["latency"],
+            &["property"],
+            &["history"],
+            &["observer"],
+            &["checker"],
+            &["machine"],
+            &["world"],
+            &["convergence"],
+            &["workload"],
+            &["invariant"],
+            &["run"],
+            &["nemesis"],
+            &["scenario"],
+            &["planted_bugs"],
+        ],
+    },
+];
 
 /// The module with the aliases of released names. It is outside the order in both directions.
 const DEPRECATED: &str = "deprecated";
@@ -44,8 +73,8 @@ type Sources = BTreeMap<String, String>;
 /// For an importing and an imported module, the location of the first such import.
 type Edges<'a> = BTreeMap<(&'a str, &'a str), String>;
 
-pub(crate) fn check(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let root = &stage.project.root;
+pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let root = &context.project.root;
     let files = tracked_files(root)?;
     let (mut file_count, mut violation_count) = (0, 0);
     for layering in CRATES {
@@ -59,7 +88,7 @@ pub(crate) fn check(stage: &mut Stage<'_>) -> Result<Outcome> {
         }
         file_count += sources.len();
         for violation in layering.violations(&sources)? {
-            stage.journal.note(&format!("{}/{violation}", layering.source))?;
+            context.log.note(&format!("{}/{violation}", layering.source))?;
             violation_count += 1;
         }
     }

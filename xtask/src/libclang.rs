@@ -15,9 +15,9 @@ pub(crate) fn environment(project: &Project) -> Result<Vec<(&'static str, OsStri
     if std::env::var_os("LIBCLANG_PATH").is_some() {
         return Ok(Vec::new());
     }
-    let directory = match of_the_system() {
+    let directory = match find_on_system() {
         Some(directory) => directory,
-        None => from_the_wheel(project).context(
+        None => install_wheel(project).context(
             "libclang is missing, and RocksDB's bindings need it: install it (Debian, Ubuntu: \
              apt-get install libclang-dev; Fedora: dnf install clang-devel; macOS: xcode-select \
              --install), or install Python 3 with venv so that it can be fetched from PyPI, or \
@@ -28,7 +28,7 @@ pub(crate) fn environment(project: &Project) -> Result<Vec<(&'static str, OsStri
     // If clang's built-in headers such as stddef.h are missing, use those of the C compiler.
     if std::env::var_os("BINDGEN_EXTRA_CLANG_ARGS").is_none()
         && !has_headers(&directory)
-        && let Some(include) = include_of_gcc()
+        && let Some(include) = gcc_include_directory()
     {
         environment.push(("BINDGEN_EXTRA_CLANG_ARGS", format!("-I{include}").into()));
     }
@@ -36,7 +36,7 @@ pub(crate) fn environment(project: &Project) -> Result<Vec<(&'static str, OsStri
     Ok(environment)
 }
 
-fn of_the_system() -> Option<PathBuf> {
+fn find_on_system() -> Option<PathBuf> {
     let mut directories = Vec::new();
     for parent in ["/usr/lib", "/usr/lib64", "/opt/homebrew/opt", "/usr/local/opt"] {
         for entry in std::fs::read_dir(parent).into_iter().flatten().flatten() {
@@ -50,11 +50,11 @@ fn of_the_system() -> Option<PathBuf> {
     directories.sort();
     directories.reverse();
     directories.push("/Library/Developer/CommandLineTools/usr/lib".into());
-    directories.extend(known_to_the_linker());
+    directories.extend(linker_directories());
     directories.into_iter().find(|directory| has_library(directory))
 }
 
-fn known_to_the_linker() -> Vec<PathBuf> {
+fn linker_directories() -> Vec<PathBuf> {
     let Ok(listed) = Command::new("ldconfig").arg("-p").output() else { return Vec::new() };
     String::from_utf8_lossy(&listed.stdout)
         .lines()
@@ -89,13 +89,13 @@ fn has_headers(directory: &Path) -> bool {
         .any(|version| version.path().join("include/stddef.h").is_file())
 }
 
-fn include_of_gcc() -> Option<String> {
+fn gcc_include_directory() -> Option<String> {
     let printed = Command::new("cc").arg("-print-file-name=include").output().ok()?;
     let path = String::from_utf8(printed.stdout).ok()?.trim().to_owned();
     Path::new(&path).is_dir().then_some(path)
 }
 
-fn from_the_wheel(project: &Project) -> Result<PathBuf> {
+fn install_wheel(project: &Project) -> Result<PathBuf> {
     let python = python::environment(project, "libclang", WHEEL)?;
     let printed = Command::new(&python)
         .args(["-c", "import clang, os; print(os.path.dirname(clang.__file__))"])

@@ -1,6 +1,6 @@
 //! A real single node on free loopback ports, for the tests with real clients.
 
-use crate::journal::wait;
+use crate::step_log::wait;
 use anyhow::{Context, Result, bail};
 use std::fs::File;
 use std::io::{Read, Write};
@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-const READY_WITHIN: Duration = Duration::from_secs(60);
-const STOPPED_WITHIN: Duration = Duration::from_secs(10);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Broker settings for fast group tests. The first rebalance starts at once, because tests decide
 /// when further members join. KIP-848 members get the short timeouts that the tests set for classic
 /// members.
-pub(crate) const QUICK_GROUPS: [&str; 5] = [
+pub(crate) const FAST_GROUP_SETTINGS: [&str; 5] = [
     "group.initial.rebalance.delay.ms=0",
     "group.consumer.min.session.timeout.ms=6000",
     "group.consumer.session.timeout.ms=6000",
@@ -42,12 +42,12 @@ impl Node {
                 .with_context(|| format!("emptying {}", data.display()))?;
         }
         std::fs::create_dir_all(&data).with_context(|| format!("creating {}", data.display()))?;
-        File::create(log_beside(&data)).context("creating the node's log")?;
+        File::create(log_file(&data)).context("creating the node's log")?;
         let (port, controller_port) = free_ports()?;
         let (binary, settings) = (binary.to_owned(), settings.to_vec());
         let child = spawn(&binary, &data, port, controller_port, &settings)?;
         let mut node = Self { binary, data, port, controller_port, settings, child };
-        node.ready()?;
+        node.wait_until_ready()?;
         Ok(node)
     }
 
@@ -58,7 +58,7 @@ impl Node {
 
     /// The file with the node's output, across restarts.
     pub(crate) fn log(&self) -> PathBuf {
-        log_beside(&self.data)
+        log_file(&self.data)
     }
 
     /// Kills the node with SIGKILL, which leaves the page cache intact, and restarts it on the same
@@ -68,7 +68,7 @@ impl Node {
         self.child.wait().context("waiting for the killed node")?;
         let (port, controller_port) = (self.port, self.controller_port);
         self.child = spawn(&self.binary, &self.data, port, controller_port, &self.settings)?;
-        self.ready()
+        self.wait_until_ready()
     }
 
     /// Sends SIGTERM, and fails unless the node exits in time with code zero.
@@ -76,20 +76,20 @@ impl Node {
         stop(&mut self.child)
     }
 
-    fn ready(&mut self) -> Result<()> {
-        until_listed(&mut self.child, self.port, 1)
+    fn wait_until_ready(&mut self) -> Result<()> {
+        wait_for_brokers(&mut self.child, self.port, 1)
     }
 }
 
 /// Waits until the Metadata response on `port` lists at least `brokers` brokers.
-pub(crate) fn until_listed(child: &mut Child, port: u16, brokers: u32) -> Result<()> {
-    let deadline = Instant::now() + READY_WITHIN;
+pub(crate) fn wait_for_brokers(child: &mut Child, port: u16, brokers: u32) -> Result<()> {
+    let deadline = Instant::now() + STARTUP_TIMEOUT;
     while listed_brokers(port) < brokers {
         if let Some(status) = child.try_wait().context("polling the node")? {
             bail!("the node exited with {status} during startup");
         }
         if Instant::now() > deadline {
-            bail!("the node is not ready after {READY_WITHIN:?}");
+            bail!("the node is not ready after {STARTUP_TIMEOUT:?}");
         }
         std::thread::sleep(Duration::from_millis(20));
     }
@@ -98,14 +98,14 @@ pub(crate) fn until_listed(child: &mut Child, port: u16, brokers: u32) -> Result
 
 /// Sends SIGTERM, and fails unless the process exits in time with code zero.
 pub(crate) fn stop(child: &mut Child) -> Result<()> {
-    let asked = Command::new("kill").args(["-TERM", &child.id().to_string()]).status();
-    if !asked.context("running kill")?.success() {
+    let status = Command::new("kill").args(["-TERM", &child.id().to_string()]).status();
+    if !status.context("running kill")?.success() {
         bail!("cannot send SIGTERM: the node is not running");
     }
-    match wait(child, STOPPED_WITHIN)? {
+    match wait(child, SHUTDOWN_TIMEOUT)? {
         Some(status) if status.success() => Ok(()),
         Some(status) => bail!("the node exited with {status} after SIGTERM"),
-        None => bail!("the node did not stop within {STOPPED_WITHIN:?} of SIGTERM"),
+        None => bail!("the node did not stop within {SHUTDOWN_TIMEOUT:?} of SIGTERM"),
     }
 }
 
@@ -127,7 +127,7 @@ fn spawn(
     let listeners =
         format!("PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}");
     let log =
-        File::options().append(true).open(log_beside(data)).context("opening the node's log")?;
+        File::options().append(true).open(log_file(data)).context("opening the node's log")?;
     Command::new(binary)
         .args(["start", "--set", &format!("listeners={listeners}")])
         .args(["--set", &format!("log.dirs={}", data.display())])
@@ -139,7 +139,7 @@ fn spawn(
         .with_context(|| format!("starting {}", binary.display()))
 }
 
-fn log_beside(data: &Path) -> PathBuf {
+fn log_file(data: &Path) -> PathBuf {
     data.with_extension("log")
 }
 
@@ -159,16 +159,16 @@ pub(crate) fn listed_brokers(port: u16) -> u32 {
         0xff, 0xff, // no client id
         0, 0, 0, 0, // empty topic list: all topics
     ];
-    let ask = || -> std::io::Result<[u8; 12]> {
+    let request = || -> std::io::Result<[u8; 12]> {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_read_timeout(Some(Duration::from_secs(1)))?;
         stream.write_all(&REQUEST)?;
         // Length, correlation id, number of brokers.
-        let mut answer = [0; 12];
-        stream.read_exact(&mut answer)?;
-        Ok(answer)
+        let mut response = [0; 12];
+        stream.read_exact(&mut response)?;
+        Ok(response)
     };
-    match ask() {
+    match request() {
         Ok([_, _, _, _, correlation_id @ .., a, b, c, d]) if correlation_id == REQUEST[8..12] => {
             u32::from_be_bytes([a, b, c, d])
         }

@@ -17,9 +17,12 @@ impl Project {
     pub(crate) fn locate() -> Result<Self> {
         // Read at run time, because a target directory may outlive the checkout that it was built
         // from.
-        let own = std::env::var_os("CARGO_MANIFEST_DIR")
+        let manifest_directory = std::env::var_os("CARGO_MANIFEST_DIR")
             .context("CARGO_MANIFEST_DIR is not set: run `cargo xtask`")?;
-        let root = Path::new(&own).parent().context("CARGO_MANIFEST_DIR has no parent")?.to_owned();
+        let root = Path::new(&manifest_directory)
+            .parent()
+            .context("CARGO_MANIFEST_DIR has no parent")?
+            .to_owned();
         // This program is `<target>/debug/xtask`.
         let program = std::env::current_exe().context("locating the xtask binary")?;
         let target =

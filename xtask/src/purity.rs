@@ -2,8 +2,8 @@
 //! link the simulator.
 
 use crate::clients;
-use crate::step::{Outcome, Stage};
-use crate::toolchain::World;
+use crate::step::{Outcome, StepContext};
+use crate::toolchain::BuildMode;
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -26,17 +26,17 @@ const TRACES: [&str; 2] = ["museum", "madsim"];
 /// The names under which tokio is linked, which do not indicate the simulator.
 const TOKIO: [&str; 2] = ["madsim_tokio", "madsim-tokio"];
 
-pub(crate) fn check_crates(stage: &mut Stage<'_>) -> Result<Outcome> {
+pub(crate) fn check_crates(context: &mut StepContext<'_>) -> Result<Outcome> {
     for name in PURE {
-        forbid(stage, name, &IMPURE)?;
+        forbid(context, name, &IMPURE)?;
     }
-    forbid(stage, "broker", &SIMULATOR)?;
+    forbid(context, "broker", &SIMULATOR)?;
     Ok(Outcome::Passed(format!("{} pure crates", PURE.len())))
 }
 
-fn forbid(stage: &mut Stage<'_>, package: &str, forbidden: &[&str]) -> Result<()> {
-    let linked = linked_into(stage, package)?;
-    stage.journal.note(&format!("{package} links {} crates", linked.len()))?;
+fn forbid(context: &mut StepContext<'_>, package: &str, forbidden: &[&str]) -> Result<()> {
+    let linked = linked_into(context, package)?;
+    context.log.note(&format!("{package} links {} crates", linked.len()))?;
     let found: Vec<&str> =
         forbidden.iter().copied().filter(|name| linked.contains(*name)).collect();
     if !found.is_empty() {
@@ -46,8 +46,8 @@ fn forbid(stage: &mut Stage<'_>, package: &str, forbidden: &[&str]) -> Result<()
 }
 
 /// The names of all crates that `package` links, without dev and build dependencies.
-fn linked_into(stage: &Stage<'_>, package: &str) -> Result<BTreeSet<String>> {
-    let mut command = stage.cargo(World::Real, "tree");
+fn linked_into(context: &StepContext<'_>, package: &str) -> Result<BTreeSet<String>> {
+    let mut command = context.cargo(BuildMode::Real, "tree");
     command.args(["--package", package, "--edges", "normal", "--prefix", "none"]);
     let listed = command.args(["--format", "{p}"]).output().context("running cargo tree")?;
     if !listed.status.success() {
@@ -58,24 +58,24 @@ fn linked_into(stage: &Stage<'_>, package: &str) -> Result<BTreeSet<String>> {
 }
 
 /// Searches the debug binary, which other steps build anyway. It has the release's `cfg` flags.
-pub(crate) fn check_debug(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let path = clients::ottla(stage)?;
-    check_binary(stage, &path)
+pub(crate) fn check_debug(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let path = clients::ottla(context)?;
+    check_binary(context, &path)
 }
 
-pub(crate) fn check_release(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let mut build = stage.cargo(World::Real, "build");
-    stage.build(build.args(["--quiet", "--release", "--package", "broker", "--bin", "ottla"]))?;
-    let path = stage.project.target.join("release/ottla");
-    check_binary(stage, &path)
+pub(crate) fn check_release(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let mut build = context.cargo(BuildMode::Real, "build");
+    context.build(build.args(["--quiet", "--release", "--package", "broker", "--bin", "ottla"]))?;
+    let path = context.project.target.join("release/ottla");
+    check_binary(context, &path)
 }
 
-fn check_binary(stage: &mut Stage<'_>, path: &Path) -> Result<Outcome> {
+fn check_binary(context: &mut StepContext<'_>, path: &Path) -> Result<Outcome> {
     let binary = std::fs::read(path).with_context(|| format!("reading {}", path.display()))?;
     for trace in TRACES {
         if let Some(at) = find(&binary, trace.as_bytes()) {
             let around = &binary[at.saturating_sub(60)..binary.len().min(at + 60)];
-            stage.journal.note(&String::from_utf8_lossy(around))?;
+            context.log.note(&String::from_utf8_lossy(around))?;
             bail!("{} contains `{trace}` at byte {at}", path.display());
         }
     }

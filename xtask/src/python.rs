@@ -34,15 +34,15 @@ pub(crate) fn environment(project: &Project, name: &str, requirements: &str) -> 
     if directory.exists() {
         std::fs::remove_dir_all(&directory).context("removing an old virtual environment")?;
     }
-    succeed(Command::new("python3").args(["-m", "venv"]).arg(&directory)).map_err(|error| {
-        let tip = "Debian, Ubuntu: apt-get install python3-venv";
-        Missing(format!("Python's venv does not work ({tip}): {error:#}"))
+    run_checked(Command::new("python3").args(["-m", "venv"]).arg(&directory)).map_err(|error| {
+        let hint = "Debian, Ubuntu: apt-get install python3-venv";
+        Missing(format!("Python's venv does not work ({hint}): {error:#}"))
     })?;
     let wanted = directory.join("wanted.txt");
     std::fs::write(&wanted, requirements).context("writing the requirements")?;
     let mut install = Command::new(&python);
     install.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-    succeed(install.arg("-r").arg(&wanted)).context("pip install failed")?;
+    run_checked(install.arg("-r").arg(&wanted)).context("pip install failed")?;
     std::fs::rename(&wanted, &stamp).context("marking the environment as complete")?;
     Ok(python)
 }
@@ -54,7 +54,7 @@ pub(crate) fn program(python: &Path, clients: &Path, file: &str) -> Command {
     command
 }
 
-fn succeed(command: &mut Command) -> Result<()> {
+fn run_checked(command: &mut Command) -> Result<()> {
     let done = command.output().with_context(|| format!("starting {command:?}"))?;
     if !done.status.success() {
         bail!("{command:?}: {}", String::from_utf8_lossy(&done.stderr).trim_end());

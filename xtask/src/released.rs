@@ -1,8 +1,8 @@
 //! The released commit: its sources and its `ottla` binary, both taken from git's history.
 
 use crate::project::Project;
-use crate::step::Stage;
-use crate::toolchain::World;
+use crate::step::StepContext;
+use crate::toolchain::BuildMode;
 use anyhow::{Context, Result, ensure};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,16 +13,16 @@ pub(crate) const COMMIT: &str = "69bfdfb62bbedc429fc5d06f7a1fadc18d6303f0";
 const BINARY_VARIABLE: &str = "OTTLA_RELEASED";
 
 /// The released binary, or the reason why this checkout cannot build it.
-pub(crate) fn binary(stage: &mut Stage<'_>) -> Result<Result<PathBuf, String>> {
+pub(crate) fn binary(context: &mut StepContext<'_>) -> Result<Result<PathBuf, String>> {
     if let Some(binary) = std::env::var_os(BINARY_VARIABLE) {
         return Ok(Ok(binary.into()));
     }
-    let directory = stage.project.target.join("released").join(COMMIT);
+    let directory = context.project.target.join("released").join(COMMIT);
     let binary = directory.join("ottla");
     if binary.is_file() {
         return Ok(Ok(binary));
     }
-    let lookup = git(stage.project).args(["cat-file", "-e", COMMIT]).output();
+    let lookup = git(context.project).args(["cat-file", "-e", COMMIT]).output();
     if !lookup.context("running git")?.status.success() {
         return Ok(Err(format!(
             "this clone lacks commit {COMMIT:.7}: run `git fetch --unshallow`, or set {BINARY_VARIABLE}"
@@ -30,11 +30,11 @@ pub(crate) fn binary(stage: &mut Stage<'_>) -> Result<Result<PathBuf, String>> {
     }
 
     let source = directory.join("source");
-    extract(stage.project, &source)?;
+    extract(context.project, &source)?;
     // The toolchain's environment links the RocksDB archive of the current build.
-    let mut build = stage.cargo(World::Real, "build");
+    let mut build = context.cargo(BuildMode::Real, "build");
     build.current_dir(&source).env("CARGO_TARGET_DIR", source.join("target"));
-    stage.build(build.args(["--quiet", "--locked", "--package", "broker", "--bin", "ottla"]))?;
+    context.build(build.args(["--quiet", "--locked", "--package", "broker", "--bin", "ottla"]))?;
     std::fs::rename(source.join("target/debug/ottla"), &binary).context("moving the binary")?;
     std::fs::remove_dir_all(&source).with_context(|| format!("removing {}", source.display()))?;
     Ok(Ok(binary))

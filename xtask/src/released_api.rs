@@ -2,26 +2,26 @@
 //! item, against the current crates. [`crate::api_snapshot`] generates that program.
 
 use crate::released::COMMIT;
-use crate::step::{Outcome, Stage};
-use crate::toolchain::World;
+use crate::step::{Outcome, StepContext};
+use crate::toolchain::BuildMode;
 use anyhow::{Result, bail};
 
 /// Without its `check` feature the crate is empty, so the other steps do not pay for it.
 const ARGUMENTS: [&str; 4] = ["--package", "released-api", "--features", "released-api/check"];
 
-pub(crate) fn check(stage: &mut Stage<'_>) -> Result<Outcome> {
-    type_check(stage, World::Real)
+pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
+    type_check(context, BuildMode::Real)
 }
 
-pub(crate) fn check_simulation(stage: &mut Stage<'_>) -> Result<Outcome> {
-    type_check(stage, World::Simulation)
+pub(crate) fn check_simulation(context: &mut StepContext<'_>) -> Result<Outcome> {
+    type_check(context, BuildMode::Simulation)
 }
 
-fn type_check(stage: &mut Stage<'_>, world: World) -> Result<Outcome> {
-    let Err(error) = stage.build(&mut stage.clippy(world, &ARGUMENTS)) else {
+fn type_check(context: &mut StepContext<'_>, mode: BuildMode) -> Result<Outcome> {
+    let Err(error) = context.build(&mut context.clippy(mode, &ARGUMENTS)) else {
         return Ok(Outcome::Passed(format!("compatible with {COMMIT:.7}")));
     };
-    if stage.journal.text()?.contains("could not compile `released-api`") {
+    if context.log.text()?.contains("could not compile `released-api`") {
         bail!(
             "the public API of {COMMIT:.7} is broken: restore the item or add a deprecated alias; \
              do not edit xtask/released-api"

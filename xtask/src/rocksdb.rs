@@ -29,7 +29,7 @@ pub(crate) fn environment(
     if !directory.join(ARCHIVE).is_file() {
         eprintln!("building RocksDB: 5 to 10 minutes on two cores, only once");
         let built = build(project, &bindings, build_environment)?;
-        keep(&built, &directory)?;
+        install(&built, &directory)?;
         std::fs::remove_dir_all(scratch(project)).context("removing RocksDB's build directory")?;
     }
     Ok(vec![("ROCKSDB_LIB_DIR", directory.into()), ("ROCKSDB_STATIC", "1".into())])
@@ -100,7 +100,7 @@ fn build(
     }
     let copy = scratch.join(BINDINGS);
     copy_folder(&bindings.source, &copy)?;
-    gather_sources(&copy)?;
+    write_unity_sources(&copy)?;
     leave_workspace(&copy)?;
     let status = Command::new(env!("CARGO"))
         .current_dir(&copy)
@@ -131,7 +131,7 @@ fn scratch(project: &Project) -> PathBuf {
 }
 
 /// Replaces the list of sources with units that each include [`SOURCES_PER_UNIT`] of them.
-fn gather_sources(copy: &Path) -> Result<()> {
+fn write_unity_sources(copy: &Path) -> Result<()> {
     let list = copy.join("rocksdb_lib_sources.txt");
     let listed = std::fs::read_to_string(&list).context("reading the list of RocksDB's sources")?;
     // The build script supplies its own version of this file.
@@ -171,7 +171,7 @@ fn copy_folder(from: &Path, to: &Path) -> Result<()> {
 }
 
 /// Installs the archive with an atomic rename, so that a partial copy is never linked.
-fn keep(built: &Path, directory: &Path) -> Result<()> {
+fn install(built: &Path, directory: &Path) -> Result<()> {
     std::fs::create_dir_all(directory)
         .with_context(|| format!("creating {}", directory.display()))?;
     let copy = directory.join(format!("{ARCHIVE}.{}", std::process::id()));

@@ -6,11 +6,11 @@ mod planted_bugs;
 mod seed_run;
 
 use crate::project::Project;
-use crate::step::{Level, Outcome, Stage};
-use crate::toolchain::{Toolchain, World};
+use crate::step::{Level, Outcome, StepContext};
+use crate::toolchain::{BuildMode, Toolchain};
 use anyhow::{Context, Result, bail};
 use campaign::{Campaign, Report, Until};
-use seed_run::Play;
+use seed_run::RunOptions;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
@@ -27,29 +27,30 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     }
     let (program, logs) = (program(&project), logs(&project));
     match request {
-        Request::List => show(Command::new(program).arg("list")),
-        Request::Bugs => planted_bugs::tour(&program, &logs),
-        Request::One(seed, play) => {
-            let code = show(play.command(&program, seed).env("RUST_BACKTRACE", "1"))?;
+        Request::List => run_in_foreground(Command::new(program).arg("list")),
+        Request::Bugs => planted_bugs::check_all(&program, &logs),
+        Request::One(seed, options) => {
+            let code =
+                run_in_foreground(options.command(&program, seed).env("RUST_BACKTRACE", "1"))?;
             if code != ExitCode::SUCCESS {
-                println!("{}", play.reproduce(seed));
+                println!("{}", options.reproduce(seed));
             }
             Ok(code)
         }
-        Request::Campaign(seeds, play) => {
-            let until = match play.bug {
-                Some(_) => Until::TheFirstViolation,
-                None => Until::TheEnd,
+        Request::Campaign(seeds, options) => {
+            let until = match options.bug {
+                Some(_) => Until::FirstViolation,
+                None => Until::LastSeed,
             };
-            let campaign = Campaign::new(&program, &logs, play)?;
+            let campaign = Campaign::new(&program, &logs, options)?;
             let report = campaign.run(seeds, until)?;
-            tell(&campaign, &report);
+            print_report(&campaign, &report);
             Ok(if report.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
     }
 }
 
-fn tell(campaign: &Campaign, report: &Report) {
+fn print_report(campaign: &Campaign, report: &Report) {
     for failure in failures(campaign, report) {
         println!("{failure}\n");
     }
@@ -57,7 +58,7 @@ fn tell(campaign: &Campaign, report: &Report) {
         "{} seeds, {} failures, {:.1} s; {:.0} simulated s, {:.1} for each second of a core",
         report.seeds,
         report.violations.len(),
-        report.took.as_secs_f64(),
+        report.elapsed.as_secs_f64(),
         report.simulated,
         report.speed()
     );
@@ -71,7 +72,7 @@ fn failures(campaign: &Campaign, report: &Report) -> Vec<String> {
 }
 
 /// A step of `cargo xtask test`: each seed runs the scenario that it selects.
-pub(crate) fn check_seeds(stage: &mut Stage<'_>) -> Result<Outcome> {
+pub(crate) fn check_seeds(stage: &mut StepContext<'_>) -> Result<Outcome> {
     // Seven seeds in ten select a cluster swarm, which takes several seconds.
     let seeds = match stage.level {
         Level::Quick => 1..=5,
@@ -82,7 +83,7 @@ pub(crate) fn check_seeds(stage: &mut Stage<'_>) -> Result<Outcome> {
 }
 
 /// A step of `cargo xtask test`: runs the client library against a node that crashes repeatedly.
-pub(crate) fn check_client_library(stage: &mut Stage<'_>) -> Result<Outcome> {
+pub(crate) fn check_client_library(stage: &mut StepContext<'_>) -> Result<Outcome> {
     let seeds = match stage.level {
         Level::Quick => 1..=5,
         Level::Standard => 1..=30,
@@ -92,41 +93,41 @@ pub(crate) fn check_client_library(stage: &mut Stage<'_>) -> Result<Outcome> {
 }
 
 /// A step of `cargo xtask test`: planted bugs are detected within their seed limits. `--full` plants all.
-pub(crate) fn check_museum(stage: &mut Stage<'_>) -> Result<Outcome> {
+pub(crate) fn check_planted_bugs(stage: &mut StepContext<'_>) -> Result<Outcome> {
     stage.build(build(stage.toolchain).arg("--quiet"))?;
     let (program, logs) = (program(stage.project), logs(stage.project));
-    let exhibits = planted_bugs::exhibits(&program)?;
+    let bugs = planted_bugs::list(&program)?;
     let names = match stage.level {
-        Level::Full => exhibits.iter().map(|exhibit| exhibit.name.as_str()).collect(),
-        Level::Quick | Level::Standard => planted_bugs::SLICE.to_vec(),
+        Level::Full => bugs.iter().map(|bug| bug.name.as_str()).collect(),
+        Level::Quick | Level::Standard => planted_bugs::QUICK_BUGS.to_vec(),
     };
-    let mut slow = Vec::new();
+    let mut undetected = Vec::new();
     for &name in &names {
-        let exhibit = exhibits.iter().find(|exhibit| exhibit.name == name);
-        let exhibit = exhibit.with_context(|| format!("`sim bugs` does not list {name}"))?;
-        let hunt = planted_bugs::hunt(&program, &logs, exhibit)?;
-        stage.journal.note(&format!("{hunt:?}"))?;
-        if !hunt.is_caught() {
-            slow.push(name);
+        let bug = bugs.iter().find(|bug| bug.name == name);
+        let bug = bug.with_context(|| format!("`sim bugs` does not list {name}"))?;
+        let detection = planted_bugs::detect(&program, &logs, bug)?;
+        stage.log.note(&format!("{detection:?}"))?;
+        if !detection.is_detected() {
+            undetected.push(name);
         }
     }
-    if !slow.is_empty() {
-        bail!("planted bugs not detected: {}", slow.join(", "));
+    if !undetected.is_empty() {
+        bail!("planted bugs not detected: {}", undetected.join(", "));
     }
     Ok(Outcome::Passed(format!("{} bugs", names.len())))
 }
 
 fn check(
-    stage: &mut Stage<'_>,
+    stage: &mut StepContext<'_>,
     seeds: RangeInclusive<u64>,
     scenario: Option<&str>,
 ) -> Result<Outcome> {
     stage.build(build(stage.toolchain).arg("--quiet"))?;
-    let play = Play { scenario: scenario.map(str::to_owned), ..Play::default() };
-    let campaign = Campaign::new(&program(stage.project), &logs(stage.project), play)?;
-    let report = campaign.run(seeds, Until::TheEnd)?;
+    let options = RunOptions { scenario: scenario.map(str::to_owned), ..RunOptions::default() };
+    let campaign = Campaign::new(&program(stage.project), &logs(stage.project), options)?;
+    let report = campaign.run(seeds, Until::LastSeed)?;
     for failure in failures(&campaign, &report) {
-        stage.journal.note(&failure)?;
+        stage.log.note(&failure)?;
     }
     if !report.violations.is_empty() {
         bail!("{} of {} seeds failed", report.violations.len(), report.seeds);
@@ -138,8 +139,8 @@ fn check(
 enum Request {
     List,
     Bugs,
-    One(u64, Play),
-    Campaign(RangeInclusive<u64>, Play),
+    One(u64, RunOptions),
+    Campaign(RangeInclusive<u64>, RunOptions),
 }
 
 impl Request {
@@ -149,27 +150,27 @@ impl Request {
             [only] if only == "bugs" || only == "museum" => return Ok(Self::Bugs),
             _ => {}
         }
-        let (mut seeds, mut play) = (None, Play::default());
+        let (mut seeds, mut options) = (None, RunOptions::default());
         let mut rest = arguments.iter();
         while let Some(name) = rest.next() {
             if name == "--blind" {
-                play.is_blind = true;
+                options.is_blind = true;
                 continue;
             }
             let value = rest.next().with_context(|| format!("{name} needs a value"))?;
             match name.as_str() {
                 "--seed" => {
-                    let seed = number(value)?;
+                    let seed = parse_seed(value)?;
                     seeds = Some(seed..=seed);
                 }
                 "--seeds" => {
                     let (from, to) =
                         value.split_once("..").context("--seeds takes a range A..B")?;
-                    seeds = Some(number(from)?..=number(to)?);
+                    seeds = Some(parse_seed(from)?..=parse_seed(to)?);
                 }
-                "--scenario" => play.scenario = Some(value.clone()),
-                "--bug" => play.bug = Some(value.clone()),
-                "--history" => play.history = Some(value.clone()),
+                "--scenario" => options.scenario = Some(value.clone()),
+                "--bug" => options.bug = Some(value.clone()),
+                "--history" => options.history = Some(value.clone()),
                 unknown => bail!("unknown option {unknown} for sim"),
             }
         }
@@ -178,22 +179,22 @@ impl Request {
             bail!("the seed range {}..{} is empty", seeds.start(), seeds.end());
         }
         if seeds.start() == seeds.end() {
-            return Ok(Self::One(*seeds.start(), play));
+            return Ok(Self::One(*seeds.start(), options));
         }
-        if play.history.is_some() {
+        if options.history.is_some() {
             bail!("--history needs a single seed");
         }
-        Ok(Self::Campaign(seeds, play))
+        Ok(Self::Campaign(seeds, options))
     }
 }
 
-fn number(text: &str) -> Result<u64> {
+fn parse_seed(text: &str) -> Result<u64> {
     text.parse().with_context(|| format!("{text:?} is not a seed"))
 }
 
 /// The command that builds the simulator.
 pub(crate) fn build(toolchain: &Toolchain) -> Command {
-    let mut build = toolchain.cargo(World::Simulation, "build");
+    let mut build = toolchain.cargo(BuildMode::Simulation, "build");
     build.args(["--package", "sim", "--bin", "sim"]);
     build
 }
@@ -207,7 +208,7 @@ fn logs(project: &Project) -> PathBuf {
     project.target.join("xtask-logs")
 }
 
-fn show(command: &mut Command) -> Result<ExitCode> {
+fn run_in_foreground(command: &mut Command) -> Result<ExitCode> {
     let status = command.status().context("starting the simulator")?;
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -229,19 +230,22 @@ mod tests {
 
     #[test]
     fn parses_one_seed_or_an_inclusive_range() {
-        assert_eq!(parse("--seed 42"), Some(Request::One(42, Play::default())));
-        assert_eq!(parse("--seeds 1..500"), Some(Request::Campaign(1..=500, Play::default())));
-        let play = Play {
+        assert_eq!(parse("--seed 42"), Some(Request::One(42, RunOptions::default())));
+        assert_eq!(
+            parse("--seeds 1..500"),
+            Some(Request::Campaign(1..=500, RunOptions::default()))
+        );
+        let options = RunOptions {
             scenario: Some("crash".to_owned()),
             bug: Some("VoteBeforeSync".to_owned()),
             history: Some("h.edn".to_owned()),
             is_blind: true,
         };
         let line = "--scenario crash --bug VoteBeforeSync --seed 7 --blind --history h.edn";
-        assert_eq!(parse(line), Some(Request::One(7, play)));
-        let wrong = ["", "--seeds 5..1", "--seed", "--seed x", "--beast y"];
-        for wrong in wrong.into_iter().chain(["--seeds 1..2 --history h.edn"]) {
-            assert_eq!(parse(wrong), None, "{wrong}");
+        assert_eq!(parse(line), Some(Request::One(7, options)));
+        let invalid = ["", "--seeds 5..1", "--seed", "--seed x", "--beast y"];
+        for invalid in invalid.into_iter().chain(["--seeds 1..2 --history h.edn"]) {
+            assert_eq!(parse(invalid), None, "{invalid}");
         }
     }
 }

@@ -13,11 +13,11 @@ pub(crate) use upgrade::rolling_upgrade;
 
 use crate::clients;
 use crate::cluster::{self, Cluster, NODES};
-use crate::node::QUICK_GROUPS;
+use crate::node::FAST_GROUP_SETTINGS;
 use crate::project::Project;
 use crate::python;
-use crate::step::{Level, Outcome, Stage};
-use crate::toolchain::{Toolchain, World};
+use crate::step::{Level, Outcome, StepContext};
+use crate::toolchain::{BuildMode, Toolchain};
 use anyhow::{Context, Result, bail};
 use client::Clients;
 use killer::Killer;
@@ -33,15 +33,15 @@ use verdict::Verdict;
 const PARTITIONS: u32 = 6;
 const TOPIC: &str = "soak";
 
-const MINUTES: f64 = 10.0;
+const DEFAULT_MINUTES: f64 = 10.0;
 
 /// How long the step of `cargo xtask test` kills nodes, without and with `--full`.
-const SLICE: Duration = Duration::from_secs(15);
-const SLICE_FULL: Duration = Duration::from_secs(120);
-const SLICE_SEED: u64 = 1;
+const CI_DURATION: Duration = Duration::from_secs(15);
+const CI_DURATION_FULL: Duration = Duration::from_secs(120);
+const CI_SEED: u64 = 1;
 
 /// The timeout for all replicas to rejoin the ISR after the last kill.
-const WHOLE_WITHIN: Duration = Duration::from_secs(120);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     let options = Options::parse(arguments)?;
@@ -57,7 +57,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
         programs: project.clients().join("soak"),
         directory: project.target.join("soak"),
         seed: options.seed,
-        lasts: options.lasts,
+        duration: options.duration,
     };
     println!("seed {}\n", soak.seed);
     let verdict = soak.run(&mut |line| println!("{line}"))?;
@@ -65,41 +65,41 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     if verdict.is_valid() {
         return Ok(ExitCode::SUCCESS);
     }
-    println!("{}", soak.remains());
+    println!("{}", soak.files_hint());
     Ok(ExitCode::FAILURE)
 }
 
 /// The CI step: a short soak of the debug binary, which has all assertions enabled.
-pub(crate) fn slice(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let python = match clients_python(stage.project) {
+pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let python = match clients_python(context.project) {
         Ok(python) => python,
-        Err(error) => return Outcome::without(error),
+        Err(error) => return Outcome::skip_if_missing(error),
     };
     let soak = Soak {
-        ottla: clients::ottla(stage)?,
+        ottla: clients::ottla(context)?,
         port: cluster::free_ports()?,
         python,
-        programs: stage.project.clients().join("soak"),
-        directory: stage.project.target.join("clusters/soak"),
-        seed: SLICE_SEED,
-        lasts: if stage.level == Level::Full { SLICE_FULL } else { SLICE },
+        programs: context.project.clients().join("soak"),
+        directory: context.project.target.join("clusters/soak"),
+        seed: CI_SEED,
+        duration: if context.level == Level::Full { CI_DURATION_FULL } else { CI_DURATION },
     };
     let mut lines = Vec::new();
     let verdict = soak.run(&mut |line| lines.push(line.to_owned()));
     for line in lines {
-        stage.journal.note(&line)?;
+        context.log.note(&line)?;
     }
     let verdict = verdict?;
-    stage.journal.note(&verdict.to_string())?;
+    context.log.note(&verdict.to_string())?;
     if !verdict.is_valid() {
-        bail!("{}", soak.remains());
+        bail!("{}", soak.files_hint());
     }
-    Ok(Outcome::Passed(verdict.in_short()))
+    Ok(Outcome::Passed(verdict.summary()))
 }
 
 fn build(project: &Project) -> Result<PathBuf> {
     let toolchain = Toolchain::prepare(project)?;
-    let mut build = toolchain.cargo(World::Real, "build");
+    let mut build = toolchain.cargo(BuildMode::Real, "build");
     build.args(["--release", "--package", "broker", "--bin", "ottla"]);
     if !build.status().context("running cargo build")?.success() {
         bail!("the build failed");
@@ -116,7 +116,7 @@ fn clients_python(project: &Project) -> Result<PathBuf> {
 
 #[derive(Debug)]
 struct Options {
-    lasts: Duration,
+    duration: Duration,
     seed: u64,
     /// A prebuilt binary to test.
     ottla: Option<PathBuf>,
@@ -128,7 +128,7 @@ impl Options {
     fn parse(arguments: &[String]) -> Result<Self> {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).context("reading the clock")?;
         let mut options = Self {
-            lasts: Duration::from_secs_f64(MINUTES * 60.0),
+            duration: Duration::from_secs_f64(DEFAULT_MINUTES * 60.0),
             seed: u64::from(since.subsec_micros()),
             ottla: None,
             port: None,
@@ -138,7 +138,7 @@ impl Options {
             match name.as_str() {
                 "--minutes" => {
                     let minutes: f64 = value.parse().context("--minutes")?;
-                    options.lasts =
+                    options.duration =
                         Duration::try_from_secs_f64(minutes * 60.0).context("--minutes")?;
                 }
                 "--seed" => options.seed = value.parse().context("--seed")?,
@@ -163,17 +163,17 @@ struct Soak {
     /// The directory for data, logs and histories.
     directory: PathBuf,
     seed: u64,
-    lasts: Duration,
+    duration: Duration,
 }
 
 impl Soak {
     /// Runs the soak, and passes each progress line to `report`.
-    fn run(&self, say: &mut dyn FnMut(&str)) -> Result<Verdict> {
-        self.attempt(say).with_context(|| self.remains())
+    fn run(&self, report: &mut dyn FnMut(&str)) -> Result<Verdict> {
+        self.run_phases(report).with_context(|| self.files_hint())
     }
 
     /// A message that points to the run's files.
-    fn remains(&self) -> String {
+    fn files_hint(&self) -> String {
         format!("data, logs and histories are in {}", self.directory.display())
     }
 
@@ -186,37 +186,38 @@ impl Soak {
             .with_context(|| format!("creating {}", self.directory.display()))
     }
 
-    fn attempt(&self, say: &mut dyn FnMut(&str)) -> Result<Verdict> {
+    fn run_phases(&self, report: &mut dyn FnMut(&str)) -> Result<Verdict> {
         self.empty_directory()?;
         // Use a copy, so that a concurrent build does not replace the binary between restarts.
         let ottla = self.file("ottla");
         std::fs::copy(&self.ottla, &ottla).context("copying ottla")?;
         let data = self.file("cluster");
-        let (disks, program) = Disks::under(&ottla, &self.programs.join("stalling_disk.c"), &data)?;
-        let cluster = Cluster::start(self.port, &program, data.clone(), &QUICK_GROUPS)?;
+        let (disks, program) =
+            Disks::install(&ottla, &self.programs.join("stalling_disk.c"), &data)?;
+        let cluster = Cluster::start(self.port, &program, data.clone(), &FAST_GROUP_SETTINGS)?;
         let nodes = Nodes::new(&ottla, self.port, cluster.pid(), TOPIC);
         nodes.create_topic(PARTITIONS)?;
         let mut clients = Clients::start(self, &cluster.bootstraps())?;
-        clients.until_all_work()?;
+        clients.wait_for_progress()?;
 
         let controller = nodes.active_controller().context("no controller is active")?;
         for node in [controller, 1 + controller % NODES] {
             let gap = disks.stall(node, &nodes, &mut clients)?.as_secs_f64();
-            say(&format!(
+            report(&format!(
                 "the disk of node {node} stalled: no acknowledgement for {gap:.1} s, no other \
                  node fenced"
             ));
         }
-        let mut killer = Killer::new(self.seed, Instant::now() + self.lasts);
-        let gap = killer.kill_at_random(&nodes, &mut clients, say)?;
-        nodes.until_whole(WHOLE_WITHIN, &mut clients)?;
+        let mut killer = Killer::new(self.seed, Instant::now() + self.duration);
+        let gap = killer.kill_at_random(&nodes, &mut clients, report)?;
+        nodes.wait_until_healthy(RECOVERY_TIMEOUT, &mut clients)?;
         let longest_gap = gap.max(clients.longest_gap());
-        say("kills finished; reading the remaining records");
-        let histories = clients.end()?;
+        report("kills finished; reading the remaining records");
+        let histories = clients.finish()?;
         cluster.stop()?;
 
-        say("checking the histories");
-        let mut verdict = Verdict::on(&histories)?;
+        report("checking the histories");
+        let mut verdict = Verdict::from_files(&histories)?;
         (verdict.kills, verdict.longest_gap) = (killer.kills(), longest_gap);
         if verdict.is_valid() {
             std::fs::remove_dir_all(&data).context("removing the cluster's data")?;

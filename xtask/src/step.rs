@@ -1,15 +1,15 @@
 //! A step of `cargo xtask test`: its definition, its context and its outcome.
 
-use crate::journal::Journal;
 use crate::project::Project;
 use crate::python::Missing;
-use crate::toolchain::{Toolchain, World};
+use crate::step_log::StepLog;
+use crate::toolchain::{BuildMode, Toolchain};
 use anyhow::Result;
 use std::process::Command;
 use std::time::Duration;
 
 /// The timeout of a build, enough for a clean build on a small machine.
-pub(crate) const BUILD: Duration = Duration::from_secs(45 * 60);
+pub(crate) const BUILD_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 
 /// Renamed steps with their released names, which still select them.
 const FORMER_NAMES: [(&str, &str); 3] = [
@@ -33,12 +33,12 @@ pub(crate) struct Step {
     pub(crate) name: &'static str,
     /// The lowest level that runs the step.
     pub(crate) level: Level,
-    pub(crate) run: fn(&mut Stage<'_>) -> Result<Outcome>,
+    pub(crate) run: fn(&mut StepContext<'_>) -> Result<Outcome>,
 }
 
 impl Step {
     /// Whether a word of the command line selects this step.
-    pub(crate) fn is_meant_by(&self, word: &str) -> bool {
+    pub(crate) fn matches(&self, word: &str) -> bool {
         let former = FORMER_NAMES.iter().filter(|(name, _)| *name == self.name);
         let mut names = former.map(|(_, former)| *former).chain([self.name]);
         names.any(|name| name.to_lowercase().contains(&word.to_lowercase()))
@@ -56,38 +56,38 @@ pub(crate) enum Outcome {
 
 /// The environment in which a step runs.
 #[derive(Debug)]
-pub(crate) struct Stage<'a> {
+pub(crate) struct StepContext<'a> {
     pub(crate) project: &'a Project,
     pub(crate) toolchain: &'a Toolchain,
-    pub(crate) journal: Journal,
+    pub(crate) log: StepLog,
     pub(crate) level: Level,
 }
 
 impl Outcome {
     /// Turns a [`Missing`] tool into a skipped step, and returns any other error.
-    pub(crate) fn without(error: anyhow::Error) -> Result<Self> {
+    pub(crate) fn skip_if_missing(error: anyhow::Error) -> Result<Self> {
         error.downcast::<Missing>().map(|missing| Self::Skipped(missing.to_string()))
     }
 }
 
-impl Stage<'_> {
-    pub(crate) fn cargo(&self, world: World, subcommand: &str) -> Command {
-        let mut command = self.toolchain.cargo(world, subcommand);
+impl StepContext<'_> {
+    pub(crate) fn cargo(&self, mode: BuildMode, subcommand: &str) -> Command {
+        let mut command = self.toolchain.cargo(mode, subcommand);
         command.env("CARGO_TERM_COLOR", "never");
         command
     }
 
     /// `cargo clippy` with extra cargo `arguments`. All callers share the package selection and the
     /// lint flags, so a second run checks only what its arguments add.
-    pub(crate) fn clippy(&self, world: World, arguments: &[&str]) -> Command {
-        let mut command = self.cargo(world, "clippy");
+    pub(crate) fn clippy(&self, mode: BuildMode, arguments: &[&str]) -> Command {
+        let mut command = self.cargo(mode, "clippy");
         command.args(["--quiet", "--all-targets"]).args(arguments);
-        match world {
-            World::Real => {
+        match mode {
+            BuildMode::Real => {
                 command.args(["--workspace", "--exclude", "sim", "--", "-D", "warnings"])
             }
             // In the simulator tokio's `Instant` is the standard one, which madsim intercepts.
-            World::Simulation => command
+            BuildMode::Simulation => command
                 .args(["--package", "sim", "--", "-D", "warnings"])
                 .args(["-A", "clippy::disallowed_methods"]),
         };
@@ -96,13 +96,13 @@ impl Stage<'_> {
 
     /// Runs a command that must succeed, with the timeout of a build.
     pub(crate) fn build(&mut self, command: &mut Command) -> Result<()> {
-        self.journal.run(command, BUILD)
+        self.log.run(command, BUILD_TIMEOUT)
     }
 
     /// Runs `cargo test`, and reports the number of passed tests.
     pub(crate) fn tests(&mut self, command: &mut Command) -> Result<Outcome> {
         self.build(command)?;
-        let passed: u64 = self.journal.text()?.lines().filter_map(tests_passed).sum();
+        let passed: u64 = self.log.text()?.lines().filter_map(tests_passed).sum();
         Ok(Outcome::Passed(format!("{passed} tests")))
     }
 }

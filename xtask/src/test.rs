@@ -1,11 +1,11 @@
 //! `cargo xtask test`: runs the CI steps and prints one line for each. A failed step does not stop
 //! the others.
 
-use crate::journal::Journal;
 use crate::project::Project;
 use crate::step::Level::{self, Full, Quick, Standard};
-use crate::step::{Outcome, Stage, Step};
-use crate::toolchain::{Toolchain, World};
+use crate::step::{Outcome, Step, StepContext};
+use crate::step_log::StepLog;
+use crate::toolchain::{BuildMode, Toolchain};
 use crate::{clients, layers, purity, released_api, sim, soak, tidy};
 use anyhow::{Context, Result, bail};
 use std::io::Write;
@@ -27,8 +27,8 @@ const STEPS: &[Step] = &[
     Step { name: "simulation: tests", level: Quick, run: simulation_tests },
     Step { name: "simulation: seeds", level: Quick, run: sim::check_seeds },
     Step { name: "simulation: our client", level: Quick, run: sim::check_client_library },
-    Step { name: "simulation: planted bugs", level: Standard, run: sim::check_museum },
-    Step { name: "client: ottla commands", level: Quick, run: clients::own_commands },
+    Step { name: "simulation: planted bugs", level: Standard, run: sim::check_planted_bugs },
+    Step { name: "client: ottla commands", level: Quick, run: clients::cli_commands },
     Step { name: "client: tour", level: Quick, run: clients::tour },
     Step { name: "client: ottla library", level: Quick, run: clients::ottla_library },
     Step { name: "client: confluent-kafka", level: Standard, run: clients::confluent_kafka },
@@ -39,7 +39,7 @@ const STEPS: &[Step] = &[
     Step { name: "client: kafkajs", level: Full, run: clients::kafkajs },
     Step { name: "client: Java", level: Standard, run: clients::java },
     Step { name: "kill -9 under load", level: Standard, run: clients::kill_under_load },
-    Step { name: "kill -9 in a cluster", level: Standard, run: soak::slice },
+    Step { name: "kill -9 in a cluster", level: Standard, run: soak::check },
     Step { name: "rolling upgrade from 69bfdfb", level: Full, run: soak::rolling_upgrade },
     Step { name: "segments: DumpLogSegments", level: Standard, run: clients::dump_log_segments },
     Step { name: "Kafka's server.properties", level: Standard, run: clients::shipped_config },
@@ -49,7 +49,7 @@ const STEPS: &[Step] = &[
 ];
 
 /// The number of lines shown from the end of a failed step's log.
-const TAIL: usize = 80;
+const LOG_TAIL_LINES: usize = 80;
 
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     let (level, chosen) = select(arguments)?;
@@ -57,13 +57,13 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     let logs = project.target.join("xtask-logs");
     std::fs::create_dir_all(&logs).with_context(|| format!("creating {}", logs.display()))?;
     let toolchain = Toolchain::prepare(&project)?;
-    let mut tally = Tally::default();
+    let mut summary = Summary::default();
     for step in chosen {
-        let journal = Journal::create(logs.join(log_name(step.name)))?;
-        let stage = Stage { project: &project, toolchain: &toolchain, journal, level };
-        tally.perform(step, stage)?;
+        let journal = StepLog::create(logs.join(log_name(step.name)))?;
+        let context = StepContext { project: &project, toolchain: &toolchain, log: journal, level };
+        summary.run_step(step, context)?;
     }
-    Ok(tally.conclude())
+    Ok(summary.finish())
 }
 
 /// The level and the steps that a command line selects.
@@ -79,8 +79,7 @@ fn select(arguments: &[String]) -> Result<(Level, Vec<&'static Step>)> {
     // A word also selects steps that only `--full` runs otherwise.
     let highest = if level == Standard && !words.is_empty() { Full } else { level };
     let available = STEPS.iter().filter(|step| step.level <= highest);
-    let is_named =
-        |step: &&Step| words.is_empty() || words.iter().any(|word| step.is_meant_by(word));
+    let is_named = |step: &&Step| words.is_empty() || words.iter().any(|word| step.matches(word));
     let chosen: Vec<&Step> = available.clone().filter(is_named).collect();
     if chosen.is_empty() {
         let names: Vec<&str> = available.map(|step| step.name).collect();
@@ -90,19 +89,19 @@ fn select(arguments: &[String]) -> Result<(Level, Vec<&'static Step>)> {
 }
 
 #[derive(Debug, Default)]
-struct Tally {
+struct Summary {
     passed: usize,
     failed: Vec<(&'static str, PathBuf)>,
     skipped: Vec<(&'static str, String)>,
 }
 
-impl Tally {
-    fn perform(&mut self, step: &Step, mut stage: Stage<'_>) -> Result<()> {
+impl Summary {
+    fn run_step(&mut self, step: &Step, mut context: StepContext<'_>) -> Result<()> {
         print!("{:<30}", step.name);
         std::io::stdout().flush().context("printing")?;
-        let begun = Instant::now();
-        let result = (step.run)(&mut stage);
-        let took = duration(begun.elapsed());
+        let started_at = Instant::now();
+        let result = (step.run)(&mut context);
+        let took = duration(started_at.elapsed());
         match result {
             Ok(Outcome::Passed(note)) => {
                 println!("{:<8}{took:>9}  {note}", "ok");
@@ -114,15 +113,15 @@ impl Tally {
             }
             Err(error) => {
                 println!("{:<8}{took:>9}  {error:#}", "FAILED");
-                let path = stage.journal.path().to_owned();
-                print_tail(&stage.journal)?;
+                let path = context.log.path().to_owned();
+                print_tail(&context.log)?;
                 self.failed.push((step.name, path));
             }
         }
         Ok(())
     }
 
-    fn conclude(self) -> ExitCode {
+    fn finish(self) -> ExitCode {
         println!();
         for (name, reason) in &self.skipped {
             println!("skipped: {name}: {reason}");
@@ -136,10 +135,10 @@ impl Tally {
     }
 }
 
-fn print_tail(journal: &Journal) -> Result<()> {
+fn print_tail(journal: &StepLog) -> Result<()> {
     let text = journal.text()?;
     let lines: Vec<&str> = text.lines().collect();
-    for line in &lines[lines.len().saturating_sub(TAIL)..] {
+    for line in &lines[lines.len().saturating_sub(LOG_TAIL_LINES)..] {
         println!("    {line}");
     }
     Ok(())
@@ -158,42 +157,42 @@ fn duration(time: Duration) -> String {
     }
 }
 
-fn format(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let root = stage.project.root.join("Cargo.toml");
+fn format(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let root = context.project.root.join("Cargo.toml");
     // This crate is a separate workspace, which `--all` does not cover.
-    let rdkafka = stage.project.clients().join("rdkafka/Cargo.toml");
+    let rdkafka = context.project.clients().join("rdkafka/Cargo.toml");
     for manifest in [root, rdkafka] {
         let mut command = Command::new(env!("CARGO"));
         command.args(["fmt", "--all", "--check", "--manifest-path"]).arg(manifest);
-        stage.build(command.args(["--", "--color", "never"]))?;
+        context.build(command.args(["--", "--color", "never"]))?;
     }
     Ok(Outcome::Passed(String::new()))
 }
 
-fn clippy(stage: &mut Stage<'_>) -> Result<Outcome> {
-    stage.build(&mut stage.clippy(World::Real, &[]))?;
+fn clippy(context: &mut StepContext<'_>) -> Result<Outcome> {
+    context.build(&mut context.clippy(BuildMode::Real, &[]))?;
     Ok(Outcome::Passed(String::new()))
 }
 
-fn tests(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let mut command = stage.cargo(World::Real, "test");
-    stage.tests(command.args(["--quiet", "--workspace", "--exclude", "sim", "--no-fail-fast"]))
+fn tests(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let mut command = context.cargo(BuildMode::Real, "test");
+    context.tests(command.args(["--quiet", "--workspace", "--exclude", "sim", "--no-fail-fast"]))
 }
 
-fn simulation_clippy(stage: &mut Stage<'_>) -> Result<Outcome> {
-    stage.build(&mut stage.clippy(World::Simulation, &[]))?;
+fn simulation_clippy(context: &mut StepContext<'_>) -> Result<Outcome> {
+    context.build(&mut context.clippy(BuildMode::Simulation, &[]))?;
     Ok(Outcome::Passed(String::new()))
 }
 
-fn simulation_tests(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let mut command = stage.cargo(World::Simulation, "test");
-    stage.tests(command.args(["--quiet", "--package", "sim", "--no-fail-fast"]))
+fn simulation_tests(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let mut command = context.cargo(BuildMode::Simulation, "test");
+    context.tests(command.args(["--quiet", "--package", "sim", "--no-fail-fast"]))
 }
 
-fn documentation(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let mut command = stage.cargo(World::Real, "doc");
+fn documentation(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let mut command = context.cargo(BuildMode::Real, "doc");
     command.env("RUSTDOCFLAGS", "-D warnings");
-    stage.build(command.args(["--quiet", "--workspace", "--exclude", "sim", "--no-deps"]))?;
+    context.build(command.args(["--quiet", "--workspace", "--exclude", "sim", "--no-deps"]))?;
     Ok(Outcome::Passed(String::new()))
 }
 

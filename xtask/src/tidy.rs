@@ -1,6 +1,6 @@
 //! The `tidy` step: rules for source files that no lint checks.
 
-use crate::step::{Outcome, Stage};
+use crate::step::{Outcome, StepContext};
 use anyhow::{Context, Result, bail};
 use std::path::Path;
 use std::process::Command;
@@ -26,14 +26,14 @@ const EXTERNAL_DOCUMENTS: [&str; 3] =
 /// Generated code is exempt from the line limit and needs no module comment.
 const GENERATED: &str = "xtask/released-api/src/generated/";
 
-pub(crate) fn check(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let files = tracked_files(&stage.project.root)?;
+pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let files = tracked_files(&context.project.root)?;
     let mut count = 0_usize;
     for file in &files {
-        let text = std::fs::read(stage.project.root.join(file))
+        let text = std::fs::read(context.project.root.join(file))
             .with_context(|| format!("reading {file}"))?;
         for violation in violations(file, &String::from_utf8_lossy(&text)) {
-            stage.journal.note(&format!("{file}: {violation}"))?;
+            context.log.note(&format!("{file}: {violation}"))?;
             count += 1;
         }
     }

@@ -17,7 +17,7 @@ pub(crate) struct Toolchain {
 
 /// Whether a build is for production or for the simulator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum World {
+pub(crate) enum BuildMode {
     /// Tokio with the system's clock and disk.
     Real,
     /// The same crates inside the simulator.
@@ -31,7 +31,7 @@ pub(crate) const SIMULATION_FLAGS: &str = "--cfg madsim --cfg museum";
 impl Toolchain {
     /// Finds or builds the requirements. The first call may take many minutes, and prints a notice.
     pub(crate) fn prepare(project: &Project) -> Result<Self> {
-        demand_compilers()?;
+        require_compilers()?;
         // Without the lock, two concurrent first runs would delete each other's build directories.
         let lock = project.target.join("xtask.lock");
         let lock = File::create(&lock).with_context(|| format!("creating {}", lock.display()))?;
@@ -46,15 +46,15 @@ impl Toolchain {
 
     /// `cargo SUBCOMMAND` in the given mode. Each mode has its own target directory, because a
     /// change of `RUSTFLAGS` rebuilds everything.
-    pub(crate) fn cargo(&self, world: World, subcommand: &str) -> Command {
+    pub(crate) fn cargo(&self, mode: BuildMode, subcommand: &str) -> Command {
         let mut command = Command::new(env!("CARGO"));
         command.current_dir(&self.project.root).arg(subcommand);
         command.envs(self.environment.iter().cloned());
-        match world {
-            World::Real => command.env("CARGO_TARGET_DIR", &self.project.target),
-            World::Simulation => {
+        match mode {
+            BuildMode::Real => command.env("CARGO_TARGET_DIR", &self.project.target),
+            BuildMode::Simulation => {
                 let flags = match std::env::var("RUSTFLAGS") {
-                    Ok(own) => format!("{own} {SIMULATION_FLAGS}"),
+                    Ok(inherited) => format!("{inherited} {SIMULATION_FLAGS}"),
                     Err(_) => SIMULATION_FLAGS.to_owned(),
                 };
                 command.env("RUSTFLAGS", flags).args(["--profile", "sim"]);
@@ -65,7 +65,7 @@ impl Toolchain {
     }
 }
 
-fn demand_compilers() -> Result<()> {
+fn require_compilers() -> Result<()> {
     let c = std::env::var("CC").unwrap_or_else(|_| "cc".into());
     let cpp = std::env::var("CXX").unwrap_or_else(|_| "c++".into());
     for (variable, compiler) in [("CC", c), ("CXX", cpp)] {

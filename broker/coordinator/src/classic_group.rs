@@ -15,7 +15,7 @@ use protocol::{
     Timestamp, TopicName, Wire, bug, consumer_protocol::ConsumerProtocolSubscription,
 };
 
-use crate::{consumer_group::ConsumerGroup, effects::Turn, offset_expiry::OffsetExpiry};
+use crate::{consumer_group::ConsumerGroup, effects::EffectsBuilder, offset_expiry::OffsetExpiry};
 
 mod describe;
 mod join;
@@ -30,25 +30,25 @@ mod sync;
 #[cfg(test)]
 mod tests;
 
-pub use join::Joiner;
+pub use join::ClientContext;
 use member::Member;
 pub(crate) use member::{join_error, sync_error};
 pub(crate) use protocols::PROTOCOLS_MAX;
-pub(crate) use rebalance::Purpose;
+pub(crate) use rebalance::PendingChange;
 use rebalance::State;
 
 /// How long a rebalance waits for a pending member. Kafka waits for a whole session timeout, but
 /// clients may die before they rejoin, and librdkafka sometimes requests two member ids and uses
 /// one. A later join starts another rebalance.
-const PENDING_PATIENCE: Duration = Duration::from_secs(3);
+const PENDING_MEMBER_REBALANCE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A client that received a member id and hasn't joined with it yet.
 #[derive(Clone, Copy, Debug)]
-struct Pending {
+struct PendingMember {
     /// When the member id expires.
-    until: Duration,
+    expires_at: Duration,
     /// Until when a rebalance waits for this member; `None` once that time has passed.
-    awaited_until: Option<Duration>,
+    blocks_rebalance_until: Option<Duration>,
 }
 
 /// A group of the classic protocol.
@@ -67,9 +67,9 @@ pub(crate) struct ClassicGroup {
     leader: Option<MemberId>,
     members: BTreeMap<MemberId, Member>,
     /// Clients that received a member id and haven't joined with it yet (KIP-394).
-    pending_members: BTreeMap<MemberId, Pending>,
+    pending_members: BTreeMap<MemberId, PendingMember>,
     /// The deadline for the members of this generation to send SyncGroup.
-    sync_until: Option<Duration>,
+    sync_deadline: Option<Duration>,
 }
 
 impl ClassicGroup {
@@ -84,13 +84,13 @@ impl ClassicGroup {
             leader: None,
             members: BTreeMap::new(),
             pending_members: BTreeMap::new(),
-            sync_until: None,
+            sync_deadline: None,
         }
     }
 
     /// An empty classic group that replaces an empty consumer group. Generations continue from the
     /// group epoch, so that a stale request never matches a new generation.
-    pub(crate) fn after(before: &ConsumerGroup, id: GroupId, since: Timestamp) -> Self {
+    pub(crate) fn replacing(before: &ConsumerGroup, id: GroupId, since: Timestamp) -> Self {
         Self { generation_id: GenerationId(before.epoch().0), ..Self::new(id, since) }
     }
 
@@ -108,8 +108,8 @@ impl ClassicGroup {
 
     /// The member id of a static member.
     fn static_member(&self, instance: &GroupInstanceId) -> Option<&MemberId> {
-        let is_it = |member: &Member| member.group_instance_id.as_ref() == Some(instance);
-        self.members.iter().find(|(_, member)| is_it(member)).map(|(member_id, _)| member_id)
+        let has_instance = |member: &Member| member.group_instance_id.as_ref() == Some(instance);
+        self.members.iter().find(|(_, member)| has_instance(member)).map(|(member_id, _)| member_id)
     }
 
     /// Checks that a member exists and hasn't been fenced by another with the same
@@ -132,9 +132,9 @@ impl ClassicGroup {
     /// Checks a request's generation. A just downgraded group also accepts older ones: its members
     /// may not have seen the latest group epoch, and still own their partitions.
     fn check_generation(&self, generation_id: GenerationId) -> Result<(), ErrorCode> {
-        let was_changed = self.leader.is_none() && !self.members.is_empty();
+        let was_downgraded = self.leader.is_none() && !self.members.is_empty();
         match generation_id == self.generation_id
-            || was_changed && generation_id < self.generation_id
+            || was_downgraded && generation_id < self.generation_id
         {
             true => Ok(()),
             false => Err(ErrorCode::IllegalGeneration),
@@ -149,12 +149,12 @@ impl ClassicGroup {
         member_id: &MemberId,
         instance: Option<&GroupInstanceId>,
     ) -> Result<(), ErrorCode> {
-        let names_generation = generation_id >= GenerationId(0);
-        if (!names_generation && self.is_empty()) || bug!(OffsetCommitSkipsFencing) {
+        let has_generation = generation_id >= GenerationId(0);
+        if (!has_generation && self.is_empty()) || bug!(OffsetCommitSkipsFencing) {
             return Ok(());
         }
-        let names_member = !member_id.as_str().is_empty() || instance.is_some();
-        if !names_generation && !names_member {
+        let has_member = !member_id.as_str().is_empty() || instance.is_some();
+        if !has_generation && !has_member {
             return Err(ErrorCode::UnknownMemberId);
         }
         self.check_member(member_id, instance)?;
@@ -204,27 +204,28 @@ impl ClassicGroup {
 
     /// The group's earliest timeout.
     pub(crate) fn deadline(&self) -> Option<Duration> {
-        let sessions = self.members.values().map(|member| member.session_until);
+        let sessions = self.members.values().map(|member| member.session_deadline);
         let pending = self.pending_members.values();
-        let pending = pending.map(|pending| pending.awaited_until.unwrap_or(pending.until));
+        let pending =
+            pending.map(|pending| pending.blocks_rebalance_until.unwrap_or(pending.expires_at));
         let rebalance = match self.state {
-            State::PreparingRebalance { until, .. } => Some(until),
-            _ => self.sync_until,
+            State::PreparingRebalance { deadline, .. } => Some(deadline),
+            _ => self.sync_deadline,
         };
         sessions.chain(pending).chain(rebalance).min()
     }
 
     /// Fails every pending JoinGroup and SyncGroup with `error`.
-    pub(crate) fn dismiss_all(&mut self, error: ErrorCode, turn: &mut Turn) {
+    pub(crate) fn fail_pending_requests(&mut self, error: ErrorCode, effects: &mut EffectsBuilder) {
         for (member_id, member) in &mut self.members {
-            member.dismiss(member_id.clone(), error, turn);
+            member.fail_pending_request(member_id.clone(), error, effects);
         }
     }
 }
 
 /// Parses only the version 0 fields, which every later version starts with.
 fn read_subscription(metadata: Bytes) -> Result<ConsumerProtocolSubscription, DecodeError> {
-    let mut from = Reader::new(metadata);
-    let _version: [u8; 2] = from.array()?;
-    ConsumerProtocolSubscription::decode(&mut from, Context { version: 0, flexible: false })
+    let mut reader = Reader::new(metadata);
+    let _version: [u8; 2] = reader.array()?;
+    ConsumerProtocolSubscription::decode(&mut reader, Context { version: 0, flexible: false })
 }

@@ -8,16 +8,20 @@ use protocol::{
 /// The groups' offsets as of the log end, including records above the high watermark.
 pub trait CommittedOffsets {
     /// All offsets of a group, in any order.
-    fn of_group(
+    fn group_offsets(
         &self,
         group_id: &GroupId,
     ) -> impl Iterator<Item = (TopicPartition, OffsetCommitValue)>;
 
     /// One page of a group's offsets in a stable order, starting after `after`. A group may have a
     /// million offsets; the default implementation returns them all as one page.
-    fn page_of_group(&self, group_id: &GroupId, after: Option<&TopicPartition>) -> OffsetsPage {
+    fn group_offsets_page(
+        &self,
+        group_id: &GroupId,
+        after: Option<&TopicPartition>,
+    ) -> OffsetsPage {
         assert!(after.is_none(), "the default implementation has one page");
-        OffsetsPage { offsets: self.of_group(group_id).collect(), next_after: None }
+        OffsetsPage { offsets: self.group_offsets(group_id).collect(), next_after: None }
     }
 
     /// Whether a group has a committed offset for a partition.

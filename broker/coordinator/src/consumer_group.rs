@@ -82,7 +82,7 @@ impl ConsumerGroup {
 
     /// An empty consumer group that replaces an empty classic group. Epochs continue from its
     /// generation.
-    pub(crate) fn after(before: &ClassicGroup, id: GroupId) -> Self {
+    pub(crate) fn replacing(before: &ClassicGroup, id: GroupId) -> Self {
         Self { epoch: GroupEpoch(before.generation_id().0), ..Self::new(id) }
     }
 
@@ -96,8 +96,8 @@ impl ConsumerGroup {
 
     /// The member id of a static member.
     fn static_member(&self, instance: &GroupInstanceId) -> Option<&MemberId> {
-        let is_it = |member: &Member| member.metadata.instance_id.as_ref() == Some(instance);
-        self.members.iter().find(|(_, member)| is_it(member)).map(|(member_id, _)| member_id)
+        let has_instance = |member: &Member| member.metadata.instance_id.as_ref() == Some(instance);
+        self.members.iter().find(|(_, member)| has_instance(member)).map(|(member_id, _)| member_id)
     }
 
     /// Looks up a member, and checks that no other member has taken over its `group.instance.id`.
@@ -116,10 +116,10 @@ impl ConsumerGroup {
             );
             return Err(Rejection::new(ErrorCode::FencedInstanceId, message));
         }
-        let is_it = |member: &&Member| {
+        let has_instance = |member: &&Member| {
             instance.is_none_or(|instance| member.metadata.instance_id.as_ref() == Some(instance))
         };
-        member.filter(is_it).ok_or_else(|| {
+        member.filter(has_instance).ok_or_else(|| {
             let message = format!("{member_id} is not a member of group {}.", self.id);
             Rejection::new(ErrorCode::UnknownMemberId, message)
         })
@@ -140,8 +140,8 @@ impl ConsumerGroup {
         let Some(member) = self.members.get(member_id) else {
             // A replaced classic member must get FENCED_INSTANCE_ID. Otherwise it rejoins and
             // evicts its replacement, and the two evict each other forever.
-            let heir = instance.and_then(|instance| self.static_member(instance));
-            return Err(match heir {
+            let replacement = instance.and_then(|instance| self.static_member(instance));
+            return Err(match replacement {
                 Some(_) => ErrorCode::FencedInstanceId,
                 None => ErrorCode::UnknownMemberId,
             });

@@ -11,17 +11,17 @@ use protocol::{
     group_record::GroupRecord,
 };
 
-use crate::{GroupConfig, Now, classic_group::Purpose};
+use crate::{GroupConfig, Now, classic_group::PendingChange};
 
 /// Identifies a request. The caller allocates one per request and uses it to route the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Ticket(pub u64);
+pub struct RequestId(pub u64);
 
 /// A response, with the id of the request that it is for.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Answer {
+pub struct AddressedResponse {
     /// The request to respond to.
-    pub ticket: Ticket,
+    pub request_id: RequestId,
     /// The response to send.
     pub response: Response,
 }
@@ -41,7 +41,7 @@ pub enum Response {
 
 impl Response {
     /// Turns this into the error response for a failed write.
-    fn refused(mut self, error: ErrorCode) -> Self {
+    fn with_error(mut self, error: ErrorCode) -> Self {
         match &mut self {
             Self::JoinGroup(response) => response.error_code = error,
             Self::SyncGroup(response) => response.error_code = error,
@@ -74,7 +74,7 @@ impl Response {
 #[must_use]
 pub struct Effects {
     /// Responses to send immediately.
-    pub answers: Vec<Answer>,
+    pub responses: Vec<AddressedResponse>,
     /// Records to append before the next call to the state machine.
     pub write: Option<Write>,
 }
@@ -92,55 +92,55 @@ pub struct Write {
     /// They are all tombstones, and a partial deletion is retried.
     pub is_divisible: bool,
     /// Responses to send once the records are committed.
-    pub(crate) answers: Vec<Answer>,
+    pub(crate) responses: Vec<AddressedResponse>,
     /// When the records were created; new sessions start at this time.
-    pub(crate) made_at: Now,
+    pub(crate) created_at: Now,
     /// The classic group change that waits for this write.
-    pub(crate) purpose: Option<(GroupId, Purpose)>,
+    pub(crate) pending_change: Option<(GroupId, PendingChange)>,
     /// Whether the write comes from offset expiration.
     pub(crate) is_expiry: bool,
 }
 
 /// Collects the effects of one call to the state machine, and carries its time and configuration.
 #[derive(Debug)]
-pub(crate) struct Turn {
+pub(crate) struct EffectsBuilder {
     pub(crate) now: Now,
     pub(crate) config: GroupConfig,
-    answers: Vec<Answer>,
+    responses: Vec<AddressedResponse>,
     write: Write,
 }
 
-impl Turn {
+impl EffectsBuilder {
     /// Marks the write as coming from offset expiration.
-    pub(crate) fn expires(&mut self) {
+    pub(crate) fn mark_expiry(&mut self) {
         self.write.is_expiry = true;
-        self.may_be_divided();
+        self.mark_divisible();
     }
 
     /// Allows the write to be split into several batches.
-    pub(crate) fn may_be_divided(&mut self) {
+    pub(crate) fn mark_divisible(&mut self) {
         self.write.is_divisible = true;
     }
 
     pub(crate) fn new(now: Now, config: GroupConfig) -> Self {
-        let write = Write { made_at: now, ..Write::default() };
-        Self { now, config, answers: Vec::new(), write }
+        let write = Write { created_at: now, ..Write::default() };
+        Self { now, config, responses: Vec::new(), write }
     }
 
     /// Responds immediately.
-    pub(crate) fn answer(&mut self, ticket: Ticket, response: Response) {
-        self.answers.push(Answer { ticket, response });
+    pub(crate) fn respond(&mut self, request_id: RequestId, response: Response) {
+        self.responses.push(AddressedResponse { request_id, response });
     }
 
     /// Responds once all appended records are committed, including those of this call.
-    pub(crate) fn answer_when_committed(&mut self, ticket: Ticket, response: Response) {
-        self.write.answers.push(Answer { ticket, response });
+    pub(crate) fn respond_when_committed(&mut self, request_id: RequestId, response: Response) {
+        self.write.responses.push(AddressedResponse { request_id, response });
     }
 
     /// Fails the responses of a write with `error`, immediately.
-    pub(crate) fn refuse(&mut self, answers: Vec<Answer>, error: ErrorCode) {
-        for Answer { ticket, response } in answers {
-            self.answer(ticket, response.refused(error));
+    pub(crate) fn fail_responses(&mut self, responses: Vec<AddressedResponse>, error: ErrorCode) {
+        for AddressedResponse { request_id, response } in responses {
+            self.respond(request_id, response.with_error(error));
         }
     }
 
@@ -150,14 +150,19 @@ impl Turn {
 
     /// Appends a classic group's record, with the change to complete or undo once its outcome is
     /// known.
-    pub(crate) fn append_for(&mut self, purpose: Purpose, group_id: GroupId, record: GroupRecord) {
-        assert!(self.write.purpose.is_none(), "a write has at most one pending change");
+    pub(crate) fn append_with_change(
+        &mut self,
+        pending_change: PendingChange,
+        group_id: GroupId,
+        record: GroupRecord,
+    ) {
+        assert!(self.write.pending_change.is_none(), "a write has at most one pending change");
         self.append(record);
-        self.write.purpose = Some((group_id, purpose));
+        self.write.pending_change = Some((group_id, pending_change));
     }
 
-    pub(crate) fn into_effects(self) -> Effects {
-        let has_write = !self.write.records.is_empty() || !self.write.answers.is_empty();
-        Effects { answers: self.answers, write: has_write.then_some(self.write) }
+    pub(crate) fn build(self) -> Effects {
+        let has_write = !self.write.records.is_empty() || !self.write.responses.is_empty();
+        Effects { responses: self.responses, write: has_write.then_some(self.write) }
     }
 }

@@ -9,7 +9,7 @@ use protocol::{
 };
 
 use crate::{
-    Topics, classic_group::ClassicGroup, consumer_group::ConsumerGroup, effects::Turn,
+    Topics, classic_group::ClassicGroup, consumer_group::ConsumerGroup, effects::EffectsBuilder,
     offset_expiry::OffsetExpiry,
 };
 
@@ -37,43 +37,43 @@ impl Group {
         }
     }
 
-    pub(crate) fn time_passed(&mut self, topics: &dyn Topics, turn: &mut Turn) {
+    pub(crate) fn process_timeouts(&mut self, topics: &dyn Topics, effects: &mut EffectsBuilder) {
         match self {
-            Self::Classic(group) => group.time_passed(turn),
-            Self::Consumer(group) => group.time_passed(topics, turn),
+            Self::Classic(group) => group.process_timeouts(effects),
+            Self::Consumer(group) => group.process_timeouts(topics, effects),
         }
     }
 
     /// Starts the group's timeouts after it was loaded from the log.
-    pub(crate) fn loaded(&mut self, turn: &mut Turn) {
+    pub(crate) fn on_loaded(&mut self, effects: &mut EffectsBuilder) {
         match self {
-            Self::Classic(group) => group.loaded(turn),
-            Self::Consumer(group) => group.loaded(turn),
+            Self::Classic(group) => group.on_loaded(effects),
+            Self::Consumer(group) => group.on_loaded(effects),
         }
     }
 
     /// Restarts the members' session timeouts.
-    pub(crate) fn excuse_silence(&mut self, turn: &Turn) {
+    pub(crate) fn reset_sessions(&mut self, effects: &EffectsBuilder) {
         match self {
-            Self::Classic(group) => group.excuse_silence(turn),
-            Self::Consumer(group) => group.loaded(turn),
+            Self::Classic(group) => group.reset_sessions(effects),
+            Self::Consumer(group) => group.on_loaded(effects),
         }
     }
 
     /// Fails every request that waits for other members.
-    pub(crate) fn dismiss_all(&mut self, error: ErrorCode, turn: &mut Turn) {
+    pub(crate) fn fail_pending_requests(&mut self, error: ErrorCode, effects: &mut EffectsBuilder) {
         match self {
-            Self::Classic(group) => group.dismiss_all(error, turn),
+            Self::Classic(group) => group.fail_pending_requests(error, effects),
             Self::Consumer(_) => {}
         }
     }
 
     /// Validates an offset commit. In a classic group, this also renews the member's session.
-    pub(crate) fn offset_commit(
+    pub(crate) fn validate_offset_commit(
         &mut self,
         api_version: i16,
         request: &OffsetCommitRequest,
-        turn: &Turn,
+        effects: &EffectsBuilder,
     ) -> Result<(), ErrorCode> {
         match self {
             Self::Classic(group) => {
@@ -81,7 +81,7 @@ impl Group {
                     (request.generation_id_or_member_epoch, &request.member_id);
                 let instance = request.group_instance_id.as_ref();
                 group.check_offset_commit(GenerationId(epoch), member_id, instance)?;
-                group.touch(member_id, turn);
+                group.renew_session(member_id, effects);
                 Ok(())
             }
             Self::Consumer(group) => group.check_offset_commit(api_version, request),

@@ -9,11 +9,11 @@ use std::{
 use protocol::{ErrorCode, GroupId, group_record::GroupRecord};
 
 use crate::{
-    Answer, Effects, GroupConfig, Now, Topics, Write,
-    classic_group::{ClassicGroup, Purpose},
+    AddressedResponse, Effects, GroupConfig, Now, Topics, Write,
+    classic_group::{ClassicGroup, PendingChange},
     committed_offsets::CommittedOffsets,
     consumer_group::{ConsumerGroup, consumer_group_of},
-    effects::Turn,
+    effects::EffectsBuilder,
     group::Group,
     topics::NoTopics,
 };
@@ -65,31 +65,32 @@ impl Groups {
                 let group = ClassicGroup::from_record(key.group.clone(), value);
                 self.groups.insert(key.group.clone(), Group::Classic(group));
             }
-            _ => self.replay_live(record, Now::default()),
+            _ => self.replay_appended(record, Now::default()),
         }
     }
 
     /// Finishes loading and starts the members' sessions.
-    pub fn loaded(&mut self, now: Now) {
-        let mut turn = Turn::new(now, self.config);
+    pub fn on_loaded(&mut self, now: Now) {
+        let mut effects = EffectsBuilder::new(now, self.config);
         for (group_id, group) in &mut self.groups {
-            group.loaded(&mut turn);
+            group.on_loaded(&mut effects);
             self.wakeups.set(group_id, group.deadline());
         }
-        self.expiry_round.begin_at(now.elapsed + self.config.offsets_retention_check_interval);
+        self.expiry_round
+            .schedule_periodic(now.elapsed + self.config.offsets_retention_check_interval);
     }
 
     /// Restarts all sessions, after a period in which the coordinator could not receive heartbeats.
-    pub fn excuse_silence(&mut self, now: Now) {
+    pub fn reset_sessions(&mut self, now: Now) {
         for (group_id, group) in &mut self.groups {
-            group.excuse_silence(&Turn::new(now, self.config));
+            group.reset_sessions(&EffectsBuilder::new(now, self.config));
             self.wakeups.set(group_id, group.deadline());
         }
     }
 
     /// Applies records that were appended but are not committed yet.
     pub fn appended(&mut self, write: &Write) {
-        write.records.iter().for_each(|record| self.replay_live(record, write.made_at));
+        write.records.iter().for_each(|record| self.replay_appended(record, write.created_at));
         let changed: BTreeSet<&GroupId> =
             write.records.iter().filter_map(consumer_group_of).collect();
         changed.into_iter().for_each(|group_id| self.reschedule(group_id));
@@ -97,7 +98,7 @@ impl Groups {
 
     /// Applies an appended record. A consumer group changes only through its records. A classic
     /// group has already changed when it writes one, and offsets are stored by the caller.
-    fn replay_live(&mut self, record: &GroupRecord, now: Now) {
+    fn replay_appended(&mut self, record: &GroupRecord, now: Now) {
         match record {
             GroupRecord::GroupMetadata(key, None) => {
                 if self.is_classic(&key.group) {
@@ -106,8 +107,8 @@ impl Groups {
                 }
             }
             GroupRecord::GroupMetadata(key, Some(value)) if !self.is_classic(&key.group) => {
-                let mut turn = Turn::new(now, self.config);
-                let group = ClassicGroup::downgraded(key.group.clone(), value, &mut turn);
+                let mut effects = EffectsBuilder::new(now, self.config);
+                let group = ClassicGroup::downgraded(key.group.clone(), value, &mut effects);
                 self.groups.insert(key.group.clone(), Group::Classic(group));
             }
             // A commit from a non-member creates a group that only stores offsets.
@@ -158,37 +159,37 @@ impl Groups {
 
     /// Completes a write whose records, and all before them, are below the high watermark.
     pub fn committed(&mut self, write: Write, now: Now) -> Effects {
-        let mut turn = Turn::new(now, self.config);
-        if let Some((group_id, purpose)) = write.purpose
+        let mut effects = EffectsBuilder::new(now, self.config);
+        if let Some((group_id, change)) = write.pending_change
             && let Some(Group::Classic(group)) = self.groups.get_mut(&group_id)
         {
-            group.committed(purpose, &mut turn);
+            group.committed(change, &mut effects);
             self.reschedule(&group_id);
         }
-        for Answer { ticket, response } in write.answers {
-            turn.answer(ticket, response);
+        for AddressedResponse { request_id, response } in write.responses {
+            effects.respond(request_id, response);
         }
-        turn.into_effects()
+        effects.build()
     }
 
     /// Fails a write whose append was rejected. `error` is the error code that a producer would
     /// get.
-    pub fn refused(&mut self, write: Write, error: ErrorCode, now: Now) -> Effects {
+    pub fn append_failed(&mut self, write: Write, error: ErrorCode, now: Now) -> Effects {
         let error = coordinator_error(error);
         if write.is_expiry {
             // An immediate retry would fail again, so wait for the next check interval.
             let interval = self.config.offsets_retention_check_interval;
-            self.expiry_round.begin_at(now.elapsed + interval);
+            self.expiry_round.schedule_periodic(now.elapsed + interval);
         }
-        let mut turn = Turn::new(now, self.config);
-        if let Some((group_id, mut purpose)) = write.purpose
+        let mut effects = EffectsBuilder::new(now, self.config);
+        if let Some((group_id, mut change)) = write.pending_change
             && let Some(Group::Classic(group)) = self.groups.get_mut(&group_id)
         {
-            let replaced = match &mut purpose {
-                Purpose::Creation { before } => Some(before.take()),
+            let replaced = match &mut change {
+                PendingChange::Creation { before } => Some(before.take()),
                 _ => None,
             };
-            group.refused(purpose, error, &mut turn);
+            group.append_failed(change, error, &mut effects);
             match replaced {
                 Some(Some(before)) => drop(self.groups.insert(group_id.clone(), *before)),
                 Some(None) => drop(self.groups.remove(&group_id)),
@@ -196,37 +197,37 @@ impl Groups {
             }
             self.reschedule(&group_id);
         }
-        turn.refuse(write.answers, error);
-        turn.into_effects()
+        effects.fail_responses(write.responses, error);
+        effects.build()
     }
 
     /// Fails a write that wasn't committed within `offsets.commit.timeout.ms`. The caller must not
     /// report its outcome again.
     pub fn timed_out(&mut self, write: Write, now: Now) -> Effects {
         let error = coordinator_error(ErrorCode::RequestTimedOut);
-        let mut turn = Turn::new(now, self.config);
-        if let Some((group_id, purpose)) = write.purpose
+        let mut effects = EffectsBuilder::new(now, self.config);
+        if let Some((group_id, change)) = write.pending_change
             && let Some(Group::Classic(group)) = self.groups.get_mut(&group_id)
         {
-            group.timed_out(purpose, error, &mut turn);
+            group.timed_out(change, error, &mut effects);
             self.reschedule(&group_id);
         }
-        turn.refuse(write.answers, error);
-        turn.into_effects()
+        effects.fail_responses(write.responses, error);
+        effects.build()
     }
 
     /// Gives up the partition after a leadership loss. Returns NOT_COORDINATOR responses for the
     /// uncommitted `writes` and for all pending JoinGroup and SyncGroup requests.
     #[must_use]
-    pub fn resign(mut self, writes: impl IntoIterator<Item = Write>) -> Vec<Answer> {
-        let mut turn = Turn::new(Now::default(), self.config);
+    pub fn resign(mut self, writes: impl IntoIterator<Item = Write>) -> Vec<AddressedResponse> {
+        let mut effects = EffectsBuilder::new(Now::default(), self.config);
         for write in writes {
-            turn.refuse(write.answers, ErrorCode::NotCoordinator);
+            effects.fail_responses(write.responses, ErrorCode::NotCoordinator);
         }
         for group in self.groups.values_mut() {
-            group.dismiss_all(ErrorCode::NotCoordinator, &mut turn);
+            group.fail_pending_requests(ErrorCode::NotCoordinator, &mut effects);
         }
-        turn.into_effects().answers
+        effects.build().responses
     }
 
     /// When to call [`Groups::process_timeouts`] next.
@@ -238,22 +239,22 @@ impl Groups {
 
     /// Whether a group's timer is due, as opposed to only offset expiration.
     #[must_use]
-    pub fn is_member_due(&self, now: Duration) -> bool {
+    pub fn is_group_timer_due(&self, now: Duration) -> bool {
         self.wakeups.due(now).is_some()
     }
 
     /// Handles one due timer. Call it repeatedly while [`Groups::deadline`] is in the past.
-    pub fn time_passed(&mut self, offsets: &impl CommittedOffsets, now: Now) -> Effects {
-        let mut turn = Turn::new(now, self.config);
+    pub fn process_timeouts(&mut self, offsets: &impl CommittedOffsets, now: Now) -> Effects {
+        let mut effects = EffectsBuilder::new(now, self.config);
         if let Some(group_id) = self.wakeups.due(now.elapsed).cloned() {
             if let Some(group) = self.groups.get_mut(&group_id) {
-                group.time_passed(&*self.topics, &mut turn);
+                group.process_timeouts(&*self.topics, &mut effects);
             }
             self.reschedule(&group_id);
         } else if self.expiry_round.next_at() <= now.elapsed {
-            self.expire_offsets(offsets, &mut turn);
+            self.expire_offsets(offsets, &mut effects);
         }
-        turn.into_effects()
+        effects.build()
     }
 }
 

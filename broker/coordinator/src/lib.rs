@@ -13,11 +13,11 @@ mod offset_expiry;
 mod scenario;
 mod topics;
 
-pub use classic_group::Joiner;
+pub use classic_group::ClientContext;
 pub use committed_offsets::{CommittedOffsets, OffsetsPage};
 pub use config::GroupConfig;
 pub use consumer_group::{Assignor, MigrationPolicy};
-pub use effects::{Answer, Effects, Response, Ticket, Write};
+pub use effects::{AddressedResponse, Effects, RequestId, Response, Write};
 pub use groups::Groups;
 pub use now::Now;
 pub use topics::{Topic, Topics};

@@ -23,8 +23,8 @@ use protocol::{
 };
 
 use crate::{
-    CommittedOffsets, Effects, GroupConfig, Groups, Joiner, Now, OffsetsPage, Response, Ticket,
-    Write,
+    ClientContext, CommittedOffsets, Effects, GroupConfig, Groups, Now, OffsetsPage, RequestId,
+    Response, Write,
 };
 
 mod classic_consumer;
@@ -58,17 +58,21 @@ impl Offsets {
 }
 
 impl CommittedOffsets for Offsets {
-    fn of_group(
+    fn group_offsets(
         &self,
         group_id: &GroupId,
     ) -> impl Iterator<Item = (TopicPartition, OffsetCommitValue)> {
-        let of_group = self.0.iter().filter(move |((group, _), _)| group == group_id);
-        of_group.map(|((_, partition), value)| (partition.clone(), value.clone()))
+        let entries = self.0.iter().filter(move |((group, _), _)| group == group_id);
+        entries.map(|((_, partition), value)| (partition.clone(), value.clone()))
     }
 
-    fn page_of_group(&self, group_id: &GroupId, after: Option<&TopicPartition>) -> OffsetsPage {
+    fn group_offsets_page(
+        &self,
+        group_id: &GroupId,
+        after: Option<&TopicPartition>,
+    ) -> OffsetsPage {
         const PAGE: usize = 3;
-        let rest = self.of_group(group_id).filter(|(partition, _)| Some(partition) > after);
+        let rest = self.group_offsets(group_id).filter(|(partition, _)| Some(partition) > after);
         let offsets: Vec<_> = rest.take(PAGE).collect();
         let last = offsets.last().map(|(partition, _)| partition.clone());
         OffsetsPage { next_after: last.filter(|_| offsets.len() == PAGE), offsets }
@@ -96,12 +100,12 @@ pub(crate) struct Scenario {
     /// Whether followers lag, so that writes stay uncommitted.
     pub(crate) is_lagging: bool,
     /// If set, appends fail with this error.
-    pub(crate) refuses: Option<ErrorCode>,
+    pub(crate) append_error: Option<ErrorCode>,
     uncommitted: VecDeque<Write>,
-    answers: BTreeMap<Ticket, Response>,
-    pub(crate) tickets: u64,
+    responses: BTreeMap<RequestId, Response>,
+    pub(crate) last_request_id: u64,
     /// The requests without a response yet.
-    pub(crate) waiting: BTreeSet<Ticket>,
+    pub(crate) waiting: BTreeSet<RequestId>,
 }
 
 impl Scenario {
@@ -112,7 +116,7 @@ impl Scenario {
     pub(crate) fn with_config(config: GroupConfig) -> Self {
         let now = Now { elapsed: Duration::from_secs(100), timestamp: Timestamp(1_000_000) };
         let mut groups = Groups::new(config);
-        groups.loaded(now);
+        groups.on_loaded(now);
         Self {
             groups,
             config,
@@ -122,29 +126,29 @@ impl Scenario {
             high_watermark: 0,
             offsets: Offsets::default(),
             is_lagging: false,
-            refuses: None,
+            append_error: None,
             uncommitted: VecDeque::new(),
-            answers: BTreeMap::new(),
-            tickets: 0,
+            responses: BTreeMap::new(),
+            last_request_id: 0,
             waiting: BTreeSet::new(),
         }
     }
 
-    pub(crate) fn ticket(&mut self) -> Ticket {
-        self.tickets += 1;
-        self.waiting.insert(Ticket(self.tickets));
-        Ticket(self.tickets)
+    pub(crate) fn next_request_id(&mut self) -> RequestId {
+        self.last_request_id += 1;
+        self.waiting.insert(RequestId(self.last_request_id));
+        RequestId(self.last_request_id)
     }
 
     /// Performs the coordinator's effects.
     pub(crate) fn apply(&mut self, effects: Effects) {
-        for answer in effects.answers {
+        for addressed in effects.responses {
             assert!(
-                self.waiting.remove(&answer.ticket),
+                self.waiting.remove(&addressed.request_id),
                 "{:?} got a second response",
-                answer.ticket
+                addressed.request_id
             );
-            self.answers.insert(answer.ticket, answer.response);
+            self.responses.insert(addressed.request_id, addressed.response);
         }
         let Some(write) = effects.write else { return };
         let size = |record: &GroupRecord| {
@@ -153,8 +157,8 @@ impl Scenario {
         };
         let is_too_large = write.records.iter().map(size).sum::<usize>() > BATCH_BYTES_MAX;
         let too_large = is_too_large.then_some(ErrorCode::MessageTooLarge);
-        if let Some(error) = self.refuses.or(too_large).filter(|_| !write.records.is_empty()) {
-            let effects = self.groups.refused(write, error, self.now);
+        if let Some(error) = self.append_error.or(too_large).filter(|_| !write.records.is_empty()) {
+            let effects = self.groups.append_failed(write, error, self.now);
             return self.apply(effects);
         }
         self.groups.appended(&write);
@@ -184,18 +188,18 @@ impl Scenario {
     }
 
     /// Advances the clock, firing the timers that become due.
-    pub(crate) fn after(&mut self, time: Duration) {
+    pub(crate) fn advance_time(&mut self, time: Duration) {
         let end = self.now.elapsed + time;
         while self.groups.deadline() <= end {
             let next = self.groups.deadline().max(self.now.elapsed);
-            self.advance(next);
-            let effects = self.groups.time_passed(&self.offsets, self.now);
+            self.set_clock(next);
+            let effects = self.groups.process_timeouts(&self.offsets, self.now);
             self.apply(effects);
         }
-        self.advance(end);
+        self.set_clock(end);
     }
 
-    fn advance(&mut self, elapsed: Duration) {
+    fn set_clock(&mut self, elapsed: Duration) {
         let passed = elapsed - self.now.elapsed;
         let timestamp = self.now.timestamp.0 + i64::try_from(passed.as_millis()).unwrap();
         self.now = Now { elapsed, timestamp: Timestamp(timestamp) };
@@ -209,7 +213,7 @@ impl Scenario {
         for (key, value) in latest.into_iter().filter(|(_, value)| value.is_some()) {
             groups.replay(&GroupRecord::from_bytes(key, value).unwrap());
         }
-        groups.loaded(self.now);
+        groups.on_loaded(self.now);
         groups
     }
 
@@ -218,11 +222,11 @@ impl Scenario {
     pub(crate) fn fail_over(&mut self) -> usize {
         let groups = self.load();
         let resigned = std::mem::replace(&mut self.groups, groups);
-        let answers = resigned.resign(self.uncommitted.drain(..));
+        let responses = resigned.resign(self.uncommitted.drain(..));
         self.high_watermark = self.log.len();
-        let dismissed = answers.len();
-        self.apply(Effects { answers, write: None });
-        dismissed
+        let failed = responses.len();
+        self.apply(Effects { responses, write: None });
+        failed
     }
 
     /// Fails over to a coordinator that has only the committed records.
@@ -234,14 +238,14 @@ impl Scenario {
     }
 
     /// Takes the response to a request, if it has been sent.
-    pub(crate) fn answer(&mut self, ticket: Ticket) -> Option<Response> {
-        self.answers.remove(&ticket)
+    pub(crate) fn take_response(&mut self, request_id: RequestId) -> Option<Response> {
+        self.responses.remove(&request_id)
     }
 
-    pub(crate) fn join(&mut self, client: &Client) -> Ticket {
-        let ticket = self.ticket();
-        let random = Uuid([u8::try_from(ticket.0 % 251).unwrap(); 16]);
-        let joiner = Joiner {
+    pub(crate) fn join(&mut self, client: &Client) -> RequestId {
+        let request_id = self.next_request_id();
+        let random = Uuid([u8::try_from(request_id.0 % 251).unwrap(); 16]);
+        let context = ClientContext {
             api_version: client.api_version,
             client_id: client.name.clone(),
             client_host: "/127.0.0.1".to_owned(),
@@ -257,28 +261,32 @@ impl Scenario {
             protocols: client.protocols.clone(),
             reason: None,
         };
-        let effects = self.groups.join_group(ticket, &joiner, request, self.now);
+        let effects = self.groups.join_group(request_id, &context, request, self.now);
         self.apply(effects);
-        ticket
+        request_id
     }
 
     /// Sends JoinGroup, and again with the assigned id after MEMBER_ID_REQUIRED.
-    pub(crate) fn enter(&mut self, client: &mut Client) -> Ticket {
-        let ticket = self.join(client);
-        match self.answers.get(&ticket) {
+    pub(crate) fn join_with_member_id(&mut self, client: &mut Client) -> RequestId {
+        let request_id = self.join(client);
+        match self.responses.get(&request_id) {
             Some(Response::JoinGroup(response))
                 if response.error_code == ErrorCode::MemberIdRequired =>
             {
                 client.member_id = response.member_id.clone();
                 self.join(client)
             }
-            _ => ticket,
+            _ => request_id,
         }
     }
 
     /// Takes a JoinGroup response, and updates the client's member id and generation from it.
-    pub(crate) fn joined(&mut self, client: &mut Client, ticket: Ticket) -> JoinGroupResponse {
-        let Some(Response::JoinGroup(response)) = self.answer(ticket) else {
+    pub(crate) fn take_join_response(
+        &mut self,
+        client: &mut Client,
+        request_id: RequestId,
+    ) -> JoinGroupResponse {
+        let Some(Response::JoinGroup(response)) = self.take_response(request_id) else {
             panic!("{} has no JoinGroup response yet", client.name)
         };
         if response.error_code == ErrorCode::None {
@@ -289,13 +297,13 @@ impl Scenario {
     }
 
     /// Sends SyncGroup. The leader uses each member's id as its assignment.
-    pub(crate) fn sync(&mut self, client: &Client, joined: &JoinGroupResponse) -> Ticket {
-        let part = |member_id: &MemberId| SyncGroupRequestAssignment {
+    pub(crate) fn sync(&mut self, client: &Client, joined: &JoinGroupResponse) -> RequestId {
+        let entry = |member_id: &MemberId| SyncGroupRequestAssignment {
             member_id: member_id.clone(),
             assignment: Bytes::copy_from_slice(member_id.as_str().as_bytes()),
         };
-        let parts = joined.members.iter().map(|member| part(&member.member_id));
-        self.sync_with(client, parts.collect())
+        let entries = joined.members.iter().map(|member| entry(&member.member_id));
+        self.sync_with(client, entries.collect())
     }
 
     /// Sends SyncGroup with the given assignments.
@@ -303,8 +311,8 @@ impl Scenario {
         &mut self,
         client: &Client,
         assignments: Vec<SyncGroupRequestAssignment>,
-    ) -> Ticket {
-        let ticket = self.ticket();
+    ) -> RequestId {
+        let request_id = self.next_request_id();
         let request = SyncGroupRequest {
             group_id: GroupId::from(GROUP),
             generation_id: client.generation_id,
@@ -313,13 +321,16 @@ impl Scenario {
             assignments,
             ..Default::default()
         };
-        let effects = self.groups.sync_group(ticket, request, self.now);
+        let effects = self.groups.sync_group(request_id, request, self.now);
         self.apply(effects);
-        ticket
+        request_id
     }
 
-    pub(crate) fn synced(&mut self, ticket: Ticket) -> Option<SyncGroupResponse> {
-        match self.answer(ticket)? {
+    pub(crate) fn take_sync_response(
+        &mut self,
+        request_id: RequestId,
+    ) -> Option<SyncGroupResponse> {
+        match self.take_response(request_id)? {
             Response::SyncGroup(response) => Some(response),
             other => panic!("expected a SyncGroup response, got {other:?}"),
         }
@@ -327,21 +338,22 @@ impl Scenario {
 
     /// Joins the clients into a new group and runs it until it is stable.
     pub(crate) fn form_group(&mut self, clients: &mut [&mut Client]) {
-        let tickets: Vec<Ticket> = clients.iter_mut().map(|client| self.enter(client)).collect();
-        self.after(self.config.initial_rebalance_delay);
-        self.settle(clients, tickets);
+        let request_ids: Vec<RequestId> =
+            clients.iter_mut().map(|client| self.join_with_member_id(client)).collect();
+        self.advance_time(self.config.initial_rebalance_delay);
+        self.sync_all(clients, request_ids);
     }
 
     /// Completes SyncGroup for clients that have their JoinGroup responses.
-    pub(crate) fn settle(&mut self, clients: &mut [&mut Client], joins: Vec<Ticket>) {
+    pub(crate) fn sync_all(&mut self, clients: &mut [&mut Client], joins: Vec<RequestId>) {
         let mut syncs = Vec::new();
-        for (client, ticket) in clients.iter_mut().zip(joins) {
-            let joined = self.joined(client, ticket);
+        for (client, request_id) in clients.iter_mut().zip(joins) {
+            let joined = self.take_join_response(client, request_id);
             assert_eq!(joined.error_code, ErrorCode::None, "JoinGroup of {} failed", client.name);
             syncs.push(self.sync(client, &joined));
         }
-        for (client, ticket) in clients.iter().zip(syncs) {
-            let synced = self.synced(ticket).expect("the leader has synced");
+        for (client, request_id) in clients.iter().zip(syncs) {
+            let synced = self.take_sync_response(request_id).expect("the leader has synced");
             assert_eq!(synced.error_code, ErrorCode::None, "SyncGroup of {} failed", client.name);
             assert_eq!(
                 synced.assignment,
@@ -378,17 +390,18 @@ impl Scenario {
             member_id: client.member_id.clone(),
             members: clients.iter().map(member).collect(),
         };
-        let ticket = self.ticket();
-        let effects = self.groups.leave_group(ticket, client.api_version.min(5), request, self.now);
+        let request_id = self.next_request_id();
+        let effects =
+            self.groups.leave_group(request_id, client.api_version.min(5), request, self.now);
         self.apply(effects);
-        match self.answer(ticket) {
+        match self.take_response(request_id) {
             Some(Response::LeaveGroup(response)) => response,
             other => panic!("expected a LeaveGroup response, got {other:?}"),
         }
     }
 
     /// Commits an offset of the first partition of `topic`.
-    pub(crate) fn send_commit(&mut self, client: &Client, topic: &str, offset: i64) -> Ticket {
+    pub(crate) fn send_commit(&mut self, client: &Client, topic: &str, offset: i64) -> RequestId {
         let partition = OffsetCommitRequestPartition {
             partition_index: PartitionIndex(0),
             committed_offset: Offset(offset),
@@ -412,24 +425,24 @@ impl Scenario {
         &mut self,
         api_version: i16,
         request: OffsetCommitRequest,
-    ) -> Ticket {
-        let ticket = self.ticket();
-        let effects = self.groups.offset_commit(ticket, api_version, request, self.now);
+    ) -> RequestId {
+        let request_id = self.next_request_id();
+        let effects = self.groups.offset_commit(request_id, api_version, request, self.now);
         self.apply(effects);
-        ticket
+        request_id
     }
 
     /// The error code of a commit's first partition, if the response has been sent.
-    pub(crate) fn commit_result(&mut self, ticket: Ticket) -> Option<ErrorCode> {
-        match self.answer(ticket)? {
+    pub(crate) fn commit_result(&mut self, request_id: RequestId) -> Option<ErrorCode> {
+        match self.take_response(request_id)? {
             Response::OffsetCommit(response) => Some(response.topics[0].partitions[0].error_code),
             other => panic!("expected an OffsetCommit response, got {other:?}"),
         }
     }
 
     pub(crate) fn commit(&mut self, client: &Client, topic: &str, offset: i64) -> ErrorCode {
-        let ticket = self.send_commit(client, topic, offset);
-        self.commit_result(ticket).expect("the commit has a response")
+        let request_id = self.send_commit(client, topic, offset);
+        self.commit_result(request_id).expect("the commit has a response")
     }
 
     /// The offset that the group has committed for the first partition of `topic`.

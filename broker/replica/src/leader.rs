@@ -12,7 +12,7 @@ use protocol::{BrokerEpoch, BrokerId, ErrorCode, Offset, bug, effective_min_insy
 
 use crate::Assignment;
 use follower::Follower;
-pub use isr::{IsrProposal, IsrRefusal};
+pub use isr::{IsrProposal, IsrRejection};
 
 /// The brokers eligible for the ISR (neither fenced nor shutting down), with their broker epochs.
 pub type ActiveBrokers = BTreeMap<BrokerId, BrokerEpoch>;
@@ -22,10 +22,10 @@ pub type ActiveBrokers = BTreeMap<BrokerId, BrokerEpoch>;
 pub struct Leader {
     local: BrokerId,
     /// The start offset of this leader epoch.
-    epoch_start: Offset,
+    epoch_start_offset: Offset,
     isr: BTreeSet<BrokerId>,
     /// The ISR proposed through AlterPartition, until the controller commits or rejects it.
-    proposed_isr: Option<BTreeSet<BrokerId>>,
+    pending_isr: Option<BTreeSet<BrokerId>>,
     followers: BTreeMap<BrokerId, Follower>,
 }
 
@@ -34,32 +34,32 @@ impl Leader {
     pub(crate) fn new(
         local: BrokerId,
         assignment: &Assignment,
-        epoch_start: Offset,
+        epoch_start_offset: Offset,
         now: Duration,
     ) -> Self {
         let followers =
             assignment.isr.iter().map(|broker| (*broker, Follower::in_sync(now))).collect();
         let isr = BTreeSet::new();
-        let mut leader = Self { local, epoch_start, isr, proposed_isr: None, followers };
-        leader.reassign(assignment);
+        let mut leader = Self { local, epoch_start_offset, isr, pending_isr: None, followers };
+        leader.update_assignment(assignment);
         leader
     }
 
     /// Updates the replica set and the ISR within the same leader epoch, keeping follower progress.
-    pub(crate) fn reassign(&mut self, assignment: &Assignment) {
+    pub(crate) fn update_assignment(&mut self, assignment: &Assignment) {
         assert!(assignment.isr.contains(&self.local), "the ISR must contain the leader");
         let isr: BTreeSet<_> = assignment.isr.iter().copied().collect();
         for dropped in self.isr.difference(&isr) {
-            self.followers.entry(*dropped).and_modify(Follower::was_left_out);
+            self.followers.entry(*dropped).and_modify(Follower::on_excluded_from_isr);
         }
         self.isr = isr;
-        self.proposed_isr = None;
-        let known = std::mem::take(&mut self.followers);
+        self.pending_isr = None;
+        let previous = std::mem::take(&mut self.followers);
         self.followers = assignment
             .replicas
             .iter()
             .filter(|broker| **broker != self.local)
-            .map(|broker| (*broker, known.get(broker).copied().unwrap_or_default()))
+            .map(|broker| (*broker, previous.get(broker).copied().unwrap_or_default()))
             .collect();
     }
 
@@ -93,16 +93,16 @@ impl Leader {
     /// Always false below the minimum ISR, where an eligible leader replica outside the ISR may be
     /// elected (KIP-966).
     #[must_use]
-    pub fn was_followed_since(&self, then: Duration, min_insync_replicas: usize) -> bool {
-        let follows = |broker: BrokerId| {
-            let followed_at = self.followers.get(&broker).and_then(Follower::followed_at);
-            broker == self.local || followed_at >= Some(then)
+    pub fn is_confirmed_since(&self, since: Duration, min_insync_replicas: usize) -> bool {
+        let has_fetched = |broker: BrokerId| {
+            let confirmed_at = self.followers.get(&broker).and_then(Follower::confirmed_at);
+            broker == self.local || confirmed_at >= Some(since)
         };
-        self.has_min_isr(min_insync_replicas) && self.maximal_isr().all(follows)
+        self.has_min_isr(min_insync_replicas) && self.maximal_isr().all(has_fetched)
     }
 
     /// Records a follower's fetch, which acknowledges everything before `fetch_offset`.
-    pub(crate) fn follower_fetched(
+    pub(crate) fn update_follower_fetch_state(
         &mut self,
         broker: BrokerId,
         broker_epoch: BrokerEpoch,
@@ -117,7 +117,7 @@ impl Leader {
         if broker_epoch < follower.broker_epoch {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        follower.fetched(broker_epoch, fetch_offset, leader_end_offset, now);
+        follower.update_fetch_state(broker_epoch, fetch_offset, leader_end_offset, now);
         Ok(())
     }
 
@@ -131,30 +131,35 @@ impl Leader {
         if let Some(follower) = self.followers.get_mut(&broker)
             && broker_epoch >= follower.broker_epoch
         {
-            follower.stalled(offset);
+            follower.mark_stalled(offset);
         }
     }
 
     /// Records the log start offset that a follower reported.
-    pub(crate) fn follower_begins_at(&mut self, broker: BrokerId, log_start_offset: Offset) {
+    pub(crate) fn update_follower_log_start_offset(
+        &mut self,
+        broker: BrokerId,
+        log_start_offset: Offset,
+    ) {
         if let Some(follower) = self.followers.get_mut(&broker) {
             follower.log_start_offset = Some(log_start_offset);
         }
     }
 
     /// The log start offsets of the followers on active brokers; -1 if not reported yet.
-    pub(crate) fn followers_begin_at(
+    pub(crate) fn follower_log_start_offsets(
         &self,
         active: &ActiveBrokers,
     ) -> impl Iterator<Item = Offset> {
-        let in_service = self.followers.iter().filter(|(broker, _)| active.contains_key(*broker));
-        in_service.map(|(_, follower)| follower.log_start_offset.unwrap_or(Offset(-1)))
+        let active_followers =
+            self.followers.iter().filter(|(broker, _)| active.contains_key(*broker));
+        active_followers.map(|(_, follower)| follower.log_start_offset.unwrap_or(Offset(-1)))
     }
 
     /// The start offset of this leader epoch.
     #[must_use]
-    pub fn epoch_start(&self) -> Offset {
-        self.epoch_start
+    pub fn epoch_start_offset(&self) -> Offset {
+        self.epoch_start_offset
     }
 
     /// The candidate high watermark: the minimum of `local_end` and the followers' log end offsets.
@@ -162,7 +167,7 @@ impl Leader {
     ///
     /// It covers the maximal ISR (KIP-497) and the caught-up followers that are about to be
     /// proposed. Those could never join the ISR if the high watermark kept moving ahead of them.
-    pub(crate) fn replicated_end(
+    pub(crate) fn high_watermark_candidate(
         &self,
         local_end: Offset,
         min_insync_replicas: usize,
@@ -173,14 +178,14 @@ impl Leader {
         {
             return None;
         }
-        let in_sync = self.maximal_isr().filter(|broker| *broker != self.local);
-        let end = in_sync
+        let isr_followers = self.maximal_isr().filter(|broker| *broker != self.local);
+        let end = isr_followers
             .map(|broker| self.follower_end_offset(broker))
             .try_fold(local_end, |end, follower| Some(end.min(follower?)))?;
-        let awaited = self
+        let isr_candidates = self
             .followers
             .values()
-            .filter(|follower| follower.is_awaited && !bug!(HighWatermarkIgnoresPendingIsr));
-        Some(awaited.filter_map(|follower| follower.log_end_offset).fold(end, Offset::min))
+            .filter(|follower| follower.is_isr_candidate && !bug!(HighWatermarkIgnoresPendingIsr));
+        Some(isr_candidates.filter_map(|follower| follower.log_end_offset).fold(end, Offset::min))
     }
 }

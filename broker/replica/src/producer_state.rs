@@ -21,7 +21,7 @@ use protocol::{
 };
 
 use entry::Producer;
-pub use entry::{BATCHES_REMEMBERED, BatchSequence};
+pub use entry::{BatchSequence, NUM_BATCHES_TO_RETAIN};
 pub use transactions::CompletedTransaction;
 use transactions::Transactions;
 
@@ -107,7 +107,7 @@ impl ProducerStates {
         let Some(producer) = self.producers.get(&header.producer_id) else {
             return Ok(SequenceCheck::Next);
         };
-        if let Some(batch) = producer.duplicate(header) {
+        if let Some(batch) = producer.find_duplicate_batch(header) {
             return Ok(SequenceCheck::Duplicate(batch));
         }
         if header.producer_epoch < producer.epoch {
@@ -172,17 +172,17 @@ impl ProducerStates {
 
     /// Whether the partition has state for a producer.
     #[must_use]
-    pub fn knows(&self, producer_id: ProducerId) -> bool {
+    pub fn contains(&self, producer_id: ProducerId) -> bool {
         self.producers.contains_key(&producer_id)
     }
 
     /// Removes producers whose last batch timestamp is older than `producer.id.expiration.ms`.
     /// Keeps those with an open transaction, and those that wrote at or after `active_from`: a
     /// producer that copies records with old timestamps is still active.
-    pub fn expire(&mut self, now: Timestamp, expiration_ms: i64, busy_from: Offset) {
+    pub fn expire(&mut self, now: Timestamp, expiration_ms: i64, active_from: Offset) {
         self.producers.retain(|_, producer| {
             producer.transaction_first_offset.is_some()
-                || producer.last_offset() >= Some(busy_from)
+                || producer.last_offset() >= Some(active_from)
                 || now.0.saturating_sub(producer.last_timestamp.0) < expiration_ms
         });
     }
@@ -204,7 +204,7 @@ impl ProducerStates {
     }
 
     /// Marks the transactions that ended below the high watermark as stable.
-    pub fn high_watermark_moved(&mut self, high_watermark: Offset) {
-        self.transactions.high_watermark_moved(high_watermark);
+    pub fn on_high_watermark_updated(&mut self, high_watermark: Offset) {
+        self.transactions.on_high_watermark_updated(high_watermark);
     }
 }

@@ -17,7 +17,7 @@ mod assignment;
 mod fencing;
 mod following;
 mod high_watermark;
-mod in_sync;
+mod isr;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
@@ -26,7 +26,7 @@ mod truncation;
 
 pub use assignment::{Assigned, Assignment, Role, Transition};
 pub use following::FetchPosition;
-pub use truncation::{OutOfRange, out_of_range, truncation_offset};
+pub use truncation::{OutOfRange, Truncation, out_of_range, truncation_offset};
 
 /// The start, end and synced offsets of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -115,8 +115,8 @@ impl Replica {
             producers,
             active: Arc::default(),
         };
-        replica.producers.high_watermark_moved(replica.high_watermark);
-        replica.check();
+        replica.producers.on_high_watermark_updated(replica.high_watermark);
+        replica.assert_invariants();
         replica
     }
 
@@ -193,8 +193,8 @@ impl Replica {
 
     /// Removes producers idle for longer than `producer.id.expiration.ms`, except those that wrote
     /// at or after `active_from`.
-    pub fn expire_producers(&mut self, now: Timestamp, expiration_ms: i64, busy_from: Offset) {
-        self.producers.expire(now, expiration_ms, busy_from);
+    pub fn expire_producers(&mut self, now: Timestamp, expiration_ms: i64, active_from: Offset) {
+        self.producers.expire(now, expiration_ms, active_from);
     }
 
     /// Decides whether to append a validated batch, given its header as the producer sent it. No
@@ -236,21 +236,21 @@ impl Replica {
             // A follower may see offset gaps, because the leader's log may be compacted.
             _ => assert!(header.base_offset >= log_end_offset, "offsets must increase"),
         }
-        let before = self.visible();
+        let before = self.visible_offsets();
         self.log.log_end_offset = header.next_offset();
         let is_leader = matches!(self.role, Role::Leader(_));
         let completed = match is_leader || !bug!(ProducerStateNotRebuilt) {
             true => self.producers.replay(header, marker),
             false => None,
         };
-        Appended { advance: self.advance(before), completed }
+        Appended { advance: self.maybe_increment_high_watermark(before), completed }
     }
 
     /// Records that the log is synced up to `synced_end`.
     pub fn synced(&mut self, synced_end: Offset) -> Option<Advance> {
-        let before = self.visible();
+        let before = self.visible_offsets();
         self.log.synced_end = self.log.synced_end.max(synced_end);
-        self.advance(before)
+        self.maybe_increment_high_watermark(before)
     }
 
     /// The result of a delayed produce, or `None` while it must keep waiting.
@@ -305,23 +305,23 @@ impl Replica {
 
     /// Sets the topic configuration without moving the high watermark, for a change that arrives
     /// together with an assignment. The caller applies that assignment next.
-    pub fn expect_config(&mut self, config: ReplicaConfig) {
+    pub fn stage_config(&mut self, config: ReplicaConfig) {
         self.config = config;
     }
 
     /// Applies a changed topic configuration.
-    pub fn configured(&mut self, config: ReplicaConfig) -> Option<Advance> {
-        let before = self.visible();
+    pub fn update_config(&mut self, config: ReplicaConfig) -> Option<Advance> {
+        let before = self.visible_offsets();
         self.config = config;
-        self.advance(before)
+        self.maybe_increment_high_watermark(before)
     }
 
     /// Records that the log was deleted below `log_start_offset`, which must not exceed the high
     /// watermark.
     pub fn log_start_moved(&mut self, log_start_offset: Offset) -> Option<Advance> {
-        let before = self.visible();
+        let before = self.visible_offsets();
         self.log.log_start_offset = self.log.log_start_offset.max(log_start_offset);
-        self.advance(before)
+        self.maybe_increment_high_watermark(before)
     }
 
     fn leader_mut(&mut self) -> Result<&mut Leader, ErrorCode> {
@@ -332,7 +332,7 @@ impl Replica {
         }
     }
 
-    fn check(&self) {
+    fn assert_invariants(&self) {
         let LogOffsets { log_start_offset, log_end_offset, synced_end } = self.log;
         assert!(log_start_offset <= self.high_watermark, "high watermark below the log start");
         assert!(self.high_watermark <= log_end_offset, "high watermark beyond the log end");

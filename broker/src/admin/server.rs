@@ -23,7 +23,7 @@ use crate::{api::Broker, metrics::count, runtime::Shutdown};
 const CONNECTIONS_MAX: usize = 16;
 
 /// The timeout for a whole connection: reading the request and writing the response.
-const CONNECTION_TIME_MAX: Duration = Duration::from_secs(10);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The size limit of the request line and headers. A request body is never read.
 const REQUEST_BYTES_MAX: usize = 8 << 10;
@@ -32,7 +32,7 @@ const REQUEST_BYTES_MAX: usize = 8 << 10;
 const HEADERS_MAX: usize = 64;
 
 /// The backoff after a failed accept, which prevents a busy loop.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The admin port, bound but not yet serving.
 pub(crate) struct AdminListener(pub(crate) Box<dyn Listener>);
@@ -40,14 +40,14 @@ pub(crate) struct AdminListener(pub(crate) Box<dyn Listener>);
 impl AdminListener {
     /// Serves requests until shutdown is requested.
     pub(crate) async fn run(mut self, broker: Arc<Broker>, shutdown: Shutdown) {
-        let free = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let end_offsets = Arc::<EndOffsetClient>::default();
         info!("metrics are on http://{}/metrics", self.0.local_addr());
         loop {
             let permit = tokio::select! {
                 biased;
                 () = shutdown.requested() => return,
-                permit = Arc::clone(&free).acquire_owned() => permit.expect("the semaphore is never closed"),
+                permit = Arc::clone(&permits).acquire_owned() => permit.expect("the semaphore is never closed"),
             };
             let accepted = tokio::select! {
                 biased;
@@ -58,14 +58,14 @@ impl AdminListener {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     warn!(%error, "accept failed on the admin port");
-                    sleep(ACCEPT_PAUSE).await;
+                    sleep(ACCEPT_BACKOFF).await;
                     continue;
                 }
             };
             let (broker, shutdown) = (Arc::clone(&broker), shutdown.clone());
             let end_offsets = Arc::clone(&end_offsets);
             tokio::spawn(async move {
-                let serving = timeout(CONNECTION_TIME_MAX, serve(stream, &broker, &end_offsets));
+                let serving = timeout(CONNECTION_TIMEOUT, serve(stream, &broker, &end_offsets));
                 tokio::select! {
                     biased;
                     () = shutdown.requested() => {}
@@ -85,22 +85,24 @@ async fn serve(
     end_offsets: &EndOffsetClient,
 ) -> std::io::Result<()> {
     let mut request = Vec::new();
-    let wanted = loop {
-        match read(&request) {
-            Some(wanted) => break wanted,
+    let scrape_request = loop {
+        match parse_request(&request) {
+            Some(scrape_request) => break scrape_request,
             None if request.len() >= REQUEST_BYTES_MAX => {
-                break Err(Response::refusal("431 Request Header Fields Too Large"));
+                break Err(Response::error("431 Request Header Fields Too Large"));
             }
             None => {}
         }
-        let room = REQUEST_BYTES_MAX - request.len();
-        if (&mut stream).take(count(room)).read_buf(&mut request).await? == 0 {
+        let remaining = REQUEST_BYTES_MAX - request.len();
+        if (&mut stream).take(count(remaining)).read_buf(&mut request).await? == 0 {
             return Err(std::io::ErrorKind::UnexpectedEof.into());
         }
     };
-    let response = match wanted {
-        Ok(wanted) => wanted.response(scrape(broker, end_offsets, wanted.format).await),
-        Err(refusal) => refusal,
+    let response = match scrape_request {
+        Ok(scrape_request) => {
+            scrape_request.response(scrape(broker, end_offsets, scrape_request.format).await)
+        }
+        Err(error_response) => error_response,
     };
     stream.write_all(&response.into_bytes()).await?;
     stream.shutdown().await
@@ -108,13 +110,13 @@ async fn serve(
 
 /// A valid request for the metrics.
 #[derive(Clone, Copy, Debug)]
-struct Wanted {
+struct ScrapeRequest {
     format: Format,
     /// False for a HEAD request.
     has_body: bool,
 }
 
-impl Wanted {
+impl ScrapeRequest {
     fn response(self, body: String) -> Response {
         let Self { format, has_body } = self;
         Response { status: "200 OK", content_type: format.content_type(), body, has_body }
@@ -122,8 +124,8 @@ impl Wanted {
 }
 
 /// Parses a request, or returns the error response for it. `None` if the request is incomplete.
-fn read(request: &[u8]) -> Option<Result<Wanted, Response>> {
-    let refuse = |status| Some(Err(Response::refusal(status)));
+fn parse_request(request: &[u8]) -> Option<Result<ScrapeRequest, Response>> {
+    let refuse = |status| Some(Err(Response::error(status)));
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut parsed = httparse::Request::new(&mut headers);
     match parsed.parse(request) {
@@ -145,7 +147,7 @@ fn read(request: &[u8]) -> Option<Result<Wanted, Response>> {
     let accept = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case("accept"));
     let accept = accept.and_then(|header| std::str::from_utf8(header.value).ok());
     let format = Format::negotiate(accept.unwrap_or_default());
-    Some(Ok(Wanted { format, has_body: method == "GET" }))
+    Some(Ok(ScrapeRequest { format, has_body: method == "GET" }))
 }
 
 /// An HTTP response.
@@ -159,7 +161,7 @@ struct Response {
 }
 
 impl Response {
-    fn refusal(status: &'static str) -> Self {
+    fn error(status: &'static str) -> Self {
         let content_type = "text/plain; charset=utf-8";
         Self { status, content_type, body: format!("{status}\n"), has_body: true }
     }
@@ -182,33 +184,37 @@ impl Response {
 mod tests {
     use super::*;
 
-    fn answered(request: &str) -> Option<String> {
-        let respond = |wanted: Wanted| wanted.response(format!("{:?}\n", wanted.format));
-        let response = read(request.as_bytes())?.map_or_else(|refusal| refusal, respond);
+    fn response_to(request: &str) -> Option<String> {
+        let respond = |scrape_request: ScrapeRequest| {
+            scrape_request.response(format!("{:?}\n", scrape_request.format))
+        };
+        let response = parse_request(request.as_bytes())?
+            .map_or_else(|error_response| error_response, respond);
         Some(String::from_utf8(response.into_bytes()).unwrap())
     }
 
     #[test]
     fn metrics_are_served_in_the_accepted_format() {
-        let text = answered("GET /metrics HTTP/1.1\r\nHost: h\r\n\r\n").unwrap();
+        let text = response_to("GET /metrics HTTP/1.1\r\nHost: h\r\n\r\n").unwrap();
         assert_eq!(
             text,
             "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n\
              Content-Length: 5\r\nConnection: close\r\n\r\nText\n"
         );
         let accept = "Accept: application/openmetrics-text;version=1.0.0";
-        let open = answered(&format!("GET /metrics?x=1 HTTP/1.1\r\n{accept}\r\n\r\n")).unwrap();
+        let open = response_to(&format!("GET /metrics?x=1 HTTP/1.1\r\n{accept}\r\n\r\n")).unwrap();
         assert!(
             open.contains("openmetrics-text; version=1.0.0") && open.ends_with("OpenMetrics\n")
         );
-        let head = answered("HEAD /metrics HTTP/1.0\r\n\r\n").unwrap();
+        let head = response_to("HEAD /metrics HTTP/1.0\r\n\r\n").unwrap();
         assert!(head.contains("Content-Length: 5\r\n") && head.ends_with("\r\n\r\n"));
     }
 
     #[test]
     fn invalid_requests_get_error_statuses() {
-        let status =
-            |request: &str| answered(request).map(|text| text.lines().next().unwrap().to_owned());
+        let status = |request: &str| {
+            response_to(request).map(|text| text.lines().next().unwrap().to_owned())
+        };
         let is = |status: &str| Some(format!("HTTP/1.1 {status}"));
         assert_eq!(status("GET / HTTP/1.1\r\n\r\n"), is("404 Not Found"));
         assert_eq!(status("POST /metrics HTTP/1.1\r\n\r\n"), is("405 Method Not Allowed"));
@@ -223,7 +229,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn arbitrary_bytes_never_panic_the_parser(bytes in proptest::collection::vec(0_u8.., 0..200)) {
-            let _ = read(&bytes);
+            let _ = parse_request(&bytes);
         }
     }
 }

@@ -25,7 +25,7 @@ pub(super) async fn decide_or_forward<R: Request>(
     context: &RequestContext,
     request: R,
     decide: impl AsyncFnOnce(&Controller, R) -> Result<R::Response, ErrorCode>,
-    shows: impl Fn(&ClusterImage, &R::Response) -> bool,
+    is_visible: impl Fn(&ClusterImage, &R::Response) -> bool,
 ) -> Result<R::Response, ErrorCode> {
     match context.connection.kind {
         ListenerKind::Controller => {
@@ -42,7 +42,7 @@ pub(super) async fn decide_or_forward<R: Request>(
                 .forwarder
                 .forward(context.requester(), &request, context.api_version)
                 .await?;
-            broker.cluster.metadata.wait_until(|image| shows(image, &response)).await;
+            broker.cluster.metadata.wait_until(|image| is_visible(image, &response)).await;
             Ok(response)
         }
     }
@@ -52,7 +52,7 @@ pub(super) async fn decide_or_forward<R: Request>(
 ///
 /// # Errors
 /// CLUSTER_AUTHORIZATION_FAILED, NOT_CONTROLLER.
-pub(super) fn controller_for_nodes<'a>(
+pub(super) fn controller_for_cluster_action<'a>(
     broker: &'a Broker,
     context: &RequestContext,
 ) -> Result<&'a Controller, ErrorCode> {

@@ -6,16 +6,17 @@ use protocol::api::allocate_producer_ids::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse,
 };
 
-use crate::api::{Broker, RequestContext, active_controller::controller_for_nodes};
+use crate::api::{Broker, RequestContext, active_controller::controller_for_cluster_action};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
     request: AllocateProducerIdsRequest,
 ) -> AllocateProducerIdsResponse {
-    let answered =
-        async { controller_for_nodes(&broker, &context)?.allocate_producer_ids(request).await };
-    answered.await.unwrap_or_else(|error_code| AllocateProducerIdsResponse {
+    let result = async {
+        controller_for_cluster_action(&broker, &context)?.allocate_producer_ids(request).await
+    };
+    result.await.unwrap_or_else(|error_code| AllocateProducerIdsResponse {
         error_code,
         ..AllocateProducerIdsResponse::default()
     })

@@ -42,9 +42,12 @@ impl Alteration for AlterConfigsRequest {
     }
 
     fn is_applied(image: &ClusterImage, id: &ConfigResource, resource: &Self::Resource) -> bool {
-        let own = image.configs().of(id);
-        own.len() == resource.configs.len()
-            && resource.configs.iter().all(|config| own.get(&config.name) == config.value.as_ref())
+        let current = image.configs().of(id);
+        current.len() == resource.configs.len()
+            && resource
+                .configs
+                .iter()
+                .all(|config| current.get(&config.name) == config.value.as_ref())
     }
 
     fn results(response: &Self::Response) -> &[AlterConfigsResourceResponse] {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protocol::api::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 
-use crate::api::{Broker, RequestContext, active_controller::controller_for_nodes};
+use crate::api::{Broker, RequestContext, active_controller::controller_for_cluster_action};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -12,9 +12,10 @@ pub(super) async fn handle(
     request: AlterPartitionRequest,
 ) -> AlterPartitionResponse {
     let version = context.api_version;
-    let answered =
-        async { controller_for_nodes(&broker, &context)?.alter_partition(request, version).await };
-    answered.await.unwrap_or_else(|error_code| AlterPartitionResponse {
+    let result = async {
+        controller_for_cluster_action(&broker, &context)?.alter_partition(request, version).await
+    };
+    result.await.unwrap_or_else(|error_code| AlterPartitionResponse {
         error_code,
         ..AlterPartitionResponse::default()
     })

@@ -18,7 +18,7 @@ pub(super) async fn handle(
     context: RequestContext,
     request: ApiVersionsRequest,
 ) -> ApiVersionsResponse {
-    if context.api_version >= 3 && !names_itself(&request) {
+    if context.api_version >= 3 && !has_valid_client_software(&request) {
         return ApiVersionsResponse {
             error_code: ErrorCode::InvalidRequest,
             ..ApiVersionsResponse::default()
@@ -26,13 +26,14 @@ pub(super) async fn handle(
     }
     let image = broker.image();
     // Clients up to version 3 cannot parse a minimum feature level of 0 (KAFKA-17011).
-    let is_told = |feature: &Feature| context.api_version > 3 || feature.min_level > 0;
+    let is_advertised = |feature: &Feature| context.api_version > 3 || feature.min_level > 0;
     let supported = |Feature { name, min_level, max_level }| SupportedFeatureKey {
         name: name.to_owned(),
         min_version: min_level,
         max_version: max_level,
     };
-    let supported_features = Feature::ALL.into_iter().filter(is_told).map(supported).collect();
+    let supported_features =
+        Feature::ALL.into_iter().filter(is_advertised).map(supported).collect();
     let finalized_features = image
         .features()
         .iter()
@@ -71,12 +72,12 @@ fn advertised(api: &Api) -> ApiVersion {
 
 /// Kafka's rule for client software names and versions: letters and digits, with dots and dashes
 /// only inside.
-fn names_itself(request: &ApiVersionsRequest) -> bool {
-    let is_name = |name: &str| {
+fn has_valid_client_software(request: &ApiVersionsRequest) -> bool {
+    let is_valid = |name: &str| {
         let inner = |c: char| c.is_ascii_alphanumeric() || c == '.' || c == '-';
         name.chars().all(inner)
             && name.starts_with(|c: char| c.is_ascii_alphanumeric())
             && name.ends_with(|c: char| c.is_ascii_alphanumeric())
     };
-    is_name(&request.client_software_name) && is_name(&request.client_software_version)
+    is_valid(&request.client_software_name) && is_valid(&request.client_software_version)
 }

@@ -6,16 +6,17 @@ use protocol::api::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse,
 };
 
-use crate::api::{Broker, RequestContext, active_controller::controller_for_nodes};
+use crate::api::{Broker, RequestContext, active_controller::controller_for_cluster_action};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
     request: AssignReplicasToDirsRequest,
 ) -> AssignReplicasToDirsResponse {
-    let answered =
-        async { controller_for_nodes(&broker, &context)?.assign_replicas_to_dirs(request).await };
-    answered.await.unwrap_or_else(|error_code| AssignReplicasToDirsResponse {
+    let result = async {
+        controller_for_cluster_action(&broker, &context)?.assign_replicas_to_dirs(request).await
+    };
+    result.await.unwrap_or_else(|error_code| AssignReplicasToDirsResponse {
         error_code,
         ..AssignReplicasToDirsResponse::default()
     })

@@ -68,7 +68,7 @@ pub(crate) async fn create_offsets_topic(broker: &Broker, context: &RequestConte
 }
 
 fn offsets_topic(config: &OffsetsTopic) -> CreatableTopic {
-    let set = |name: &str, value: String| CreatableTopicConfig {
+    let entry = |name: &str, value: String| CreatableTopicConfig {
         name: name.to_owned(),
         value: Some(value),
     };
@@ -77,11 +77,11 @@ fn offsets_topic(config: &OffsetsTopic) -> CreatableTopic {
         num_partitions: config.partitions,
         replication_factor: config.replication_factor,
         configs: vec![
-            set("cleanup.policy", "compact".to_owned()),
+            entry("cleanup.policy", "compact".to_owned()),
             // Overrides the broker default, so that batches are stored as the coordinator wrote
             // them.
-            set("compression.type", "producer".to_owned()),
-            set("segment.bytes", config.segment_bytes.to_string()),
+            entry("compression.type", "producer".to_owned()),
+            entry("segment.bytes", config.segment_bytes.to_string()),
         ],
         ..CreatableTopic::default()
     }
@@ -97,10 +97,10 @@ async fn create(broker: &Broker, context: &RequestContext, topics: Vec<Creatable
         match broker.forwarder.forward(context.requester(), &request, version).await {
             Ok(response) => {
                 let created = created(response);
-                let all = |image: &metadata::ClusterImage| {
+                let all_visible = |image: &metadata::ClusterImage| {
                     created.iter().all(|name| image.topics().get(name.as_str()).is_some())
                 };
-                broker.cluster.metadata.wait_until(all).await;
+                broker.cluster.metadata.wait_until(all_visible).await;
                 if !created.is_empty() {
                     info!(topics = ?created, "auto-created topics");
                 }

@@ -15,14 +15,14 @@ use crate::{
     metrics::Metrics,
     network::SocketServer,
     replica_manager::ReplicaManager,
-    runtime::{Doors, ShutdownPhases},
+    runtime::{Env, ShutdownPhases},
     security::{Authorizer, Operation, Resource},
 };
 
 /// The components that request handlers use, by layer.
 #[derive(Debug)]
 pub(crate) struct Broker {
-    pub(crate) doors: Doors,
+    pub(crate) env: Env,
     pub(crate) shutdown: ShutdownPhases,
     pub(crate) config: Arc<BrokerConfig>,
     pub(crate) metrics: Arc<Metrics>,

@@ -9,7 +9,7 @@ use protocol::{
 };
 use tracing::warn;
 
-use crate::api::{Broker, RequestContext, active_controller::controller_for_nodes};
+use crate::api::{Broker, RequestContext, active_controller::controller_for_cluster_action};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -17,16 +17,18 @@ pub(super) async fn handle(
     request: BrokerRegistrationRequest,
 ) -> BrokerRegistrationResponse {
     let (id, features) = (request.broker_id, request.features.clone());
-    let answered = async {
-        let controller = controller_for_nodes(&broker, &context)?;
-        let answered = controller.register_broker(request).await;
-        if answered.as_ref().is_ok_and(|answer| answer.error_code == ErrorCode::UnsupportedVersion)
+    let result = async {
+        let controller = controller_for_cluster_action(&broker, &context)?;
+        let result = controller.register_broker(request).await;
+        if result
+            .as_ref()
+            .is_ok_and(|response| response.error_code == ErrorCode::UnsupportedVersion)
         {
-            tell_of_other_version(&controller.image(), id, &features);
+            log_feature_mismatch(&controller.image(), id, &features);
         }
-        answered
+        result
     };
-    answered.await.unwrap_or_else(|error_code| BrokerRegistrationResponse {
+    result.await.unwrap_or_else(|error_code| BrokerRegistrationResponse {
         error_code,
         ..BrokerRegistrationResponse::default()
     })
@@ -34,7 +36,7 @@ pub(super) async fn handle(
 
 /// Logs both feature sets. The response has no field for them, and the rejected broker may be too
 /// old to log them itself.
-fn tell_of_other_version(image: &ClusterImage, broker: BrokerId, features: &[Feature]) {
+fn log_feature_mismatch(image: &ClusterImage, broker: BrokerId, features: &[Feature]) {
     let finalized = image.features().iter().map(|(name, level)| format!("{name}={level}"));
     let offered = features.iter().map(|feature| {
         format!(

@@ -19,14 +19,14 @@ pub(super) async fn handle(
     context: RequestContext,
     request: ClusterEventsRequest,
 ) -> ClusterEventsResponse {
-    let tell = async |controller: &Controller, request: ClusterEventsRequest| {
+    let list_events = async |controller: &Controller, request: ClusterEventsRequest| {
         if !broker.authorize(&context, Operation::Describe, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         controller.cluster_events(&request)
     };
-    let told = decide_or_forward(&broker, &context, request, tell, |_, _| true).await;
-    told.unwrap_or_else(|error_code| ClusterEventsResponse {
+    let result = decide_or_forward(&broker, &context, request, list_events, |_, _| true).await;
+    result.unwrap_or_else(|error_code| ClusterEventsResponse {
         error_code,
         ..ClusterEventsResponse::default()
     })

@@ -23,8 +23,8 @@ pub(super) async fn handle(
 ) -> ConsumerGroupDescribeResponse {
     let mut groups = Vec::new();
     // Duplicates are skipped: a description can be a thousand times larger than its group id.
-    let mut asked = BTreeSet::new();
-    for group_id in request.group_ids.into_iter().filter(|group| asked.insert(group.clone())) {
+    let mut seen = BTreeSet::new();
+    for group_id in request.group_ids.into_iter().filter(|group| seen.insert(group.clone())) {
         let described = describe(&broker, &context, &group_id);
         let mut described = described.unwrap_or_else(|error_code| DescribedGroup {
             error_code,
@@ -52,14 +52,14 @@ fn describe(
     let described = coordinator.serve(|shard, _| shard.groups().describe_consumer_group(group))?;
     let may_describe =
         |topic: &TopicName| broker.authorize(context, Operation::Describe, Resource::Topic(topic));
-    if !topics_of(&described).all(may_describe) {
+    if !assigned_topics(&described).all(may_describe) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
     Ok(described)
 }
 
 /// The topics in the members' current and target assignments.
-fn topics_of(group: &DescribedGroup) -> impl Iterator<Item = &TopicName> {
+fn assigned_topics(group: &DescribedGroup) -> impl Iterator<Item = &TopicName> {
     let assignments =
         group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
     assignments.flat_map(|assignment| &assignment.topic_partitions).map(|topic| &topic.topic_name)

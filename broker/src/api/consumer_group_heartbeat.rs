@@ -22,23 +22,25 @@ pub(super) async fn handle(
     context: RequestContext,
     request: ConsumerGroupHeartbeatRequest,
 ) -> ConsumerGroupHeartbeatResponse {
-    let refuse = |error_code| ConsumerGroupHeartbeatResponse { error_code, ..Default::default() };
+    let error_response =
+        |error_code| ConsumerGroupHeartbeatResponse { error_code, ..Default::default() };
     if !broker.serves_consumer_protocol() {
-        return refuse(ErrorCode::UnsupportedVersion);
+        return error_response(ErrorCode::UnsupportedVersion);
     }
     let mut topics = request.subscribed_topic_names.iter().flatten();
     if !topics.all(|topic| broker.authorize(&context, Operation::Describe, Resource::Topic(topic)))
     {
-        return refuse(ErrorCode::TopicAuthorizationFailed);
+        return error_response(ErrorCode::TopicAuthorizationFailed);
     }
-    let joiner = group_access::joiner(&broker, &context);
+    let client = group_access::client_context(&broker, &context);
     let (group, read) = (&request.group_id, Operation::Read);
-    let answer = group_access::ask(&broker, &context, group, read, |groups, ticket, _, now| {
-        groups.consumer_group_heartbeat(ticket, &joiner, &request, now)
-    });
-    match answer.await {
+    let result =
+        group_access::submit(&broker, &context, group, read, |groups, request_id, _, now| {
+            groups.consumer_group_heartbeat(request_id, &client, &request, now)
+        });
+    match result.await {
         Ok(Response::ConsumerGroupHeartbeat(response)) => response,
         Ok(other) => unreachable!("unexpected response to ConsumerGroupHeartbeat: {other:?}"),
-        Err(error_code) => refuse(error_code),
+        Err(error_code) => error_response(error_code),
     }
 }

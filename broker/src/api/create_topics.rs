@@ -22,31 +22,33 @@ pub(super) async fn handle(
     let names: Vec<_> = request.topics.iter().map(|topic| topic.name.clone()).collect();
     let validate_only = request.validate_only;
     let decide = async |controller: &Controller, mut request: CreateTopicsRequest| {
-        let may = |resource: Resource<'_>| broker.authorize(&context, Operation::Create, resource);
-        let (allowed, forbidden): (Vec<_>, Vec<_>) = std::mem::take(&mut request.topics)
-            .into_iter()
-            .partition(|topic| may(Resource::Cluster) || may(Resource::Topic(&topic.name)));
+        let is_authorized =
+            |resource: Resource<'_>| broker.authorize(&context, Operation::Create, resource);
+        let (allowed, denied): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut request.topics).into_iter().partition(|topic| {
+                is_authorized(Resource::Cluster) || is_authorized(Resource::Topic(&topic.name))
+            });
         request.topics = allowed;
         let mut response = controller.create_topics(request).await?;
-        let forbidden = forbidden.into_iter().map(|topic| topic.name);
-        response.topics.extend(refused(forbidden, ErrorCode::TopicAuthorizationFailed));
+        let denied = denied.into_iter().map(|topic| topic.name);
+        response.topics.extend(error_results(denied, ErrorCode::TopicAuthorizationFailed));
         Ok(response)
     };
-    let shows = |image: &ClusterImage, response: &CreateTopicsResponse| {
+    let is_visible = |image: &ClusterImage, response: &CreateTopicsResponse| {
         // TOPIC_ALREADY_EXISTS may mean that an earlier attempt created the topic, so wait for it
         // too.
         let exists = |code| matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists);
         let mut created = response.topics.iter().filter(|topic| exists(topic.error_code));
         validate_only || created.all(|topic| image.topics().get(topic.name.as_str()).is_some())
     };
-    let decided = decide_or_forward(&broker, &context, request, decide, shows).await;
+    let decided = decide_or_forward(&broker, &context, request, decide, is_visible).await;
     decided.unwrap_or_else(|error_code| CreateTopicsResponse {
-        topics: refused(names, error_code).collect(),
+        topics: error_results(names, error_code).collect(),
         ..CreateTopicsResponse::default()
     })
 }
 
-fn refused(
+fn error_results(
     names: impl IntoIterator<Item = TopicName>,
     error_code: ErrorCode,
 ) -> impl Iterator<Item = CreatableTopicResult> {

@@ -48,7 +48,7 @@ add_to_response!(add_to_fetch, fetch::FetchResponse, topic, partitions, partitio
 struct CurrentLeaders<'a> {
     image: &'a ClusterImage,
     listener: &'a str,
-    named: BTreeMap<BrokerId, Node<'a>>,
+    hinted: BTreeMap<BrokerId, Node<'a>>,
 }
 
 /// A leader and its endpoint on the client's listener.
@@ -56,7 +56,7 @@ type Node<'a> = (&'a BrokerRegistration, &'a BrokerEndpoint);
 
 impl<'a> CurrentLeaders<'a> {
     fn new(image: &'a ClusterImage, listener: &'a str) -> Self {
-        Self { image, listener, named: BTreeMap::new() }
+        Self { image, listener, hinted: BTreeMap::new() }
     }
 
     /// The leader hint for a partition, if `error` redirects the client and the leader has an
@@ -74,13 +74,13 @@ impl<'a> CurrentLeaders<'a> {
         let topic = if id == TopicId::ZERO { topics.get(name.as_str()) } else { topics.by_id(id) };
         let partition = topic?.partition(index)?;
         let leader = self.image.brokers().get(partition.leader?)?;
-        self.named.insert(leader.id, (leader, leader.endpoint(self.listener)?));
+        self.hinted.insert(leader.id, (leader, leader.endpoint(self.listener)?));
         Some((leader.id, partition.leader_epoch))
     }
 
     /// The endpoints of all leaders that were hinted.
     fn nodes(self) -> impl Iterator<Item = Node<'a>> {
-        self.named.into_values()
+        self.hinted.into_values()
     }
 }
 
@@ -123,12 +123,12 @@ mod tests {
         let id = protocol::Uuid([9; 16]);
         let (image, name, empty) = (image(id), TopicName::from("t"), TopicName::default());
         let mut leaders = CurrentLeaders::new(&image, "PLAINTEXT");
-        let mut told = |error, topic| leaders.leader_hint(error, topic, PartitionIndex(0));
+        let mut hint = |error, topic| leaders.leader_hint(error, topic, PartitionIndex(0));
         let leader = Some((BrokerId(1), LeaderEpoch(7)));
-        assert_eq!(told(ErrorCode::NotLeaderOrFollower, (&name, TopicId::ZERO)), leader);
-        assert_eq!(told(ErrorCode::FencedLeaderEpoch, (&empty, id)), leader);
-        assert_eq!(told(ErrorCode::None, (&empty, id)), None);
-        assert_eq!(told(ErrorCode::UnknownTopicId, (&empty, id)), None);
+        assert_eq!(hint(ErrorCode::NotLeaderOrFollower, (&name, TopicId::ZERO)), leader);
+        assert_eq!(hint(ErrorCode::FencedLeaderEpoch, (&empty, id)), leader);
+        assert_eq!(hint(ErrorCode::None, (&empty, id)), None);
+        assert_eq!(hint(ErrorCode::UnknownTopicId, (&empty, id)), None);
         assert_eq!(leaders.nodes().map(|(broker, _)| broker.id).collect::<Vec<_>>(), [BrokerId(1)]);
     }
 

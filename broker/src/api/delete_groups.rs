@@ -35,10 +35,11 @@ async fn delete(
 ) -> Result<ErrorCode, ErrorCode> {
     let groups = vec![group.clone()];
     let delete = Operation::Delete;
-    let answer = group_access::ask(broker, context, &group, delete, |all, ticket, offsets, now| {
-        all.delete_groups(ticket, groups, offsets, now)
-    });
-    match answer.await? {
+    let result =
+        group_access::submit(broker, context, &group, delete, |all, request_id, offsets, now| {
+            all.delete_groups(request_id, groups, offsets, now)
+        });
+    match result.await? {
         Response::DeleteGroups(response) => Ok(response.results[0].error_code),
         other => unreachable!("unexpected response to DeleteGroups: {other:?}"),
     }

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// How often the low watermark is polled. Followers need a fetch or two to advance.
-const GLANCE: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The upper limit on a request's `timeout_ms`.
 const WAIT_MAX: Duration = Duration::from_secs(120);
@@ -32,20 +32,20 @@ const WAIT_MAX: Duration = Duration::from_secs(120);
 /// waits.
 const PARTITIONS_MAX: usize = 100_000;
 
-const NOT_KNOWN: Offset = Offset(-1);
+const UNKNOWN_OFFSET: Offset = Offset(-1);
 
 /// A partition and its new log start offset on the leader, which followers may not have reached
 /// yet.
-type Begun = Result<(Arc<Partition>, Offset), ErrorCode>;
+type LocalResult = Result<(Arc<Partition>, Offset), ErrorCode>;
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
     request: DeleteRecordsRequest,
 ) -> DeleteRecordsResponse {
-    let patience = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
-    let deadline = Instant::now() + patience.min(WAIT_MAX);
-    let mut begun: Vec<(TopicName, Vec<(DeleteRecordsPartition, Begun)>)> = Vec::new();
+    let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let deadline = Instant::now() + timeout.min(WAIT_MAX);
+    let mut pending: Vec<(TopicName, Vec<(DeleteRecordsPartition, LocalResult)>)> = Vec::new();
     let partitions: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if partitions > PARTITIONS_MAX {
         warn!(
@@ -55,23 +55,25 @@ pub(super) async fn handle(
             "DeleteRecords request names too many partitions: ignoring those past the limit"
         );
     }
-    let mut left = PARTITIONS_MAX;
+    let mut remaining = PARTITIONS_MAX;
     for topic in request.topics {
         let mut partitions = Vec::new();
-        for wanted in topic.partitions.into_iter().take(left) {
-            let begun = begin(&broker, &context, &topic.name, &wanted);
-            partitions.push((wanted, begun));
+        for requested in topic.partitions.into_iter().take(remaining) {
+            let pending = delete_on_leader(&broker, &context, &topic.name, &requested);
+            partitions.push((requested, pending));
         }
-        left -= partitions.len();
-        begun.push((topic.name, partitions));
+        remaining -= partitions.len();
+        pending.push((topic.name, partitions));
     }
-    let mut topics = Vec::with_capacity(begun.len());
-    for (name, begun) in begun {
-        let mut partitions = Vec::with_capacity(begun.len());
-        for (DeleteRecordsPartition { partition_index, .. }, begun) in begun {
-            let (low_watermark, error_code) = match begun {
-                Ok((partition, offset)) => until_deleted(&partition, offset, deadline).await,
-                Err(error_code) => (NOT_KNOWN, error_code),
+    let mut topics = Vec::with_capacity(pending.len());
+    for (name, pending) in pending {
+        let mut partitions = Vec::with_capacity(pending.len());
+        for (DeleteRecordsPartition { partition_index, .. }, pending) in pending {
+            let (low_watermark, error_code) = match pending {
+                Ok((partition, offset)) => {
+                    wait_for_low_watermark(&partition, offset, deadline).await
+                }
+                Err(error_code) => (UNKNOWN_OFFSET, error_code),
             };
             partitions.push(DeleteRecordsPartitionResult {
                 partition_index,
@@ -84,12 +86,12 @@ pub(super) async fn handle(
     DeleteRecordsResponse { topics, ..DeleteRecordsResponse::default() }
 }
 
-fn begin(
+fn delete_on_leader(
     broker: &Broker,
     context: &RequestContext,
     topic: &TopicName,
-    wanted: &DeleteRecordsPartition,
-) -> Begun {
+    requested: &DeleteRecordsPartition,
+) -> LocalResult {
     if !broker.authorize(context, Operation::Delete, Resource::Topic(topic)) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
@@ -97,14 +99,14 @@ fn begin(
         return Err(ErrorCode::InvalidTopicException);
     }
     let image = broker.image();
-    let partition = broker.replicas.partitions.by_name(&image, topic, wanted.partition_index)?;
-    let offset = partition.delete_records(wanted.offset)?;
+    let partition = broker.replicas.partitions.by_name(&image, topic, requested.partition_index)?;
+    let offset = partition.delete_records(requested.offset)?;
     Ok((partition, offset))
 }
 
 /// Waits until the low watermark (the lowest log start offset of the live replicas) reaches
 /// `offset`, or the deadline passes.
-async fn until_deleted(
+async fn wait_for_low_watermark(
     partition: &Partition,
     offset: Offset,
     deadline: Instant,
@@ -117,8 +119,8 @@ async fn until_deleted(
             Ok(low_watermark) if Instant::now() >= deadline => {
                 return (low_watermark, ErrorCode::RequestTimedOut);
             }
-            Ok(_) => sleep(GLANCE).await,
-            Err(error_code) => return (NOT_KNOWN, error_code),
+            Ok(_) => sleep(POLL_INTERVAL).await,
+            Err(error_code) => return (UNKNOWN_OFFSET, error_code),
         }
     }
 }

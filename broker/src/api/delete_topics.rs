@@ -27,7 +27,7 @@ pub(super) async fn handle(
     context: RequestContext,
     request: DeleteTopicsRequest,
 ) -> DeleteTopicsResponse {
-    let named = named(&request, context.api_version);
+    let requested = requested_topics(&request, context.api_version);
     let decide = async |controller: &Controller, mut request: DeleteTopicsRequest| {
         if !broker.config.delete_topic_enable {
             return Err(match context.api_version {
@@ -36,31 +36,33 @@ pub(super) async fn handle(
             });
         }
         let image = controller.image();
-        let (allowed, forbidden): (Vec<_>, Vec<_>) =
-            named.iter().cloned().partition(|topic| may_delete(&broker, &context, &image, topic));
+        let (allowed, denied): (Vec<_>, Vec<_>) = requested
+            .iter()
+            .cloned()
+            .partition(|topic| may_delete(&broker, &context, &image, topic));
         // `allowed` includes the entries of `topic_names`, which would otherwise get two results.
         request.topic_names.clear();
         request.topics = allowed;
         let mut response = controller.delete_topics(request).await?;
-        response.responses.extend(refused(forbidden, ErrorCode::TopicAuthorizationFailed));
+        response.responses.extend(error_results(denied, ErrorCode::TopicAuthorizationFailed));
         Ok(response)
     };
-    let gone = |image: &ClusterImage, response: &DeleteTopicsResponse| {
+    let is_visible = |image: &ClusterImage, response: &DeleteTopicsResponse| {
         let mut deleted = response.responses.iter().filter(|topic| topic.error_code.is_none());
         deleted.all(|topic| match (&topic.name, topic.topic_id) {
             (Some(name), TopicId::ZERO) => image.topics().get(name.as_str()).is_none(),
             (_, id) => image.topics().by_id(id).is_none(),
         })
     };
-    let decided = decide_or_forward(&broker, &context, request, decide, gone).await;
+    let decided = decide_or_forward(&broker, &context, request, decide, is_visible).await;
     decided.unwrap_or_else(|error_code| DeleteTopicsResponse {
-        responses: refused(named, error_code).collect(),
+        responses: error_results(requested, error_code).collect(),
         ..DeleteTopicsResponse::default()
     })
 }
 
 /// The requested topics, normalized to the form of version 6 and later.
-fn named(request: &DeleteTopicsRequest, version: i16) -> Vec<DeleteTopicState> {
+fn requested_topics(request: &DeleteTopicsRequest, version: i16) -> Vec<DeleteTopicState> {
     if version >= STATES_FROM {
         return request.topics.clone();
     }
@@ -83,11 +85,11 @@ fn may_delete(
         .is_none_or(|name| broker.authorize(context, Operation::Delete, Resource::Topic(name)))
 }
 
-fn refused(
-    named: Vec<DeleteTopicState>,
+fn error_results(
+    topics: Vec<DeleteTopicState>,
     error_code: ErrorCode,
 ) -> impl Iterator<Item = DeletableTopicResult> {
-    named.into_iter().map(move |DeleteTopicState { name, topic_id }| DeletableTopicResult {
+    topics.into_iter().map(move |DeleteTopicState { name, topic_id }| DeletableTopicResult {
         name,
         topic_id,
         error_code,

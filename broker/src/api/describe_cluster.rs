@@ -12,7 +12,7 @@ use protocol::{
 use tokio::time::Instant;
 
 use crate::{
-    api::{Broker, RequestContext, metadata::one_for_the_controller},
+    api::{Broker, RequestContext, metadata::reported_controller_id},
     network::ListenerKind,
     security::{Operation, Resource},
 };
@@ -25,24 +25,26 @@ pub(super) async fn handle(
     context: RequestContext,
     request: DescribeClusterRequest,
 ) -> DescribeClusterResponse {
-    let refused = |error_code, message: &str| DescribeClusterResponse {
+    let error_response = |error_code, message: &str| DescribeClusterResponse {
         error_code,
         error_message: Some(message.to_owned()),
         endpoint_type: request.endpoint_type,
         controller_id: BrokerId(-1),
         ..DescribeClusterResponse::default()
     };
-    let own = match context.connection.kind {
+    let listener_type = match context.connection.kind {
         ListenerKind::Broker => BROKERS,
         ListenerKind::Controller => CONTROLLERS,
     };
     match request.endpoint_type {
-        BROKERS | CONTROLLERS if request.endpoint_type != own => {
+        BROKERS | CONTROLLERS if request.endpoint_type != listener_type => {
             let message = "The request was sent to an endpoint of the wrong type";
-            return refused(ErrorCode::MismatchedEndpointType, message);
+            return error_response(ErrorCode::MismatchedEndpointType, message);
         }
         BROKERS | CONTROLLERS => {}
-        _ => return refused(ErrorCode::UnsupportedEndpointType, "Unsupported endpoint type"),
+        _ => {
+            return error_response(ErrorCode::UnsupportedEndpointType, "Unsupported endpoint type");
+        }
     }
     let operations = match request.include_cluster_authorized_operations {
         false => i32::MIN,
@@ -50,7 +52,7 @@ pub(super) async fn handle(
         true => broker.authorized_operations(&context, Resource::Cluster),
     };
     let is_stale = request.catch_up
-        && own == BROKERS
+        && listener_type == BROKERS
         && broker.read_barrier.wait(Instant::now()).await.is_err();
     let (controller_id, brokers) = match context.connection.kind {
         ListenerKind::Broker => brokers(&broker, &context, request.include_fenced_brokers),
@@ -73,7 +75,7 @@ fn brokers(
     include_fenced: bool,
 ) -> (BrokerId, Vec<DescribeClusterBroker>) {
     let image = broker.image();
-    let reached = |registration: &BrokerRegistration| {
+    let describe = |registration: &BrokerRegistration| {
         let endpoint = registration.endpoint(&context.connection.listener)?;
         Some(DescribeClusterBroker {
             broker_id: registration.id,
@@ -87,10 +89,10 @@ fn brokers(
         .brokers()
         .iter()
         .filter(|registration| include_fenced || !registration.fenced)
-        .filter_map(reached)
+        .filter_map(describe)
         .collect();
     let live = brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.broker_id);
-    (one_for_the_controller(broker, live), brokers)
+    (reported_controller_id(broker, live), brokers)
 }
 
 fn controllers(broker: &Broker) -> (BrokerId, Vec<DescribeClusterBroker>) {

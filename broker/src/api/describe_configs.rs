@@ -35,11 +35,11 @@ pub(super) async fn handle(
         let _is_current = broker.read_barrier.wait(Instant::now()).await;
     }
     // Duplicates are skipped: a result is much larger than its entry in the request.
-    let mut answered = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let results = request
         .resources
         .iter()
-        .filter(|resource| answered.insert(identity(resource)))
+        .filter(|resource| seen.insert(dedup_key(resource)))
         .map(|resource| {
             let described = describe(&broker, &context, resource);
             let (error_code, error_message, entries) = match described {
@@ -48,7 +48,7 @@ pub(super) async fn handle(
             };
             // An empty key list selects all keys, as null does.
             let keys: BTreeSet<_> = resource.configuration_keys.iter().flatten().collect();
-            let wanted = |entry: &ConfigEntry| keys.is_empty() || keys.contains(&entry.name);
+            let is_requested = |entry: &ConfigEntry| keys.is_empty() || keys.contains(&entry.name);
             DescribeConfigsResult {
                 error_code,
                 error_message,
@@ -56,7 +56,7 @@ pub(super) async fn handle(
                 resource_name: resource.resource_name.clone(),
                 configs: entries
                     .into_iter()
-                    .filter(wanted)
+                    .filter(is_requested)
                     .map(|entry| result(entry, &request))
                     .collect(),
             }
@@ -66,7 +66,7 @@ pub(super) async fn handle(
 }
 
 /// The key for detecting duplicates. A broker id is parsed, since it has several spellings.
-fn identity(resource: &DescribeConfigsResource) -> (i8, Option<i32>, &str) {
+fn dedup_key(resource: &DescribeConfigsResource) -> (i8, Option<i32>, &str) {
     let name = resource.resource_name.as_str();
     let is_broker = ResourceType::from_code(resource.resource_type) == Some(ResourceType::Broker);
     match name.parse() {
@@ -75,17 +75,17 @@ fn identity(resource: &DescribeConfigsResource) -> (i8, Option<i32>, &str) {
     }
 }
 
-type Refused = (ErrorCode, String);
+type DescribeError = (ErrorCode, String);
 
 fn describe(
     broker: &Broker,
     context: &RequestContext,
     resource: &DescribeConfigsResource,
-) -> Result<Vec<ConfigEntry>, Refused> {
+) -> Result<Vec<ConfigEntry>, DescribeError> {
     let name = resource.resource_name.as_str();
     match ResourceType::from_code(resource.resource_type) {
-        Some(ResourceType::Topic) => describe_named_topic(broker, context, name),
-        Some(ResourceType::Broker) => describe_node(broker, context, name),
+        Some(ResourceType::Topic) => describe_topic_resource(broker, context, name),
+        Some(ResourceType::Broker) => describe_broker_resource(broker, context, name),
         _ => {
             let message = format!("Unsupported resource type: {}", resource.resource_type);
             Err((ErrorCode::InvalidRequest, message))
@@ -93,11 +93,11 @@ fn describe(
     }
 }
 
-fn describe_named_topic(
+fn describe_topic_resource(
     broker: &Broker,
     context: &RequestContext,
     name: &str,
-) -> Result<Vec<ConfigEntry>, Refused> {
+) -> Result<Vec<ConfigEntry>, DescribeError> {
     let topic = TopicName::from(name);
     if !broker.authorize(context, Operation::DescribeConfigs, Resource::Topic(&topic)) {
         return Err((ErrorCode::TopicAuthorizationFailed, String::new()));
@@ -113,11 +113,11 @@ fn describe_named_topic(
     Ok(topic_config::with_layers(&broker.config, &image, name, describe_topic))
 }
 
-fn describe_node(
+fn describe_broker_resource(
     broker: &Broker,
     context: &RequestContext,
     name: &str,
-) -> Result<Vec<ConfigEntry>, Refused> {
+) -> Result<Vec<ConfigEntry>, DescribeError> {
     if !broker.authorize(context, Operation::DescribeConfigs, Resource::Cluster) {
         return Err((ErrorCode::ClusterAuthorizationFailed, String::new()));
     }
@@ -125,25 +125,25 @@ fn describe_node(
     let dynamic = |resource: &ConfigResource| image.configs().of(resource);
     let dynamic_cluster = dynamic(&ConfigResource::every_broker());
     if name.is_empty() {
-        let nothing = Overrides::new();
+        let empty = Overrides::new();
         return Ok(describe_cluster_default(&Layers {
-            topic: &nothing,
-            dynamic_broker: &nothing,
+            topic: &empty,
+            dynamic_broker: &empty,
             dynamic_cluster,
-            static_broker: &nothing,
+            static_broker: &empty,
         }));
     }
-    let own = broker.id();
+    let node_id = broker.id();
     match name.parse().map(BrokerId) {
-        Ok(id) if id == own => Ok(describe_broker(&Layers {
+        Ok(id) if id == node_id => Ok(describe_broker(&Layers {
             topic: &Overrides::new(),
-            dynamic_broker: dynamic(&ConfigResource::broker(own)),
+            dynamic_broker: dynamic(&ConfigResource::broker(node_id)),
             dynamic_cluster,
             static_broker: &broker.config.static_overrides,
         })),
         Ok(_) => {
             let message = format!(
-                "Unexpected broker id, expected {own} or empty string, but received {name}"
+                "Unexpected broker id, expected {node_id} or empty string, but received {name}"
             );
             Err((ErrorCode::InvalidRequest, message))
         }

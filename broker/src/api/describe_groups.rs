@@ -20,8 +20,8 @@ pub(super) async fn handle(
 ) -> DescribeGroupsResponse {
     let mut groups = Vec::new();
     // Duplicates are skipped: a description can be a thousand times larger than its group id.
-    let mut asked = BTreeSet::new();
-    for group_id in request.groups.into_iter().filter(|group| asked.insert(group.clone())) {
+    let mut seen = BTreeSet::new();
+    for group_id in request.groups.into_iter().filter(|group| seen.insert(group.clone())) {
         let mut described = describe(&broker, &context, &group_id).unwrap_or_else(|error_code| {
             DescribedGroup { error_code, group_id: group_id.clone(), ..Default::default() }
         });

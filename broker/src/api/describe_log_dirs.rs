@@ -17,7 +17,7 @@ use protocol::{
 
 use crate::{
     api::{Broker, RequestContext},
-    replica_manager::log_dirs::{LogDirHandle, RoomFor},
+    replica_manager::log_dirs::{DiskSpaceState, LogDirHandle},
     security::{Operation, Resource},
 };
 
@@ -32,13 +32,13 @@ pub(super) async fn handle(
         let error_code = ErrorCode::ClusterAuthorizationFailed;
         return DescribeLogDirsResponse { error_code, ..DescribeLogDirsResponse::default() };
     }
-    let wanted: Option<BTreeSet<(TopicName, PartitionIndex)>> = request.topics.map(|topics| {
-        let each = topics.into_iter().flat_map(|topic| {
+    let requested: Option<BTreeSet<(TopicName, PartitionIndex)>> = request.topics.map(|topics| {
+        let partitions = topics.into_iter().flat_map(|topic| {
             topic.partitions.into_iter().map(move |index| (topic.topic.clone(), index))
         });
-        each.collect()
+        partitions.collect()
     });
-    let mut logs = logs_by_dir(&broker, wanted.as_ref());
+    let mut logs = logs_by_dir(&broker, requested.as_ref());
     let mut results = Vec::new();
     for path in &broker.config.log_dirs {
         let dir = broker.replicas.log_dirs.all().iter().find(|dir| dir.path() == path);
@@ -49,12 +49,12 @@ pub(super) async fn handle(
 
 fn logs_by_dir(
     broker: &Broker,
-    wanted: Option<&BTreeSet<(TopicName, PartitionIndex)>>,
+    requested: Option<&BTreeSet<(TopicName, PartitionIndex)>>,
 ) -> BTreeMap<Box<Path>, Logs> {
     let mut by_dir: BTreeMap<_, Logs> = BTreeMap::new();
     for partition in broker.replicas.partitions.all() {
         let (topic, index) = (partition.topic(), partition.name().partition);
-        if wanted.is_some_and(|wanted| !wanted.contains(&(topic.clone(), index))) {
+        if requested.is_some_and(|requested| !requested.contains(&(topic.clone(), index))) {
             continue;
         }
         let size = i64::try_from(partition.size_in_bytes()).unwrap_or(i64::MAX);
@@ -62,7 +62,7 @@ fn logs_by_dir(
         logs.entry(topic.clone()).or_default().push(DescribeLogDirsPartition {
             partition_index: index,
             partition_size: size,
-            offset_lag: i64::try_from(partition.standing().lag()).unwrap_or(i64::MAX),
+            offset_lag: i64::try_from(partition.status().lag()).unwrap_or(i64::MAX),
             is_future_key: false,
         });
     }
@@ -85,6 +85,6 @@ fn describe(path: &Path, dir: Option<&Arc<LogDirHandle>>, logs: Logs) -> Describ
         topics: topics.collect(),
         total_bytes: bytes(dir.space().map(|space| space.total)),
         usable_bytes: bytes(dir.space().map(|space| space.free)),
-        is_full: dir.has_room_for() < RoomFor::Everybody,
+        is_full: dir.disk_space_state() < DiskSpaceState::Normal,
     }
 }

@@ -24,7 +24,7 @@ pub(super) async fn handle(
         if !broker.authorize(&context, Operation::Describe, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
-        controller.describe_quorum(&request, broker.doors.clock.now())
+        controller.describe_quorum(&request, broker.env.clock.now())
     };
     let described = decide_or_forward(&broker, &context, request, describe, |_, _| true).await;
     described.unwrap_or_else(|error_code| DescribeQuorumResponse {

@@ -10,7 +10,7 @@ use futures_util::{FutureExt as _, future::BoxFuture};
 use protocol::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
 
 use super::{Broker, RequestContext, api_versions, request_context::ConnectionState, table::Api};
-use crate::network::{Answer, ConnectionContext, Frame, Handler, Outcome, Share};
+use crate::network::{ConnectionContext, EncodedResponse, Frame, Handler, MemoryPermit, Outcome};
 
 /// The limit on the elements of all arrays in a request. A Fetch names some hundred thousand partitions
 /// at most, and a response can be a hundred times larger than a request that lists many short names.
@@ -20,7 +20,7 @@ const REQUEST_ELEMENTS_MAX: usize = 1_000_000;
 pub(super) enum Reply<Response> {
     Now(Response),
     /// A large response, with the memory permit that it holds until it is sent.
-    WithPermit(Response, Share),
+    WithPermit(Response, MemoryPermit),
     /// The response follows later, and the connection's next request can start meanwhile.
     Later(BoxFuture<'static, Response>),
     /// The client expects no response (acks=0).
@@ -70,7 +70,7 @@ impl Handler for RequestHandler {
     }
 
     fn closed(&self) {
-        let broker = *self.state.heartbeats_of.lock().expect("no panic under this lock");
+        let broker = *self.state.heartbeat_sender.lock().expect("no panic under this lock");
         if let (Some((id, epoch)), Ok(controller)) = (broker, self.broker.controller()) {
             controller.broker_disconnected(id, epoch);
         }
@@ -110,13 +110,14 @@ impl Call {
                 return close(format!("{} has no version {api_version}", api.key.name()));
             }
             // In version 0, so that any client can read it and retry (KIP-511).
-            let response = Answer::new(correlation_id, 0, &api_versions::unsupported_version(api));
-            return Box::pin(ready(Outcome::Answer(response)));
+            let response =
+                EncodedResponse::new(correlation_id, 0, &api_versions::unsupported_version(api));
+            return Box::pin(ready(Outcome::Response(response)));
         }
         if let Err(error) = self.header.finish(&mut self.body, api_version >= api.flexible_from) {
             return close(format!("malformed request header: {error}"));
         }
-        self.broker.metrics.requests.count(api.key);
+        self.broker.metrics.requests.record(api.key);
         (api.serve)(self, api)
     }
 
@@ -130,20 +131,24 @@ impl Call {
         R: Request<Response: Send + 'static>,
         Handling: Future<Output: IntoReply<R::Response>>,
     {
-        let Self { broker, context, header, frame: Frame { bytes, share }, body } = self;
+        let Self { broker, context, header, frame: Frame { bytes, permit }, body } = self;
         let RequestHeader { api_version: version, correlation_id, .. } = header;
         // Kafka has no response for a malformed body: it closes the connection.
         let request = match decode::<R>(body, version) {
             Ok(request) => request,
             Err(reason) => return Outcome::Close(reason),
         };
-        let _request_memory = (!api.releases_memory).then_some(share);
-        let encode = move |response: R::Response| Answer::new(correlation_id, version, &response);
+        let _request_memory = (!api.releases_memory).then_some(permit);
+        let encode =
+            move |response: R::Response| EncodedResponse::new(correlation_id, version, &response);
         match handler(broker, context, request, bytes).await.into_reply() {
-            Reply::Now(response) => Outcome::Answer(encode(response)),
-            Reply::WithPermit(response, permit) => {
-                Outcome::Answer(Answer::holding(permit, correlation_id, version, &response))
-            }
+            Reply::Now(response) => Outcome::Response(encode(response)),
+            Reply::WithPermit(response, permit) => Outcome::Response(EncodedResponse::with_permit(
+                permit,
+                correlation_id,
+                version,
+                &response,
+            )),
             Reply::Later(response) => Outcome::Later(Box::pin(response.map(encode))),
             Reply::None => Outcome::Nothing,
             Reply::Close(reason) => Outcome::Close(reason),

@@ -23,7 +23,7 @@ pub(super) async fn handle(
     context: RequestContext,
     request: ElectLeadersRequest,
 ) -> ElectLeadersResponse {
-    let named = request.topic_partitions.clone().unwrap_or_default();
+    let requested = request.topic_partitions.clone().unwrap_or_default();
     let is_preferred = request.election_type == ELECTION_PREFERRED;
     let decide = async |controller: &Controller, request: ElectLeadersRequest| {
         if !broker.authorize(&context, Operation::Alter, Resource::Cluster) {
@@ -31,38 +31,44 @@ pub(super) async fn handle(
         }
         controller.elect_leaders(request).await
     };
-    let shows = |image: &ClusterImage, response: &ElectLeadersResponse| {
-        let leads = |partition: &Partition| match is_preferred {
+    let is_visible = |image: &ClusterImage, response: &ElectLeadersResponse| {
+        let has_expected_leader = |partition: &Partition| match is_preferred {
             true => partition.has_preferred_leader(),
             false => partition.leader.is_some(),
         };
-        response.replica_election_results.iter().all(|topic| shows(image, topic, leads))
+        response
+            .replica_election_results
+            .iter()
+            .all(|topic| elections_visible(image, topic, has_expected_leader))
     };
-    let decided = decide_or_forward(&broker, &context, request, decide, shows).await;
+    let decided = decide_or_forward(&broker, &context, request, decide, is_visible).await;
     decided.unwrap_or_else(|error_code| ElectLeadersResponse {
         error_code,
-        replica_election_results: named.iter().map(|topic| refused(topic, error_code)).collect(),
+        replica_election_results: requested
+            .iter()
+            .map(|topic| error_result(topic, error_code))
+            .collect(),
         ..ElectLeadersResponse::default()
     })
 }
 
 /// Whether each partition with a successful election has the expected leader in the image, or has
 /// been deleted.
-fn shows(
+fn elections_visible(
     image: &ClusterImage,
     topic: &ElectLeadersTopicResult,
-    leads: impl Fn(&Partition) -> bool,
+    has_expected_leader: impl Fn(&Partition) -> bool,
 ) -> bool {
-    let known = image.topics().get(topic.topic.as_str());
+    let image_topic = image.topics().get(topic.topic.as_str());
     let mut elected = topic.partition_result.iter().filter(|result| result.error_code.is_none());
     elected.all(|result| {
-        let partition = known.and_then(|topic| topic.partition(result.partition_id));
-        partition.is_none_or(&leads)
+        let partition = image_topic.and_then(|topic| topic.partition(result.partition_id));
+        partition.is_none_or(&has_expected_leader)
     })
 }
 
 /// Version 0 has no top-level error code, so each partition carries the error.
-fn refused(topic: &ElectLeadersTopic, error_code: ErrorCode) -> ElectLeadersTopicResult {
+fn error_result(topic: &ElectLeadersTopic, error_code: ErrorCode) -> ElectLeadersTopicResult {
     let result = |partition_id| ElectLeadersPartitionResult {
         partition_id,
         error_code,

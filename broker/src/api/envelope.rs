@@ -14,9 +14,10 @@ use tracing::debug;
 
 use crate::{
     api::{
-        Broker, RequestContext, active_controller::controller_for_nodes, dispatch::Call, table::Api,
+        Broker, RequestContext, active_controller::controller_for_cluster_action, dispatch::Call,
+        table::Api,
     },
-    network::{Frame, ListenerKind, Outcome, Share},
+    network::{Frame, ListenerKind, MemoryPermit, Outcome},
     security::Principal,
 };
 
@@ -37,7 +38,7 @@ async fn dispatch_inner(
     outer: RequestContext,
     envelope: EnvelopeRequest,
 ) -> Result<Bytes, ErrorCode> {
-    controller_for_nodes(&broker, &outer)?;
+    controller_for_cluster_action(&broker, &outer)?;
     let principal = envelope.request_principal.and_then(|bytes| Principal::from_bytes(bytes).ok());
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let misdirected = Arc::<AtomicBool>::default();
@@ -47,7 +48,7 @@ async fn dispatch_inner(
         ..RequestContext::new(outer.connection, outer.connection_state, header)
     };
     // The Envelope's own memory permit covers these bytes.
-    let frame = Frame { bytes: envelope.request_data, share: Share::default() };
+    let frame = Frame { bytes: envelope.request_data, permit: MemoryPermit::default() };
     let call = Call::new(broker, frame, context).map_err(|_| ErrorCode::InvalidRequest)?;
     let api = Api::find(ListenerKind::Controller, call.header.api_key);
     let api = api.filter(|api| api.is_forwardable).ok_or(ErrorCode::InvalidRequest)?;
@@ -57,8 +58,8 @@ async fn dispatch_inner(
     match call.dispatch().await {
         // As in Kafka, the error goes on the Envelope, so that the broker retries and not its
         // client.
-        Outcome::Answer(_) if misdirected.load(Ordering::SeqCst) => Err(ErrorCode::NotController),
-        Outcome::Answer(response) => Ok(response.into_bytes()),
+        Outcome::Response(_) if misdirected.load(Ordering::SeqCst) => Err(ErrorCode::NotController),
+        Outcome::Response(response) => Ok(response.into_bytes()),
         // The connection stays open: it carries other clients' requests too.
         Outcome::Close(reason) => {
             debug!(reason, "forwarded request refused");

@@ -26,13 +26,17 @@ use tracing::{debug, warn};
 
 use crate::{
     api::{Broker, RequestContext, current_leaders::add_to_fetch, dispatch::Reply},
-    network::Share,
+    network::MemoryPermit,
     replica_manager::{
-        fetch_session::{Begun, FetchKey, FetchPartition, FetchTopic, SessionRequest, Told},
-        partition::{FetchWaiter, Follower, Isolation, Partition, Read, ReadSpec, Stall},
+        fetch_session::{
+            CachedOffsets, FetchContext, FetchKey, FetchPartition, FetchTopic, SessionRequest,
+        },
+        partition::{
+            FetchIsolation, FetchWaiter, Follower, LogReadInfo, Partition, ReadSpec, Stall,
+        },
         served_by::ServedBy,
     },
-    runtime::Turn,
+    runtime::YieldBudget,
     security::{Operation, Resource},
 };
 
@@ -58,14 +62,14 @@ const PARTITIONS_MAX: usize = 200_000;
 
 /// A consumer's response may use at most the free response memory divided by this, so that slow
 /// consumers never exhaust the budget.
-const MEMORY_PART: usize = 8;
+const FREE_MEMORY_DIVISOR: usize = 8;
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
     request: FetchRequest,
 ) -> Reply<FetchResponse> {
-    let partitions = named(&request);
+    let partitions = partition_count(&request);
     if partitions > PARTITIONS_MAX {
         let peer = context.connection.peer;
         warn!(%peer, partitions, limit = PARTITIONS_MAX, "Fetch refused: too many partitions");
@@ -73,27 +77,27 @@ pub(super) async fn handle(
             FetchResponse { error_code: ErrorCode::InvalidRequest, ..Default::default() };
         return Reply::Now(response);
     }
-    let (share, response) = fetch(&broker, &context, request).await;
-    Reply::WithPermit(response, share)
+    let (permit, response) = fetch(&broker, &context, request).await;
+    Reply::WithPermit(response, permit)
 }
 
-fn named(request: &FetchRequest) -> usize {
-    let wanted = request.topics.iter().map(|topic| topic.partitions.len());
+fn partition_count(request: &FetchRequest) -> usize {
+    let requested = request.topics.iter().map(|topic| topic.partitions.len());
     let forgotten = request.forgotten_topics_data.iter().map(|topic| topic.partitions.len());
-    wanted.chain(forgotten).sum::<usize>() + request.stalled_partitions.len()
+    requested.chain(forgotten).sum::<usize>() + request.stalled_partitions.len()
 }
 
 /// Records the partitions that a follower cannot append to, and schedules an ISR check for each.
 async fn record_stalls(broker: &Broker, follower: Follower, request: &FetchRequest) {
-    let mut turn = Turn::begin();
+    let mut budget = YieldBudget::start();
     for stalled in &request.stalled_partitions {
-        turn.give_way().await;
+        budget.maybe_yield().await;
         let found =
             broker.replicas.partitions.by_id(&broker.image(), stalled.topic_id, stalled.partition);
         if let Ok(partition) = found {
             let stall = Stall { leader_epoch: stalled.leader_epoch, offset: stalled.offset };
             partition.follower_stalled(follower, stall);
-            broker.replicas.alter_partition.look_at(&partition);
+            broker.replicas.alter_partition.schedule_isr_check(&partition);
         }
     }
 }
@@ -102,15 +106,15 @@ async fn fetch(
     broker: &Broker,
     context: &RequestContext,
     request: FetchRequest,
-) -> (Share, FetchResponse) {
-    let refused = |error_code| FetchResponse { error_code, ..FetchResponse::default() };
+) -> (MemoryPermit, FetchResponse) {
+    let error_response = |error_code| FetchResponse { error_code, ..FetchResponse::default() };
     let replica = request.replica_id.max(request.replica_state.replica_id);
     if replica >= BrokerId(0)
         && !broker.authorize(context, Operation::ClusterAction, Resource::Cluster)
     {
-        return (Share::default(), refused(ErrorCode::ClusterAuthorizationFailed));
+        return (MemoryPermit::default(), error_response(ErrorCode::ClusterAuthorizationFailed));
     }
-    let isolation = Isolation::of(replica, request.isolation_level);
+    let isolation = FetchIsolation::for_request(replica, request.isolation_level);
     let follower = (replica >= BrokerId(0))
         .then_some(Follower { broker: replica, epoch: request.replica_state.replica_epoch });
     if let Some(follower) = follower {
@@ -119,20 +123,21 @@ async fn fetch(
     let served_by = match context.api_version {
         // The id is in `replica_id` up to version 14 and in `replica_state` after; the other is -1.
         FETCH_FROM_FOLLOWER_FROM.. => {
-            ServedBy::of(request.replica_id.min(request.replica_state.replica_id))
+            ServedBy::for_replica(request.replica_id.min(request.replica_state.replica_id))
         }
         _ => ServedBy::Leader,
     };
     let limits = Limits::new(broker, &request, isolation);
     // The cap frees the connection of a client that has vanished without closing it.
     let deadline = Instant::now() + wait_max(&request).min(broker.config.connections_max_idle);
-    let begun = match begin_session(broker, context, request, follower.is_some()) {
-        Ok(begun) => begun,
-        Err(error) => return (Share::default(), refused(error)),
+    let session_context = match begin_session(broker, context, request, follower.is_some()) {
+        Ok(session_context) => session_context,
+        Err(error) => return (MemoryPermit::default(), error_response(error)),
     };
-    let fetch = Fetch { broker, context, begun: &begun, limits, follower, served_by };
-    let round = fetch.read_until(deadline).await;
-    fetch.respond(round)
+    let fetch =
+        Fetch { broker, context, session_context: &session_context, limits, follower, served_by };
+    let pass = fetch.read_until(deadline).await;
+    fetch.respond(pass)
 }
 
 fn wait_max(request: &FetchRequest) -> Duration {
@@ -143,16 +148,16 @@ fn begin_session(
     broker: &Broker,
     context: &RequestContext,
     request: FetchRequest,
-    is_followers: bool,
-) -> Result<Begun, ErrorCode> {
+    is_follower: bool,
+) -> Result<FetchContext, ErrorCode> {
     let by_id = context.api_version >= TOPIC_ID_FROM;
     let topic = |id: TopicId, name: TopicName| {
         if by_id { FetchTopic::Id(id) } else { FetchTopic::Name(name) }
     };
     let mut partitions = Vec::new();
-    for named in request.topics {
-        let topic = topic(named.topic_id, named.topic);
-        partitions.extend(named.partitions.into_iter().map(|partition| FetchPartition {
+    for requested in request.topics {
+        let topic = topic(requested.topic_id, requested.topic);
+        partitions.extend(requested.partitions.into_iter().map(|partition| FetchPartition {
             topic: topic.clone(),
             partition: partition.partition,
             fetch_offset: partition.fetch_offset,
@@ -164,26 +169,27 @@ fn begin_session(
         }));
     }
     let mut forgotten = Vec::new();
-    for named in request.forgotten_topics_data {
-        let topic = topic(named.topic_id, named.topic);
-        forgotten.extend(named.partitions.into_iter().map(|index| (topic.clone(), index)));
+    for requested in request.forgotten_topics_data {
+        let topic = topic(requested.topic_id, requested.topic);
+        forgotten.extend(requested.partitions.into_iter().map(|index| (topic.clone(), index)));
     }
     let session = SessionRequest {
         session_id: request.session_id,
         epoch: request.session_epoch,
-        names_topics_by_id: by_id,
-        is_followers,
+        uses_topic_ids: by_id,
+        is_follower,
         partitions,
         forgotten,
     };
-    let entropy = &broker.doors.entropy;
+    let entropy = &broker.env.entropy;
     let new_id = || i32::try_from(entropy.number() >> 33).expect("31 bits");
-    let begun = broker.replicas.fetch_sessions().begin(session, Instant::now(), new_id)?;
-    if let Some(limit) = &begun.session_limit {
+    let session_context =
+        broker.replicas.fetch_sessions().new_context(session, Instant::now(), new_id)?;
+    if let Some(limit) = &session_context.session_limit {
         // The fetch is served in full, and the client requests a session again with each fetch.
         debug!(peer = %context.connection.peer, "no fetch session: {limit}");
     }
-    Ok(begun)
+    Ok(session_context)
 }
 
 /// The size limits and isolation level of one response.
@@ -191,11 +197,11 @@ fn begin_session(
 struct Limits {
     bytes_min: usize,
     bytes_max: usize,
-    isolation: Isolation,
+    isolation: FetchIsolation,
 }
 
 impl Limits {
-    fn new(broker: &Broker, request: &FetchRequest, isolation: Isolation) -> Self {
+    fn new(broker: &Broker, request: &FetchRequest, isolation: FetchIsolation) -> Self {
         let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0);
         let bytes_max = bytes_max.min(broker.config.fetch_bytes_max);
         Self {
@@ -208,30 +214,30 @@ impl Limits {
 
 /// The result of one pass over all partitions of the fetch.
 #[derive(Default)]
-struct Round {
-    answers: Vec<(FetchKey, Answered)>,
+struct ReadPass {
+    results: Vec<(FetchKey, PartitionResult)>,
     bytes: usize,
     /// The response memory that the records hold.
-    share: Share,
+    permit: MemoryPermit,
     /// Whether an error or a diverging epoch requires an immediate response.
     urgent: bool,
 }
 
-struct Answered {
+struct PartitionResult {
     /// `None` if the read failed.
     partition: Option<Arc<Partition>>,
     data: PartitionData,
-    told: Option<Told>,
+    offsets: Option<CachedOffsets>,
     /// The offset up to which this fetch may read.
     readable_end: Offset,
 }
 
-impl Answered {
+impl PartitionResult {
     /// The fetch offset that follows the returned batches.
-    fn next_offset(&self, wanted: &FetchPartition) -> Offset {
+    fn next_offset(&self, requested: &FetchPartition) -> Offset {
         let records = self.data.records.as_deref().unwrap_or_default();
         let last = Batches::new(records).filter_map(Result::ok).last();
-        last.map_or(wanted.fetch_offset, |(header, _)| header.next_offset())
+        last.map_or(requested.fetch_offset, |(header, _)| header.next_offset())
     }
 }
 
@@ -245,7 +251,7 @@ struct ReadLimits {
 struct Fetch<'a> {
     broker: &'a Broker,
     context: &'a RequestContext,
-    begun: &'a Begun,
+    session_context: &'a FetchContext,
     limits: Limits,
     /// The requesting replica; `None` for a consumer.
     follower: Option<Follower>,
@@ -255,40 +261,40 @@ struct Fetch<'a> {
 impl Fetch<'_> {
     /// Reads until `min_bytes` are available, an immediate response is required, or the deadline
     /// passes.
-    async fn read_until(&self, mut deadline: Instant) -> Round {
+    async fn read_until(&self, mut deadline: Instant) -> ReadPass {
         // Only the first read updates the follower's position on the leader.
-        let mut acknowledges = self.follower;
-        let mut has_read_anew = false;
+        let mut follower_to_update = self.follower;
+        let mut has_reread = false;
         loop {
-            let round = self.read(acknowledges.take()).await;
-            let enough = round.bytes >= self.limits.bytes_min || self.is_cut(&round);
-            if enough || round.urgent || self.begun.partitions.is_empty() {
-                return round;
+            let pass = self.read(follower_to_update.take()).await;
+            let enough = pass.bytes >= self.limits.bytes_min || self.has_unread_records(&pass);
+            if enough || pass.urgent || self.session_context.partitions.is_empty() {
+                return pass;
             }
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() || self.broker.shutdown.draining.is_requested() {
-                return round;
+                return pass;
             }
-            let missing = self.limits.bytes_min - round.bytes;
+            let missing = self.limits.bytes_min - pass.bytes;
             let waiter = FetchWaiter::new(i64::try_from(missing).expect("a message's size"));
             // An append since the read shows as a different end offset, and triggers another read.
-            let changed = self.enroll(&waiter, &round);
+            let changed = self.register_waiter(&waiter, &pass);
             // Release the records and their memory permit while waiting; the next pass reads them
             // again.
-            drop(round);
-            if changed && !std::mem::replace(&mut has_read_anew, true) {
+            drop(pass);
+            if changed && !std::mem::replace(&mut has_reread, true) {
                 continue;
             }
             // Under constant appends, read at most once per `READING_INTERVAL`.
-            let at_most = if changed { left.min(READING_INTERVAL) } else { left };
+            let wait = if changed { left.min(READING_INTERVAL) } else { left };
             tokio::select! {
                 biased;
                 () = self.broker.shutdown.draining.requested() => {}
-                _in_time = timeout(at_most, waiter.woken()) => {}
+                _in_time = timeout(wait, waiter.woken()) => {}
                 // The high watermark has advanced. Respond soon: if this follower becomes leader
                 // below the minimum ISR, consumers see only up to the high watermark that it has
                 // received.
-                () = waiter.outdated().then(|()| sleep(HIGH_WATERMARK_LINGER)), if !bug!(ParkedFetchMissesHighWatermark) => {
+                () = waiter.wait_for_high_watermark().then(|()| sleep(HIGH_WATERMARK_LINGER)), if !bug!(ParkedFetchMissesHighWatermark) => {
                     deadline = Instant::now();
                 }
             }
@@ -297,15 +303,15 @@ impl Fetch<'_> {
 
     /// Registers the waiter with each partition. Returns whether a partition has changed since
     /// `round` was read.
-    fn enroll(&self, waiter: &Arc<FetchWaiter>, round: &Round) -> bool {
-        let mut both = self.begun.partitions.iter().zip(&round.answers);
-        both.any(|(wanted, (_, Answered { partition, readable_end, .. }))| {
+    fn register_waiter(&self, waiter: &Arc<FetchWaiter>, pass: &ReadPass) -> bool {
+        let mut pairs = self.session_context.partitions.iter().zip(&pass.results);
+        pairs.any(|(requested, (_, PartitionResult { partition, readable_end, .. }))| {
             partition.as_ref().is_some_and(|partition| {
-                partition.enroll(
+                partition.register_waiter(
                     waiter,
                     self.limits.isolation,
                     *readable_end,
-                    wanted.high_watermark,
+                    requested.high_watermark,
                 )
             })
         })
@@ -313,47 +319,49 @@ impl Fetch<'_> {
 
     /// Whether a size limit or a segment boundary ended a read early. Waiting for more bytes would
     /// then delay records that are already available.
-    fn is_cut(&self, round: &Round) -> bool {
-        let wanted = self.begun.partitions.iter();
-        let mut both = wanted.zip(&round.answers);
-        both.any(|(wanted, (_, answered))| answered.next_offset(wanted) < answered.readable_end)
+    fn has_unread_records(&self, pass: &ReadPass) -> bool {
+        let requested = self.session_context.partitions.iter();
+        let mut pairs = requested.zip(&pass.results);
+        pairs.any(|(requested, (_, result))| result.next_offset(requested) < result.readable_end)
     }
 
-    async fn read(&self, acknowledges: Option<Follower>) -> Round {
-        let began = Instant::now();
-        let answers = Vec::with_capacity(self.begun.partitions.len());
-        let mut round = Round { answers, ..Round::default() };
-        let mut turn = Turn::begin();
-        let bytes_max = self.limits.bytes_max.min(self.free_bytes() / MEMORY_PART);
-        for wanted in &self.begun.partitions {
-            turn.give_way().await;
+    async fn read(&self, follower_to_update: Option<Follower>) -> ReadPass {
+        let started_at = Instant::now();
+        let results = Vec::with_capacity(self.session_context.partitions.len());
+        let mut pass = ReadPass { results, ..ReadPass::default() };
+        let mut budget = YieldBudget::start();
+        let bytes_max = self.limits.bytes_max.min(self.free_bytes() / FREE_MEMORY_DIVISOR);
+        for requested in &self.session_context.partitions {
+            budget.maybe_yield().await;
             let left = ReadLimits {
                 // Concurrent fetches use the same budget.
-                bytes_max: bytes_max.saturating_sub(round.bytes).min(self.free_bytes()),
+                bytes_max: bytes_max.saturating_sub(pass.bytes).min(self.free_bytes()),
                 // The first batch of the first non-empty partition ignores the limits, so that an
                 // oversized batch cannot block the consumer (KIP-74).
-                first_whole: round.bytes == 0,
+                first_whole: pass.bytes == 0,
             };
             // Reserve the memory before a possibly slow disk read, so that concurrent fetches
             // account for it.
-            let wanted_bytes = usize::try_from(wanted.max_bytes).unwrap_or(0).min(left.bytes_max);
+            let requested_bytes =
+                usize::try_from(requested.max_bytes).unwrap_or(0).min(left.bytes_max);
             let memory = &self.broker.socket_server.response_memory;
-            let reserved = self.follower.is_none().then(|| memory.take_rest(wanted_bytes));
-            let answered = match self.read_partition(wanted, left, acknowledges, began).await {
-                Ok(answered) => answered,
-                Err(error) => {
-                    round.urgent = true;
-                    self.refused(wanted, error)
-                }
-            };
-            let bytes = answered.data.records.as_ref().map_or(0, Bytes::len);
-            round.bytes += bytes;
+            let reserved = self.follower.is_none().then(|| memory.acquire_up_to(requested_bytes));
+            let result =
+                match self.read_partition(requested, left, follower_to_update, started_at).await {
+                    Ok(result) => result,
+                    Err(error) => {
+                        pass.urgent = true;
+                        self.error_result(requested, error)
+                    }
+                };
+            let bytes = result.data.records.as_ref().map_or(0, Bytes::len);
+            pass.bytes += bytes;
             drop(reserved);
-            round.share.merge(memory.take_rest(bytes));
-            round.urgent |= answered.data.diverging_epoch != EpochEndOffset::default();
-            round.answers.push((wanted.key(), answered));
+            pass.permit.merge(memory.acquire_up_to(bytes));
+            pass.urgent |= result.data.diverging_epoch != EpochEndOffset::default();
+            pass.results.push((requested.key(), result));
         }
-        round
+        pass
     }
 
     /// The memory available to this response. Followers are exempt: they are few, and slow
@@ -365,38 +373,38 @@ impl Fetch<'_> {
         }
     }
 
-    fn partition(&self, wanted: &FetchPartition) -> Result<Arc<Partition>, ErrorCode> {
-        let (held, image) = (&self.broker.replicas.partitions, self.broker.image());
-        match &wanted.topic {
-            FetchTopic::Id(id) => held.by_id(&image, *id, wanted.partition),
-            FetchTopic::Name(name) => held.by_name(&image, name, wanted.partition),
+    fn partition(&self, requested: &FetchPartition) -> Result<Arc<Partition>, ErrorCode> {
+        let (hosted, image) = (&self.broker.replicas.partitions, self.broker.image());
+        match &requested.topic {
+            FetchTopic::Id(id) => hosted.by_id(&image, *id, requested.partition),
+            FetchTopic::Name(name) => hosted.by_name(&image, name, requested.partition),
         }
     }
 
     async fn read_partition(
         &self,
-        wanted: &FetchPartition,
+        requested: &FetchPartition,
         limits: ReadLimits,
-        acknowledges: Option<Follower>,
-        began: Instant,
-    ) -> Result<Answered, ErrorCode> {
-        let partition = self.partition(wanted)?;
+        follower_to_update: Option<Follower>,
+        started_at: Instant,
+    ) -> Result<PartitionResult, ErrorCode> {
+        let partition = self.partition(requested)?;
         let topic = Resource::Topic(partition.topic());
         if !self.broker.authorize(self.context, Operation::Read, topic) {
             return Err(ErrorCode::TopicAuthorizationFailed);
         }
         let spec = ReadSpec {
-            offset: wanted.fetch_offset,
-            bytes_max: usize::try_from(wanted.max_bytes).unwrap_or(0).min(limits.bytes_max),
-            first_whole: limits.first_whole,
+            offset: requested.fetch_offset,
+            bytes_max: usize::try_from(requested.max_bytes).unwrap_or(0).min(limits.bytes_max),
+            min_one_batch: limits.first_whole,
             isolation: self.limits.isolation,
             served_by: self.served_by,
-            follower: acknowledges,
-            log_start_offset: wanted.log_start_offset,
-            current_leader_epoch: wanted.current_leader_epoch,
-            last_fetched_epoch: wanted.last_fetched_epoch,
+            follower: follower_to_update,
+            log_start_offset: requested.log_start_offset,
+            current_leader_epoch: requested.current_leader_epoch,
+            last_fetched_epoch: requested.last_fetched_epoch,
         };
-        match self.read_bytes(&partition, &spec, wanted).await {
+        match self.read_bytes(&partition, &spec, requested).await {
             Err(ErrorCode::OffsetOutOfRange)
                 if self.follower.is_none()
                     && partition.leader_log_start_offset() < Some(spec.offset)
@@ -404,8 +412,8 @@ impl Fetch<'_> {
             {
                 // The offset is past the log end, but a newer leader may have it. Confirm
                 // leadership before reporting OFFSET_OUT_OF_RANGE.
-                self.broker.read_barrier.wait(began).await?;
-                self.read_bytes(&partition, &spec, wanted).await
+                self.broker.read_barrier.wait(started_at).await?;
+                self.read_bytes(&partition, &spec, requested).await
             }
             read => read,
         }
@@ -415,12 +423,12 @@ impl Fetch<'_> {
         &self,
         partition: &Arc<Partition>,
         spec: &ReadSpec,
-        wanted: &FetchPartition,
-    ) -> Result<Answered, ErrorCode> {
+        requested: &FetchPartition,
+    ) -> Result<PartitionResult, ErrorCode> {
         let read = partition.read(spec)?;
-        let Read { told, readable_end, diverging, aborted, may_join_isr, slice } = read;
+        let LogReadInfo { offsets, readable_end, diverging, aborted, may_join_isr, slice } = read;
         if may_join_isr {
-            self.broker.replicas.alter_partition.look_at(partition);
+            self.broker.replicas.alter_partition.schedule_isr_check(partition);
         }
         let mut records = match slice {
             Some(slice) => partition.read_slice(slice, spec.offset).await?,
@@ -429,10 +437,10 @@ impl Fetch<'_> {
         // Skip the empty batches that compaction leaves. Followers need them, but some consumers,
         // such as KafkaJS, advance only past a record.
         while self.follower.is_none()
-            && let Some(next) = end_of_nothing(&records)
+            && let Some(next) = end_of_empty_batches(&records)
             && next < readable_end
         {
-            let first = if spec.first_whole { FirstBatch::Whole } else { FirstBatch::Limited };
+            let first = if spec.min_one_batch { FirstBatch::Whole } else { FirstBatch::Limited };
             match partition.read_committed(next, readable_end, spec.bytes_max, first).await? {
                 more if more.is_empty() => break,
                 more => records = more,
@@ -442,10 +450,10 @@ impl Fetch<'_> {
             EpochEndOffset { epoch, end_offset: end }
         });
         let data = PartitionData {
-            partition_index: wanted.partition,
-            high_watermark: told.high_watermark,
-            last_stable_offset: told.last_stable_offset,
-            log_start_offset: told.log_start_offset,
+            partition_index: requested.partition,
+            high_watermark: offsets.high_watermark,
+            last_stable_offset: offsets.last_stable_offset,
+            log_start_offset: offsets.log_start_offset,
             diverging_epoch,
             aborted_transactions: aborted,
             preferred_read_replica: BrokerId(-1),
@@ -455,11 +463,11 @@ impl Fetch<'_> {
         let partition = Some(Arc::clone(partition));
         // A diverging fetcher truncates and ignores these offsets, so the session must not cache
         // them.
-        let told = diverging.is_none().then_some(told);
-        Ok(Answered { partition, data, told, readable_end })
+        let offsets = diverging.is_none().then_some(offsets);
+        Ok(PartitionResult { partition, data, offsets, readable_end })
     }
 
-    fn refused(&self, wanted: &FetchPartition, error_code: ErrorCode) -> Answered {
+    fn error_result(&self, requested: &FetchPartition, error_code: ErrorCode) -> PartitionResult {
         let error_code = match error_code {
             ErrorCode::KafkaStorageError
                 if self.context.api_version <= WITHOUT_STORAGE_ERRORS_UP_TO =>
@@ -469,7 +477,7 @@ impl Fetch<'_> {
             other => other,
         };
         let mut data = PartitionData {
-            partition_index: wanted.partition,
+            partition_index: requested.partition,
             error_code,
             high_watermark: Offset(-1),
             preferred_read_replica: BrokerId(-1),
@@ -478,28 +486,33 @@ impl Fetch<'_> {
         };
         if error_code == ErrorCode::OffsetOutOfRange && self.follower.is_some() {
             // The log start offset saves the follower a ListOffsets request.
-            let start = self.partition(wanted).ok().and_then(|at| at.leader_log_start_offset());
+            let start = self.partition(requested).ok().and_then(|at| at.leader_log_start_offset());
             data.log_start_offset = start.unwrap_or(data.log_start_offset);
         }
-        Answered { partition: None, data, told: None, readable_end: Offset(-1) }
+        PartitionResult { partition: None, data, offsets: None, readable_end: Offset(-1) }
     }
 
-    fn respond(&self, round: Round) -> (Share, FetchResponse) {
+    fn respond(&self, pass: ReadPass) -> (MemoryPermit, FetchResponse) {
         let mut sessions = self.broker.replicas.fetch_sessions();
         let mut topics: Vec<FetchableTopicResponse> = Vec::new();
-        let mut places: BTreeMap<FetchTopic, usize> = BTreeMap::new();
-        for (key, answered) in round.answers {
-            let bytes = answered.data.records.as_ref().map_or(0, Bytes::len);
+        let mut topic_indexes: BTreeMap<FetchTopic, usize> = BTreeMap::new();
+        for (key, result) in pass.results {
+            let bytes = result.data.records.as_ref().map_or(0, Bytes::len);
             let has_records = bytes > 0;
-            if let Some(partition) = answered.partition.filter(|_| has_records) {
+            if let Some(partition) = result.partition.filter(|_| has_records) {
                 partition.count_sent(bytes, self.follower.is_some());
             }
-            let news = sessions.tell(self.begun.session_id, &key, answered.told, has_records);
-            let diverges = answered.data.diverging_epoch != EpochEndOffset::default();
-            if self.begun.incremental && !news && !diverges {
+            let has_changed = sessions.update_response(
+                self.session_context.session_id,
+                &key,
+                result.offsets,
+                has_records,
+            );
+            let diverges = result.data.diverging_epoch != EpochEndOffset::default();
+            if self.session_context.incremental && !has_changed && !diverges {
                 continue;
             }
-            let place = *places.entry(key.0.clone()).or_insert_with(|| {
+            let topic_index = *topic_indexes.entry(key.0.clone()).or_insert_with(|| {
                 let mut topic = FetchableTopicResponse::default();
                 match key.0 {
                     FetchTopic::Id(id) => topic.topic_id = id,
@@ -508,21 +521,21 @@ impl Fetch<'_> {
                 topics.push(topic);
                 topics.len() - 1
             });
-            topics[place].partitions.push(answered.data);
+            topics[topic_index].partitions.push(result.data);
         }
         drop(sessions);
         let mut response = FetchResponse {
-            session_id: self.begun.session_id,
+            session_id: self.session_context.session_id,
             responses: topics,
             ..FetchResponse::default()
         };
         add_to_fetch(&self.broker.image(), &self.context.connection.listener, &mut response);
-        (round.share, response)
+        (pass.permit, response)
     }
 }
 
 /// The offset after the last batch, if there are batches and all of them are empty.
-fn end_of_nothing(batches: &[u8]) -> Option<Offset> {
+fn end_of_empty_batches(batches: &[u8]) -> Option<Offset> {
     let mut headers = Batches::new(batches).map_while(Result::ok).map(|(header, _)| header);
     let first = headers.next().filter(|first| first.record_count == 0)?;
     headers.try_fold(first.next_offset(), |_, header| {

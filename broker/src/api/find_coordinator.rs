@@ -15,7 +15,7 @@ use protocol::{
 
 use crate::{
     api::{Broker, RequestContext, auto_creation},
-    coordinators::group::{OFFSETS_TOPIC, partition_of},
+    coordinators::group::{OFFSETS_TOPIC, partition_for},
     security::{Operation, Resource},
 };
 
@@ -35,10 +35,10 @@ pub(super) async fn handle(
     if request.key_type == KEY_GROUP && !has_offsets_topic() {
         auto_creation::create_offsets_topic(&broker, &context).await;
     }
-    let (mut asked, mut coordinators) = (BTreeSet::new(), Vec::new());
+    let (mut seen, mut coordinators) = (BTreeSet::new(), Vec::new());
     for key in keys {
         // Duplicates are skipped.
-        if asked.insert(key.clone()) {
+        if seen.insert(key.clone()) {
             coordinators.push(find(&broker, &context, request.key_type, key));
         }
     }
@@ -60,11 +60,11 @@ fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: String) ->
     let found = match key_type {
         KEY_GROUP => coordinator_of(broker, context, &key),
         KEY_TRANSACTION => {
-            let may =
+            let is_authorized =
                 broker.authorize(context, Operation::Describe, Resource::TransactionalId(&key));
-            let refused = ErrorCode::TransactionalIdAuthorizationFailed;
+            let denied = ErrorCode::TransactionalIdAuthorizationFailed;
             // Not COORDINATOR_NOT_AVAILABLE, which clients would retry until they time out.
-            Err(if may { ErrorCode::InvalidRequest } else { refused })
+            Err(if is_authorized { ErrorCode::InvalidRequest } else { denied })
         }
         _ => Err(ErrorCode::InvalidRequest),
     };
@@ -77,7 +77,7 @@ fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: String) ->
             node_id: BrokerId(-1),
             port: -1,
             error_code,
-            error_message: Some(explain(broker, key_type, error_code)),
+            error_message: Some(error_message(broker, key_type, error_code)),
             ..Coordinator::default()
         },
     }
@@ -85,11 +85,11 @@ fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: String) ->
 
 /// The error message. It names the cause if the cluster has too few brokers for
 /// `__consumer_offsets`, since clients would otherwise retry forever without a clue.
-fn explain(broker: &Broker, key_type: i8, error_code: ErrorCode) -> String {
+fn error_message(broker: &Broker, key_type: i8, error_code: ErrorCode) -> String {
     let image = broker.image();
     let needed = usize::from(broker.config.offsets_topic.replication_factor.unsigned_abs());
-    let there = image.brokers().unfenced().count();
-    let is_too_small = there < needed && image.topics().get(OFFSETS_TOPIC).is_none();
+    let unfenced = image.brokers().unfenced().count();
+    let is_too_small = unfenced < needed && image.topics().get(OFFSETS_TOPIC).is_none();
     match error_code {
         ErrorCode::InvalidRequest if key_type == KEY_TRANSACTION => {
             "Ottla has no transactions yet: use an idempotent producer without transactional.id"
@@ -97,7 +97,7 @@ fn explain(broker: &Broker, key_type: i8, error_code: ErrorCode) -> String {
         }
         ErrorCode::CoordinatorNotAvailable if key_type == KEY_GROUP && is_too_small => format!(
             "{OFFSETS_TOPIC} needs {needed} brokers (offsets.topic.replication.factor), but the \
-             number of unfenced brokers is {there}"
+             number of unfenced brokers is {unfenced}"
         ),
         _ => error_code.to_string(),
     }
@@ -112,7 +112,7 @@ fn coordinator_of(
         return Err(ErrorCode::GroupAuthorizationFailed);
     }
     let image = broker.image();
-    let found = partition_of(&image, &GroupId::from(group)).and_then(|at| {
+    let found = partition_for(&image, &GroupId::from(group)).and_then(|at| {
         let partition = image.topics().get(OFFSETS_TOPIC)?.partition(at.partition)?;
         let leader = image.brokers().get(partition.leader?).filter(|leader| !leader.fenced)?;
         let endpoint = leader.endpoint(&context.connection.listener)?;

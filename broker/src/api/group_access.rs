@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use coordinator::{Effects, Groups, Joiner, Now, Response, Ticket};
+use coordinator::{ClientContext, Effects, Groups, Now, RequestId, Response};
 use protocol::{ErrorCode, GroupId};
 
 use crate::{
     api::{Broker, RequestContext},
     coordinators::{
-        group::{Appended, GroupShard},
+        group::{AppendedOffsets, GroupShard},
         runtime::Shard,
     },
     security::{Operation, Resource},
@@ -31,30 +31,30 @@ pub(super) fn coordinator_of(
 }
 
 /// The client details that the coordinator records for a joining member.
-pub(super) fn joiner(broker: &Broker, context: &RequestContext) -> Joiner {
-    Joiner {
+pub(super) fn client_context(broker: &Broker, context: &RequestContext) -> ClientContext {
+    ClientContext {
         api_version: context.api_version,
         client_id: context.client_id.clone().unwrap_or_default(),
         // The format of Java's `InetAddress::toString`, which Kafka's tools display.
         client_host: format!("/{}", context.connection.peer.ip()),
-        random: broker.doors.entropy.uuid(),
+        random: broker.env.entropy.uuid(),
     }
 }
 
 /// Submits a request to the group's coordinator, and waits for its response.
 ///
 /// Errors: as [`coordinator_of`], and COORDINATOR_LOAD_IN_PROGRESS.
-pub(super) async fn ask(
+pub(super) async fn submit(
     broker: &Broker,
     context: &RequestContext,
     group: &GroupId,
     operation: Operation,
-    request: impl FnOnce(&mut Groups, Ticket, &Appended<'_>, Now) -> Effects,
+    request: impl FnOnce(&mut Groups, RequestId, &AppendedOffsets<'_>, Now) -> Effects,
 ) -> Result<Response, ErrorCode> {
     let coordinator = coordinator_of(broker, context, group, operation)?;
     coordinator
-        .submit(|shard, ticket, now| {
-            shard.decide(|groups, offsets| request(groups, ticket, offsets, now))
+        .submit(|shard, request_id, now| {
+            shard.decide(|groups, offsets| request(groups, request_id, offsets, now))
         })
         .await
 }

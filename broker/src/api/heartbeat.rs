@@ -19,10 +19,10 @@ pub(super) async fn handle(
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
     let coordinator = coordinator_of(&broker, &context, &request.group_id, Operation::Read);
-    let answer = coordinator.and_then(|coordinator| {
+    let result = coordinator.and_then(|coordinator| {
         coordinator.serve(|shard, now| shard.groups().heartbeat(&request, now))
     });
-    answer.unwrap_or_else(|error_code| HeartbeatResponse {
+    result.unwrap_or_else(|error_code| HeartbeatResponse {
         error_code: match error_code {
             // While the coordinator loads, members are presumed alive and need not act.
             ErrorCode::CoordinatorLoadInProgress => ErrorCode::None,

@@ -41,7 +41,10 @@ impl Alteration for IncrementalAlterConfigsRequest {
     }
 
     fn is_applied(image: &ClusterImage, id: &ConfigResource, resource: &Self::Resource) -> bool {
-        resource.configs.iter().all(|config| shows(image.configs().get(id, &config.name), config))
+        resource
+            .configs
+            .iter()
+            .all(|config| reflects_operation(image.configs().get(id, &config.name), config))
     }
 
     fn results(response: &Self::Response) -> &[AlterConfigsResourceResponse] {
@@ -57,16 +60,16 @@ impl Alteration for IncrementalAlterConfigsRequest {
     }
 }
 
-fn shows(value: Option<&str>, config: &AlterableConfig) -> bool {
-    let given = config.value.as_deref().unwrap_or_default();
-    let has = |element: &str| {
+fn reflects_operation(value: Option<&str>, config: &AlterableConfig) -> bool {
+    let operand = config.value.as_deref().unwrap_or_default();
+    let contains = |element: &str| {
         value.is_some_and(|value| value.split(',').any(|own| own.trim() == element.trim()))
     };
     match config.config_operation {
-        SET => value == Some(given),
+        SET => value == Some(operand),
         DELETE => value.is_none(),
-        APPEND => given.split(',').all(has),
-        SUBTRACT => !given.split(',').any(has),
+        APPEND => operand.split(',').all(contains),
+        SUBTRACT => !operand.split(',').any(contains),
         _ => true,
     }
 }
@@ -82,13 +85,13 @@ mod tests {
             value: Some(value.to_owned()),
             ..AlterableConfig::default()
         };
-        assert!(shows(Some("5"), &config(SET, "5")));
-        assert!(!shows(Some("4"), &config(SET, "5")));
-        assert!(!shows(None, &config(SET, "5")));
-        assert!(shows(None, &config(DELETE, "")));
-        assert!(shows(Some("compact, delete"), &config(APPEND, "delete")));
-        assert!(!shows(Some("compact"), &config(APPEND, "delete")));
-        assert!(shows(Some("compact"), &config(SUBTRACT, "delete")));
-        assert!(!shows(Some("compact,delete"), &config(SUBTRACT, "delete")));
+        assert!(reflects_operation(Some("5"), &config(SET, "5")));
+        assert!(!reflects_operation(Some("4"), &config(SET, "5")));
+        assert!(!reflects_operation(None, &config(SET, "5")));
+        assert!(reflects_operation(None, &config(DELETE, "")));
+        assert!(reflects_operation(Some("compact, delete"), &config(APPEND, "delete")));
+        assert!(!reflects_operation(Some("compact"), &config(APPEND, "delete")));
+        assert!(reflects_operation(Some("compact"), &config(SUBTRACT, "delete")));
+        assert!(!reflects_operation(Some("compact,delete"), &config(SUBTRACT, "delete")));
     }
 }

@@ -20,13 +20,16 @@ pub(super) async fn handle(
     context: RequestContext,
     request: JoinGroupRequest,
 ) -> JoinGroupResponse {
-    let joiner = group_access::joiner(&broker, &context);
+    let client = group_access::client_context(&broker, &context);
     let (group, member_id) = (request.group_id.clone(), request.member_id.clone());
-    let answer =
-        group_access::ask(&broker, &context, &group, Operation::Read, |groups, ticket, _, now| {
-            groups.join_group(ticket, &joiner, request, now)
-        });
-    match answer.await {
+    let result = group_access::submit(
+        &broker,
+        &context,
+        &group,
+        Operation::Read,
+        |groups, request_id, _, now| groups.join_group(request_id, &client, request, now),
+    );
+    match result.await {
         Ok(Response::JoinGroup(response)) => response,
         Ok(other) => unreachable!("unexpected response to JoinGroup: {other:?}"),
         Err(error_code) => JoinGroupResponse {

@@ -17,11 +17,14 @@ pub(super) async fn handle(
     request: LeaveGroupRequest,
 ) -> LeaveGroupResponse {
     let (group, version) = (request.group_id.clone(), context.api_version);
-    let answer =
-        group_access::ask(&broker, &context, &group, Operation::Read, |groups, ticket, _, now| {
-            groups.leave_group(ticket, version, request, now)
-        });
-    match answer.await {
+    let result = group_access::submit(
+        &broker,
+        &context,
+        &group,
+        Operation::Read,
+        |groups, request_id, _, now| groups.leave_group(request_id, version, request, now),
+    );
+    match result.await {
         Ok(Response::LeaveGroup(response)) => response,
         Ok(other) => unreachable!("unexpected response to LeaveGroup: {other:?}"),
         Err(error_code) => LeaveGroupResponse { error_code, ..LeaveGroupResponse::default() },

@@ -16,10 +16,10 @@ use tokio::time::Instant;
 use crate::{
     api::{Broker, RequestContext},
     replica_manager::{
-        partition::{Isolation, OffsetAt, OffsetFound},
+        partition::{FetchIsolation, OffsetSpec, TimestampAndOffset},
         served_by::ServedBy,
     },
-    runtime::Turn,
+    runtime::YieldBudget,
     security::{Operation, Resource},
 };
 
@@ -31,26 +31,29 @@ pub(super) async fn handle(
     context: RequestContext,
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
-    let began = Instant::now();
-    let served_by = ServedBy::of(request.replica_id);
+    let started_at = Instant::now();
+    let served_by = ServedBy::for_replica(request.replica_id);
     let isolation = match served_by {
         // Unlike its Fetch, the debugging replica's ListOffsets sees the whole log, as in Kafka.
-        ServedBy::AnyReplica => Isolation::LogEnd,
-        ServedBy::Leader => Isolation::of(request.replica_id, request.isolation_level),
+        ServedBy::AnyReplica => FetchIsolation::LogEnd,
+        ServedBy::Leader => {
+            FetchIsolation::for_request(request.replica_id, request.isolation_level)
+        }
     };
-    let named_twice = named_twice(&request);
-    let mut turn = Turn::begin();
+    let duplicates = duplicate_partitions(&request);
+    let mut budget = YieldBudget::start();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for wanted in topic.partitions {
-            turn.give_way().await;
-            let found = if named_twice.contains(&(topic.name.clone(), wanted.partition_index)) {
+        for requested in topic.partitions {
+            budget.maybe_yield().await;
+            let found = if duplicates.contains(&(topic.name.clone(), requested.partition_index)) {
                 Err(ErrorCode::InvalidRequest)
             } else {
-                find(&broker, &context, &topic.name, &wanted, isolation, served_by, began).await
+                find(&broker, &context, &topic.name, &requested, isolation, served_by, started_at)
+                    .await
             };
-            partitions.push(answer(&wanted, found));
+            partitions.push(partition_response(&requested, found));
         }
         topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
     }
@@ -59,36 +62,37 @@ pub(super) async fn handle(
 
 /// The partitions that a request lists more than once. They are rejected: each lookup may read from
 /// disk, and one request must not trigger millions.
-fn named_twice(request: &ListOffsetsRequest) -> BTreeSet<(TopicName, PartitionIndex)> {
-    let mut named = BTreeSet::new();
+fn duplicate_partitions(request: &ListOffsetsRequest) -> BTreeSet<(TopicName, PartitionIndex)> {
+    let mut seen = BTreeSet::new();
     let topics = request.topics.iter();
     let all = topics.flat_map(|topic| {
-        topic.partitions.iter().map(|wanted| (topic.name.clone(), wanted.partition_index))
+        topic.partitions.iter().map(|requested| (topic.name.clone(), requested.partition_index))
     });
-    all.filter(|partition| !named.insert(partition.clone())).collect()
+    all.filter(|partition| !seen.insert(partition.clone())).collect()
 }
 
 async fn find(
     broker: &Broker,
     context: &RequestContext,
     topic: &TopicName,
-    wanted: &ListOffsetsPartition,
-    isolation: Isolation,
+    requested: &ListOffsetsPartition,
+    isolation: FetchIsolation,
     served_by: ServedBy,
-    began: Instant,
-) -> Result<Option<OffsetFound>, ErrorCode> {
+    started_at: Instant,
+) -> Result<Option<TimestampAndOffset>, ErrorCode> {
     if !broker.authorize(context, Operation::Describe, Resource::Topic(topic)) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
-    let at = OffsetAt::from_request(wanted.timestamp, context.api_version)?;
+    let at = OffsetSpec::from_request(requested.timestamp, context.api_version)?;
     let partition =
-        broker.replicas.partitions.by_name(&broker.image(), topic, wanted.partition_index)?;
-    let find =
-        || partition.find_offset(at, isolation, served_by, wanted.current_leader_epoch, began);
+        broker.replicas.partitions.by_name(&broker.image(), topic, requested.partition_index)?;
+    let find = || {
+        partition.find_offset(at, isolation, served_by, requested.current_leader_epoch, started_at)
+    };
     let found = match find().await {
         // A newer leader may have a matching record. Confirm leadership before reporting none.
-        Ok(None) if at != OffsetAt::NoTier && !bug!(DeposedLeaderReportsOutOfRange) => {
-            broker.read_barrier.wait(began).await?;
+        Ok(None) if at != OffsetSpec::Tiered && !bug!(DeposedLeaderReportsOutOfRange) => {
+            broker.read_barrier.wait(started_at).await?;
             find().await
         }
         found => found,
@@ -102,22 +106,22 @@ async fn find(
     })
 }
 
-fn answer(
-    wanted: &ListOffsetsPartition,
-    found: Result<Option<OffsetFound>, ErrorCode>,
+fn partition_response(
+    requested: &ListOffsetsPartition,
+    found: Result<Option<TimestampAndOffset>, ErrorCode>,
 ) -> ListOffsetsPartitionResponse {
     let (error_code, found) = match found {
         Ok(found) => (ErrorCode::None, found),
         Err(error) => (error, None),
     };
     // No record at or after the timestamp is not an error: the offset and timestamp are -1.
-    let found = found.unwrap_or(OffsetFound {
+    let found = found.unwrap_or(TimestampAndOffset {
         timestamp: Timestamp(-1),
         offset: Offset(-1),
         leader_epoch: LeaderEpoch(-1),
     });
     ListOffsetsPartitionResponse {
-        partition_index: wanted.partition_index,
+        partition_index: requested.partition_index,
         error_code,
         timestamp: found.timestamp,
         offset: found.offset,

@@ -27,21 +27,22 @@ pub(super) async fn handle(
     context: RequestContext,
     request: MetadataRequest,
 ) -> MetadataResponse {
-    let wanted = Wanted::new(&request, context.api_version);
-    if let Wanted::Named(names) = &wanted
+    let requested = RequestedTopics::new(&request, context.api_version);
+    if let RequestedTopics::ByName(names) = &requested
         && request.allow_auto_topic_creation
         && broker.config.auto_create_topics_enable
     {
         auto_creation::create_missing(&broker, &context, names).await;
     }
     let image = broker.image();
-    let view = View { broker: &broker, context: &context, image: &image, request: &request };
-    let brokers = view.brokers();
+    let builder =
+        ResponseBuilder { broker: &broker, context: &context, image: &image, request: &request };
+    let brokers = builder.brokers();
     MetadataResponse {
         cluster_id: Some(broker.cluster.cluster_id.clone()),
-        controller_id: one_for_the_controller(&broker, brokers.iter().map(|b| b.node_id)),
+        controller_id: reported_controller_id(&broker, brokers.iter().map(|b| b.node_id)),
         brokers,
-        topics: view.topics(wanted),
+        topics: builder.topics(requested),
         cluster_authorized_operations: match request.include_cluster_authorized_operations {
             false => i32::MIN,
             true if !broker.authorize(&context, Operation::Describe, Resource::Cluster) => 0,
@@ -53,32 +54,32 @@ pub(super) async fn handle(
 
 /// The `controller_id` reported to clients: the active controller if it is a live broker, otherwise
 /// any live broker, since all of them forward. -1 if no broker is live.
-pub(super) fn one_for_the_controller(
+pub(super) fn reported_controller_id(
     broker: &Broker,
     live: impl Iterator<Item = BrokerId> + Clone,
 ) -> BrokerId {
-    preferred([broker.cluster.active_controller.leader(), Some(broker.id())], live)
+    first_live([broker.cluster.active_controller.leader(), Some(broker.id())], live)
 }
 
-fn preferred(
-    wanted: [Option<BrokerId>; 2],
+fn first_live(
+    candidates: [Option<BrokerId>; 2],
     mut live: impl Iterator<Item = BrokerId> + Clone,
 ) -> BrokerId {
     let is_live = |id: &BrokerId| live.clone().any(|live| live == *id);
-    let wanted = wanted.into_iter().flatten().find(is_live);
-    wanted.or_else(|| live.next()).unwrap_or(BrokerId(-1))
+    let candidate = candidates.into_iter().flatten().find(is_live);
+    candidate.or_else(|| live.next()).unwrap_or(BrokerId(-1))
 }
 
 /// The requested topics, without duplicates.
-enum Wanted {
+enum RequestedTopics {
     All,
-    Named(Vec<TopicName>),
+    ByName(Vec<TopicName>),
     ById(Vec<TopicId>),
     /// Topic ids in a version that does not support them, or a topic with neither id nor name.
     Invalid(Vec<TopicId>),
 }
 
-impl Wanted {
+impl RequestedTopics {
     fn new(request: &MetadataRequest, version: i16) -> Self {
         let Some(topics) = &request.topics else { return Self::All };
         if version == 0 && topics.is_empty() {
@@ -88,29 +89,32 @@ impl Wanted {
         let ids = topics.iter().map(|topic| topic.topic_id);
         if ids.clone().any(|id| id != TopicId::ZERO) {
             return match version {
-                BY_ID_FROM.. => Self::ById(once(ids.filter(|id| *id != TopicId::ZERO))),
-                _ => Self::Invalid(once(ids)),
+                BY_ID_FROM.. => Self::ById(deduplicate(ids.filter(|id| *id != TopicId::ZERO))),
+                _ => Self::Invalid(deduplicate(ids)),
             };
         }
         let names: Option<Vec<_>> = topics.iter().map(|topic| topic.name.clone()).collect();
-        names.map_or_else(|| Self::Invalid(once(ids)), |names| Self::Named(once(names.into_iter())))
+        names.map_or_else(
+            || Self::Invalid(deduplicate(ids)),
+            |names| Self::ByName(deduplicate(names.into_iter())),
+        )
     }
 }
 
 /// Removes duplicates, keeping the first occurrence.
-fn once<T: Ord + Clone>(items: impl Iterator<Item = T>) -> Vec<T> {
+fn deduplicate<T: Ord + Clone>(items: impl Iterator<Item = T>) -> Vec<T> {
     let mut seen = BTreeSet::new();
     items.filter(|item| seen.insert(item.clone())).collect()
 }
 
-struct View<'a> {
+struct ResponseBuilder<'a> {
     broker: &'a Broker,
     context: &'a RequestContext,
     image: &'a ClusterImage,
     request: &'a MetadataRequest,
 }
 
-impl View<'_> {
+impl ResponseBuilder<'_> {
     fn brokers(&self) -> Vec<MetadataResponseBroker> {
         let listener = &self.context.connection.listener;
         self.image
@@ -128,18 +132,20 @@ impl View<'_> {
             .collect()
     }
 
-    fn topics(&self, wanted: Wanted) -> Vec<MetadataResponseTopic> {
-        match wanted {
-            Wanted::All => {
+    fn topics(&self, requested: RequestedTopics) -> Vec<MetadataResponseTopic> {
+        match requested {
+            RequestedTopics::All => {
                 let topics = self.image.topics().iter();
                 topics
                     .filter(|topic| self.may_describe(&topic.name))
                     .map(|t| self.topic(t))
                     .collect()
             }
-            Wanted::Named(names) => names.into_iter().map(|name| self.named(name)).collect(),
-            Wanted::ById(ids) => ids.into_iter().map(|id| self.by_id(id)).collect(),
-            Wanted::Invalid(ids) => ids
+            RequestedTopics::ByName(names) => {
+                names.into_iter().map(|name| self.by_name(name)).collect()
+            }
+            RequestedTopics::ById(ids) => ids.into_iter().map(|id| self.by_id(id)).collect(),
+            RequestedTopics::Invalid(ids) => ids
                 .into_iter()
                 .map(|topic_id| MetadataResponseTopic {
                     error_code: ErrorCode::InvalidRequest,
@@ -151,7 +157,7 @@ impl View<'_> {
         }
     }
 
-    fn named(&self, name: TopicName) -> MetadataResponseTopic {
+    fn by_name(&self, name: TopicName) -> MetadataResponseTopic {
         let error_code = if !self.may_describe(&name) {
             ErrorCode::TopicAuthorizationFailed
         } else if let Some(topic) = self.image.topics().get(name.as_str()) {
@@ -245,18 +251,18 @@ mod tests {
 
     #[test]
     fn deduplicate_keeps_first_occurrences_in_order() {
-        assert_eq!(once([3, 1, 3, 2, 1].into_iter()), [3, 1, 2]);
+        assert_eq!(deduplicate([3, 1, 3, 2, 1].into_iter()), [3, 1, 2]);
     }
 
     #[test]
     fn reported_controller_is_a_live_broker() {
-        let told = |active: Option<i32>, own, live: &[i32]| {
-            let wanted = [active.map(BrokerId), Some(BrokerId(own))];
-            preferred(wanted, live.iter().copied().map(BrokerId)).0
+        let reported = |active: Option<i32>, own, live: &[i32]| {
+            let candidates = [active.map(BrokerId), Some(BrokerId(own))];
+            first_live(candidates, live.iter().copied().map(BrokerId)).0
         };
-        assert_eq!(told(Some(1), 2, &[1, 2]), 1);
-        assert_eq!(told(Some(100), 2, &[1, 2]), 2);
-        assert_eq!(told(None, 3, &[1, 2]), 1);
-        assert_eq!(told(None, 3, &[]), -1);
+        assert_eq!(reported(Some(1), 2, &[1, 2]), 1);
+        assert_eq!(reported(Some(100), 2, &[1, 2]), 2);
+        assert_eq!(reported(None, 3, &[1, 2]), 1);
+        assert_eq!(reported(None, 3, &[]), -1);
     }
 }

@@ -6,24 +6,24 @@ use std::sync::Arc;
 use controller::metadata_poll::{MetadataPollRequest, MetadataPollResponse};
 use protocol::ErrorCode;
 
-use crate::api::{Broker, RequestContext, active_controller::controller_for_nodes};
+use crate::api::{Broker, RequestContext, active_controller::controller_for_cluster_action};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
     request: MetadataPollRequest,
 ) -> MetadataPollResponse {
-    let answered = async {
-        let controller = controller_for_nodes(&broker, &context)?;
+    let result = async {
+        let controller = controller_for_cluster_action(&broker, &context)?;
         tokio::select! {
             biased;
             // End the long poll at shutdown, so that the broker moves to another controller at
             // once.
             () = broker.shutdown.draining.requested() => Err(ErrorCode::NotController),
-            answered = controller.metadata_poll(request) => answered,
+            result = controller.metadata_poll(request) => result,
         }
     };
-    answered.await.unwrap_or_else(|error_code| MetadataPollResponse {
+    result.await.unwrap_or_else(|error_code| MetadataPollResponse {
         error_code,
         ..MetadataPollResponse::default()
     })

@@ -28,17 +28,17 @@ pub(super) async fn handle(
     mut request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
     let mut topics = Vec::with_capacity(request.topics.len());
-    let mut asked = Vec::with_capacity(request.topics.len());
+    let mut to_commit = Vec::with_capacity(request.topics.len());
     for topic in std::mem::take(&mut request.topics) {
-        let (known, answered) = sort_out(&broker, &context, topic);
-        asked.push(known);
-        topics.push(answered);
+        let (valid, rejected) = validate_topic(&broker, &context, topic);
+        to_commit.push(valid);
+        topics.push(rejected);
     }
-    if asked.iter().any(|topic| !topic.partitions.is_empty()) {
-        let partitions = asked.iter().map(|topic| indexes(topic).collect::<Vec<_>>());
+    if to_commit.iter().any(|topic| !topic.partitions.is_empty()) {
+        let partitions = to_commit.iter().map(|topic| indexes(topic).collect::<Vec<_>>());
         let partitions: Vec<_> = partitions.collect();
         // Topics with no valid partition stay in the list, so that the results line up by index.
-        request.topics = asked;
+        request.topics = to_commit;
         match commit(&broker, &context, request).await {
             Ok(committed) => {
                 for (topic, result) in topics.iter_mut().zip(committed.topics) {
@@ -62,7 +62,7 @@ fn indexes(topic: &OffsetCommitRequestTopic) -> impl Iterator<Item = PartitionIn
 }
 
 /// Splits a topic into the partitions to commit and error responses for the rest.
-fn sort_out(
+fn validate_topic(
     broker: &Broker,
     context: &RequestContext,
     mut topic: OffsetCommitRequestTopic,
@@ -87,7 +87,7 @@ fn sort_out(
         Ok(_) => ErrorCode::UnknownTopicOrPartition,
         Err(error) => error,
     };
-    let answered = OffsetCommitResponseTopic {
+    let rejected = OffsetCommitResponseTopic {
         name: topic.name.clone(),
         topic_id: topic.topic_id,
         partitions: topic
@@ -97,14 +97,14 @@ fn sort_out(
                 partition_index: partition.partition_index,
                 error_code: check(partition),
             })
-            .filter(|answer| !answer.error_code.is_none())
+            .filter(|response| !response.error_code.is_none())
             .collect(),
     };
     topic.partitions.retain(|partition| check(partition).is_none());
     if let Ok(found) = found {
         (topic.name, topic.topic_id) = (found.name.clone(), found.id);
     }
-    (topic, answered)
+    (topic, rejected)
 }
 
 async fn commit(
@@ -113,11 +113,14 @@ async fn commit(
     request: OffsetCommitRequest,
 ) -> Result<OffsetCommitResponse, ErrorCode> {
     let (group, version) = (request.group_id.clone(), context.api_version);
-    let answer =
-        group_access::ask(broker, context, &group, Operation::Read, |groups, ticket, _, now| {
-            groups.offset_commit(ticket, version, request, now)
-        });
-    match answer.await? {
+    let result = group_access::submit(
+        broker,
+        context,
+        &group,
+        Operation::Read,
+        |groups, request_id, _, now| groups.offset_commit(request_id, version, request, now),
+    );
+    match result.await? {
         Response::OffsetCommit(response) => Ok(response),
         other => unreachable!("unexpected response to OffsetCommit: {other:?}"),
     }

@@ -23,7 +23,7 @@ pub(super) async fn handle(
     context: RequestContext,
     mut request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     for topic in &mut request.topics {
         let image = broker.image();
         let may_read = broker.authorize(&context, Operation::Read, Resource::Topic(&topic.name));
@@ -43,25 +43,28 @@ pub(super) async fn handle(
             })
             .collect();
         if !partitions.is_empty() {
-            refused.push(OffsetDeleteResponseTopic { name: topic.name.clone(), partitions });
+            rejected.push(OffsetDeleteResponseTopic { name: topic.name.clone(), partitions });
         }
     }
     request.topics.retain(|topic| !topic.partitions.is_empty());
 
     let group = request.group_id.clone();
     let delete = Operation::Delete;
-    let answer =
-        group_access::ask(&broker, &context, &group, delete, |groups, ticket, offsets, now| {
-            groups.offset_delete(ticket, request, offsets, now)
-        });
-    let mut response = match answer.await {
+    let result = group_access::submit(
+        &broker,
+        &context,
+        &group,
+        delete,
+        |groups, request_id, offsets, now| groups.offset_delete(request_id, request, offsets, now),
+    );
+    let mut response = match result.await {
         Ok(Response::OffsetDelete(response)) => response,
         Ok(other) => unreachable!("unexpected response to OffsetDelete: {other:?}"),
         Err(error_code) => OffsetDeleteResponse { error_code, ..OffsetDeleteResponse::default() },
     };
     if response.error_code.is_none() {
         let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for topic in response.topics.into_iter().chain(refused) {
+        for topic in response.topics.into_iter().chain(rejected) {
             topics.entry(topic.name).or_default().extend(topic.partitions);
         }
         let topic = |(name, partitions)| OffsetDeleteResponseTopic { name, partitions };

@@ -38,16 +38,15 @@ pub(super) async fn handle(
     context: RequestContext,
     request: OffsetFetchRequest,
 ) -> OffsetFetchResponse {
-    let reader = Reader {
+    let reader = OffsetReader {
         broker: &broker,
         context: &context,
         image: &broker.cluster.metadata.owned_image(),
     };
     if context.api_version >= GROUPS_FROM {
         // Duplicates are skipped: a result can be a thousand times larger than its group id.
-        let mut asked = BTreeSet::new();
-        let groups =
-            request.groups.into_iter().filter(|group| asked.insert(group.group_id.clone()));
+        let mut seen = BTreeSet::new();
+        let groups = request.groups.into_iter().filter(|group| seen.insert(group.group_id.clone()));
         let groups = groups.map(|group| reader.group(group)).collect();
         return OffsetFetchResponse { groups, ..OffsetFetchResponse::default() };
     }
@@ -57,39 +56,39 @@ pub(super) async fn handle(
     OffsetFetchResponse { topics, error_code, ..OffsetFetchResponse::default() }
 }
 
-struct Reader<'a> {
+struct OffsetReader<'a> {
     broker: &'a Broker,
     context: &'a RequestContext,
     image: &'a ClusterImage,
 }
 
-impl Reader<'_> {
-    fn group(&self, mut asked: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
+impl OffsetReader<'_> {
+    fn group(&self, mut requested: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
         // Duplicate partitions are skipped too: each would carry a copy of the commit's metadata.
-        let mut named = BTreeSet::new();
-        for topic in asked.topics.iter_mut().flatten() {
+        let mut seen = BTreeSet::new();
+        for topic in requested.topics.iter_mut().flatten() {
             let (id, name) = (topic.topic_id, topic.name.clone());
-            topic.partition_indexes.retain(|index| named.insert((id, name.clone(), *index)));
+            topic.partition_indexes.retain(|index| seen.insert((id, name.clone(), *index)));
         }
-        let found = self.view(&asked).and_then(|view| match &asked.topics {
-            Some(topics) => Ok(self.named(&asked.group_id, topics, &view)),
-            None => self.all(&asked.group_id, &view),
+        let found = self.view(&requested).and_then(|view| match &requested.topics {
+            Some(topics) => Ok(self.requested_offsets(&requested.group_id, topics, &view)),
+            None => self.all_offsets(&requested.group_id, &view),
         });
-        let OffsetFetchRequestGroup { group_id, topics, .. } = asked;
+        let OffsetFetchRequestGroup { group_id, topics, .. } = requested;
         let (topics, error_code) = match found {
             Ok(topics) => (topics, ErrorCode::None),
             // Without a group-level error code, each partition carries the error.
             Err(error) if self.context.api_version < GROUP_ERROR_FROM => {
                 let topics = topics.unwrap_or_default();
-                let refuse = |partition_index| missing(partition_index, error);
-                (topics.iter().map(|topic| respond(topic, refuse)).collect(), error)
+                let with_error = |partition_index| missing(partition_index, error);
+                (topics.iter().map(|topic| respond(topic, with_error)).collect(), error)
             }
             Err(error) => (Vec::new(), error),
         };
         OffsetFetchResponseGroup { group_id, topics, error_code }
     }
 
-    fn named(
+    fn requested_offsets(
         &self,
         group: &GroupId,
         topics: &[OffsetFetchRequestTopic],
@@ -112,8 +111,9 @@ impl Reader<'_> {
             responses.push(respond(topic, |partition| {
                 let committed = name.clone().and_then(|topic| {
                     let at = TopicPartition { topic, partition };
-                    let found = view.offset_of(group, &at).map_err(|fault| failed(view, fault))?;
-                    Ok(found.filter(|committed| self.is_of_todays_topic(&at, committed)))
+                    let found =
+                        view.offset(group, &at).map_err(|fault| on_store_error(view, fault))?;
+                    Ok(found.filter(|committed| self.matches_current_topic(&at, committed)))
                 });
                 match committed {
                     Ok(Some(committed)) => present(partition, committed),
@@ -126,15 +126,15 @@ impl Reader<'_> {
         responses
     }
 
-    fn all(
+    fn all_offsets(
         &self,
         group: &GroupId,
         view: &OffsetsView,
     ) -> Result<Vec<OffsetFetchResponseTopic>, ErrorCode> {
         let mut topics = BTreeMap::<TopicName, Vec<OffsetFetchResponsePartition>>::new();
-        for found in view.offsets_of(group) {
-            let (at, committed) = found.map_err(|fault| failed(view, fault))?;
-            if !self.is_of_todays_topic(&at, &committed) {
+        for found in view.offsets(group) {
+            let (at, committed) = found.map_err(|fault| on_store_error(view, fault))?;
+            if !self.matches_current_topic(&at, &committed) {
                 continue;
             }
             let TopicPartition { topic, partition } = at;
@@ -157,7 +157,7 @@ impl Reader<'_> {
 
     /// Whether an offset belongs to the current topic of that name. An earlier topic may have been
     /// deleted while the group had no coordinator, and its offsets must not apply to the new one.
-    fn is_of_todays_topic(&self, at: &TopicPartition, committed: &OffsetCommitValue) -> bool {
+    fn matches_current_topic(&self, at: &TopicPartition, committed: &OffsetCommitValue) -> bool {
         let topic = self.image.topics().get(at.topic.as_str());
         // Records written by older brokers or by Kafka have no topic id.
         committed.topic_id == TopicId::ZERO
@@ -166,8 +166,8 @@ impl Reader<'_> {
 
     /// The view of committed offsets, after checking authorization, the coordinator, and the
     /// member's id and epoch.
-    fn view(&self, asked: &OffsetFetchRequestGroup) -> Result<OffsetsView, ErrorCode> {
-        let OffsetFetchRequestGroup { group_id, member_id, member_epoch, .. } = asked;
+    fn view(&self, requested: &OffsetFetchRequestGroup) -> Result<OffsetsView, ErrorCode> {
+        let OffsetFetchRequestGroup { group_id, member_id, member_epoch, .. } = requested;
         let coordinator = coordinator_of(self.broker, self.context, group_id, Operation::Describe)?;
         coordinator.serve(|shard, _| {
             shard.groups().check_offset_fetch(group_id, member_id.as_ref(), *member_epoch)?;
@@ -214,7 +214,7 @@ fn missing(partition_index: PartitionIndex, error_code: ErrorCode) -> OffsetFetc
     }
 }
 
-fn failed(view: &OffsetsView, fault: store::Error) -> ErrorCode {
+fn on_store_error(view: &OffsetsView, fault: store::Error) -> ErrorCode {
     error!(error = %fault, "failed to read committed offsets from the store");
     if fault.is_damage() {
         view.report_failure(&fault);

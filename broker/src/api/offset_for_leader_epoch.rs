@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::{
     api::{Broker, RequestContext},
-    runtime::Turn,
+    runtime::YieldBudget,
     security::{Operation, Resource},
 };
 
@@ -23,18 +23,18 @@ pub(super) async fn handle(
     context: RequestContext,
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
-    let (began, mut turn) = (Instant::now(), Turn::begin());
+    let (started_at, mut budget) = (Instant::now(), YieldBudget::start());
     let mut topics = Vec::with_capacity(request.topics.len());
-    for OffsetForLeaderTopic { topic, partitions: wanted } in request.topics {
-        let mut partitions = Vec::with_capacity(wanted.len());
-        for wanted in wanted {
-            turn.give_way().await;
-            let found = find(&broker, &context, &topic, &wanted, began).await;
+    for OffsetForLeaderTopic { topic, partitions: requested } in request.topics {
+        let mut partitions = Vec::with_capacity(requested.len());
+        for requested in requested {
+            budget.maybe_yield().await;
+            let found = find(&broker, &context, &topic, &requested, started_at).await;
             let (error_code, (leader_epoch, end_offset)) = match found {
                 Ok(end) => (ErrorCode::None, end),
                 Err(error_code) => (error_code, (LeaderEpoch(-1), Offset(-1))),
             };
-            let partition = wanted.partition;
+            let partition = requested.partition;
             partitions.push(EpochEndOffset { error_code, partition, leader_epoch, end_offset });
         }
         topics.push(OffsetForLeaderTopicResult { topic, partitions });
@@ -46,17 +46,18 @@ async fn find(
     broker: &Broker,
     context: &RequestContext,
     topic: &TopicName,
-    wanted: &OffsetForLeaderPartition,
-    began: Instant,
+    requested: &OffsetForLeaderPartition,
+    started_at: Instant,
 ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
     if !broker.authorize(context, Operation::Describe, Resource::Topic(topic)) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
-    let partition = broker.replicas.partitions.by_name(&broker.image(), topic, wanted.partition)?;
-    if wanted.leader_epoch > partition.leader_epoch() {
+    let partition =
+        broker.replicas.partitions.by_name(&broker.image(), topic, requested.partition)?;
+    if requested.leader_epoch > partition.leader_epoch() {
         // The client has seen a newer leader, or an earlier topic of the same name. Catch up with
         // the controller first.
-        broker.read_barrier.wait(began).await?;
+        broker.read_barrier.wait(started_at).await?;
     }
-    partition.epoch_end_offset(wanted.current_leader_epoch, wanted.leader_epoch)
+    partition.epoch_end_offset(requested.current_leader_epoch, requested.leader_epoch)
 }

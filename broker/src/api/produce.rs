@@ -27,8 +27,10 @@ use crate::{
         Broker, RequestContext, current_leaders::add_to_produce, dispatch::Reply,
         metadata::is_internal,
     },
-    replica_manager::partition::{Acks, Append, Appended, ProduceTerms, RecordError, RefusedBatch},
-    runtime::Turn,
+    replica_manager::partition::{
+        Acks, AppendInfo, AppendResult, ProduceContext, RecordError, RefusedBatch,
+    },
+    runtime::YieldBudget,
     security::{Operation, Resource},
 };
 
@@ -47,23 +49,23 @@ pub(super) async fn handle(
     let acks = Acks::try_from(request.acks);
     let mut batches = reclaim(frame, &mut request);
 
-    let mut turn = Turn::begin();
+    let mut budget = YieldBudget::start();
     let mut waits = Vec::new();
     let mut responses = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for partition in topic.partition_data {
-            turn.give_way().await;
+            budget.maybe_yield().await;
             let batch = batches.next().expect("`reclaim` yields one item per partition");
             let appended = match acks {
                 Ok(acks) => {
-                    let to = Destination {
+                    let destination = Destination {
                         topic: &topic.name,
                         topic_id: topic.topic_id,
                         partition: partition.index,
                         transactional_id: request.transactional_id.as_deref(),
                     };
-                    append(&broker, &context, &to, batch, acks).await
+                    append(&broker, &context, &destination, batch, acks).await
                 }
                 Err(error) => Err(RefusedBatch::from(error)),
             };
@@ -82,7 +84,7 @@ pub(super) async fn handle(
     let mut response = ProduceResponse { responses, ..ProduceResponse::default() };
 
     if acks == Ok(Acks::None) {
-        return unanswered(&response);
+        return reply_without_acks(&response);
     }
     if waits.is_empty() {
         add_to_produce(&broker.image(), &context.connection.listener, &mut response);
@@ -91,7 +93,7 @@ pub(super) async fn handle(
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let deadline = Instant::now() + timeout;
     Reply::Later(Box::pin(async move {
-        await_all(&mut response, waits, deadline).await;
+        wait_for_acks(&mut response, waits, deadline).await;
         add_to_produce(&broker.image(), &context.connection.listener, &mut response);
         response
     }))
@@ -136,28 +138,33 @@ struct Destination<'a> {
 async fn append(
     broker: &Broker,
     context: &RequestContext,
-    to: &Destination<'_>,
+    destination: &Destination<'_>,
     batch: Option<BytesMut>,
     acks: Acks,
-) -> Result<Append, RefusedBatch> {
+) -> Result<AppendResult, RefusedBatch> {
     let header = batch.as_ref().and_then(|batch| BatchHeader::parse(batch).ok());
     let Some(header) = header.filter(BatchHeader::has_producer_id) else {
-        return try_append(broker, context, to, batch, acks, false).await;
+        return try_append(broker, context, destination, batch, acks, false).await;
     };
-    let lane = (to.topic.clone(), to.topic_id, to.partition, header.producer_id);
+    let key = (
+        destination.topic.clone(),
+        destination.topic_id,
+        destination.partition,
+        header.producer_id,
+    );
     let refused =
         || context.connection_state.refused_batches.lock().expect("no panic under this lock");
-    let follows_refused = refused().precede(&lane, &header, Instant::now());
-    let appended = try_append(broker, context, to, batch, acks, follows_refused).await;
+    let follows_refused = refused().has_earlier_rejection(&key, &header, Instant::now());
+    let appended = try_append(broker, context, destination, batch, acks, follows_refused).await;
     match &appended {
-        Ok(_) => refused().accepted(&lane),
+        Ok(_) => refused().clear(&key),
         Err(refusal) if refusal.error.is_retriable() => {
-            refused().refused(lane, &header, Instant::now());
+            refused().record_rejection(key, &header, Instant::now());
         }
         // A batch rejected behind an earlier one will be retried. Other failed batches will not,
         // and some clients continue with the next sequence.
         Err(_) if follows_refused => {}
-        Err(_) => refused().accepted(&lane),
+        Err(_) => refused().clear(&key),
     }
     appended
 }
@@ -165,16 +172,24 @@ async fn append(
 async fn try_append(
     broker: &Broker,
     context: &RequestContext,
-    to: &Destination<'_>,
+    destination: &Destination<'_>,
     batch: Option<BytesMut>,
     acks: Acks,
     follows_refused: bool,
-) -> Result<Append, RefusedBatch> {
+) -> Result<AppendResult, RefusedBatch> {
     let by_id = context.api_version >= 13;
     let partition = if by_id {
-        broker.replicas.partitions.by_id(&broker.image(), to.topic_id, to.partition)?
+        broker.replicas.partitions.by_id(
+            &broker.image(),
+            destination.topic_id,
+            destination.partition,
+        )?
     } else {
-        broker.replicas.partitions.by_name(&broker.image(), to.topic, to.partition)?
+        broker.replicas.partitions.by_name(
+            &broker.image(),
+            destination.topic,
+            destination.partition,
+        )?
     };
     if !broker.authorize(context, Operation::Write, Resource::Topic(partition.topic())) {
         return Err(ErrorCode::TopicAuthorizationFailed.into());
@@ -186,10 +201,10 @@ async fn try_append(
         let message = "Produce requests must contain one record batch a partition";
         return Err(RefusedBatch::new(ErrorCode::InvalidRecord, message));
     };
-    refuse_transactions(broker, context, to.transactional_id, &batch)?;
-    let terms = ProduceTerms { zstd_allowed: context.api_version >= ZSTD_FROM, follows_refused };
+    refuse_transactions(broker, context, destination.transactional_id, &batch)?;
+    let terms = ProduceContext { zstd_allowed: context.api_version >= ZSTD_FROM, follows_refused };
     partition
-        .append(&broker.replicas.batch_validator, batch, acks, terms, broker.doors.clock.now())
+        .append(&broker.replicas.batch_validator, batch, acks, terms, broker.env.clock.now())
         .await
 }
 
@@ -203,23 +218,24 @@ fn refuse_transactions(
 ) -> Result<(), ErrorCode> {
     let transactional =
         BatchHeader::parse(batch).is_ok_and(|header| header.attributes.is_transactional());
-    let may = |id: &str| broker.authorize(context, Operation::Write, Resource::TransactionalId(id));
+    let is_authorized =
+        |id: &str| broker.authorize(context, Operation::Write, Resource::TransactionalId(id));
     match id {
         _ if !transactional => Ok(()),
-        Some(id) if may(id) => Err(ErrorCode::InvalidTxnState),
+        Some(id) if is_authorized(id) => Err(ErrorCode::InvalidTxnState),
         Some(_) | None => Err(ErrorCode::TransactionalIdAuthorizationFailed),
     }
 }
 
-type Wait = oneshot::Receiver<ErrorCode>;
+type AckReceiver = oneshot::Receiver<ErrorCode>;
 
 fn respond(
     index: PartitionIndex,
-    appended: Result<Append, RefusedBatch>,
-) -> (PartitionProduceResponse, Option<Wait>) {
+    appended: Result<AppendResult, RefusedBatch>,
+) -> (PartitionProduceResponse, Option<AckReceiver>) {
     match appended {
-        Ok(Append {
-            appended: Appended { base_offset, log_append_time, log_start_offset },
+        Ok(AppendResult {
+            appended: AppendInfo { base_offset, log_append_time, log_start_offset },
             wait,
         }) => {
             let response = PartitionProduceResponse {
@@ -250,7 +266,7 @@ fn respond(
 }
 
 /// With acks=0 there is no response, so an error closes the connection, as in Kafka.
-fn unanswered(response: &ProduceResponse) -> Reply<ProduceResponse> {
+fn reply_without_acks(response: &ProduceResponse) -> Reply<ProduceResponse> {
     let error = response
         .responses
         .iter()
@@ -264,9 +280,9 @@ fn unanswered(response: &ProduceResponse) -> Reply<ProduceResponse> {
 }
 
 /// Waits for the acknowledgement of each append, until the request's timeout.
-async fn await_all(
+async fn wait_for_acks(
     response: &mut ProduceResponse,
-    waits: Vec<(usize, usize, Wait)>,
+    waits: Vec<(usize, usize, AckReceiver)>,
     deadline: Instant,
 ) {
     let timer = sleep_until(deadline);
@@ -287,11 +303,11 @@ async fn await_all(
             }
         };
         if !error.is_none() {
-            let answer = &mut response.responses[topic].partition_responses[partition];
-            answer.error_code = error;
-            answer.base_offset = Offset(-1);
-            answer.log_append_time_ms = Timestamp(-1);
-            answer.log_start_offset = Offset(-1);
+            let partition_response = &mut response.responses[topic].partition_responses[partition];
+            partition_response.error_code = error;
+            partition_response.base_offset = Offset(-1);
+            partition_response.log_append_time_ms = Timestamp(-1);
+            partition_response.log_start_offset = Offset(-1);
         }
     }
 }

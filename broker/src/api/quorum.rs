@@ -4,22 +4,22 @@
 use std::sync::Arc;
 
 use controller::{
-    founding::{VoterIdentityRequest, VoterIdentityResponse},
     message::{
         append::{RaftAppendRequest, RaftAppendResponse},
         snapshot::{RaftSnapshotRequest, RaftSnapshotResponse},
         vote::{RaftVoteRequest, RaftVoteResponse},
     },
+    quorum_bootstrap::{VoterIdentityRequest, VoterIdentityResponse},
 };
 
-use crate::api::{Broker, RequestContext, active_controller::controller_for_nodes};
+use crate::api::{Broker, RequestContext, active_controller::controller_for_cluster_action};
 
 pub(super) async fn append(
     broker: Arc<Broker>,
     context: RequestContext,
     request: RaftAppendRequest,
 ) -> RaftAppendResponse {
-    match controller_for_nodes(&broker, &context) {
+    match controller_for_cluster_action(&broker, &context) {
         Ok(controller) => controller.raft_append(request).await,
         Err(error_code) => RaftAppendResponse { error_code, ..RaftAppendResponse::default() },
     }
@@ -30,7 +30,7 @@ pub(super) async fn vote(
     context: RequestContext,
     request: RaftVoteRequest,
 ) -> RaftVoteResponse {
-    match controller_for_nodes(&broker, &context) {
+    match controller_for_cluster_action(&broker, &context) {
         Ok(controller) => controller.raft_vote(request).await,
         Err(error_code) => RaftVoteResponse { error_code, ..RaftVoteResponse::default() },
     }
@@ -41,7 +41,7 @@ pub(super) async fn snapshot(
     context: RequestContext,
     request: RaftSnapshotRequest,
 ) -> RaftSnapshotResponse {
-    match controller_for_nodes(&broker, &context) {
+    match controller_for_cluster_action(&broker, &context) {
         Ok(controller) => controller.raft_snapshot(request).await,
         Err(error_code) => RaftSnapshotResponse { error_code, ..RaftSnapshotResponse::default() },
     }
@@ -52,8 +52,9 @@ pub(super) async fn identity(
     context: RequestContext,
     request: VoterIdentityRequest,
 ) -> VoterIdentityResponse {
-    let answered = async { controller_for_nodes(&broker, &context)?.voter_identity(request).await };
-    answered.await.unwrap_or_else(|error_code| VoterIdentityResponse {
+    let result =
+        async { controller_for_cluster_action(&broker, &context)?.voter_identity(request).await };
+    result.await.unwrap_or_else(|error_code| VoterIdentityResponse {
         error_code,
         ..VoterIdentityResponse::default()
     })

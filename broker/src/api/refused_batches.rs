@@ -14,17 +14,17 @@ use protocol::{
 use tokio::time::Instant;
 
 /// The limit on tracked (partition, producer) pairs per connection.
-const REMEMBERED_MAX: usize = 1000;
+const ENTRIES_MAX: usize = 1000;
 
 /// How long a rejection is tracked. Batches that were in flight at the time have arrived by then.
-const REMEMBERED_FOR: Duration = Duration::from_secs(5);
+const ENTRY_TTL: Duration = Duration::from_secs(5);
 
 /// A partition, by topic name or id as in the request, and a producer id.
-pub(crate) type Lane = (TopicName, TopicId, PartitionIndex, ProducerId);
+pub(crate) type ProducerPartition = (TopicName, TopicId, PartitionIndex, ProducerId);
 
 /// A rejected batch, and the time of its rejection.
 #[derive(Clone, Copy, Debug)]
-struct First {
+struct Rejection {
     epoch: ProducerEpoch,
     sequence: Sequence,
     at: Instant,
@@ -33,42 +33,52 @@ struct First {
 /// The first rejected batch of each producer and partition.
 #[derive(Debug, Default)]
 pub(crate) struct RefusedBatches {
-    first: BTreeMap<Lane, First>,
+    first: BTreeMap<ProducerPartition, Rejection>,
 }
 
 impl RefusedBatches {
     /// Whether a batch follows a rejected batch that has not been accepted since.
-    pub(crate) fn precede(&self, lane: &Lane, header: &BatchHeader, now: Instant) -> bool {
-        self.first.get(lane).is_some_and(|first| {
+    pub(crate) fn has_earlier_rejection(
+        &self,
+        key: &ProducerPartition,
+        header: &BatchHeader,
+        now: Instant,
+    ) -> bool {
+        self.first.get(key).is_some_and(|first| {
             first.epoch == header.producer_epoch
-                && is_behind(header.base_sequence, first.sequence)
-                && now.saturating_duration_since(first.at) < REMEMBERED_FOR
+                && is_after(header.base_sequence, first.sequence)
+                && now.saturating_duration_since(first.at) < ENTRY_TTL
         })
     }
 
-    pub(crate) fn refused(&mut self, lane: Lane, header: &BatchHeader, at: Instant) {
+    pub(crate) fn record_rejection(
+        &mut self,
+        key: ProducerPartition,
+        header: &BatchHeader,
+        at: Instant,
+    ) {
         // No topic has a name this long, and storing it would waste memory.
-        if lane.0.as_str().len() > TOPIC_NAME_LENGTH_MAX {
+        if key.0.as_str().len() > TOPIC_NAME_LENGTH_MAX {
             return;
         }
-        if !self.precede(&lane, header, at) {
+        if !self.has_earlier_rejection(&key, header, at) {
             let (epoch, sequence) = (header.producer_epoch, header.base_sequence);
-            self.first.insert(lane, First { epoch, sequence, at });
+            self.first.insert(key, Rejection { epoch, sequence, at });
         }
-        if self.first.len() > REMEMBERED_MAX {
+        if self.first.len() > ENTRIES_MAX {
             self.first.pop_first();
         }
     }
 
-    pub(crate) fn accepted(&mut self, lane: &Lane) {
+    pub(crate) fn clear(&mut self, key: &ProducerPartition) {
         if !self.first.is_empty() {
-            self.first.remove(lane);
+            self.first.remove(key);
         }
     }
 }
 
 /// Whether `sequence` comes after `first`. Sequences wrap to 0 after 2^31 - 1.
-fn is_behind(sequence: Sequence, first: Sequence) -> bool {
+fn is_after(sequence: Sequence, first: Sequence) -> bool {
     let distance = sequence.0.wrapping_sub(first.0) & i32::MAX;
     distance != 0 && distance < 1 << 30
 }
@@ -82,7 +92,7 @@ mod tests {
 
     use super::*;
 
-    fn lane() -> Lane {
+    fn key() -> ProducerPartition {
         ("t".into(), TopicId::ZERO, PartitionIndex(0), ProducerId(1))
     }
 
@@ -101,26 +111,26 @@ mod tests {
     #[test]
     fn later_batches_wait_until_the_rejected_batch_is_accepted() {
         let (mut refused, now) = (RefusedBatches::default(), Instant::now());
-        refused.refused(lane(), &batch(0, i32::MAX), now);
-        refused.refused(lane(), &batch(0, 3), now);
-        assert!(refused.precede(&lane(), &batch(0, 0), now), "sequences wrap around");
-        assert!(!refused.precede(&lane(), &batch(0, 0), now + REMEMBERED_FOR));
-        assert!(!refused.precede(&lane(), &batch(0, i32::MAX), now));
+        refused.record_rejection(key(), &batch(0, i32::MAX), now);
+        refused.record_rejection(key(), &batch(0, 3), now);
+        assert!(refused.has_earlier_rejection(&key(), &batch(0, 0), now), "sequences wrap around");
+        assert!(!refused.has_earlier_rejection(&key(), &batch(0, 0), now + ENTRY_TTL));
+        assert!(!refused.has_earlier_rejection(&key(), &batch(0, i32::MAX), now));
         assert!(
-            !refused.precede(&lane(), &batch(1, 0), now),
+            !refused.has_earlier_rejection(&key(), &batch(1, 0), now),
             "a new producer epoch restarts the sequence"
         );
-        refused.accepted(&lane());
-        assert!(!refused.precede(&lane(), &batch(0, 3), now));
+        refused.clear(&key());
+        assert!(!refused.has_earlier_rejection(&key(), &batch(0, 3), now));
     }
 
     #[test]
     fn tracked_entries_are_bounded() {
         let mut refused = RefusedBatches::default();
         for partition in 0..2000 {
-            let lane = ("t".into(), TopicId::ZERO, PartitionIndex(partition), ProducerId(1));
-            refused.refused(lane, &batch(0, 0), Instant::now());
+            let key = ("t".into(), TopicId::ZERO, PartitionIndex(partition), ProducerId(1));
+            refused.record_rejection(key, &batch(0, 0), Instant::now());
         }
-        assert_eq!(refused.first.len(), REMEMBERED_MAX);
+        assert_eq!(refused.first.len(), ENTRIES_MAX);
     }
 }

@@ -11,7 +11,7 @@ use crate::{cluster::Requester, network::ConnectionContext, security::Principal}
 #[derive(Debug, Default)]
 pub(super) struct ConnectionState {
     /// The broker whose heartbeats arrive on this connection.
-    pub(super) heartbeats_of: Mutex<Option<(BrokerId, BrokerEpoch)>>,
+    pub(super) heartbeat_sender: Mutex<Option<(BrokerId, BrokerEpoch)>>,
     pub(super) refused_batches: Mutex<RefusedBatches>,
 }
 

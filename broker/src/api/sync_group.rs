@@ -20,11 +20,14 @@ pub(super) async fn handle(
     request: SyncGroupRequest,
 ) -> SyncGroupResponse {
     let group = request.group_id.clone();
-    let answer =
-        group_access::ask(&broker, &context, &group, Operation::Read, |groups, ticket, _, now| {
-            groups.sync_group(ticket, request, now)
-        });
-    match answer.await {
+    let result = group_access::submit(
+        &broker,
+        &context,
+        &group,
+        Operation::Read,
+        |groups, request_id, _, now| groups.sync_group(request_id, request, now),
+    );
+    match result.await {
         Ok(Response::SyncGroup(response)) => response,
         Ok(other) => unreachable!("unexpected response to SyncGroup: {other:?}"),
         Err(error_code) => SyncGroupResponse {

@@ -26,10 +26,10 @@ pub(super) async fn handle(
         }
         controller.unregister_broker(request).await
     };
-    let shows = |image: &ClusterImage, response: &UnregisterBrokerResponse| {
+    let is_visible = |image: &ClusterImage, response: &UnregisterBrokerResponse| {
         !response.error_code.is_none() || image.brokers().get(id).is_none()
     };
-    let decided = decide_or_forward(&broker, &context, request, decide, shows).await;
+    let decided = decide_or_forward(&broker, &context, request, decide, is_visible).await;
     decided.unwrap_or_else(|error_code| UnregisterBrokerResponse {
         error_code,
         ..UnregisterBrokerResponse::default()

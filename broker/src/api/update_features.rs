@@ -19,7 +19,7 @@ pub(super) async fn handle(
     context: RequestContext,
     request: UpdateFeaturesRequest,
 ) -> UpdateFeaturesResponse {
-    let wanted = match request.validate_only {
+    let updates = match request.validate_only {
         true => Vec::new(),
         false => request.feature_updates.clone(),
     };
@@ -29,13 +29,13 @@ pub(super) async fn handle(
         }
         controller.update_features(request, context.api_version).await
     };
-    let shows = |image: &ClusterImage, response: &UpdateFeaturesResponse| {
-        let mut wanted = wanted.iter();
+    let is_visible = |image: &ClusterImage, response: &UpdateFeaturesResponse| {
+        let mut updates = updates.iter();
         !response.error_code.is_none()
-            || wanted
+            || updates
                 .all(|update| image.features().level(&update.feature) == update.max_version_level)
     };
-    let decided = decide_or_forward(&broker, &context, request, decide, shows).await;
+    let decided = decide_or_forward(&broker, &context, request, decide, is_visible).await;
     decided.unwrap_or_else(|error_code| UpdateFeaturesResponse {
         error_code,
         ..UpdateFeaturesResponse::default()

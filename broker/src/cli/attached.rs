@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 pub(super) const SERVING: &str = "serving";
 
 /// Returns when standard input is closed. Any input is discarded.
-pub(super) async fn input_closed() {
+pub(super) async fn wait_for_stdin_close() {
     let (closed, is_closed) = oneshot::channel();
     // A detached thread: the read may block forever, and must not delay the process's exit.
     std::thread::spawn(move || {

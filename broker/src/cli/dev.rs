@@ -8,7 +8,7 @@ mod node;
 use std::{fmt, path::PathBuf, process::ExitStatus, time::Duration};
 
 use clap::Args;
-use client::door::{Entropy as _, SystemEntropy};
+use client::env::{Entropy as _, SystemEntropy};
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep},
@@ -18,9 +18,9 @@ use self::{
     layout::Layout,
     node::{Event, NodeProcess},
 };
-use super::{Error, Process, start::first_lines};
+use super::{Error, Process, start::example_commands};
 use crate::{
-    Doors, FormatMode, InitialControllers, config::BrokerConfig, format_node, node::identity,
+    Env, FormatMode, InitialControllers, config::BrokerConfig, format_node, node::identity,
 };
 
 const EXAMPLES: &str = "\
@@ -33,10 +33,10 @@ Every node is a broker, and the first three are also controllers. The data direc
 next start resumes the same cluster.";
 
 /// How often the node processes are checked for having exited.
-const GLANCE: Duration = Duration::from_millis(50);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The delay before an exited node is restarted.
-const RESTART_PAUSE: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// The maximum number of node log lines queued for printing.
 const EVENTS_MAX: usize = 1024;
@@ -65,22 +65,22 @@ pub(super) struct Dev {
 impl Dev {
     pub(super) async fn run(self, process: Process, log: Option<String>) -> Result<(), Error> {
         let layout = Layout::new(self.nodes, self.dir, self.base_port, self.sets)?;
-        layout.check_number()?;
+        layout.check_node_count()?;
         format_missing(&layout, &process)?;
-        let (events, happens) = mpsc::channel(EVENTS_MAX);
+        let (events, event_receiver) = mpsc::channel(EVENTS_MAX);
         let mut nodes = Vec::new();
         for id in layout.ids() {
             nodes.push(NodeProcess::new(id, layout.settings(id), log.clone(), events.clone()));
         }
         let mut cluster = Cluster {
             nodes,
-            happens,
+            event_receiver,
             layout,
             process,
             restart: self.restart,
-            is_welcome: false,
+            has_started: false,
             is_stopping: false,
-            failed: None,
+            failure: None,
         };
         for index in 0..cluster.nodes.len() {
             cluster.nodes[index].start()?;
@@ -92,18 +92,18 @@ impl Dev {
 /// Formats the directories that are not formatted yet, with the existing cluster id if there is
 /// one.
 fn format_missing(layout: &Layout, process: &Process) -> Result<(), Error> {
-    let doors = Doors::production(process.quorum_runtime.clone());
+    let env = Env::production(process.quorum_runtime.clone());
     let configs: Vec<BrokerConfig> =
         layout.ids().map(|id| layout.config(id)).collect::<Result<_, _>>()?;
     let mut cluster_id = None;
     for config in &configs {
-        let known = identity::known_cluster(config, &doors)?;
-        cluster_id = cluster_id.or(known);
+        let existing_id = identity::stored_cluster_id(config, &env)?;
+        cluster_id = cluster_id.or(existing_id);
     }
     let cluster_id = cluster_id.unwrap_or_else(|| SystemEntropy.uuid().to_string());
     for config in &configs {
         let initial = InitialControllers::Configured;
-        format_node(config, &doors, &cluster_id, &initial, FormatMode::MissingOnly)?;
+        format_node(config, &env, &cluster_id, &initial, FormatMode::MissingOnly)?;
     }
     Ok(())
 }
@@ -111,15 +111,15 @@ fn format_missing(layout: &Layout, process: &Process) -> Result<(), Error> {
 /// The running nodes, and the terminal that they share.
 struct Cluster {
     nodes: Vec<NodeProcess>,
-    happens: mpsc::Receiver<Event>,
+    event_receiver: mpsc::Receiver<Event>,
     layout: Layout,
     process: Process,
     restart: bool,
     /// All nodes have started serving, and the welcome message has been printed.
-    is_welcome: bool,
+    has_started: bool,
     is_stopping: bool,
     /// The error that is stopping the cluster.
-    failed: Option<Error>,
+    failure: Option<Error>,
 }
 
 impl Cluster {
@@ -133,16 +133,16 @@ impl Cluster {
                     self.nodes.iter_mut().for_each(NodeProcess::kill);
                     return Err(Error::Interrupted);
                 }
-                Some(event) = self.happens.recv() => self.take(event)?,
-                () = sleep(GLANCE) => self.look_around()?,
+                Some(event) = self.event_receiver.recv() => self.handle_event(event)?,
+                () = sleep(EXIT_POLL_INTERVAL) => self.poll_nodes()?,
             }
             if self.nodes.iter().all(|node| !node.is_running() && node.restarts_at.is_none()) {
-                self.print_the_rest();
-                let nothing_left = !self.is_stopping && self.failed.is_none();
-                let ended = "all nodes have exited; see their last log lines above";
-                return match self.failed.take() {
+                self.print_pending_lines();
+                let all_exited = !self.is_stopping && self.failure.is_none();
+                let message = "all nodes have exited; see their last log lines above";
+                return match self.failure.take() {
                     Some(error) => Err(error),
-                    None if nothing_left => Err(Error::Ended(ended.to_owned())),
+                    None if all_exited => Err(Error::Ended(message.to_owned())),
                     None => Ok(()),
                 };
             }
@@ -157,16 +157,16 @@ impl Cluster {
         }
     }
 
-    fn take(&mut self, event: Event) -> Result<(), Error> {
+    fn handle_event(&mut self, event: Event) -> Result<(), Error> {
         match event {
             Event::Line { id, text } => self.print(id, &text),
             Event::Serving { id } => {
                 if let Some(node) = self.nodes.iter_mut().find(|node| node.id == id) {
-                    node.serves = true;
+                    node.is_serving = true;
                 }
-                if !self.is_welcome && self.nodes.iter().all(|node| node.serves) {
-                    self.is_welcome = true;
-                    self.welcome()?;
+                if !self.has_started && self.nodes.iter().all(|node| node.is_serving) {
+                    self.has_started = true;
+                    self.print_welcome()?;
                 }
             }
         }
@@ -174,10 +174,10 @@ impl Cluster {
     }
 
     /// Handles nodes that have exited, and starts those whose restart is due.
-    fn look_around(&mut self) -> Result<(), Error> {
+    fn poll_nodes(&mut self) -> Result<(), Error> {
         for index in 0..self.nodes.len() {
-            if let Some(status) = self.nodes[index].ended()? {
-                self.after(index, status);
+            if let Some(status) = self.nodes[index].poll_exit()? {
+                self.handle_exit(index, status);
             }
             let is_due = |at: Instant| Instant::now() >= at;
             if self.nodes[index].restarts_at.is_some_and(is_due) {
@@ -187,7 +187,7 @@ impl Cluster {
         Ok(())
     }
 
-    fn after(&mut self, index: usize, status: ExitStatus) {
+    fn handle_exit(&mut self, index: usize, status: ExitStatus) {
         let id = self.nodes[index].id;
         if self.is_stopping {
             if !status.success() {
@@ -195,23 +195,23 @@ impl Cluster {
             }
             return;
         }
-        if !self.is_welcome {
-            self.print_the_rest();
-            self.failed = Some(Error::Ended(format!(
+        if !self.has_started {
+            self.print_pending_lines();
+            self.failure = Some(Error::Ended(format!(
                 "node {id} failed to start ({status}); see its last log lines above"
             )));
             return self.stop();
         }
         if self.restart {
-            self.nodes[index].restarts_at = Some(Instant::now() + RESTART_PAUSE);
+            self.nodes[index].restarts_at = Some(Instant::now() + RESTART_DELAY);
             self.print(id, &format!("exited: {status}; restarting it"));
         } else {
             self.print(id, &format!("exited: {status}; the other nodes keep running"));
         }
     }
 
-    fn print_the_rest(&mut self) {
-        while let Ok(event) = self.happens.try_recv() {
+    fn print_pending_lines(&mut self) {
+        while let Ok(event) = self.event_receiver.try_recv() {
             if let Event::Line { id, text } = event {
                 self.print(id, &text);
             }
@@ -223,7 +223,7 @@ impl Cluster {
         let _ = writeln!(self.process.warnings, "{} {text}", Prefix(id));
     }
 
-    fn welcome(&mut self) -> Result<(), Error> {
+    fn print_welcome(&mut self) -> Result<(), Error> {
         let bootstrap = self.layout.bootstrap();
         let pids: Vec<_> = self.nodes.iter().filter_map(NodeProcess::pid).collect();
         let pids: Vec<_> = pids.iter().map(u32::to_string).collect();
@@ -237,7 +237,7 @@ impl Cluster {
             self.layout.dir().display(),
             pids.join(", "),
             self.layout.metrics().join(", "),
-            first_lines(&bootstrap, &self.process.program),
+            example_commands(&bootstrap, &self.process.program),
         )?;
         Ok(output.flush()?)
     }

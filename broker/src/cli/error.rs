@@ -77,7 +77,7 @@ impl Error {
                 Exit::Usage
             }
             Self::NotFound(_) => Exit::NotFound,
-            Self::Client(error) => error.code().map_or(Exit::Fault, of_answer),
+            Self::Client(error) => error.code().map_or(Exit::Fault, exit_for_error_code),
             Self::Node(_)
             | Self::Ended(_)
             | Self::Process(_)
@@ -105,7 +105,7 @@ impl From<tools::Error> for Error {
 }
 
 /// Maps a broker's error code to an exit code.
-fn of_answer(code: ErrorCode) -> Exit {
+fn exit_for_error_code(code: ErrorCode) -> Exit {
     match code {
         ErrorCode::UnknownTopicOrPartition
         | ErrorCode::UnknownTopicId
@@ -135,11 +135,11 @@ mod tests {
 
     #[test]
     fn broker_error_codes_map_to_exit_codes() {
-        let answer = |code| {
+        let response_error = |code| {
             Error::Client(client::Error::Answer { subject: "topic t".into(), code, message: None })
         };
-        assert_eq!(answer(ErrorCode::InvalidConfig).exit(), Exit::Usage);
-        assert_eq!(answer(ErrorCode::UnknownTopicOrPartition).exit(), Exit::NotFound);
-        assert_eq!(answer(ErrorCode::NotController).exit(), Exit::Fault);
+        assert_eq!(response_error(ErrorCode::InvalidConfig).exit(), Exit::Usage);
+        assert_eq!(response_error(ErrorCode::UnknownTopicOrPartition).exit(), Exit::NotFound);
+        assert_eq!(response_error(ErrorCode::NotController).exit(), Exit::Fault);
     }
 }

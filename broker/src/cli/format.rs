@@ -6,7 +6,7 @@ use protocol::Uuid;
 use tracing::warn;
 
 use crate::{
-    DirectoryFormatted, Doors, FormatMode, InitialControllers,
+    DirectoryFormatted, Env, FormatMode, InitialControllers,
     config::{ClusterId, Loaded},
     format_node,
 };
@@ -55,10 +55,10 @@ impl Format {
             warn!("{warning}");
         }
         ClusterId::check(&self.cluster_id).map_err(Error::Usage)?;
-        let initial = self.initial()?;
+        let initial = self.initial_controllers()?;
         let mode = if self.ignore_formatted { FormatMode::MissingOnly } else { FormatMode::All };
-        let doors = Doors::production(process.quorum_runtime);
-        for dir in format_node(&config, &doors, &self.cluster_id, &initial, mode)? {
+        let env = Env::production(process.quorum_runtime);
+        for dir in format_node(&config, &env, &self.cluster_id, &initial, mode)? {
             match dir {
                 DirectoryFormatted::Formatted(path) => writeln!(
                     process.output,
@@ -75,7 +75,7 @@ impl Format {
         Ok(())
     }
 
-    fn initial(&self) -> Result<InitialControllers, Error> {
+    fn initial_controllers(&self) -> Result<InitialControllers, Error> {
         match &self.initial_controllers {
             Some(list) => InitialControllers::parse(list)
                 .map_err(|reason| Error::Usage(format!("--initial-controllers {reason}"))),

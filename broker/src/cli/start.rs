@@ -6,7 +6,7 @@ use clap::Args;
 use tracing::{info, warn};
 
 use crate::{
-    Doors, Node,
+    Env, Node,
     config::{Address, BrokerConfig, Loaded},
     node::advertised_check,
 };
@@ -40,24 +40,25 @@ impl Start {
             warn!("{warning}");
         }
         if self.attached {
-            let asked = std::mem::replace(&mut process.stop, Box::pin(std::future::pending()));
-            process.stop = Box::pin(either(asked, attached::input_closed()));
+            let signal = std::mem::replace(&mut process.stop, Box::pin(std::future::pending()));
+            process.stop = Box::pin(either(signal, attached::wait_for_stdin_close()));
         }
         // The welcome message is for first-time users: no configuration file, or a terminal.
-        let is_trial =
+        let shows_welcome =
             !self.attached && (self.configuration.config.is_none() || process.output_is_terminal);
 
-        let doors = Doors::production(process.quorum_runtime.clone());
-        let net = Arc::clone(&doors.net);
+        let env = Env::production(process.quorum_runtime.clone());
+        let net = Arc::clone(&env.net);
         let node = tokio::select! {
             biased;
             () = &mut process.stop => {
                 info!("stopped before the node was up");
                 return Ok(());
             }
-            started = Box::pin(Node::start(config.clone(), doors)) => started?,
+            started = Box::pin(Node::start(config.clone(), env)) => started?,
         };
-        if is_trial && let Some(welcome) = welcome(&config, node.addresses(), &process.program) {
+        if shows_welcome && let Some(welcome) = welcome(&config, node.addresses(), &process.program)
+        {
             writeln!(process.output, "{welcome}")?;
             process.output.flush()?;
         }
@@ -87,9 +88,9 @@ impl Start {
 /// `bound` holds the actual ports of listeners that were configured with port 0.
 fn welcome(config: &BrokerConfig, bound: &[(String, SocketAddr)], program: &str) -> Option<String> {
     let listener = config.advertised_listeners.first()?;
-    let chosen = bound.iter().find(|(name, _)| *name == listener.name);
+    let bound_listener = bound.iter().find(|(name, _)| *name == listener.name);
     let port = match listener.port {
-        0 => chosen?.1.port(),
+        0 => bound_listener?.1.port(),
         port => port,
     };
     let address = Address::new(&listener.host, port);
@@ -97,12 +98,12 @@ fn welcome(config: &BrokerConfig, bound: &[(String, SocketAddr)], program: &str)
     Some(format!(
         "\nOttla is ready on {address}, with its data in {}. Ctrl-C stops it.\n{}",
         data.join(", "),
-        first_lines(&address.to_string(), program),
+        example_commands(&address.to_string(), program),
     ))
 }
 
 /// Example commands for a first produce and consume.
-pub(super) fn first_lines(address: &str, program: &str) -> String {
+pub(super) fn example_commands(address: &str, program: &str) -> String {
     format!(
         "\n\
          A first record, in another terminal:\n\

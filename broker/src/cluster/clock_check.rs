@@ -12,12 +12,12 @@ const DIFFERENCE_MAX_MS: i64 = 10_000;
 #[derive(Debug)]
 pub(crate) struct ClockCheck {
     /// The local clock relative to the controller's, as last logged.
-    told: Ordering,
+    reported: Ordering,
 }
 
 impl Default for ClockCheck {
     fn default() -> Self {
-        Self { told: Ordering::Equal }
+        Self { reported: Ordering::Equal }
     }
 }
 
@@ -26,31 +26,31 @@ impl ClockCheck {
     /// response received.
     pub(crate) fn compare(
         &mut self,
-        asked_at: Timestamp,
-        theirs: Timestamp,
-        answered_at: Timestamp,
+        sent_at: Timestamp,
+        controller_time: Timestamp,
+        received_at: Timestamp,
     ) {
         // Older controllers do not report their time.
-        if theirs < Timestamp(0) {
+        if controller_time < Timestamp(0) {
             return;
         }
-        let difference = |ours: Timestamp| ours.0.saturating_sub(theirs.0);
-        let [least, most] = [difference(asked_at), difference(answered_at)];
-        let found = if least > DIFFERENCE_MAX_MS {
+        let difference = |local: Timestamp| local.0.saturating_sub(controller_time.0);
+        let [skew_min, skew_max] = [difference(sent_at), difference(received_at)];
+        let skew = if skew_min > DIFFERENCE_MAX_MS {
             Ordering::Greater
-        } else if most < -DIFFERENCE_MAX_MS {
+        } else if skew_max < -DIFFERENCE_MAX_MS {
             Ordering::Less
-        } else if least >= -DIFFERENCE_MAX_MS && most <= DIFFERENCE_MAX_MS {
+        } else if skew_min >= -DIFFERENCE_MAX_MS && skew_max <= DIFFERENCE_MAX_MS {
             Ordering::Equal
         } else {
             // The round trip was too slow for a conclusion.
             return;
         };
-        if found == self.told {
+        if skew == self.reported {
             return;
         }
-        self.told = found;
-        let direction = match found {
+        self.reported = skew;
+        let direction = match skew {
             Ordering::Less => "behind",
             Ordering::Equal => {
                 return info!("clock skew resolved: the local clock agrees with the controller's");
@@ -58,7 +58,7 @@ impl ClockCheck {
             Ordering::Greater => "ahead of",
         };
         warn!(
-            seconds = least.midpoint(most).unsigned_abs() / 1000,
+            seconds = skew_min.midpoint(skew_max).unsigned_abs() / 1000,
             "clock skew: the local clock is {direction} the controller's, which affects record \
              timestamps and retention; check NTP"
         );
@@ -72,19 +72,19 @@ mod tests {
     #[test]
     fn slow_response_does_not_change_the_reported_skew() {
         let mut clocks = ClockCheck::default();
-        let mut told = |asked_at, theirs, answered_at| {
-            clocks.compare(Timestamp(asked_at), Timestamp(theirs), Timestamp(answered_at));
-            clocks.told
+        let mut sample = |sent_at, controller_time, received_at| {
+            clocks.compare(Timestamp(sent_at), Timestamp(controller_time), Timestamp(received_at));
+            clocks.reported
         };
-        assert_eq!(told(0, 0, 60_000), Ordering::Equal);
-        assert_eq!(told(20_000, 9_000, 20_000), Ordering::Greater);
+        assert_eq!(sample(0, 0, 60_000), Ordering::Equal);
+        assert_eq!(sample(20_000, 9_000, 20_000), Ordering::Greater);
         assert_eq!(
-            told(19_000, 9_500, 20_000),
+            sample(19_000, 9_500, 20_000),
             Ordering::Greater,
             "an inconclusive sample keeps the state"
         );
-        assert_eq!(told(19_000, 9_500, 19_000), Ordering::Equal);
-        assert_eq!(told(0, 20_000, 1_000), Ordering::Less);
-        assert_eq!(told(0, -1, 0), Ordering::Less, "a response without a time keeps the state");
+        assert_eq!(sample(19_000, 9_500, 19_000), Ordering::Equal);
+        assert_eq!(sample(0, 20_000, 1_000), Ordering::Less);
+        assert_eq!(sample(0, -1, 0), Ordering::Less, "a response without a time keeps the state");
     }
 }

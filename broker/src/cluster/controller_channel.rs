@@ -20,12 +20,12 @@ use super::active_controller::{ActiveController, Address};
 use crate::config::BrokerConfig;
 
 /// The backoff after a failed connection attempt.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 /// The initial connect timeout. It is short because a host that is down does not refuse
 /// connections, and this broker's session runs out meanwhile. After a timeout the next attempt gets
 /// twice as long, up to the configured limit, so that slow name lookups succeed.
-const CONNECT_TIMEOUT_FIRST: Duration = Duration::from_secs(2);
+const INITIAL_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The timeouts of a channel.
 #[derive(Clone, Copy, Debug)]
@@ -82,35 +82,35 @@ pub(crate) struct ControllerChannel {
     controllers: Vec<Address>,
     options: ConnectionOptions,
     connect_timeout: Mutex<Duration>,
-    current: Mutex<Current>,
+    state: Mutex<ChannelState>,
 }
 
 /// The channel's connection, and the state that selects its next target.
 #[derive(Default)]
-struct Current {
+struct ChannelState {
     /// Incremented each time the channel gives up on a controller.
-    turn: usize,
+    attempt: usize,
     /// The round-robin position among the configured controllers, modulo their number.
     next: usize,
     /// The address that failed last, and the generation of [`ActiveController`] at that time. It is
     /// not preferred again until the channel has tried another, or the generation changes.
-    avoided: Option<(Address, u64)>,
+    last_failure: Option<(Address, u64)>,
     connection: Option<(Address, Connection)>,
 }
 
 /// A connection to a controller, which may or may not be active.
 #[derive(Debug)]
-pub(crate) struct Reached {
+pub(crate) struct ControllerConnection {
     pub(crate) connection: Connection,
     address: Address,
-    turn: usize,
+    attempt: usize,
     /// The generation of [`ActiveController`] when this address was chosen.
-    moves: u64,
+    generation: u64,
 }
 
-impl fmt::Debug for Current {
+impl fmt::Debug for ChannelState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "attempt {}", self.turn)
+        write!(f, "attempt {}", self.attempt)
     }
 }
 
@@ -127,8 +127,8 @@ impl ControllerChannel {
             request_timeout: timeouts.request,
             ..ConnectionOptions::default()
         };
-        let connect_timeout = Mutex::new(CONNECT_TIMEOUT_FIRST);
-        Self { net, active, controllers, options, connect_timeout, current: Mutex::default() }
+        let connect_timeout = Mutex::new(INITIAL_CONNECT_TIMEOUT);
+        Self { net, active, controllers, options, connect_timeout, state: Mutex::default() }
     }
 
     /// Sends a request that only the active controller serves. Any response but NOT_CONTROLLER
@@ -141,88 +141,93 @@ impl ControllerChannel {
         request: &R,
         error_of: impl Fn(&R::Response) -> ErrorCode,
     ) -> Result<R::Response, ChannelError> {
-        let reached = self.reach().await?;
-        self.ask(&reached, request, error_of).await
+        let controller = self.connection().await?;
+        self.call_on(&controller, request, error_of).await
     }
 
     /// Like [`ControllerChannel::call`], on a given connection, for a request that depends on the
     /// controller's API versions.
-    pub(crate) async fn ask<R: Request>(
+    pub(crate) async fn call_on<R: Request>(
         &self,
-        reached: &Reached,
+        controller: &ControllerConnection,
         request: &R,
         error_of: impl Fn(&R::Response) -> ErrorCode,
     ) -> Result<R::Response, ChannelError> {
-        let timeout = reached.connection.request_timeout();
-        let answered = self.ask_whoever(reached, request, timeout, &error_of).await;
-        if answered.as_ref().is_ok_and(|response| error_of(response) != ErrorCode::NotController) {
-            self.active.confirm(&reached.address);
+        let timeout = controller.connection.request_timeout();
+        let result = self.call_any(controller, request, timeout, &error_of).await;
+        if result.as_ref().is_ok_and(|response| error_of(response) != ErrorCode::NotController) {
+            self.active.confirm(&controller.address);
         }
-        answered
+        result
     }
 
     /// Sends a request that any controller serves, so a response confirms nothing. `timeout` covers
     /// the whole response.
-    pub(crate) async fn ask_whoever<R: Request>(
+    pub(crate) async fn call_any<R: Request>(
         &self,
-        reached: &Reached,
+        controller: &ControllerConnection,
         request: &R,
         timeout: Duration,
         error_of: impl Fn(&R::Response) -> ErrorCode,
     ) -> Result<R::Response, ChannelError> {
         let call = async {
-            let version = reached.connection.version_of::<R>()?;
-            reached.connection.send_at(request, version, timeout).await?.response().await
+            let version = controller.connection.version_of::<R>()?;
+            controller.connection.send_at(request, version, timeout).await?.response().await
         };
-        let answered = tokio::select! {
+        let result = tokio::select! {
             biased;
-            answered = call => answered,
+            result = call => result,
             // The old controller may be down, and never respond.
-            () = self.active.moved_from(&reached.address, reached.moves) => {
+            () = self.active.wait_for_move_from(&controller.address, controller.generation) => {
                 return Err(ChannelError::Moved);
             }
         };
-        match &answered {
+        match &result {
             Ok(response) if error_of(response) != ErrorCode::NotController => {
-                self.current().avoided = None;
+                self.state().last_failure = None;
             }
-            _ => self.move_on(reached.turn, &reached.address, reached.moves),
+            _ => self.rotate(controller.attempt, &controller.address, controller.generation),
         }
-        Ok(answered?)
+        Ok(result?)
     }
 
     /// Returns a connection to the preferred controller, and opens one if needed.
-    pub(crate) async fn reach(&self) -> Result<Reached, client::Error> {
-        let (active, moves) = self.active.address();
-        let (turn, address) = {
-            let current = self.current();
-            let active = current.unless_in_vain(active, moves);
-            if let Some((address, connection)) = current.open()
+    pub(crate) async fn connection(&self) -> Result<ControllerConnection, client::Error> {
+        let (active, generation) = self.active.address();
+        let (attempt, address) = {
+            let state = self.state();
+            let active = state.unless_just_failed(active, generation);
+            if let Some((address, connection)) = state.open()
                 && active.as_ref().is_none_or(|active| active == address)
             {
                 let (connection, address) = (connection.clone(), address.clone());
-                return Ok(Reached { connection, address, turn: current.turn, moves });
+                return Ok(ControllerConnection {
+                    connection,
+                    address,
+                    attempt: state.attempt,
+                    generation,
+                });
             }
-            (current.turn, active.unwrap_or_else(|| self.whose_turn(&current).clone()))
+            (state.attempt, active.unwrap_or_else(|| self.candidate(&state).clone()))
         };
         // Connect outside the lock, so that a slow attempt blocks no other caller.
         let (host, port) = &address;
         let opened = tokio::select! {
             biased;
             opened = self.connect(host, *port) => opened,
-            () = self.active.moved_from(&address, moves) => return Box::pin(self.reach()).await,
+            () = self.active.wait_for_move_from(&address, generation) => return Box::pin(self.connection()).await,
         };
         match opened {
             Ok(connection) => {
-                let mut current = self.current();
-                if current.turn == turn {
-                    current.connection = Some((address.clone(), connection.clone()));
+                let mut state = self.state();
+                if state.attempt == attempt {
+                    state.connection = Some((address.clone(), connection.clone()));
                 }
-                Ok(Reached { connection, address, turn, moves })
+                Ok(ControllerConnection { connection, address, attempt, generation })
             }
             Err(error) => {
-                self.move_on(turn, &address, moves);
-                sleep(RETRY_PAUSE).await;
+                self.rotate(attempt, &address, generation);
+                sleep(RETRY_BACKOFF).await;
                 Err(error)
             }
         }
@@ -232,9 +237,9 @@ impl ControllerChannel {
         let next_timeout = || self.connect_timeout.lock().expect("no panic under this lock");
         let connect_timeout = self.options.connect_timeout.min(*next_timeout());
         let options = ConnectionOptions { connect_timeout, ..self.options.clone() };
-        let began = tokio::time::Instant::now();
+        let started_at = tokio::time::Instant::now();
         let opened = Connection::open(&*self.net, host, port, &options).await;
-        *next_timeout() = CONNECT_TIMEOUT_FIRST.max(2 * began.elapsed());
+        *next_timeout() = INITIAL_CONNECT_TIMEOUT.max(2 * started_at.elapsed());
         opened
     }
 
@@ -243,34 +248,36 @@ impl ControllerChannel {
     /// The round-robin position advances only if the failed address was at that position. The last
     /// known active controller is tried out of order, possibly on every other attempt, and its
     /// failures must not skip another controller.
-    fn move_on(&self, turn: usize, from: &Address, moves: u64) {
-        let mut current = self.current();
-        if current.turn == turn {
-            let had_its_turn = self.whose_turn(&current) == from;
-            *current = Current {
-                turn: turn.wrapping_add(1),
-                next: current.next.wrapping_add(usize::from(had_its_turn)),
-                avoided: Some((from.clone(), moves)),
+    fn rotate(&self, attempt: usize, from: &Address, generation: u64) {
+        let mut state = self.state();
+        if state.attempt == attempt {
+            let was_candidate = self.candidate(&state) == from;
+            *state = ChannelState {
+                attempt: attempt.wrapping_add(1),
+                next: state.next.wrapping_add(usize::from(was_candidate)),
+                last_failure: Some((from.clone(), generation)),
                 connection: None,
             };
         }
     }
 
-    fn whose_turn(&self, current: &Current) -> &Address {
-        &self.controllers[current.next % self.controllers.len()]
+    fn candidate(&self, state: &ChannelState) -> &Address {
+        &self.controllers[state.next % self.controllers.len()]
     }
 
-    fn current(&self) -> MutexGuard<'_, Current> {
-        self.current.lock().expect("no panic under this lock")
+    fn state(&self) -> MutexGuard<'_, ChannelState> {
+        self.state.lock().expect("no panic under this lock")
     }
 }
 
-impl Current {
+impl ChannelState {
     /// The last known active controller, unless it has just failed and the generation is unchanged.
-    fn unless_in_vain(&self, active: Option<Address>, moves: u64) -> Option<Address> {
-        let avoided = self.avoided.as_ref();
+    fn unless_just_failed(&self, active: Option<Address>, generation: u64) -> Option<Address> {
+        let last_failure = self.last_failure.as_ref();
         active.filter(|active| {
-            avoided.is_none_or(|(address, then)| address != active || *then != moves)
+            last_failure.is_none_or(|(address, failed_generation)| {
+                address != active || *failed_generation != generation
+            })
         })
     }
 
@@ -301,34 +308,34 @@ mod tests {
     fn concurrent_failures_of_one_attempt_advance_once() {
         let controllers = [at("a"), at("b")];
         let channel = channel(&controllers, &Arc::default());
-        for (turn, from, next) in [(0, "a", "b"), (0, "a", "b"), (1, "b", "a")] {
-            channel.move_on(turn, &at(from), 0);
-            let current = channel.current();
-            assert_eq!(channel.whose_turn(&current), &at(next));
+        for (attempt, from, next) in [(0, "a", "b"), (0, "a", "b"), (1, "b", "a")] {
+            channel.rotate(attempt, &at(from), 0);
+            let state = channel.state();
+            assert_eq!(channel.candidate(&state), &at(next));
         }
-        assert_eq!(channel.current().turn, 2);
+        assert_eq!(channel.state().attempt, 2);
     }
 
     #[test]
     fn retrying_the_last_active_controller_skips_no_other() {
         let controllers = [at("a"), at("b"), at("c")];
-        for believed in &controllers {
+        for last_active in &controllers {
             let active = Arc::<ActiveController>::default();
-            active.confirm(believed);
+            active.confirm(last_active);
             let channel = channel(&controllers, &active);
-            let mut asked = Vec::new();
-            for turn in 0..6 {
-                let (believed, moves) = active.address();
+            let mut tried = Vec::new();
+            for attempt in 0..6 {
+                let (last_active, generation) = active.address();
                 let address = {
-                    let current = channel.current();
-                    let believed = current.unless_in_vain(believed, moves);
-                    believed.unwrap_or_else(|| channel.whose_turn(&current).clone())
+                    let state = channel.state();
+                    let last_active = state.unless_just_failed(last_active, generation);
+                    last_active.unwrap_or_else(|| channel.candidate(&state).clone())
                 };
-                channel.move_on(turn, &address, moves);
-                asked.push(address);
+                channel.rotate(attempt, &address, generation);
+                tried.push(address);
             }
-            assert!(controllers.iter().all(|each| asked.contains(each)), "{asked:?}");
-            assert!(asked.windows(2).all(|pair| pair[0] != pair[1]), "{asked:?}");
+            assert!(controllers.iter().all(|each| tried.contains(each)), "{tried:?}");
+            assert!(tried.windows(2).all(|pair| pair[0] != pair[1]), "{tried:?}");
         }
     }
     #[test]
@@ -336,13 +343,13 @@ mod tests {
         let (one, active) = (at("a"), Arc::<ActiveController>::default());
         active.hint(4, BrokerId(1), &one);
         let channel = channel(&[one.clone(), at("b")], &active);
-        let asked = || {
-            let (believed, moves) = active.address();
-            channel.current().unless_in_vain(believed, moves)
+        let preferred = || {
+            let (last_active, generation) = active.address();
+            channel.state().unless_just_failed(last_active, generation)
         };
-        channel.move_on(0, &one, active.address().1);
-        assert_eq!(asked(), None);
+        channel.rotate(0, &one, active.address().1);
+        assert_eq!(preferred(), None);
         active.hint(5, BrokerId(1), &one);
-        assert_eq!(asked(), Some(one));
+        assert_eq!(preferred(), Some(one));
     }
 }

@@ -15,7 +15,7 @@ use crate::{runtime::Shutdown, security::Principal};
 
 /// The backoff before a forwarded request is retried. A change of the active controller ends it
 /// early.
-const FORWARD_PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The client on whose behalf a request is forwarded.
 #[derive(Clone, Copy, Debug)]
@@ -54,12 +54,12 @@ impl Forwarder {
         version_max: i16,
     ) -> Result<R::Response, ErrorCode> {
         debug!(api = R::KEY.name(), "forwarding to the active controller");
-        let trying = async {
+        let with_retries = async {
             loop {
                 match self.forward_once(requester, request, version_max).await {
                     Err(ErrorCode::NotController) => {
-                        let moved = self.cluster.active_controller.moved();
-                        let _sooner = timeout(FORWARD_PAUSE, moved).await;
+                        let changed = self.cluster.active_controller.wait_for_change();
+                        let _changed = timeout(RETRY_BACKOFF, changed).await;
                     }
                     forwarded => return forwarded,
                 }
@@ -69,7 +69,7 @@ impl Forwarder {
             biased;
             // At shutdown, fail fast so that the client retries on another broker.
             () = self.shutdown.requested() => Err(ErrorCode::NotController),
-            forwarded = timeout(self.request_timeout, trying) => {
+            forwarded = timeout(self.request_timeout, with_retries) => {
                 // Kafka's clients retry NOT_CONTROLLER.
                 forwarded.unwrap_or(Err(ErrorCode::NotController))
             }
@@ -82,16 +82,18 @@ impl Forwarder {
         request: &R,
         version_max: i16,
     ) -> Result<R::Response, ErrorCode> {
-        let asking = async {
-            let reached = self.cluster.channel.reach().await?;
+        let exchange = async {
+            let controller = self.cluster.channel.connection().await?;
             let versions = *R::VERSIONS.start()..=version_max;
-            let version = reached.connection.version_within::<R>(versions)?;
+            let version = controller.connection.version_within::<R>(versions)?;
             let envelope = envelope(requester, request, version);
-            let answered =
-                self.cluster.channel.ask(&reached, &envelope, |response| response.error_code);
-            Ok((version, answered.await?))
+            let result = self
+                .cluster
+                .channel
+                .call_on(&controller, &envelope, |response| response.error_code);
+            Ok((version, result.await?))
         };
-        let (version, response) = asking.await.map_err(|error| {
+        let (version, response) = exchange.await.map_err(|error| {
             debug!(api = R::KEY.name(), %error, "forwarding failed");
             match error {
                 ChannelError::Client(client::Error::UnsupportedVersion { .. }) => {

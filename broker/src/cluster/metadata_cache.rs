@@ -88,8 +88,8 @@ impl MetadataCache {
 
     /// Waits until the image satisfies a condition, or [`IMAGE_WAIT_MAX`] has passed.
     pub(crate) async fn wait_until(&self, condition: impl Fn(&ClusterImage) -> bool) {
-        let began = Instant::now();
-        let mut deadline = began + IMAGE_WAIT_MAX;
+        let started_at = Instant::now();
+        let mut deadline = started_at + IMAGE_WAIT_MAX;
         let mut was_applying = false;
         loop {
             let changed = self.changed.notified();
@@ -101,7 +101,7 @@ impl MetadataCache {
             let left = deadline.saturating_duration_since(Instant::now());
             let is_late = timeout(left, changed).await.is_err();
             let is_applying = is_late && self.index() < self.controller_index();
-            if is_late && !is_applying || began.elapsed() >= self.request_timeout {
+            if is_late && !is_applying || started_at.elapsed() >= self.request_timeout {
                 return;
             }
             if std::mem::replace(&mut was_applying, is_applying) || is_applying {

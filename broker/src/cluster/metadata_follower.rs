@@ -11,7 +11,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use client::door::Clock;
+use client::env::Clock;
 use controller::{
     Controller, VoterEndpoint,
     metadata_poll::{MetadataPollRequest, MetadataPollResponse},
@@ -33,13 +33,13 @@ const POLL_GRACE: Duration = Duration::from_secs(3);
 
 /// How often [`POLL_GRACE`] doubles after consecutive timeouts. A large snapshot on a slow link
 /// would otherwise time out on every attempt.
-const PATIENCE_DOUBLES_MAX: u32 = 5;
+const GRACE_DOUBLINGS_MAX: u32 = 5;
 
 /// How often the controller in this process is queried for the current leader.
-const OWN_CONTROLLER_INTERVAL: Duration = Duration::from_millis(250);
+const LOCAL_LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The backoff after a failed poll, or after an empty response that came early.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Applies a new image to the broker, and then publishes it in the metadata cache.
 pub(crate) trait MetadataPublisher {
@@ -56,8 +56,8 @@ pub(crate) struct MetadataFollower {
     image: ClusterImage,
     index: i64,
     /// The number of consecutive polls that timed out.
-    late_answers: u32,
-    clocks: ClockCheck,
+    consecutive_timeouts: u32,
+    clock_check: ClockCheck,
 }
 
 impl MetadataFollower {
@@ -76,8 +76,8 @@ impl MetadataFollower {
             incarnation_id,
             image: ClusterImage::default(),
             index: -1,
-            late_answers: 0,
-            clocks: ClockCheck::default(),
+            consecutive_timeouts: 0,
+            clock_check: ClockCheck::default(),
         }
     }
 
@@ -92,45 +92,46 @@ impl MetadataFollower {
         shutdown: &Shutdown,
     ) -> Result<(), Error> {
         loop {
-            let (asked_at, wall_clock) = (Instant::now(), self.clock.now());
+            let (sent_at, wall_clock) = (Instant::now(), self.clock.now());
             let polled = tokio::select! {
                 biased;
                 () = shutdown.requested() => return Ok(()),
                 polled = self.poll() => polled,
-                never = hear_own_controller(self.controller.as_deref(), &self.cluster) => never,
+                never = watch_local_controller(self.controller.as_deref(), &self.cluster) => never,
             };
             let response = match polled {
                 Ok(response) => {
-                    self.late_answers = 0;
+                    self.consecutive_timeouts = 0;
                     response
                 }
                 Err(reason) => {
                     debug!(reason, "metadata poll failed");
-                    self.late_answers += u32::from(asked_at.elapsed() >= self.patience());
-                    sleep(RETRY_PAUSE).await;
+                    self.consecutive_timeouts +=
+                        u32::from(sent_at.elapsed() >= self.poll_timeout());
+                    sleep(RETRY_BACKOFF).await;
                     continue;
                 }
             };
-            self.clocks.compare(wall_clock, response.wall_clock, self.clock.now());
+            self.clock_check.compare(wall_clock, response.wall_clock, self.clock.now());
             let (is_active, latest) = (response.is_active, response.controller_index);
-            let has_news = response.index != self.index;
-            if has_news {
-                self.take(response, publisher).await.map_err(Error::UnreadableMetadata)?;
+            let has_changes = response.index != self.index;
+            if has_changes {
+                self.apply(response, publisher).await.map_err(Error::UnreadableMetadata)?;
             }
             // Check the published index: images from before this process's registration are
             // replayed, but not published.
             if is_active && self.cluster.metadata.index() >= latest {
-                self.cluster.active_controller.told_everything(asked_at);
+                self.cluster.active_controller.mark_caught_up(sent_at);
             }
             // A controller with too many pending polls responds at once, so back off.
-            if !has_news && asked_at.elapsed() < POLL_WAIT_MAX {
-                sleep(RETRY_PAUSE).await;
+            if !has_changes && sent_at.elapsed() < POLL_WAIT_MAX {
+                sleep(RETRY_BACKOFF).await;
             }
         }
     }
 
-    fn patience(&self) -> Duration {
-        POLL_WAIT_MAX + POLL_GRACE * (1 << self.late_answers.min(PATIENCE_DOUBLES_MAX))
+    fn poll_timeout(&self) -> Duration {
+        POLL_WAIT_MAX + POLL_GRACE * (1 << self.consecutive_timeouts.min(GRACE_DOUBLINGS_MAX))
     }
 
     async fn poll(&self) -> Result<MetadataPollResponse, String> {
@@ -142,12 +143,12 @@ impl MetadataFollower {
                 .expect("a few seconds fit in an i32"),
             ..MetadataPollRequest::default()
         };
-        let answered = async {
-            let reached = self.channel.reach().await?;
+        let result = async {
+            let controller = self.channel.connection().await?;
             let error_of = |response: &MetadataPollResponse| response.error_code;
-            self.channel.ask_whoever(&reached, &request, self.patience(), error_of).await
+            self.channel.call_any(&controller, &request, self.poll_timeout(), error_of).await
         };
-        let response = answered.await.map_err(|error: ChannelError| error.to_string())?;
+        let response = result.await.map_err(|error: ChannelError| error.to_string())?;
         if !response.error_code.is_none() {
             return Err(response.error_code.to_string());
         }
@@ -159,7 +160,7 @@ impl MetadataFollower {
         Ok(response)
     }
 
-    async fn take(
+    async fn apply(
         &mut self,
         response: MetadataPollResponse,
         publisher: &impl MetadataPublisher,
@@ -174,8 +175,10 @@ impl MetadataFollower {
             self.image.replay(record);
         }
         self.index = response.index;
-        let own = self.image.brokers().get(self.cluster.node_id);
-        if own.is_some_and(|own| own.incarnation_id == self.incarnation_id) {
+        let registration = self.image.brokers().get(self.cluster.node_id);
+        if registration
+            .is_some_and(|registration| registration.incarnation_id == self.incarnation_id)
+        {
             publisher.publish(Arc::new(self.image.clone()), self.index).await;
         }
         Ok(())
@@ -184,13 +187,13 @@ impl MetadataFollower {
 
 /// Feeds the local controller's view of the leader into the hints. It learns of an election before
 /// a poll to an unresponsive controller times out. Never returns.
-async fn hear_own_controller<T>(controller: Option<&Controller>, cluster: &ClusterView) -> T {
+async fn watch_local_controller<T>(controller: Option<&Controller>, cluster: &ClusterView) -> T {
     let Some(controller) = controller else { return std::future::pending().await };
     loop {
-        if let Some((term, leader, VoterEndpoint { host, port })) = controller.leading() {
+        if let Some((term, leader, VoterEndpoint { host, port })) = controller.leader_info() {
             cluster.active_controller.hint(term, leader, &(host, port));
         }
-        sleep(OWN_CONTROLLER_INTERVAL).await;
+        sleep(LOCAL_LEADER_CHECK_INTERVAL).await;
     }
 }
 

@@ -17,7 +17,7 @@ use super::{ClusterView, ControllerChannel};
 const BARRIER_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The backoff after a query that did not reach the active controller.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Debug)]
 pub(crate) struct ReadBarrier {
@@ -33,10 +33,11 @@ impl ReadBarrier {
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER on timeout, since another broker may be the leader by now.
-    pub(crate) async fn wait(&self, then: Instant) -> Result<(), ErrorCode> {
-        let left = (then + BARRIER_TIME_MAX).saturating_duration_since(Instant::now());
-        let told = timeout(left, self.cluster.active_controller.until_told_all(then)).await;
-        told.map_err(|_| ErrorCode::NotLeaderOrFollower)
+    pub(crate) async fn wait(&self, instant: Instant) -> Result<(), ErrorCode> {
+        let left = (instant + BARRIER_TIME_MAX).saturating_duration_since(Instant::now());
+        let caught_up =
+            timeout(left, self.cluster.active_controller.wait_for_catch_up(instant)).await;
+        caught_up.map_err(|_| ErrorCode::NotLeaderOrFollower)
     }
 
     /// Queries the controller on behalf of the waiters, once for all of them. Never returns.
@@ -44,25 +45,25 @@ impl ReadBarrier {
         let cluster = &self.cluster;
         let channel = cluster.channels.open(BARRIER_TIME_MAX);
         loop {
-            cluster.active_controller.until_waited_for().await;
-            let asked_at = Instant::now();
-            match last_decision(cluster, &channel).await {
+            cluster.active_controller.wait_for_catch_up_request().await;
+            let sent_at = Instant::now();
+            match fetch_controller_index(cluster, &channel).await {
                 // An image is published only after the broker's replicas reflect it.
                 Some(index) => {
-                    let known =
+                    let published =
                         timeout(BARRIER_TIME_MAX, cluster.metadata.wait_beyond(index - 1)).await;
-                    if known.is_ok() {
-                        cluster.active_controller.told_everything(asked_at);
+                    if published.is_ok() {
+                        cluster.active_controller.mark_caught_up(sent_at);
                     }
                 }
-                None => sleep(RETRY_PAUSE).await,
+                None => sleep(RETRY_BACKOFF).await,
             }
         }
     }
 }
 
 /// The index of the last metadata log entry that the active controller has applied.
-async fn last_decision(cluster: &ClusterView, channel: &ControllerChannel) -> Option<i64> {
+async fn fetch_controller_index(cluster: &ClusterView, channel: &ControllerChannel) -> Option<i64> {
     let request = MetadataPollRequest {
         cluster_id: cluster.cluster_id.clone(),
         broker_id: cluster.node_id,
@@ -70,10 +71,10 @@ async fn last_decision(cluster: &ClusterView, channel: &ControllerChannel) -> Op
         max_bytes: 0,
         ..MetadataPollRequest::default()
     };
-    let reached = channel.reach().await.ok()?;
-    let timeout = reached.connection.request_timeout();
-    let answered =
-        channel.ask_whoever(&reached, &request, timeout, |response| response.error_code).await;
-    let response = answered.ok()?;
+    let controller = channel.connection().await.ok()?;
+    let timeout = controller.connection.request_timeout();
+    let result =
+        channel.call_any(&controller, &request, timeout, |response| response.error_code).await;
+    let response = result.ok()?;
     (response.error_code.is_none() && response.is_active).then_some(response.controller_index)
 }

@@ -24,7 +24,7 @@ pub struct ClusterId {
 }
 
 impl ClusterId {
-    pub(super) fn of(
+    pub(super) fn from_environment(
         settings: &mut Settings,
         environment: &[(String, String)],
     ) -> Result<Option<Self>, ConfigError> {

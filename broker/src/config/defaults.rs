@@ -35,9 +35,9 @@ pub(super) fn apply(settings: &mut Settings) -> Result<(), ConfigError> {
     }
     let names = settings.list("controller.listener.names");
     let names: Vec<_> = names.iter().map(|name| name.to_ascii_uppercase()).collect();
-    let listens_as_set = settings.is_set("listeners") && settings.is_set("process.roles");
+    let has_explicit_listeners = settings.is_set("listeners") && settings.is_set("process.roles");
     settings.set_default("process.roles", roles(settings, &names))?;
-    if listens_as_set { Ok(()) } else { complete_listeners(settings, &names) }
+    if has_explicit_listeners { Ok(()) } else { complete_listeners(settings, &names) }
 }
 
 /// Gives internal topics one replica, on a node that is the whole quorum.
@@ -48,17 +48,19 @@ pub(super) fn apply_single_replicas(settings: &mut Settings) -> Result<(), Confi
 /// Both roles, unless the listeners or the quorum rule one out.
 fn roles(settings: &Settings, controller_names: &[String]) -> &'static str {
     let listeners = endpoints(settings, "listeners");
-    let of_controller =
+    let controller_listener_count =
         listeners.iter().filter(|(name, _)| controller_names.contains(name)).count();
     let has_id = settings.origin("node.id") != Some(&Origin::SingleNode);
     let is_broker_only = if settings.list(VOTERS).is_empty() {
-        !settings.list(SERVERS).is_empty() && !listeners.is_empty() && of_controller == 0
+        !settings.list(SERVERS).is_empty()
+            && !listeners.is_empty()
+            && controller_listener_count == 0
     } else {
-        has_id && of_controller == 0 && own_voter_address(settings).is_none()
+        has_id && controller_listener_count == 0 && own_voter_address(settings).is_none()
     };
     if is_broker_only {
         "broker"
-    } else if !listeners.is_empty() && of_controller == listeners.len() {
+    } else if !listeners.is_empty() && controller_listener_count == listeners.len() {
         "controller"
     } else {
         "broker,controller"

@@ -15,7 +15,7 @@ pub fn describe_broker(layers: &Layers<'_>) -> Vec<ConfigEntry> {
         .filter(|def| !def.internal)
         .map(|def| {
             let synonyms = synonyms(def, layers);
-            let own = synonyms.first().and_then(|strongest| strongest.value.clone());
+            let own = synonyms.first().and_then(|effective| effective.value.clone());
             entry(def, own, synonyms)
         })
         .collect();
@@ -63,7 +63,7 @@ fn entry(
     ConfigEntry {
         name: def.name.to_owned(),
         value: value.map(|text| def.parse(&text).map_or(text, |value| value.to_string())),
-        source: synonyms.first().map_or(ConfigSource::Default, |strongest| strongest.source),
+        source: synonyms.first().map_or(ConfigSource::Default, |effective| effective.source),
         is_sensitive: def.is_sensitive(),
         is_read_only: def.update == Update::ReadOnly,
         synonyms,
@@ -78,7 +78,7 @@ fn unknown_entry(name: &str, layers: &Layers<'_>) -> ConfigEntry {
     ConfigEntry {
         name: name.to_owned(),
         value: None,
-        source: synonyms.first().map_or(ConfigSource::Default, |strongest| strongest.source),
+        source: synonyms.first().map_or(ConfigSource::Default, |effective| effective.source),
         is_sensitive: true,
         is_read_only: true,
         synonyms,

@@ -23,19 +23,23 @@ pub(super) struct Endpoints {
 }
 
 impl Endpoints {
-    pub(super) fn of(settings: &Settings, roles: Roles, host: &str) -> Result<Self, ConfigError> {
+    pub(super) fn from_settings(
+        settings: &Settings,
+        roles: Roles,
+        host: &str,
+    ) -> Result<Self, ConfigError> {
         let controller_listeners: Vec<String> = settings
             .list("controller.listener.names")
             .iter()
             .map(|name| name.to_ascii_uppercase())
             .collect();
         if controller_listeners.is_empty() {
-            return rule(format!(
+            return rule_error(format!(
                 "{}: every node needs this key, usually controller.listener.names=CONTROLLER",
-                settings.blame("controller.listener.names")
+                settings.describe("controller.listener.names")
             ));
         }
-        let protocols = Protocols::of(settings, &controller_listeners)?;
+        let protocols = Protocols::from_settings(settings, &controller_listeners)?;
         let listeners = protocols.endpoints(settings, "listeners")?;
         let advertised = advertised(settings, roles, &listeners, &protocols, host)?;
         let inter_broker_listener = inter_broker_listener(settings)?;
@@ -49,7 +53,7 @@ impl Endpoints {
         Ok(endpoints)
     }
 
-    pub(super) fn is_of_controller(&self, listener: &Listener) -> bool {
+    pub(super) fn is_controller_listener(&self, listener: &Listener) -> bool {
         self.controller_listeners.contains(&listener.name)
     }
 
@@ -59,14 +63,14 @@ impl Endpoints {
         settings: &Settings,
     ) -> Result<Option<Address>, ConfigError> {
         let Some(text) = settings.text("ottla.admin.listener") else { return Ok(None) };
-        let blame = settings.blame("ottla.admin.listener");
+        let setting = settings.describe("ottla.admin.listener");
         let Some(address) = Address::parse(text.trim()) else {
-            return rule(format!("{blame}: expected host:port, such as 127.0.0.1:9644"));
+            return rule_error(format!("{setting}: expected host:port, such as 127.0.0.1:9644"));
         };
         let clash = self.listeners.iter().find(|own| own.port == address.port && own.port != 0);
         match clash {
-            Some(other) => rule(format!(
-                "{blame}: listener {} already uses port {}; choose another port",
+            Some(other) => rule_error(format!(
+                "{setting}: listener {} already uses port {}; choose another port",
                 other.name, other.port
             )),
             None => Ok(Some(address)),
@@ -74,31 +78,33 @@ impl Endpoints {
     }
 
     fn check_listeners(&self, settings: &Settings) -> Result<(), ConfigError> {
-        let blame = settings.blame("listeners");
+        let setting = settings.describe("listeners");
         if self.listeners.is_empty() {
-            return rule(format!("{blame}: list at least one listener, such as PLAINTEXT://:9092"));
+            return rule_error(format!(
+                "{setting}: list at least one listener, such as PLAINTEXT://:9092"
+            ));
         }
         for (index, listener) in self.listeners.iter().enumerate() {
             for other in &self.listeners[..index] {
                 if other.name == listener.name {
-                    return rule(format!(
-                        "{blame}: two listeners are named {}; listener names must be unique",
+                    return rule_error(format!(
+                        "{setting}: two listeners are named {}; listener names must be unique",
                         listener.name
                     ));
                 }
                 if other.port == listener.port
                     && listener.port != 0
-                    && !are_families(other, listener)
+                    && !are_different_ip_versions(other, listener)
                 {
-                    return rule(format!(
-                        "{blame}: {} and {} share port {}; give each its own port",
+                    return rule_error(format!(
+                        "{setting}: {} and {} share port {}; give each its own port",
                         other.name, listener.name, listener.port
                     ));
                 }
             }
             if listener.protocol != SecurityProtocol::Plaintext {
-                return rule(format!(
-                    "{blame}: listener {} uses {}, which isn't supported yet; use PLAINTEXT",
+                return rule_error(format!(
+                    "{setting}: listener {} uses {}, which isn't supported yet; use PLAINTEXT",
                     listener.name, listener.protocol
                 ));
             }
@@ -107,27 +113,27 @@ impl Endpoints {
     }
 
     fn check_controllers(&self, settings: &Settings, roles: Roles) -> Result<(), ConfigError> {
-        let blame = settings.blame("controller.listener.names");
+        let setting = settings.describe("controller.listener.names");
         let listens = |name: &String| self.listeners.iter().any(|l| l.name == *name);
         if roles.controller {
             if let Some(name) = self.controller_listeners.iter().find(|name| !listens(name)) {
-                return rule(format!(
-                    "{blame}: a controller must listen on {name}; add {name}://:9093 to listeners"
+                return rule_error(format!(
+                    "{setting}: a controller must listen on {name}; add {name}://:9093 to listeners"
                 ));
             }
         } else if let Some(name) = self.controller_listeners.iter().find(|name| listens(name)) {
-            return rule(format!(
-                "{blame}: this node is not a controller; remove {name} from listeners or add \
+            return rule_error(format!(
+                "{setting}: this node is not a controller; remove {name} from listeners or add \
                  controller to process.roles"
             ));
         }
         if !roles.broker
-            && let Some(other) = self.listeners.iter().find(|l| !self.is_of_controller(l))
+            && let Some(other) = self.listeners.iter().find(|l| !self.is_controller_listener(l))
         {
-            return rule(format!(
+            return rule_error(format!(
                 "{}: this node is only a controller; remove {other} from listeners or add \
                  broker to process.roles",
-                settings.blame("listeners")
+                settings.describe("listeners")
             ));
         }
         Ok(())
@@ -139,18 +145,18 @@ impl Endpoints {
         } else {
             "listeners"
         };
-        let blame = settings.blame(key);
+        let setting = settings.describe(key);
         for listener in &self.advertised {
-            if is_nowhere(&listener.host) {
-                return rule(format!(
-                    "{blame}: cannot advertise the wildcard address {}; set \
+            if is_wildcard(&listener.host) {
+                return rule_error(format!(
+                    "{setting}: cannot advertise the wildcard address {}; set \
                      advertised.listeners to a reachable address, such as {}://HOST:{}",
                     listener.host, listener.name, listener.port
                 ));
             }
             if !self.listeners.iter().any(|own| own.name == listener.name) {
-                return rule(format!(
-                    "{blame}: {} isn't in listeners; add it there or remove it here",
+                return rule_error(format!(
+                    "{setting}: {} isn't in listeners; add it there or remove it here",
                     listener.name
                 ));
             }
@@ -162,14 +168,14 @@ impl Endpoints {
         let serving: Vec<&str> = self
             .advertised
             .iter()
-            .filter(|listener| !self.is_of_controller(listener))
+            .filter(|listener| !self.is_controller_listener(listener))
             .map(|listener| listener.name.as_str())
             .collect();
         if serving.is_empty() {
-            return rule(format!(
+            return rule_error(format!(
                 "{}: a broker needs a listener that isn't one of controller.listener.names; add \
                  PLAINTEXT://:9092",
-                settings.blame("listeners")
+                settings.describe("listeners")
             ));
         }
         if !serving.contains(&self.inter_broker_listener.as_str()) {
@@ -178,10 +184,10 @@ impl Endpoints {
             } else {
                 "security.inter.broker.protocol"
             };
-            return rule(format!(
+            return rule_error(format!(
                 "{}: the inter-broker listener {} isn't advertised; set \
                  inter.broker.listener.name to one of {}",
-                settings.blame(key),
+                settings.describe(key),
                 self.inter_broker_listener,
                 serving.join(", ")
             ));
@@ -190,12 +196,12 @@ impl Endpoints {
     }
 }
 
-fn rule<T>(sentence: String) -> Result<T, ConfigError> {
-    Err(ConfigError::Rule(sentence))
+fn rule_error<T>(message: String) -> Result<T, ConfigError> {
+    Err(ConfigError::Rule(message))
 }
 
 /// Whether one listener is IPv4 and the other IPv6, in which case they may share a port.
-fn are_families(a: &Listener, b: &Listener) -> bool {
+fn are_different_ip_versions(a: &Listener, b: &Listener) -> bool {
     let v4 = |listener: &Listener| listener.host.parse::<Ipv4Addr>().is_ok();
     let v6 = |listener: &Listener| listener.host.parse::<Ipv6Addr>().is_ok();
     v4(a) && v6(b) || v6(a) && v4(b)
@@ -208,10 +214,10 @@ struct Protocols {
 }
 
 impl Protocols {
-    fn of(settings: &Settings, controllers: &[String]) -> Result<Self, ConfigError> {
+    fn from_settings(settings: &Settings, controllers: &[String]) -> Result<Self, ConfigError> {
         let text = settings.text(PROTOCOL_MAP).unwrap_or_default();
         let mut map = parse_protocols(&text).map_err(|reason| {
-            ConfigError::Rule(format!("{}: {reason}", settings.blame(PROTOCOL_MAP)))
+            ConfigError::Rule(format!("{}: {reason}", settings.describe(PROTOCOL_MAP)))
         })?;
         let controllers: BTreeSet<_> = controllers.iter().cloned().collect();
         // Unless the map is set explicitly, controller listeners default to PLAINTEXT.
@@ -225,16 +231,16 @@ impl Protocols {
 
     /// Parses the listeners that `key` lists.
     fn endpoints(&self, settings: &Settings, key: &str) -> Result<Vec<Listener>, ConfigError> {
-        let blame = || settings.blame(key);
+        let setting = || settings.describe(key);
         let mut listeners = Vec::new();
         for text in settings.list(key) {
             let (name, address) = parse_endpoint(&text)
-                .map_err(|reason| ConfigError::Rule(format!("{}: {reason}", blame())))?;
+                .map_err(|reason| ConfigError::Rule(format!("{}: {reason}", setting())))?;
             let Some(protocol) = self.map.get(&name).copied() else {
-                return rule(format!(
+                return rule_error(format!(
                     "{}: listener {name} has no security protocol; add {name}:PLAINTEXT to \
                      {PROTOCOL_MAP}",
-                    blame()
+                    setting()
                 ));
             };
             listeners.push(Listener { name, protocol, host: address.host, port: address.port });
@@ -244,7 +250,7 @@ impl Protocols {
 }
 
 /// Whether a host is `0.0.0.0` or `::`, which can be bound but not advertised.
-fn is_nowhere(host: &str) -> bool {
+fn is_wildcard(host: &str) -> bool {
     host.parse() == Ok(Ipv4Addr::UNSPECIFIED) || host.parse() == Ok(Ipv6Addr::UNSPECIFIED)
 }
 
@@ -260,13 +266,14 @@ fn advertised(
     let mut advertised = protocols.endpoints(settings, "advertised.listeners")?;
     let is_set = !advertised.is_empty();
     for listener in listeners {
-        let is_controllers = roles.controller && protocols.controllers.contains(&listener.name);
-        let is_needed = !is_set || is_controllers;
+        let is_controller_listener =
+            roles.controller && protocols.controllers.contains(&listener.name);
+        let is_needed = !is_set || is_controller_listener;
         if is_needed && !advertised.iter().any(|own| own.name == listener.name) {
             let mut listener = listener.clone();
             // KAFKA-18281: a controller listener may bind the wildcard address without an
             // advertised one.
-            if is_controllers && is_nowhere(&listener.host) {
+            if is_controller_listener && is_wildcard(&listener.host) {
                 listener.host.clear();
             }
             advertised.push(listener);
@@ -283,10 +290,10 @@ fn advertised(
 fn inter_broker_listener(settings: &Settings) -> Result<String, ConfigError> {
     let by_name = settings.text("inter.broker.listener.name");
     if by_name.is_some() && settings.is_set("security.inter.broker.protocol") {
-        return rule(format!(
+        return rule_error(format!(
             "{} and {}: only one of the two may be set; remove the second",
-            settings.blame("inter.broker.listener.name"),
-            settings.blame("security.inter.broker.protocol")
+            settings.describe("inter.broker.listener.name"),
+            settings.describe("security.inter.broker.protocol")
         ));
     }
     let by_protocol = settings.text("security.inter.broker.protocol").unwrap_or_default();

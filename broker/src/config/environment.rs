@@ -13,14 +13,14 @@ pub(super) fn precedence(variable: &str) -> u8 {
 /// underscore and three are a dash. `OTTLA_ADMIN_LISTENER` may also be `ottla.admin.listener`.
 ///
 /// The caller checks whether the key exists: `KAFKA_HEAP_OPTS` and many others share the prefix.
-pub(crate) fn keys_of(variable: &str) -> Vec<String> {
+pub(crate) fn candidate_keys(variable: &str) -> Vec<String> {
     let key = |name: &str| {
         let name = name.to_lowercase().replace("___", "-").replace("__", "\0");
         name.replace('_', ".").replace('\0', "_")
     };
-    let of_kafka =
+    let kafka_suffix =
         variable.strip_prefix(BITNAMI_PREFIX).or_else(|| variable.strip_prefix("KAFKA_"));
-    match (of_kafka, variable.strip_prefix("OTTLA_")) {
+    match (kafka_suffix, variable.strip_prefix("OTTLA_")) {
         (None, None) | (Some(""), _) | (_, Some("")) => Vec::new(),
         (Some(name), _) => vec![key(name)],
         (None, Some(name)) => vec![key(name), key(variable)],
@@ -50,7 +50,7 @@ mod tests {
             ("PATH", &[]),
         ];
         for (variable, keys) in table {
-            assert_eq!(keys_of(variable), keys, "{variable}");
+            assert_eq!(candidate_keys(variable), keys, "{variable}");
         }
     }
 }

@@ -18,7 +18,7 @@ pub struct OffsetsTopic {
 }
 
 impl OffsetsTopic {
-    pub(super) fn of(settings: &Settings) -> Self {
+    pub(super) fn from_settings(settings: &Settings) -> Self {
         Self {
             partitions: i32::try_from(settings.number("offsets.topic.num.partitions"))
                 .expect("the key's type is int"),
@@ -52,8 +52,8 @@ pub(super) fn serves_consumer_protocol(settings: &Settings) -> Result<bool, Conf
     const KEY: &str = "group.coordinator.rebalance.protocols";
     let protocols = settings.list(KEY);
     if !protocols.iter().any(|protocol| protocol == "classic") {
-        let blame = settings.blame(KEY);
-        return Err(ConfigError::Rule(format!("{blame}: the list must include classic")));
+        let setting = settings.describe(KEY);
+        return Err(ConfigError::Rule(format!("{setting}: the list must include classic")));
     }
     Ok(protocols.iter().any(|protocol| protocol == "consumer"))
 }
@@ -73,18 +73,18 @@ fn assignors(settings: &Settings) -> Result<&'static [Assignor], ConfigError> {
         _ => given,
     };
     let names: Vec<String> = settings.list(KEY).into_iter().map(name).collect();
-    let is_meant =
+    let is_selected =
         |choice: &&[Assignor]| choice.iter().map(|assignor| assignor.name()).eq(names.iter());
-    CHOICES.into_iter().find(is_meant).ok_or_else(|| {
-        let blame = settings.blame(KEY);
+    CHOICES.into_iter().find(is_selected).ok_or_else(|| {
+        let setting = settings.describe(KEY);
         ConfigError::Rule(format!(
-            "{blame}: the supported assignors are uniform and range; list each at most once"
+            "{setting}: the supported assignors are uniform and range; list each at most once"
         ))
     })
 }
 
 fn migration_policy(settings: &Settings) -> MigrationPolicy {
     let name = settings.text("group.consumer.migration.policy").unwrap_or_default();
-    let is_meant = |policy: &&MigrationPolicy| policy.name().eq_ignore_ascii_case(&name);
-    *MigrationPolicy::ALL.iter().find(is_meant).expect("the key accepts only these policies")
+    let is_selected = |policy: &&MigrationPolicy| policy.name().eq_ignore_ascii_case(&name);
+    *MigrationPolicy::ALL.iter().find(is_selected).expect("the key accepts only these policies")
 }

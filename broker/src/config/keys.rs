@@ -33,15 +33,15 @@ pub(super) const TABLES: [(&str, &[ConfigDef]); 12] = [
 
 /// The classification of a recognized key name.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Known {
+pub(crate) enum KeyKind {
     /// A key of the tables.
     Key(&'static ConfigDef),
     /// A key of the tables, prefixed for one listener: `listener.name.internal.ssl.client.auth`.
-    OfListener(&'static ConfigDef),
+    ListenerOverride(&'static ConfigDef),
     /// The class or a parameter of a config provider.
-    OfProvider,
+    ProviderSetting,
     /// A key that only a plugin would read.
-    OfPlugin,
+    PluginSetting,
     /// A key that Kafka 4 removed, with the reason.
     Removed(&'static str),
 }
@@ -82,9 +82,9 @@ pub fn key(name: &str) -> Option<&'static ConfigDef> {
 }
 
 /// Classifies a key name. `None` if it is unknown.
-pub(crate) fn lookup(name: &str) -> Option<Known> {
+pub(crate) fn lookup(name: &str) -> Option<KeyKind> {
     if let Some(def) = key(name) {
-        return Some(Known::Key(def));
+        return Some(KeyKind::Key(def));
     }
     if let Some((_, rest)) =
         name.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.'))
@@ -94,21 +94,21 @@ pub(crate) fn lookup(name: &str) -> Option<Known> {
             rest.strip_suffix(def.name)
                 .is_some_and(|front| front.is_empty() || front.ends_with('.'))
         });
-        return def.map(Known::OfListener);
+        return def.map(KeyKind::ListenerOverride);
     }
     if name.starts_with("config.providers.") {
-        return Some(Known::OfProvider);
+        return Some(KeyKind::ProviderSetting);
     }
     if PLUGINS.iter().any(|prefix| name.starts_with(prefix)) {
-        return Some(Known::OfPlugin);
+        return Some(KeyKind::PluginSetting);
     }
     let removed = REMOVED.iter().find(|(prefix, _)| name.starts_with(prefix));
-    removed.map(|(_, instead)| Known::Removed(instead))
+    removed.map(|(_, reason)| KeyKind::Removed(reason))
 }
 
 /// A key and its synonyms (another unit or an older name), highest precedence first.
 pub(crate) fn synonyms(name: &'static str) -> Vec<&'static str> {
-    const SAME: [&[&str]; 4] = [
+    const SYNONYMS: [&[&str]; 4] = [
         &["log.roll.ms", "log.roll.hours"],
         &["log.roll.jitter.ms", "log.roll.jitter.hours"],
         &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
@@ -118,7 +118,8 @@ pub(crate) fn synonyms(name: &'static str) -> Vec<&'static str> {
     if name == "log.flush.interval.ms" {
         return vec![name, "log.flush.scheduler.interval.ms"];
     }
-    SAME.iter()
+    SYNONYMS
+        .iter()
         .find(|names| names.contains(&name))
         .map_or_else(|| vec![name], |names| names.to_vec())
 }

@@ -97,8 +97,8 @@ impl Address {
             None if host.contains(':') => return None,
             None => host,
         };
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:%".contains(c);
-        host.chars().all(is_plain).then_some(())?;
+        let is_host_char = |c: char| c.is_ascii_alphanumeric() || "-_.:%".contains(c);
+        host.chars().all(is_host_char).then_some(())?;
         Some(Self { host: host.to_owned(), port: port.parse().ok()? })
     }
 }
@@ -114,12 +114,12 @@ impl fmt::Display for Address {
 
 /// Parses one `NAME://host:port`.
 pub(crate) fn parse_endpoint(text: &str) -> Result<(String, Address), String> {
-    let shape = || format!("{text} isn't of the form NAME://host:port");
-    let (name, address) = text.split_once("://").ok_or_else(shape)?;
+    let malformed = || format!("{text} isn't of the form NAME://host:port");
+    let (name, address) = text.split_once("://").ok_or_else(malformed)?;
     if name.is_empty() {
-        return Err(shape());
+        return Err(malformed());
     }
-    let address = Address::parse(address).ok_or_else(shape)?;
+    let address = Address::parse(address).ok_or_else(malformed)?;
     Ok((name.to_ascii_uppercase(), address))
 }
 

@@ -31,7 +31,7 @@ pub struct Quorum {
 }
 
 impl Quorum {
-    pub(super) fn of(
+    pub(super) fn from_settings(
         settings: &mut Settings,
         node: BrokerId,
         roles: Roles,
@@ -49,7 +49,7 @@ impl Quorum {
                         return Err(ConfigError::Rule(format!(
                             "{}: the controller listener can't use port 0, because brokers \
                              could not find it; set a port, such as CONTROLLER://localhost:9093",
-                            settings.blame("listeners")
+                            settings.describe("listeners")
                         )));
                     }
                     let address = Address::new(&own.host, own.port);
@@ -76,9 +76,9 @@ impl Quorum {
     }
 
     fn check(&self, settings: &Settings, node: BrokerId, roles: Roles) -> Result<(), ConfigError> {
-        let blame = || settings.blame(VOTERS);
+        let setting = || settings.describe(VOTERS);
         let is_voter = self.voters.iter().any(|voter| voter.id == node);
-        let complaint = if self.voters.is_empty() {
+        let problem = if self.voters.is_empty() {
             None
         } else if roles.controller && !is_voter {
             Some(format!("this node is a controller with node.id={node}; add {node}@host:port"))
@@ -90,14 +90,14 @@ impl Quorum {
         } else {
             None
         };
-        match complaint {
+        match problem {
             None => Ok(()),
-            Some(complaint) => Err(ConfigError::Rule(format!("{}: {complaint}", blame()))),
+            Some(problem) => Err(ConfigError::Rule(format!("{}: {problem}", setting()))),
         }
     }
 
     /// Whether this node is the whole quorum: the only voter, or the only bootstrap server.
-    pub(super) fn is_alone(
+    pub(super) fn is_single_voter(
         &self,
         settings: &Settings,
         node: BrokerId,
@@ -117,7 +117,7 @@ impl Quorum {
 
 /// This node's advertised controller listener.
 fn own_address(endpoints: &Endpoints) -> Option<&Listener> {
-    endpoints.advertised.iter().find(|listener| endpoints.is_of_controller(listener))
+    endpoints.advertised.iter().find(|listener| endpoints.is_controller_listener(listener))
 }
 
 fn is_loopback(host: &str) -> bool {
@@ -141,14 +141,14 @@ pub(super) fn initial_voters(
     let list = environment.iter().find(|(name, _)| name == VARIABLE).map_or("", |(_, list)| list);
     let mut voters: Vec<Voter> = Vec::new();
     for text in list.split(',').map(str::trim).filter(|text| !text.is_empty()) {
-        let read = || {
+        let parse = || {
             let (id, rest) = text.split_once('@')?;
             let id = BrokerId(id.parse::<i32>().ok().filter(|id| *id >= 0)?);
             let address = Address::parse(rest.rsplit_once(':')?.0)?;
             let is_valid = !address.host.is_empty() && voters.iter().all(|voter| voter.id != id);
             is_valid.then_some(Voter { id, address })
         };
-        let voter = read().ok_or_else(|| {
+        let voter = parse().ok_or_else(|| {
             ConfigError::Rule(format!(
                 "{VARIABLE}: {text} isn't of the form id@host:port:directory-id with a unique id"
             ))
@@ -163,13 +163,13 @@ fn voters(settings: &Settings, node: BrokerId) -> Result<Vec<Voter>, ConfigError
     let mut voters: Vec<Voter> = Vec::new();
     for text in settings.list(VOTERS) {
         let refuse = |reason: &str| {
-            ConfigError::Rule(format!("{}: {text} {reason}", settings.blame(VOTERS)))
+            ConfigError::Rule(format!("{}: {text} {reason}", settings.describe(VOTERS)))
         };
-        let shape = || refuse("isn't of the form id@host:port");
-        let (id, address) = text.split_once('@').ok_or_else(shape)?;
-        let id = id.trim().parse().ok().filter(|id: &i32| *id >= 0).ok_or_else(shape)?;
+        let malformed = || refuse("isn't of the form id@host:port");
+        let (id, address) = text.split_once('@').ok_or_else(malformed)?;
+        let id = id.trim().parse().ok().filter(|id: &i32| *id >= 0).ok_or_else(malformed)?;
         let id = BrokerId(id);
-        let mut address = parse_address(address).ok_or_else(shape)?;
+        let mut address = parse_address(address).ok_or_else(malformed)?;
         if matches!(address.host.as_str(), "" | "0.0.0.0") {
             if !is_sole_voter || id != node {
                 return Err(refuse("can't be reached; use the controller's own address"));
@@ -186,13 +186,13 @@ fn voters(settings: &Settings, node: BrokerId) -> Result<Vec<Voter>, ConfigError
 }
 
 fn bootstrap_servers(settings: &Settings) -> Result<Vec<Address>, ConfigError> {
-    let read = |text: &String| {
+    let parse = |text: &String| {
         parse_address(text).filter(|address| !address.host.is_empty()).ok_or_else(|| {
             ConfigError::Rule(format!(
                 "{}: {text} isn't of the form host:port",
-                settings.blame(SERVERS)
+                settings.describe(SERVERS)
             ))
         })
     };
-    settings.list(SERVERS).iter().map(read).collect()
+    settings.list(SERVERS).iter().map(parse).collect()
 }

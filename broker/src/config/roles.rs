@@ -14,14 +14,14 @@ pub struct Roles {
 }
 
 impl Roles {
-    pub(super) fn of(settings: &Settings) -> Result<Self, ConfigError> {
+    pub(super) fn from_settings(settings: &Settings) -> Result<Self, ConfigError> {
         let names = settings.list("process.roles");
         let has = |role: &str| names.iter().any(|name| name == role);
         let roles = Self { broker: has("broker"), controller: has("controller") };
         if !roles.broker && !roles.controller {
             return Err(ConfigError::Rule(format!(
                 "{}: set it to broker, controller or broker,controller",
-                settings.blame("process.roles")
+                settings.describe("process.roles")
             )));
         }
         Ok(roles)
@@ -35,12 +35,12 @@ pub(super) fn node_id(settings: &Settings) -> Result<BrokerId, ConfigError> {
     match (new, old) {
         (Some(new), Some(old)) if new != old => Err(ConfigError::Rule(format!(
             "{} and {} differ, but are synonyms; remove broker.id",
-            settings.blame("node.id"),
-            settings.blame("broker.id")
+            settings.describe("node.id"),
+            settings.describe("broker.id")
         ))),
         (None, Some(old)) if old < 0 => Err(ConfigError::Rule(format!(
             "{}: the value must be at least 0",
-            settings.blame("broker.id")
+            settings.describe("broker.id")
         ))),
         (Some(id), _) | (None, Some(id)) => {
             Ok(BrokerId(i32::try_from(id).expect("both keys are of type int")))

@@ -14,14 +14,14 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     if settings.number("controller.quorum.election.timeout.ms") < ELECTION_TIMEOUT_MS_MIN {
         return Err(ConfigError::Rule(format!(
             "{}: the value must be at least {ELECTION_TIMEOUT_MS_MIN}, or elections never finish",
-            settings.blame("controller.quorum.election.timeout.ms")
+            settings.describe("controller.quorum.election.timeout.ms")
         )));
     }
     if settings.text("authorizer.class.name").is_some() {
         return Err(ConfigError::Rule(format!(
             "{}: ACLs are not supported yet, so every client has full access; remove the key if \
              that is acceptable",
-            settings.blame("authorizer.class.name")
+            settings.describe("authorizer.class.name")
         )));
     }
     if settings.number("queued.max.request.bytes") > 0 {
@@ -34,9 +34,9 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     check_within(settings, "heartbeat.interval.ms")?;
     let replicas = settings.number("default.replication.factor");
     if !(1..=i64::from(i16::MAX)).contains(&replicas) {
-        let blame = settings.blame("default.replication.factor");
+        let setting = settings.describe("default.replication.factor");
         return Err(ConfigError::Rule(format!(
-            "{blame}: the value must be from 1 to {}",
+            "{setting}: the value must be from 1 to {}",
             i16::MAX
         )));
     }
@@ -52,7 +52,7 @@ fn check_ordered(settings: &Settings, less: &str, more: &str) -> Result<(), Conf
     if large < 0 || small <= large {
         return Ok(());
     }
-    let (less, more) = (settings.blame(less), settings.blame(more));
+    let (less, more) = (settings.describe(less), settings.describe(more));
     Err(ConfigError::Rule(format!("{less} must not be more than {more}")))
 }
 
@@ -73,15 +73,17 @@ pub(super) fn connections_per_ip(
     let text = settings.text(KEY).unwrap_or_default();
     let pairs = text.split(',').map(str::trim).filter(|pair| !pair.is_empty());
     for (pair, number) in pairs.zip(1..) {
-        let read = || {
+        let parse = || {
             let (host, limit) = pair.rsplit_once(':')?;
             let host = host.trim().trim_start_matches('[').trim_end_matches(']');
             let limit = limit.trim().parse::<usize>().ok()?;
             (!host.is_empty()).then_some((host, limit))
         };
-        let Some((host, limit)) = read() else {
-            let blame = settings.blame(KEY);
-            return Err(ConfigError::Rule(format!("{blame}: {pair} isn't of the form host:limit")));
+        let Some((host, limit)) = parse() else {
+            let setting = settings.describe(KEY);
+            return Err(ConfigError::Rule(format!(
+                "{setting}: {pair} isn't of the form host:limit"
+            )));
         };
         match host.parse().map(|address| vec![address]).or_else(|_| resolve(host)) {
             Ok(addresses) => limits.extend(addresses.into_iter().map(|address| (address, limit))),
@@ -91,7 +93,7 @@ pub(super) fn connections_per_ip(
     if settings.number("max.connections.per.ip") == 0 && limits.is_empty() {
         return Err(ConfigError::Rule(format!(
             "{}: no client could connect; also set {KEY}",
-            settings.blame("max.connections.per.ip")
+            settings.describe("max.connections.per.ip")
         )));
     }
     Ok(limits)

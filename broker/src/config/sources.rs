@@ -8,13 +8,15 @@ use std::{
     time::Duration,
 };
 
-use metadata::config::{ConfigDef, ConfigValue, Effect, InvalidConfig, Overrides};
+use metadata::{
+    config::{ConfigDef, ConfigValue, Effect, InvalidConfig, Overrides},
+    near_miss,
+};
 use storage::properties;
 
 use super::{
     ConfigError, Origin, defaults, environment,
-    keys::{self, Known},
-    near_miss,
+    keys::{self, KeyKind},
     providers::Providers,
 };
 
@@ -104,7 +106,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    pub(crate) fn gather(sources: &Sources) -> Result<Self, ConfigError> {
+    pub(crate) fn merge(sources: &Sources) -> Result<Self, ConfigError> {
         let mut settings = Self {
             is_single_node: sources.file.is_none(),
             strict: sources.strict,
@@ -162,20 +164,20 @@ impl Settings {
         variables.sort_by_key(|&(variable, _)| (environment::precedence(variable), variable));
         let mut assignments = Vec::new();
         for (variable, value) in variables {
-            let meant = environment::keys_of(variable);
+            let candidates = environment::candidate_keys(variable);
             let nearest = |key: &String| near_miss::nearest(key, keys::all().map(|def| def.name));
-            if let Some(key) = meant.iter().find(|key| keys::lookup(key).is_some()) {
+            if let Some(key) = candidates.iter().find(|key| keys::lookup(key).is_some()) {
                 assignments.push(Assignment::new(
                     key,
                     value,
                     Origin::Environment(variable.clone()),
                 ));
-            } else if let Some(meant) = meant.iter().find_map(nearest) {
+            } else if let Some(meant) = candidates.iter().find_map(nearest) {
                 self.warnings.push(format!(
                     "environment variable {variable} is ignored: did you mean the key {meant}?"
                 ));
             } else if variable.starts_with(environment::BITNAMI_PREFIX)
-                && let Some(key) = meant.first()
+                && let Some(key) = candidates.first()
             {
                 self.warnings.push(format!(
                     "environment variable {variable} is ignored: there is no key {key}"
@@ -193,7 +195,7 @@ impl Settings {
     ) -> Result<(), ConfigError> {
         let Assignment { key, text, origin } = assignment;
         let reason = match keys::lookup(key) {
-            Some(Known::Key(def)) => {
+            Some(KeyKind::Key(def)) => {
                 let resolved = match providers.resolve(text) {
                     Ok(resolved) => resolved,
                     Err(reason) if def.effect == Effect::Honoured => {
@@ -205,30 +207,30 @@ impl Settings {
                     }
                 };
                 let setting = Setting::parse(def, assignment.clone(), resolved)?;
-                let changes = def.default_value().as_ref() != Some(&setting.value);
+                let differs_from_default = def.default_value().as_ref() != Some(&setting.value);
                 self.settings.insert(def.name, setting);
                 match def.effect {
-                    Effect::Ignored(reason) if changes => reason.to_owned(),
-                    Effect::Plugin if changes && !text.trim().is_empty() => {
+                    Effect::Ignored(reason) if differs_from_default => reason.to_owned(),
+                    Effect::Plugin if differs_from_default && !text.trim().is_empty() => {
                         PLUGINS_UNSUPPORTED.to_owned()
                     }
                     _ => return Ok(()),
                 }
             }
-            Some(Known::OfListener(def)) => {
+            Some(KeyKind::ListenerOverride(def)) => {
                 if let Ok(resolved) = providers.resolve(text) {
                     Setting::parse(def, assignment.clone(), resolved)?;
                 }
                 "per-listener settings are not supported yet".to_owned()
             }
-            Some(Known::OfProvider) => {
+            Some(KeyKind::ProviderSetting) => {
                 "no file, directory or environment provider in config.providers reads it".to_owned()
             }
-            Some(Known::OfPlugin) => "plugins can't be loaded".to_owned(),
-            Some(Known::Removed(instead)) if !self.strict => {
-                format!("Kafka 4 removed it; {instead}")
+            Some(KeyKind::PluginSetting) => "plugins can't be loaded".to_owned(),
+            Some(KeyKind::Removed(reason)) if !self.strict => {
+                format!("Kafka 4 removed it; {reason}")
             }
-            Some(Known::Removed(_)) | None => {
+            Some(KeyKind::Removed(_)) | None => {
                 let meant = near_miss::nearest(key, keys::all().map(|def| def.name));
                 if meant.is_some() || self.strict {
                     let (key, origin) = (key.clone(), origin.clone());
@@ -270,7 +272,7 @@ impl Settings {
 
     /// Adds a warning about a key's value.
     pub(super) fn warn(&mut self, name: &str, warning: &str) {
-        self.warnings.push(format!("{}: {warning}", self.blame(name)));
+        self.warnings.push(format!("{}: {warning}", self.describe(name)));
     }
 
     /// Drops the details from an error about a value that a config provider supplied: they may
@@ -306,7 +308,7 @@ impl Settings {
     }
 
     /// Formats the key, its value and its origin for an error or a warning.
-    pub(crate) fn blame(&self, name: &str) -> String {
+    pub(crate) fn describe(&self, name: &str) -> String {
         match self.settings.get(name) {
             Some(setting) => setting.written.to_string(),
             None => match keys::key(name).and_then(|def| def.default) {
@@ -327,20 +329,20 @@ impl Settings {
         }
     }
 
-    fn needed(&self, name: &str) -> ConfigValue {
+    fn required(&self, name: &str) -> ConfigValue {
         self.value(name).unwrap_or_else(|| panic!("{name} has no default"))
     }
 
     pub(crate) fn boolean(&self, name: &str) -> bool {
-        self.needed(name).boolean()
+        self.required(name).boolean()
     }
 
     pub(crate) fn number(&self, name: &str) -> i64 {
-        self.needed(name).number()
+        self.required(name).number()
     }
 
     pub(crate) fn double(&self, name: &str) -> f64 {
-        self.needed(name).double()
+        self.required(name).double()
     }
 
     /// A string value. `None` if it is empty or unset.
@@ -355,23 +357,24 @@ impl Settings {
 
     /// A non-negative number.
     pub(crate) fn count(&self, name: &str) -> Result<usize, ConfigError> {
-        usize::try_from(self.number(name)).map_err(|_| self.negative(name))
+        usize::try_from(self.number(name)).map_err(|_| self.negative_value_error(name))
     }
 
     /// A non-negative duration, given in milliseconds.
     pub(crate) fn millis(&self, name: &str) -> Result<Duration, ConfigError> {
-        let ms = u64::try_from(self.number(name)).map_err(|_| self.negative(name))?;
+        let ms = u64::try_from(self.number(name)).map_err(|_| self.negative_value_error(name))?;
         Ok(Duration::from_millis(ms).min(FOREVER))
     }
 
     /// A non-negative duration, given in seconds.
     pub(crate) fn seconds(&self, name: &str) -> Result<Duration, ConfigError> {
-        let seconds = u64::try_from(self.number(name)).map_err(|_| self.negative(name))?;
+        let seconds =
+            u64::try_from(self.number(name)).map_err(|_| self.negative_value_error(name))?;
         Ok(Duration::from_secs(seconds).min(FOREVER))
     }
 
-    fn negative(&self, name: &str) -> ConfigError {
-        ConfigError::Rule(format!("{}: the value can't be negative", self.blame(name)))
+    fn negative_value_error(&self, name: &str) -> ConfigError {
+        ConfigError::Rule(format!("{}: the value can't be negative", self.describe(name)))
     }
 }
 

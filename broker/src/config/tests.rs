@@ -24,7 +24,7 @@ fn from_sets(sets: &[&str]) -> Result<Loaded, ConfigError> {
     })
 }
 
-fn refusal(sets: &[&str]) -> String {
+fn load_error(sets: &[&str]) -> String {
     from_sets(sets).unwrap_err().to_string()
 }
 
@@ -82,11 +82,12 @@ fn kafkas_server_properties_start_unchanged() {
 
 #[test]
 fn offsets_topic_defaults_to_one_replica_only_on_a_single_node() {
-    let copies = |sets: &[&str]| from_sets(sets).unwrap().config.offsets_topic.replication_factor;
-    assert_eq!(copies(&[]), 1);
+    let replication_factor =
+        |sets: &[&str]| from_sets(sets).unwrap().config.offsets_topic.replication_factor;
+    assert_eq!(replication_factor(&[]), 1);
     let voters = "controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093";
-    assert_eq!(copies(&[voters]), 3);
-    assert_eq!(copies(&[voters, "offsets.topic.replication.factor=1"]), 1);
+    assert_eq!(replication_factor(&[voters]), 3);
+    assert_eq!(replication_factor(&[voters, "offsets.topic.replication.factor=1"]), 1);
 }
 
 #[test]
@@ -201,7 +202,7 @@ fn command_line_overrides_environment_overrides_file() {
 #[test]
 fn unknown_keys_fail_if_misspelled_and_warn_otherwise() {
     assert_eq!(
-        refusal(&["num.partition=3"]),
+        load_error(&["num.partition=3"]),
         "unknown key num.partition (--set): did you mean num.partitions?"
     );
     let file = from_file("process.roles=broker\n\nlog_dirs=/data").unwrap_err();
@@ -391,7 +392,7 @@ fn validation_errors_name_the_problem_and_the_fix() {
         ),
     ];
     for (sets, expected) in table {
-        let error = refusal(sets);
+        let error = load_error(sets);
         assert!(error.contains(expected), "{sets:?}\n  {error}");
         assert!(!error.contains('\n'), "the error spans several lines: {error}");
     }
@@ -406,11 +407,11 @@ fn admin_port_is_off_unless_configured() {
     let listener = admin(&["ottla.admin.listener=[::1]:9644"]).unwrap();
     assert_eq!((listener.host.as_str(), listener.port), ("::1", 9644));
     assert_eq!(
-        refusal(&["ottla.admin.listener=9644"]),
+        load_error(&["ottla.admin.listener=9644"]),
         "ottla.admin.listener=9644 (--set): expected host:port, such as 127.0.0.1:9644"
     );
     assert_eq!(
-        refusal(&["ottla.admin.listener=127.0.0.1:9092"]),
+        load_error(&["ottla.admin.listener=127.0.0.1:9092"]),
         "ottla.admin.listener=127.0.0.1:9092 (--set): listener PLAINTEXT already uses port 9092; \
          choose another port"
     );
@@ -467,8 +468,8 @@ fn keys_are_unique_with_valid_defaults_and_docs() {
         assert!(def.doc().ends_with('.'), "{}", def.name);
         assert!(def.synonyms.is_empty(), "{}", def.name);
     }
-    let of_kafka = seen.iter().filter(|name| !name.starts_with("ottla.")).count();
-    assert_eq!(of_kafka, 379 + 2, "the keys of Apache Kafka 4.4.0, and two that it dropped");
+    let kafka_key_count = seen.iter().filter(|name| !name.starts_with("ottla.")).count();
+    assert_eq!(kafka_key_count, 379 + 2, "the keys of Apache Kafka 4.4.0, and two that it dropped");
 }
 
 #[test]
@@ -552,7 +553,7 @@ fn doubtful_settings_that_kafka_accepts_only_warn() {
 #[test]
 fn a_connection_limit_applies_to_every_address_of_a_host() {
     let sets = vec!["max.connections.per.ip.overrides=app:200, gone:1, ::1:7".to_owned()];
-    let mut settings = Settings::gather(&Sources { sets, ..Sources::default() }).unwrap();
+    let mut settings = Settings::merge(&Sources { sets, ..Sources::default() }).unwrap();
     let address = |text: &str| text.parse::<IpAddr>().unwrap();
     let resolve = |host: &str| match host {
         "app" => Ok(vec![address("127.0.0.2"), address("127.0.0.3")]),

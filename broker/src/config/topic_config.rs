@@ -10,13 +10,16 @@ use crate::config::BrokerConfig;
 
 /// A warning if this node's static `min.insync.replicas` differs from the cluster's, which applies
 /// on every broker.
-pub(crate) fn overruled_minimum(config: &BrokerConfig, image: &ClusterImage) -> Option<String> {
+pub(crate) fn min_isr_mismatch_warning(
+    config: &BrokerConfig,
+    image: &ClusterImage,
+) -> Option<String> {
     const KEY: &str = "min.insync.replicas";
     let own = config.static_overrides.get(KEY)?;
-    let all = image.configs().of(&ConfigResource::every_broker()).get(KEY)?;
-    (own != all).then(|| {
+    let cluster_value = image.configs().of(&ConfigResource::every_broker()).get(KEY)?;
+    (own != cluster_value).then(|| {
         format!(
-            "{KEY}={own} on this node has no effect, because the cluster's value is {all}; \
+            "{KEY}={own} on this node has no effect, because the cluster's value is {cluster_value}; \
              change that with `ottla config set cluster {KEY}={own}`"
         )
     })

@@ -16,9 +16,9 @@ use protocol::{ErrorCode, GroupId, TopicName, TopicPartition};
 use super::runtime::{CoordinatorRuntime, Shard, ShardContext};
 use crate::{
     cluster::ActiveController, config::BrokerConfig, replica_manager::partition::Partition,
-    runtime::Doors,
+    runtime::Env,
 };
-pub(crate) use committed_offsets::Appended;
+pub(crate) use committed_offsets::AppendedOffsets;
 use known_topics::KnownTopics;
 pub(crate) use offsets_view::OffsetsView;
 pub(crate) use shard::GroupShard;
@@ -36,19 +36,19 @@ pub(crate) struct GroupCoordinator {
 impl GroupCoordinator {
     pub(crate) fn new(
         config: &BrokerConfig,
-        doors: &Doors,
+        env: &Env,
         active_controller: Arc<ActiveController>,
     ) -> Self {
         let topics = Arc::default();
         let shard_config = GroupShardConfig { groups: config.groups, topics: Arc::clone(&topics) };
         let context = ShardContext {
-            clock: Arc::clone(&doors.clock),
+            clock: Arc::clone(&env.clock),
             active_controller,
             broker_session_timeout: config.broker_session_timeout,
             commit_timeout: config.offsets_commit_timeout,
         };
         Self {
-            runtime: CoordinatorRuntime::new(shard_config, context, Arc::clone(&doors.stores)),
+            runtime: CoordinatorRuntime::new(shard_config, context, Arc::clone(&env.stores)),
             topics,
         }
     }
@@ -90,6 +90,6 @@ impl GroupCoordinator {
 }
 
 /// The partition whose leader coordinates a group, if the offsets topic exists.
-pub(crate) fn partition_of(image: &ClusterImage, group: &GroupId) -> Option<TopicPartition> {
+pub(crate) fn partition_for(image: &ClusterImage, group: &GroupId) -> Option<TopicPartition> {
     CoordinatorRuntime::<GroupShard>::partition_for(image, group.as_str())
 }

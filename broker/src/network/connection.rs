@@ -16,9 +16,9 @@ use tokio::{
 use tracing::{debug, warn};
 
 use super::{
-    Answer, ConnectionContext, Handler, Outcome, SocketServer,
-    answer_writer::AnswerWriter,
+    ConnectionContext, EncodedResponse, Handler, Outcome, SocketServer,
     frame_reader::{Frame, FrameError, FrameReader},
+    response_writer::ResponseWriter,
 };
 use crate::runtime::Shutdown;
 
@@ -27,15 +27,15 @@ const REQUESTS_AHEAD_MAX: usize = 8;
 
 /// The limit on started requests with a pending response. An idempotent producer has at most five
 /// in flight; other clients may pipeline more.
-const ANSWERS_WAITING_MAX: usize = 64;
+const PENDING_RESPONSES_MAX: usize = 64;
 
 /// While further requests are already readable, responses are held back so that one write sends
 /// several. Coalescing ends after this many request bytes since the last write.
-const HELD_BYTES_MAX: usize = 64 << 10;
+const COALESCE_BYTES_MAX: usize = 64 << 10;
 
 /// The minimum that a request counts towards [`COALESCE_BYTES_MAX`], since even a tiny request
 /// takes time.
-const HELD_BYTES_PER_REQUEST_MIN: usize = 8 << 10;
+const COALESCE_BYTES_PER_REQUEST_MIN: usize = 8 << 10;
 
 /// The time allowed to finish pending requests after the client has closed its side.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
@@ -46,16 +46,16 @@ pub(super) struct Connection<H> {
     /// `connections.max.idle.ms`.
     idle_max: Duration,
     frames: FrameReader<ReadHalf<Stream>>,
-    writer: AnswerWriter<WriteHalf<Stream>>,
-    ahead: VecDeque<Frame>,
+    writer: ResponseWriter<WriteHalf<Stream>>,
+    read_ahead: VecDeque<Frame>,
     starting: Option<BoxFuture<'static, Outcome>>,
-    answers: VecDeque<BoxFuture<'static, Answer>>,
+    pending_responses: VecDeque<BoxFuture<'static, EncodedResponse>>,
     /// The request bytes read since the writer was last empty.
-    held_bytes: usize,
+    coalesced_bytes: usize,
     /// Whether new requests are read. Requests already read are served either way.
-    reads: bool,
+    is_reading: bool,
     /// The error that closes the connection, once the earlier requests have their responses.
-    end: Option<End>,
+    close_reason: Option<CloseReason>,
     /// When the last request arrived, or the last response was sent.
     idle_since: Instant,
     /// The deadline for pending requests, set when the client closes its side.
@@ -78,13 +78,13 @@ impl<H: Handler> Connection<H> {
             peer,
             idle_max,
             frames: FrameReader::new(read, server.request_bytes_max(kind), request_memory),
-            writer: AnswerWriter::new(write, idle_max, server.response_memory.clone()),
-            ahead: VecDeque::new(),
+            writer: ResponseWriter::new(write, idle_max, server.response_memory.clone()),
+            read_ahead: VecDeque::new(),
             starting: None,
-            answers: VecDeque::new(),
-            held_bytes: 0,
-            reads: true,
-            end: None,
+            pending_responses: VecDeque::new(),
+            coalesced_bytes: 0,
+            is_reading: true,
+            close_reason: None,
             idle_since: Instant::now(),
             closes_at: None,
         }
@@ -97,56 +97,58 @@ impl<H: Handler> Connection<H> {
         match self.serve(&shutdown).await {
             Ok(()) => debug!(%peer, "connection closed"),
             // Clients may disconnect at any time, even in the middle of a request.
-            Err(End::Frame(error @ (FrameError::Io(_) | FrameError::Truncated))) => {
+            Err(CloseReason::Frame(error @ (FrameError::Io(_) | FrameError::Truncated))) => {
                 debug!(%peer, %error, "connection lost");
             }
-            Err(End::Frame(error)) => warn!(%peer, %error, "closing connection"),
-            Err(End::Refused(reason)) => warn!(%peer, reason, "closing connection"),
-            Err(End::Io(error)) => debug!(%peer, %error, "connection lost"),
+            Err(CloseReason::Frame(error)) => warn!(%peer, %error, "closing connection"),
+            Err(CloseReason::Refused(reason)) => warn!(%peer, reason, "closing connection"),
+            Err(CloseReason::Io(error)) => debug!(%peer, %error, "connection lost"),
         }
         self.handler.closed();
     }
 
-    async fn serve(&mut self, shutdown: &Shutdown) -> Result<(), End> {
+    async fn serve(&mut self, shutdown: &Shutdown) -> Result<(), CloseReason> {
         loop {
             self.start_next();
-            self.frames.hold_large(!self.may_start());
-            if self.may_hold_answers()
+            self.frames.pause_large_frames(!self.may_start());
+            if self.should_coalesce()
                 && let Some(frame) = self.frames.next().now_or_never()
             {
-                self.take(frame)?;
+                self.on_frame(frame)?;
                 continue;
             }
-            let busy = self.starting.is_some() || !self.answers.is_empty() || self.writer.is_busy();
-            if !self.reads && !busy {
-                return self.end.take().map_or(Ok(()), Err);
+            let busy = self.starting.is_some()
+                || !self.pending_responses.is_empty()
+                || self.writer.is_busy();
+            if !self.is_reading && !busy {
+                return self.close_reason.take().map_or(Ok(()), Err);
             }
             let idle = !busy && self.frames.is_between_frames();
-            let ends_at = self.closes_at.or_else(|| idle.then(|| self.idle_until()));
+            let ends_at = self.closes_at.or_else(|| idle.then(|| self.idle_deadline()));
             tokio::select! {
                 biased;
-                () = shutdown.requested(), if self.reads => self.reads = false,
+                () = shutdown.requested(), if self.is_reading => self.is_reading = false,
                 outcome = poll_in_place(&mut self.starting), if self.starting.is_some() => {
                     self.starting = None;
-                    self.started(outcome);
+                    self.on_started(outcome);
                 }
-                answer = first(&mut self.answers),
-                    if !self.answers.is_empty() && self.writer.has_room() =>
+                response = await_front(&mut self.pending_responses),
+                    if !self.pending_responses.is_empty() && self.writer.has_capacity() =>
                 {
-                    self.answers.pop_front();
-                    self.writer.push(answer);
+                    self.pending_responses.pop_front();
+                    self.writer.push(response);
                 }
                 written = self.writer.write(), if self.writer.is_busy() => {
-                    written.map_err(End::Io)?;
-                    self.held_bytes = 0;
+                    written.map_err(CloseReason::Io)?;
+                    self.coalesced_bytes = 0;
                     // The idle time starts now: the request may have taken longer than the idle
                     // timeout.
                     self.idle_since = Instant::now();
                 }
                 frame = self.frames.next(),
-                    if self.reads && self.ahead.len() < REQUESTS_AHEAD_MAX =>
+                    if self.is_reading && self.read_ahead.len() < REQUESTS_AHEAD_MAX =>
                 {
-                    self.take(frame)?;
+                    self.on_frame(frame)?;
                 }
                 () = sleep_until(ends_at.unwrap_or(self.idle_since)), if ends_at.is_some() => {
                     return Ok(());
@@ -155,20 +157,20 @@ impl<H: Handler> Connection<H> {
         }
     }
 
-    fn idle_until(&self) -> Instant {
+    fn idle_deadline(&self) -> Instant {
         self.idle_since + self.idle_max
     }
 
     /// Whether to read an already available request before writing the queued responses.
-    fn may_hold_answers(&self) -> bool {
-        self.reads
+    fn should_coalesce(&self) -> bool {
+        self.is_reading
             && self.writer.is_busy()
             && self.starting.is_none()
-            && self.ahead.is_empty()
-            && self.held_bytes < HELD_BYTES_MAX
+            && self.read_ahead.is_empty()
+            && self.coalesced_bytes < COALESCE_BYTES_MAX
     }
 
-    fn take(&mut self, frame: Result<Option<Frame>, FrameError>) -> Result<(), End> {
+    fn on_frame(&mut self, frame: Result<Option<Frame>, FrameError>) -> Result<(), CloseReason> {
         self.idle_since = Instant::now();
         match frame {
             Err(
@@ -176,17 +178,17 @@ impl<H: Handler> Connection<H> {
                 | FrameError::Negative(_)
                 | FrameError::OtherProtocol(_)),
             ) => {
-                self.reads = false;
-                self.end = Some(End::Frame(error));
+                self.is_reading = false;
+                self.close_reason = Some(CloseReason::Frame(error));
             }
             // The client may be gone, so pending responses are dropped.
-            Err(error) => return Err(End::Frame(error)),
+            Err(error) => return Err(CloseReason::Frame(error)),
             Ok(Some(frame)) => {
-                self.held_bytes += frame.bytes.len().max(HELD_BYTES_PER_REQUEST_MIN);
-                self.ahead.push_back(frame);
+                self.coalesced_bytes += frame.bytes.len().max(COALESCE_BYTES_PER_REQUEST_MIN);
+                self.read_ahead.push_back(frame);
             }
             Ok(None) => {
-                self.reads = false;
+                self.is_reading = false;
                 self.closes_at = Some(self.idle_since + DRAIN_TIME_MAX);
             }
         }
@@ -195,42 +197,44 @@ impl<H: Handler> Connection<H> {
 
     fn may_start(&self) -> bool {
         self.starting.is_none()
-            && self.answers.len() < ANSWERS_WAITING_MAX
-            && self.writer.has_room()
+            && self.pending_responses.len() < PENDING_RESPONSES_MAX
+            && self.writer.has_capacity()
     }
 
     fn start_next(&mut self) {
         if self.may_start()
-            && let Some(frame) = self.ahead.pop_front()
+            && let Some(frame) = self.read_ahead.pop_front()
         {
             self.starting = Some(self.handler.start(frame));
         }
     }
 
-    fn started(&mut self, outcome: Outcome) {
+    fn on_started(&mut self, outcome: Outcome) {
         match outcome {
-            Outcome::Answer(answer) if self.answers.is_empty() => self.writer.push(answer),
-            Outcome::Answer(answer) => {
-                self.answers.push_back(Box::pin(std::future::ready(answer)));
+            Outcome::Response(response) if self.pending_responses.is_empty() => {
+                self.writer.push(response)
             }
-            Outcome::Later(answer) => self.answers.push_back(answer),
+            Outcome::Response(response) => {
+                self.pending_responses.push_back(Box::pin(std::future::ready(response)));
+            }
+            Outcome::Later(response) => self.pending_responses.push_back(response),
             Outcome::Nothing => {}
             Outcome::Close(reason) => {
-                self.reads = false;
-                self.ahead.clear();
-                self.end = Some(End::Refused(reason));
+                self.is_reading = false;
+                self.read_ahead.clear();
+                self.close_reason = Some(CloseReason::Refused(reason));
             }
         }
     }
 }
 
-enum End {
+enum CloseReason {
     Frame(FrameError),
     Refused(String),
     Io(std::io::Error),
 }
 
-async fn first<T>(queue: &mut VecDeque<BoxFuture<'static, T>>) -> T {
+async fn await_front<T>(queue: &mut VecDeque<BoxFuture<'static, T>>) -> T {
     queue.front_mut().expect("the branch is off while the queue is empty").await
 }
 

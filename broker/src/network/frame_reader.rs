@@ -12,7 +12,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::memory_budget::{MemoryBudget, Share};
+use super::memory_budget::{MemoryBudget, MemoryPermit};
 
 /// The size of the length prefix.
 const LENGTH_BYTES: usize = 4;
@@ -29,13 +29,13 @@ const SMALL_BYTES_MAX: usize = 4 << 10;
 
 /// How long a partial frame may go without a new byte. A stalled sender holds broker memory; a slow
 /// one still completes.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A request's bytes, and the memory permit that covers them.
 #[derive(Debug)]
 pub(crate) struct Frame {
     pub(crate) bytes: Bytes,
-    pub(crate) share: Share,
+    pub(crate) permit: MemoryPermit,
 }
 
 /// Why no further frame can be read.
@@ -49,7 +49,7 @@ pub(crate) enum FrameError {
     Negative(i32),
     #[error("the connection closed in the middle of a request")]
     Truncated,
-    #[error("the client sent nothing for {} s in the middle of a request", PAUSE_MAX.as_secs())]
+    #[error("the client sent nothing for {} s in the middle of a request", STALL_TIMEOUT.as_secs())]
     Stalled,
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -61,31 +61,31 @@ pub(crate) struct FrameReader<R> {
     stream: R,
     bytes_max: usize,
     budget: MemoryBudget,
-    head: Head,
+    prefix: LengthPrefix,
     /// The body bytes read so far.
     buffer: BytesMut,
     body: Option<Body>,
     /// The deadline for the next byte of a partial frame.
     deadline: Option<Instant>,
     /// The pending memory acquisition, kept so that it holds its queue position.
-    waiting: Option<BoxFuture<'static, Share>>,
+    pending_permit: Option<BoxFuture<'static, MemoryPermit>>,
     /// Whether large frames stay unread, because the connection cannot start a request now.
-    holds_large: bool,
+    large_frames_paused: bool,
 }
 
 /// The part of the length prefix read so far. Usually all of it arrives with the end of the
 /// previous frame, so a busy client costs one read per frame.
 #[derive(Default)]
-struct Head {
+struct LengthPrefix {
     bytes: [u8; LENGTH_BYTES],
-    have: usize,
+    filled: usize,
 }
 
 struct Body {
     length: usize,
     /// The bytes of the body for which memory has been granted.
     granted: usize,
-    share: Share,
+    permit: MemoryPermit,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
@@ -94,61 +94,61 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             stream,
             bytes_max,
             budget,
-            head: Head::default(),
+            prefix: LengthPrefix::default(),
             buffer: BytesMut::new(),
             body: None,
             deadline: None,
-            waiting: None,
-            holds_large: false,
+            pending_permit: None,
+            large_frames_paused: false,
         }
     }
 
     /// Pauses or resumes reading new large frames, which would only hold memory behind a slow
     /// request.
-    pub(crate) fn hold_large(&mut self, holds_large: bool) {
-        self.holds_large = holds_large;
+    pub(crate) fn pause_large_frames(&mut self, large_frames_paused: bool) {
+        self.large_frames_paused = large_frames_paused;
     }
 
     /// Whether no byte of the next frame has arrived.
     pub(crate) fn is_between_frames(&self) -> bool {
-        self.body.is_none() && self.head.have == 0
+        self.body.is_none() && self.prefix.filled == 0
     }
 
     /// The next frame; `None` when the stream ends between two frames.
     pub(crate) async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         if self.body.is_none() {
             let Some(length) = self.length().await? else { return Ok(None) };
-            self.head = Head::default();
-            self.body = Some(Body { length, granted: 0, share: Share::default() });
+            self.prefix = LengthPrefix::default();
+            self.body = Some(Body { length, granted: 0, permit: MemoryPermit::default() });
         }
         self.fill().await?;
-        let Body { length, share, .. } = self.body.take().expect("set above, and filled");
-        self.head.put(&self.buffer[length..]);
+        let Body { length, permit, .. } = self.body.take().expect("set above, and filled");
+        self.prefix.put(&self.buffer[length..]);
         self.buffer.truncate(length);
-        if self.head.have == 0 {
+        if self.prefix.filled == 0 {
             self.deadline = None;
         }
         // Hand over the whole buffer: Produce makes it mutable again, which requires sole
         // ownership.
-        Ok(Some(Frame { bytes: std::mem::take(&mut self.buffer).freeze(), share }))
+        Ok(Some(Frame { bytes: std::mem::take(&mut self.buffer).freeze(), permit }))
     }
 
     async fn length(&mut self) -> Result<Option<usize>, FrameError> {
-        while self.head.have < LENGTH_BYTES {
-            let reading = self.stream.read(&mut self.head.bytes[self.head.have..]);
-            let read = in_time(self.deadline, reading).await?;
+        while self.prefix.filled < LENGTH_BYTES {
+            let reading = self.stream.read(&mut self.prefix.bytes[self.prefix.filled..]);
+            let read = with_deadline(self.deadline, reading).await?;
             if read == 0 {
-                return if self.head.have == 0 { Ok(None) } else { Err(FrameError::Truncated) };
+                return if self.prefix.filled == 0 { Ok(None) } else { Err(FrameError::Truncated) };
             }
-            self.head.have += read;
-            self.deadline = Some(Instant::now() + PAUSE_MAX);
+            self.prefix.filled += read;
+            self.deadline = Some(Instant::now() + STALL_TIMEOUT);
         }
-        let claimed = i32::from_be_bytes(self.head.bytes);
-        match usize::try_from(claimed) {
-            Err(_) => Err(FrameError::Negative(claimed)),
-            Ok(length) if length > self.bytes_max => Err(match other_protocol(self.head.bytes) {
+        let declared = i32::from_be_bytes(self.prefix.bytes);
+        match usize::try_from(declared) {
+            Err(_) => Err(FrameError::Negative(declared)),
+            Ok(length) if length > self.bytes_max => Err(match other_protocol(self.prefix.bytes) {
                 Some(protocol) => FrameError::OtherProtocol(protocol),
-                None => FrameError::Oversized { length: claimed, max: self.bytes_max },
+                None => FrameError::Oversized { length: declared, max: self.bytes_max },
             }),
             Ok(length) => Ok(Some(length)),
         }
@@ -157,15 +157,15 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     async fn fill(&mut self) -> Result<(), FrameError> {
         loop {
             let Body { length, granted, .. } = *self.body.as_ref().expect("a body is being read");
-            let have = self.buffer.len();
-            if have >= length {
+            let filled = self.buffer.len();
+            if filled >= length {
                 return Ok(());
-            } else if have == granted {
+            } else if filled == granted {
                 self.grow(length, granted).await;
             } else {
                 // With the end of the body, also read the next frame's length prefix.
                 let end = if granted == length { length + LENGTH_BYTES } else { granted };
-                if self.read(end - have).await? == 0 {
+                if self.read(end - filled).await? == 0 {
                     return Err(FrameError::Truncated);
                 }
             }
@@ -175,25 +175,25 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// Acquires memory for the next part of the body. The wait does not count towards the sender's
     /// stall timeout.
     async fn grow(&mut self, length: usize, granted: usize) {
-        let Self { budget, buffer, waiting, deadline, .. } = self;
+        let Self { budget, buffer, pending_permit, deadline, .. } = self;
         let body = self.body.as_mut().expect("a body is being read");
-        if self.holds_large && length > SMALL_BYTES_MAX && granted == 0 {
+        if self.large_frames_paused && length > SMALL_BYTES_MAX && granted == 0 {
             return std::future::pending().await;
         }
         let step = granted.clamp(STEP_BYTES_MIN, STEP_BYTES_MAX).min(length - granted);
-        let at_once = match waiting {
+        let immediate = match pending_permit {
             // Small requests such as heartbeats never wait behind large, slow ones.
-            None if length <= SMALL_BYTES_MAX => Some(budget.take_rest(step)),
-            None => budget.try_take(step, &body.share),
+            None if length <= SMALL_BYTES_MAX => Some(budget.acquire_up_to(step)),
+            None => budget.try_acquire(step, &body.permit),
             Some(_) => None,
         };
-        let more = match at_once {
+        let more = match immediate {
             Some(more) => more,
-            None => waiting.get_or_insert_with(|| budget.take(step, &body.share)).await,
+            None => pending_permit.get_or_insert_with(|| budget.acquire(step, &body.permit)).await,
         };
-        *waiting = None;
-        *deadline = Some(Instant::now() + PAUSE_MAX);
-        body.share.merge(more);
+        *pending_permit = None;
+        *deadline = Some(Instant::now() + STALL_TIMEOUT);
+        body.permit.merge(more);
         body.granted += step;
         if buffer.capacity() < body.granted + LENGTH_BYTES {
             // Capacity beyond the grant uses no physical memory until it is written, and avoids
@@ -205,8 +205,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// Reads up to `limit` bytes. Returns 0 at the end of the stream.
     async fn read(&mut self, limit: usize) -> Result<usize, FrameError> {
         let mut limited = (&mut self.stream).take(limit as u64);
-        let read = in_time(self.deadline, limited.read_buf(&mut self.buffer)).await?;
-        self.deadline = Some(Instant::now() + PAUSE_MAX);
+        let read = with_deadline(self.deadline, limited.read_buf(&mut self.buffer)).await?;
+        self.deadline = Some(Instant::now() + STALL_TIMEOUT);
         Ok(read)
     }
 }
@@ -222,14 +222,14 @@ fn other_protocol(start: [u8; LENGTH_BYTES]) -> Option<&'static str> {
     }
 }
 
-impl Head {
+impl LengthPrefix {
     fn put(&mut self, bytes: &[u8]) {
         self.bytes[..bytes.len()].copy_from_slice(bytes);
-        self.have = bytes.len();
+        self.filled = bytes.len();
     }
 }
 
-async fn in_time(
+async fn with_deadline(
     deadline: Option<Instant>,
     reading: impl Future<Output = io::Result<usize>>,
 ) -> Result<usize, FrameError> {
@@ -259,7 +259,7 @@ mod tests {
         (client, FrameReader::new(server, 8 * MIB, budget.clone()))
     }
 
-    fn claim(length: usize) -> [u8; 4] {
+    fn length_prefix(length: usize) -> [u8; 4] {
         i32::try_from(length).unwrap().to_be_bytes()
     }
 
@@ -267,9 +267,9 @@ mod tests {
     async fn slow_frame_completes() {
         let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
         tokio::spawn(async move {
-            for byte in [claim(10).to_vec(), vec![7; 10]].concat() {
+            for byte in [length_prefix(10).to_vec(), vec![7; 10]].concat() {
                 client.write_all(&[byte]).await.unwrap();
-                sleep(PAUSE_MAX - Duration::from_secs(1)).await;
+                sleep(STALL_TIMEOUT - Duration::from_secs(1)).await;
             }
             client
         });
@@ -279,21 +279,21 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stalled_frame_times_out_in_prefix_or_body() {
-        for begun in [&claim(10)[..2], &[&claim(10)[..], b"abc"].concat()] {
+        for partial in [&length_prefix(10)[..2], &[&length_prefix(10)[..], b"abc"].concat()] {
             let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
-            client.write_all(begun).await.unwrap();
+            client.write_all(partial).await.unwrap();
             let started = Instant::now();
             assert!(matches!(frames.next().await, Err(FrameError::Stalled)));
-            assert_eq!(started.elapsed(), PAUSE_MAX);
+            assert_eq!(started.elapsed(), STALL_TIMEOUT);
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn no_stall_timeout_between_frames() {
         let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
-        client.write_all(&claim(0)).await.unwrap();
+        client.write_all(&length_prefix(0)).await.unwrap();
         assert!(frames.next().await.unwrap().unwrap().bytes.is_empty());
-        assert!(timeout(100 * PAUSE_MAX, frames.next()).await.is_err());
+        assert!(timeout(100 * STALL_TIMEOUT, frames.next()).await.is_err());
         assert!(frames.is_between_frames());
     }
 
@@ -301,7 +301,7 @@ mod tests {
     async fn declared_length_reserves_only_the_first_grant() {
         let budget = MemoryBudget::new(16 * MIB);
         let (mut client, mut frames) = reader(&budget);
-        client.write_all(&claim(8 * MIB)).await.unwrap();
+        client.write_all(&length_prefix(8 * MIB)).await.unwrap();
         assert!(frames.next().now_or_never().is_none());
         assert_eq!(16 * MIB - budget.free_bytes(), STEP_BYTES_MIN);
     }
@@ -311,13 +311,13 @@ mod tests {
         let budget = MemoryBudget::new(4 * MIB);
         let (mut client, mut frames): (Vec<_>, Vec<_>) = (0..8).map(|_| reader(&budget)).unzip();
         for client in &mut client {
-            client.write_all(&claim(2 * MIB)).await.unwrap();
+            client.write_all(&length_prefix(2 * MIB)).await.unwrap();
             client.write_all(&vec![1; MIB]).await.unwrap();
         }
         for frames in &mut frames {
             assert!(frames.next().now_or_never().is_none());
         }
-        sleep(10 * PAUSE_MAX).await;
+        sleep(10 * STALL_TIMEOUT).await;
         for client in &mut client {
             client.write_all(&vec![1; MIB]).await.unwrap();
         }
@@ -339,12 +339,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn memory_wait_keeps_its_queue_position_and_does_not_time_out() {
         let budget = MemoryBudget::new(MIB);
-        let all = budget.try_take(MIB, &Share::default()).unwrap();
+        let all = budget.try_acquire(MIB, &MemoryPermit::default()).unwrap();
         let (mut client, mut frames) = reader(&budget);
         let content = [7; SMALL_BYTES_MAX + 1];
-        client.write_all(&[&claim(content.len())[..], &content].concat()).await.unwrap();
-        assert!(timeout(10 * PAUSE_MAX, frames.next()).await.is_err());
-        let mut later = budget.take(MIB, &Share::default());
+        client.write_all(&[&length_prefix(content.len())[..], &content].concat()).await.unwrap();
+        assert!(timeout(10 * STALL_TIMEOUT, frames.next()).await.is_err());
+        let mut later = budget.acquire(MIB, &MemoryPermit::default());
         assert!((&mut later).now_or_never().is_none());
         drop(all);
         assert!((&mut later).now_or_never().is_none(), "the frame is ahead in the queue");
@@ -354,22 +354,22 @@ mod tests {
     #[tokio::test]
     async fn small_frame_bypasses_a_full_budget() {
         let budget = MemoryBudget::new(MIB);
-        let _all = budget.try_take(MIB, &Share::default()).unwrap();
+        let _all = budget.try_acquire(MIB, &MemoryPermit::default()).unwrap();
         let (mut client, mut frames) = reader(&budget);
-        client.write_all(&[&claim(3)[..], b"abc"].concat()).await.unwrap();
+        client.write_all(&[&length_prefix(3)[..], b"abc"].concat()).await.unwrap();
         assert_eq!(frames.next().await.unwrap().unwrap().bytes[..], *b"abc");
     }
 
     #[tokio::test]
     async fn end_of_stream_is_an_error_only_inside_a_frame() {
-        let whole = [&claim(7)[..], b"content"].concat();
-        for cut in 1..whole.len() {
+        let whole = [&length_prefix(7)[..], b"content"].concat();
+        for end in 1..whole.len() {
             let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
-            client.write_all(&whole[..cut]).await.unwrap();
+            client.write_all(&whole[..end]).await.unwrap();
             drop(client);
             assert!(
                 matches!(frames.next().await, Err(FrameError::Truncated)),
-                "truncated at {cut}"
+                "truncated at {end}"
             );
         }
         let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
@@ -381,23 +381,26 @@ mod tests {
 
     #[tokio::test]
     async fn invalid_length_is_rejected_before_the_body() {
-        for length in [-1, i32::MIN, claimed_over(8 * MIB), i32::MAX] {
+        for length in [-1, i32::MIN, length_above(8 * MIB), i32::MAX] {
             let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
             client.write_all(&length.to_be_bytes()).await.unwrap();
-            let refused = frames.next().await.map(|_| ()).unwrap_err();
-            assert_eq!(matches!(refused, FrameError::Negative(_)), length < 0, "{refused}");
-            assert_eq!(matches!(refused, FrameError::Oversized { .. }), length > 0, "{refused}");
+            let error = frames.next().await.map(|_| ()).unwrap_err();
+            assert_eq!(matches!(error, FrameError::Negative(_)), length < 0, "{error}");
+            assert_eq!(matches!(error, FrameError::Oversized { .. }), length > 0, "{error}");
         }
     }
 
-    fn claimed_over(max: usize) -> i32 {
+    fn length_above(max: usize) -> i32 {
         i32::try_from(max + 1).unwrap()
     }
 
     #[tokio::test]
     async fn frame_buffer_is_uniquely_owned() {
         let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
-        client.write_all(&[&claim(3)[..], b"one", &claim(3), b"two"].concat()).await.unwrap();
+        client
+            .write_all(&[&length_prefix(3)[..], b"one", &length_prefix(3), b"two"].concat())
+            .await
+            .unwrap();
         let first = frames.next().await.unwrap().unwrap();
         let _second = frames.next().await.unwrap().unwrap();
         assert!(
@@ -421,7 +424,7 @@ mod tests {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.unwrap().block_on(async {
                 let (mut client, mut frames) = reader(&MemoryBudget::new(MIB));
-                let framed = contents.iter().flat_map(|c| [&claim(c.len())[..], c].concat());
+                let framed = contents.iter().flat_map(|c| [&length_prefix(c.len())[..], c].concat());
                 let mut read = Vec::new();
                 for piece in framed.collect::<Vec<_>>().chunks(piece) {
                     client.write_all(piece).await.unwrap();

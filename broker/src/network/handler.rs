@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use futures_util::future::BoxFuture;
 
-use super::{Answer, Frame};
+use super::{EncodedResponse, Frame};
 use crate::security::Principal;
 
 /// Serves the requests of one connection.
@@ -19,9 +19,9 @@ pub(crate) trait Handler: Send + 'static {
 /// The result of starting a request.
 pub(crate) enum Outcome {
     /// The response is ready.
-    Answer(Answer),
+    Response(EncodedResponse),
     /// The response follows later, and the next request can start meanwhile.
-    Later(BoxFuture<'static, Answer>),
+    Later(BoxFuture<'static, EncodedResponse>),
     /// The client expects no response (acks=0).
     Nothing,
     /// The connection must close, for this reason: the protocol has no response for the case.

@@ -19,14 +19,14 @@ use super::{ConnectionContext, Handler, ListenerKind, SocketServer, connection::
 use crate::{config::BrokerConfig, runtime::Shutdown, security::Principal};
 
 /// The backoff after a failed accept, such as EMFILE, so that the loop does not spin.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The minimum time between two warnings that a listener is at its connection limit.
 const LIMIT_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The time that connections get at shutdown to respond to the requests already read. They are then
 /// aborted.
-const CONNECTIONS_END_TIME_MAX: Duration = Duration::from_secs(5);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// A bound listener that doesn't accept yet: connections wait in the kernel's backlog.
 pub(crate) struct Acceptor {
@@ -45,29 +45,35 @@ impl Acceptor {
         shutdown: Shutdown,
     ) {
         let config = &server.config;
-        let (seats, room) = match self.kind {
+        let (quotas, descriptor_limit) = match self.kind {
             ListenerKind::Broker => {
-                let is_sharing = |name: &str| !config.is_controller_listener(name);
-                let sharing =
-                    config.listeners.iter().filter(|listener| is_sharing(&listener.name)).count();
-                (Seats::of(config), server.connections_max / sharing.max(1))
+                let is_client_listener = |name: &str| !config.is_controller_listener(name);
+                let client_listeners = config
+                    .listeners
+                    .iter()
+                    .filter(|listener| is_client_listener(&listener.name))
+                    .count();
+                (
+                    ConnectionQuotas::from_config(config),
+                    server.connections_max / client_listeners.max(1),
+                )
             }
             // No per-address limit, since all nodes may share one address. The total is still
             // limited, to leave file descriptors for logs and the metadata store.
-            ListenerKind::Controller => (Seats::unlimited(), server.connections_max / 2),
+            ListenerKind::Controller => (ConnectionQuotas::unlimited(), server.connections_max / 2),
         };
-        let max = config.connections_max.min(room).min(Semaphore::MAX_PERMITS);
+        let max = config.connections_max.min(descriptor_limit).min(Semaphore::MAX_PERMITS);
         let limited_by = match max == config.connections_max {
             true => "max.connections",
             false => "this listener's share of the open file limit (ulimit -n)",
         };
-        let free = Arc::new(Semaphore::new(max));
+        let slots = Arc::new(Semaphore::new(max));
         let mut warned_at: Option<Instant> = None;
         let mut connections = Connections::default();
         info!(listener = self.name, address = %self.listener.local_addr(), "accepting connections");
         loop {
             // At the limit, new connections are not refused: they wait in the backlog.
-            if free.available_permits() == 0
+            if slots.available_permits() == 0
                 && warned_at.is_none_or(|at| at.elapsed() >= LIMIT_WARNING_INTERVAL)
             {
                 warned_at = Some(Instant::now());
@@ -81,7 +87,7 @@ impl Acceptor {
             let permit = tokio::select! {
                 biased;
                 () = shutdown.requested() => break,
-                permit = Arc::clone(&free).acquire_owned() => permit.expect("never closed"),
+                permit = Arc::clone(&slots).acquire_owned() => permit.expect("never closed"),
             };
             let accepted = tokio::select! {
                 biased;
@@ -92,14 +98,14 @@ impl Acceptor {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     warn!(listener = self.name, %error, "accept failed");
-                    sleep(ACCEPT_PAUSE).await;
+                    sleep(ACCEPT_BACKOFF).await;
                     continue;
                 }
             };
             // Any dual-stack `Net` may report IPv4 peers as IPv4-mapped IPv6 addresses.
             let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-            let Some(seat) = seats.take(peer.ip()) else {
-                let (limit, limited_by) = seats.limit(peer.ip());
+            let Some(address_permit) = quotas.try_acquire(peer.ip()) else {
+                let (limit, limited_by) = quotas.limit(peer.ip());
                 warn!(%peer, limit, limited_by, "connection refused: too many from this address");
                 continue;
             };
@@ -113,11 +119,11 @@ impl Acceptor {
             let shutdown = shutdown.clone();
             connections.add(tokio::spawn(async move {
                 connection.run(shutdown).await;
-                drop((seat, permit));
+                drop((address_permit, permit));
             }));
         }
         drop(self.listener);
-        connections.end(Instant::now() + CONNECTIONS_END_TIME_MAX).await;
+        connections.join_or_abort(Instant::now() + SHUTDOWN_GRACE).await;
     }
 }
 
@@ -127,20 +133,20 @@ struct Connections {
     tasks: Vec<JoinHandle<()>>,
     /// Finished tasks are removed when the list reaches this length, which keeps it within about
     /// twice the number of connections.
-    clear_at: usize,
+    prune_at: usize,
 }
 
 impl Connections {
     fn add(&mut self, task: JoinHandle<()>) {
-        if self.tasks.len() >= self.clear_at {
+        if self.tasks.len() >= self.prune_at {
             self.tasks.retain(|task| !task.is_finished());
-            self.clear_at = self.tasks.len() * 2 + 1;
+            self.prune_at = self.tasks.len() * 2 + 1;
         }
         self.tasks.push(task);
     }
 
     /// Waits for all tasks, and aborts those still running at the deadline.
-    async fn end(self, deadline: Instant) {
+    async fn join_or_abort(self, deadline: Instant) {
         for mut task in self.tasks {
             let left = deadline.saturating_duration_since(Instant::now());
             if timeout(left, &mut task).await.is_err() {
@@ -153,21 +159,21 @@ impl Connections {
 
 /// Enforces `max.connections.per.ip` and its overrides.
 #[derive(Debug, Default)]
-struct Seats {
-    taken: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
+struct ConnectionQuotas {
+    counts: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
     max: usize,
     overrides: BTreeMap<IpAddr, usize>,
 }
 
 /// Counts one connection against its address until dropped.
 #[derive(Debug)]
-struct Seat {
+struct ConnectionPermit {
     address: IpAddr,
-    taken: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
+    counts: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
 }
 
-impl Seats {
-    fn of(config: &BrokerConfig) -> Self {
+impl ConnectionQuotas {
+    fn from_config(config: &BrokerConfig) -> Self {
         Self {
             max: config.connections_per_ip_max,
             overrides: config.connections_per_ip_overrides.clone(),
@@ -187,25 +193,25 @@ impl Seats {
         }
     }
 
-    fn take(&self, address: IpAddr) -> Option<Seat> {
+    fn try_acquire(&self, address: IpAddr) -> Option<ConnectionPermit> {
         let (max, _) = self.limit(address);
-        let mut taken = self.taken.lock().expect("no panic under this lock");
-        let count = taken.get(&address).copied().unwrap_or(0);
+        let mut counts = self.counts.lock().expect("no panic under this lock");
+        let count = counts.get(&address).copied().unwrap_or(0);
         if count >= max {
             return None;
         }
-        taken.insert(address, count + 1);
-        Some(Seat { address, taken: Arc::clone(&self.taken) })
+        counts.insert(address, count + 1);
+        Some(ConnectionPermit { address, counts: Arc::clone(&self.counts) })
     }
 }
 
-impl Drop for Seat {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut taken = self.taken.lock().expect("no panic under this lock");
-        let count = taken.get_mut(&self.address).expect("each permit is counted");
+        let mut counts = self.counts.lock().expect("no panic under this lock");
+        let count = counts.get_mut(&self.address).expect("each permit is counted");
         *count -= 1;
         if *count == 0 {
-            taken.remove(&self.address);
+            counts.remove(&self.address);
         }
     }
 }
@@ -217,13 +223,17 @@ mod tests {
     #[test]
     fn per_address_limits_apply_and_are_released() {
         let (limited, special) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
-        let seats = Seats { max: 1, overrides: [(special, 0)].into(), ..Seats::default() };
-        let seat = seats.take(limited).unwrap();
-        assert!(seats.take(limited).is_none());
-        assert!(seats.take(special).is_none());
-        drop(seat);
-        assert!(seats.taken.lock().unwrap().is_empty());
-        assert!(seats.take(limited).is_some());
+        let quotas = ConnectionQuotas {
+            max: 1,
+            overrides: [(special, 0)].into(),
+            ..ConnectionQuotas::default()
+        };
+        let address_permit = quotas.try_acquire(limited).unwrap();
+        assert!(quotas.try_acquire(limited).is_none());
+        assert!(quotas.try_acquire(special).is_none());
+        drop(address_permit);
+        assert!(quotas.counts.lock().unwrap().is_empty());
+        assert!(quotas.try_acquire(limited).is_some());
     }
 
     #[tokio::test(start_paused = true)]
@@ -234,7 +244,7 @@ mod tests {
         }
         connections.add(tokio::spawn(std::future::pending()));
         let started = Instant::now();
-        connections.end(started + CONNECTIONS_END_TIME_MAX).await;
-        assert_eq!(started.elapsed(), CONNECTIONS_END_TIME_MAX);
+        connections.join_or_abort(started + SHUTDOWN_GRACE).await;
+        assert_eq!(started.elapsed(), SHUTDOWN_GRACE);
     }
 }

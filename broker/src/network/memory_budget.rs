@@ -19,13 +19,13 @@ pub(crate) struct MemoryBudget {
 
 /// Memory taken from a budget, and returned on drop.
 #[derive(Debug, Default)]
-pub(crate) struct Share {
+pub(crate) struct MemoryPermit {
     kibibytes: Option<OwnedSemaphorePermit>,
     overdraft: Option<OwnedSemaphorePermit>,
 }
 
-impl Share {
-    fn is_nothing(&self) -> bool {
+impl MemoryPermit {
+    fn is_empty(&self) -> bool {
         self.kibibytes.is_none() && self.overdraft.is_none()
     }
 
@@ -66,19 +66,23 @@ impl MemoryBudget {
     }
 
     /// Acquires `bytes` in addition to `held`, if that needs no wait.
-    pub(crate) fn try_take(&self, bytes: usize, held: &Share) -> Option<Share> {
+    pub(crate) fn try_acquire(&self, bytes: usize, held: &MemoryPermit) -> Option<MemoryPermit> {
         if held.overdraft.is_some() {
-            return Some(Share::default());
+            return Some(MemoryPermit::default());
         }
         let wanted = kibibytes(bytes).min(self.total);
         let permits = Arc::clone(&self.kibibytes).try_acquire_many_owned(wanted).ok()?;
-        Some(Share { kibibytes: Some(permits), overdraft: None })
+        Some(MemoryPermit { kibibytes: Some(permits), overdraft: None })
     }
 
     /// Waits for `bytes` in addition to `held`. The future holds a position in a FIFO queue:
     /// dropping it and calling again starts at the back.
-    pub(crate) fn take(&self, bytes: usize, held: &Share) -> BoxFuture<'static, Share> {
-        let begins = held.is_nothing();
+    pub(crate) fn acquire(
+        &self,
+        bytes: usize,
+        held: &MemoryPermit,
+    ) -> BoxFuture<'static, MemoryPermit> {
+        let is_first_grant = held.is_empty();
         let wanted = kibibytes(bytes).min(self.total);
         let kibibytes = Arc::clone(&self.kibibytes).acquire_many_owned(wanted);
         let overdraft = Arc::clone(&self.overdraft).acquire_owned();
@@ -86,25 +90,25 @@ impl MemoryBudget {
             tokio::select! {
                 biased;
                 permits = kibibytes => {
-                    Share { kibibytes: Some(permits.expect("never closed")), overdraft: None }
+                    MemoryPermit { kibibytes: Some(permits.expect("never closed")), overdraft: None }
                 }
-                permit = overdraft, if !begins => {
-                    Share { kibibytes: None, overdraft: Some(permit.expect("never closed")) }
+                permit = overdraft, if !is_first_grant => {
+                    MemoryPermit { kibibytes: None, overdraft: Some(permit.expect("never closed")) }
                 }
             }
         })
     }
 
     /// Acquires up to `bytes` without waiting, to account for data that is already in memory.
-    pub(crate) fn take_rest(&self, bytes: usize) -> Share {
+    pub(crate) fn acquire_up_to(&self, bytes: usize) -> MemoryPermit {
         let left = u32::try_from(self.kibibytes.available_permits()).unwrap_or(u32::MAX);
         let wanted = kibibytes(bytes).min(left);
         let permits = Arc::clone(&self.kibibytes).try_acquire_many_owned(wanted);
-        Share { kibibytes: permits.ok(), overdraft: None }
+        MemoryPermit { kibibytes: permits.ok(), overdraft: None }
     }
 
     /// Whether more than half of the budget is in use.
-    pub(crate) fn is_short(&self) -> bool {
+    pub(crate) fn is_low(&self) -> bool {
         self.kibibytes.available_permits() < usize::try_from(self.total / 2).unwrap_or(usize::MAX)
     }
 
@@ -128,8 +132,8 @@ mod tests {
     #[test]
     fn new_request_waits_for_free_memory() {
         let budget = MemoryBudget::new(MIB);
-        let all = budget.try_take(MIB, &Share::default()).unwrap();
-        let mut next = budget.take(1, &Share::default());
+        let all = budget.try_acquire(MIB, &MemoryPermit::default()).unwrap();
+        let mut next = budget.acquire(1, &MemoryPermit::default());
         assert!((&mut next).now_or_never().is_none());
         drop(all);
         assert!(next.now_or_never().is_some());
@@ -138,14 +142,14 @@ mod tests {
     #[test]
     fn one_partial_holder_at_a_time_may_overdraw() {
         let budget = MemoryBudget::new(2 * MIB);
-        let mut first = budget.try_take(MIB, &Share::default()).unwrap();
-        let mut second = budget.try_take(MIB, &Share::default()).unwrap();
-        first.merge(budget.take(MIB, &first).now_or_never().unwrap());
+        let mut first = budget.try_acquire(MIB, &MemoryPermit::default()).unwrap();
+        let mut second = budget.try_acquire(MIB, &MemoryPermit::default()).unwrap();
+        first.merge(budget.acquire(MIB, &first).now_or_never().unwrap());
         assert!(
-            budget.try_take(64 * MIB, &first).is_some(),
+            budget.try_acquire(64 * MIB, &first).is_some(),
             "the overdraft is unlimited until it is released"
         );
-        let mut waiting = budget.take(MIB, &second);
+        let mut waiting = budget.acquire(MIB, &second);
         assert!((&mut waiting).now_or_never().is_none());
         drop(first);
         second.merge(waiting.now_or_never().unwrap());
@@ -157,9 +161,9 @@ mod tests {
     #[test]
     fn acquire_up_to_takes_only_the_free_memory() {
         let budget = MemoryBudget::new(MIB);
-        let rest = budget.take_rest(5 * MIB);
+        let rest = budget.acquire_up_to(5 * MIB);
         assert_eq!(budget.free_bytes(), 0);
-        let _nothing = budget.take_rest(5 * MIB);
+        let _nothing = budget.acquire_up_to(5 * MIB);
         drop(rest);
         assert_eq!(budget.free_bytes(), MIB);
     }

@@ -33,7 +33,7 @@ const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(3);
 const ATTEMPTS_MAX: u32 = 3;
 
 /// The backoff between attempts, multiplied by the attempt number.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The node that is expected at the address.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ struct Identity {
 
 /// Why a client would fail at an advertised address.
 #[derive(Debug)]
-enum Trouble {
+enum CheckFailure {
     /// The host name does not resolve.
     Unresolvable(io::Error),
     /// The connection is refused.
@@ -54,7 +54,7 @@ enum Trouble {
     /// Another network error, such as no route to the host.
     Unreachable(io::Error),
     /// The peer does not respond as a Kafka broker.
-    NoBroker(client::Error),
+    NotABroker(client::Error),
     /// The peer belongs to the cluster with this id.
     OtherCluster(String),
     /// The peer is another node of this cluster.
@@ -70,7 +70,7 @@ pub(crate) async fn run(config: &BrokerConfig, node: &Node, net: &dyn Net) {
     for (name, address) in addresses(config, node.addresses()) {
         match check(net, &address, &identity).await {
             Ok(()) => debug!(listener = name, %address, "advertised listener is reachable"),
-            Err(trouble) => warn!("{}", sentence(&name, &address, &trouble)),
+            Err(failure) => warn!("{}", warning(&name, &address, &failure)),
         }
     }
 }
@@ -82,29 +82,29 @@ fn addresses(config: &BrokerConfig, bound: &[(String, SocketAddr)]) -> Vec<(Stri
         port => Some(port),
     };
     let listeners = config.advertised_listeners.iter();
-    let told = |listener: &Listener| {
+    let advertised = |listener: &Listener| {
         Some((listener.name.clone(), Address::new(&listener.host, port_of(listener)?)))
     };
-    listeners.filter_map(told).collect()
+    listeners.filter_map(advertised).collect()
 }
 
-async fn check(net: &dyn Net, address: &Address, identity: &Identity) -> Result<(), Trouble> {
+async fn check(net: &dyn Net, address: &Address, identity: &Identity) -> Result<(), CheckFailure> {
     let mut attempt = 1;
     loop {
-        match ask(net, address, identity).await {
+        match probe(net, address, identity).await {
             Err(
-                Trouble::Unresolvable(_)
-                | Trouble::Refused
-                | Trouble::TimedOut
-                | Trouble::Unreachable(_),
-            ) if attempt < ATTEMPTS_MAX => sleep(PAUSE * attempt).await,
+                CheckFailure::Unresolvable(_)
+                | CheckFailure::Refused
+                | CheckFailure::TimedOut
+                | CheckFailure::Unreachable(_),
+            ) if attempt < ATTEMPTS_MAX => sleep(RETRY_BACKOFF * attempt).await,
             done => return done,
         }
         attempt += 1;
     }
 }
 
-async fn ask(net: &dyn Net, address: &Address, identity: &Identity) -> Result<(), Trouble> {
+async fn probe(net: &dyn Net, address: &Address, identity: &Identity) -> Result<(), CheckFailure> {
     let options = ConnectionOptions {
         connect_timeout: ATTEMPT_TIME_MAX,
         request_timeout: ATTEMPT_TIME_MAX,
@@ -114,7 +114,7 @@ async fn ask(net: &dyn Net, address: &Address, identity: &Identity) -> Result<()
     let cluster = connection.call(&DescribeClusterRequest::default()).await?;
     // An error response has no cluster id to compare.
     if cluster.error_code.is_none() && cluster.cluster_id != identity.cluster_id {
-        return Err(Trouble::OtherCluster(cluster.cluster_id));
+        return Err(CheckFailure::OtherCluster(cluster.cluster_id));
     }
     // A broker rejects DescribeConfigs for any broker id but its own.
     let own = DescribeConfigsResource {
@@ -126,14 +126,14 @@ async fn ask(net: &dyn Net, address: &Address, identity: &Identity) -> Result<()
     let described = connection.call(&request).await?;
     let is_refused = |code| code == ErrorCode::InvalidRequest;
     if described.results.iter().any(|result| is_refused(result.error_code)) {
-        return Err(Trouble::OtherNode);
+        return Err(CheckFailure::OtherNode);
     }
     Ok(())
 }
 
-impl From<client::Error> for Trouble {
+impl From<client::Error> for CheckFailure {
     fn from(error: client::Error) -> Self {
-        let client::Error::Connect { source, .. } = &error else { return Self::NoBroker(error) };
+        let client::Error::Connect { source, .. } = &error else { return Self::NotABroker(error) };
         let copy = || io::Error::new(source.kind(), source.to_string());
         match source.kind() {
             io::ErrorKind::ConnectionRefused => Self::Refused,
@@ -145,7 +145,7 @@ impl From<client::Error> for Trouble {
     }
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for CheckFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unresolvable(error) => write!(f, "its host name can't be resolved ({error})"),
@@ -154,7 +154,7 @@ impl fmt::Display for Trouble {
                 write!(f, "no response within {} seconds", ATTEMPT_TIME_MAX.as_secs())
             }
             Self::Unreachable(error) => write!(f, "it can't be reached ({error})"),
-            Self::NoBroker(error) => write!(f, "the peer is not a Kafka broker ({error})"),
+            Self::NotABroker(error) => write!(f, "the peer is not a Kafka broker ({error})"),
             Self::OtherCluster(id) => {
                 write!(f, "the address belongs to a node of another cluster ({id})")
             }
@@ -164,20 +164,25 @@ impl fmt::Display for Trouble {
 }
 
 /// The warning for the operator: the key, its value, the failure and the fix.
-fn sentence(listener: &str, address: &Address, trouble: &Trouble) -> String {
-    let fix = match trouble {
-        Trouble::Unresolvable(_) => "advertise a host name or an address that clients can resolve",
-        Trouble::OtherCluster(_) | Trouble::OtherNode => {
+fn warning(listener: &str, address: &Address, failure: &CheckFailure) -> String {
+    let fix = match failure {
+        CheckFailure::Unresolvable(_) => {
+            "advertise a host name or an address that clients can resolve"
+        }
+        CheckFailure::OtherCluster(_) | CheckFailure::OtherNode => {
             "advertise a different address on each node"
         }
-        Trouble::Refused | Trouble::TimedOut | Trouble::Unreachable(_) | Trouble::NoBroker(_) => {
+        CheckFailure::Refused
+        | CheckFailure::TimedOut
+        | CheckFailure::Unreachable(_)
+        | CheckFailure::NotABroker(_) => {
             "advertise the address at which clients reach this node, or forward it to this \
              node's port"
         }
     };
     format!(
         "clients are sent to advertised.listeners={listener}://{address} and will fail there: \
-         {trouble}. To fix it, {fix}"
+         {failure}. To fix it, {fix}"
     )
 }
 
@@ -186,29 +191,29 @@ mod tests {
     use client::net::{Stream, Tcp};
     use futures_util::future::BoxFuture;
 
-    use crate::node::tests::lone_node;
+    use crate::node::tests::single_node;
 
     use super::*;
 
-    fn connect(kind: io::ErrorKind) -> Trouble {
+    fn connect(kind: io::ErrorKind) -> CheckFailure {
         let source = io::Error::from(kind).into();
-        Trouble::from(client::Error::Connect { address: "kafka:9092".into(), source })
+        CheckFailure::from(client::Error::Connect { address: "kafka:9092".into(), source })
     }
 
     #[test]
     fn connect_errors_are_classified() {
-        assert!(matches!(connect(io::ErrorKind::ConnectionRefused), Trouble::Refused));
-        assert!(matches!(connect(io::ErrorKind::TimedOut), Trouble::TimedOut));
+        assert!(matches!(connect(io::ErrorKind::ConnectionRefused), CheckFailure::Refused));
+        assert!(matches!(connect(io::ErrorKind::TimedOut), CheckFailure::TimedOut));
         let unresolved = io::Error::other("failed to lookup address information");
         let unresolved =
             client::Error::Connect { address: "kafka:9092".into(), source: unresolved.into() };
-        assert!(matches!(Trouble::from(unresolved), Trouble::Unresolvable(_)));
-        assert!(matches!(Trouble::from(client::Error::Closed), Trouble::NoBroker(_)));
+        assert!(matches!(CheckFailure::from(unresolved), CheckFailure::Unresolvable(_)));
+        assert!(matches!(CheckFailure::from(client::Error::Closed), CheckFailure::NotABroker(_)));
     }
 
     #[test]
     fn the_warning_names_the_key_the_value_and_the_fix() {
-        let line = sentence("PLAINTEXT", &Address::new("kafka", 9092), &Trouble::Refused);
+        let line = warning("PLAINTEXT", &Address::new("kafka", 9092), &CheckFailure::Refused);
         assert_eq!(
             line,
             "clients are sent to advertised.listeners=PLAINTEXT://kafka:9092 and will fail \
@@ -220,16 +225,16 @@ mod tests {
     #[tokio::test]
     async fn other_node_and_other_cluster_are_detected() {
         let directory = tempfile::tempdir().unwrap();
-        let node = Box::pin(lone_node(directory.path())).await;
+        let node = Box::pin(single_node(directory.path())).await;
         let bound = node.addresses()[0].1;
         let address = Address::new(&bound.ip().to_string(), bound.port());
-        let named = |node_id| Identity { cluster_id: node.cluster_id().to_owned(), node_id };
-        assert!(check(&Tcp, &address, &named(BrokerId(1))).await.is_ok());
-        let other = check(&Tcp, &address, &named(BrokerId(2))).await;
-        assert!(matches!(other, Err(Trouble::OtherNode)), "{other:?}");
+        let identity = |node_id| Identity { cluster_id: node.cluster_id().to_owned(), node_id };
+        assert!(check(&Tcp, &address, &identity(BrokerId(1))).await.is_ok());
+        let other = check(&Tcp, &address, &identity(BrokerId(2))).await;
+        assert!(matches!(other, Err(CheckFailure::OtherNode)), "{other:?}");
         let foreign = Identity { cluster_id: "other".to_owned(), node_id: BrokerId(1) };
         let foreign = check(&Tcp, &address, &foreign).await;
-        assert!(matches!(foreign, Err(Trouble::OtherCluster(_))), "{foreign:?}");
+        assert!(matches!(foreign, Err(CheckFailure::OtherCluster(_))), "{foreign:?}");
         Box::pin(node.shutdown()).await;
     }
 
@@ -253,6 +258,6 @@ mod tests {
         }
         let identity = Identity { cluster_id: "c".to_owned(), node_id: BrokerId(1) };
         let checked = check(&BlackHole, &Address::new("kafka", 9092), &identity).await;
-        assert!(matches!(checked, Err(Trouble::TimedOut)));
+        assert!(matches!(checked, Err(CheckFailure::TimedOut)));
     }
 }

@@ -28,7 +28,7 @@ const SYNC_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const REOPEN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How often the free space of each log directory is checked.
-const ROOM_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const FREE_SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Starts all background tasks. Most stop when the broker starts draining. The sync loops and
 /// supervised tasks run until it closes, since the last requests may wait for them.
@@ -52,10 +52,10 @@ pub(super) fn start(
             blocking(checkpoint_high_watermarks),
         ),
         every(broker, sync_interval.min(SYNC_CHECK_INTERVAL), blocking(sync_overdue)),
-        every(broker, ROOM_CHECK_INTERVAL, blocking(look_for_room)),
+        every(broker, FREE_SPACE_CHECK_INTERVAL, blocking(check_free_space)),
         every(broker, config.producer_id_expiration_check_interval, blocking(expire_producers)),
     ];
-    tasks.extend(broker.replicas.start(&broker.doors, &broker.metrics, &broker.shutdown.draining));
+    tasks.extend(broker.replicas.start(&broker.env, &broker.metrics, &broker.shutdown.draining));
     let read_barrier = broker.read_barrier.clone();
     tasks.push(supervisor.spawn("read barrier", move || read_barrier.clone().run()));
     for dir in broker.replicas.log_dirs.all() {
@@ -73,7 +73,7 @@ pub(super) fn start(
 fn every<Done>(
     broker: &Arc<Broker>,
     interval: Duration,
-    chore: impl Fn(Arc<Broker>) -> Done + Send + 'static,
+    task: impl Fn(Arc<Broker>) -> Done + Send + 'static,
 ) -> JoinHandle<()>
 where
     Done: Future<Output = ()> + Send,
@@ -82,16 +82,16 @@ where
     tokio::spawn(async move {
         let shutdown = broker.shutdown.draining.clone();
         while timeout(interval, shutdown.requested()).await.is_err() {
-            chore(Arc::clone(&broker)).await;
+            task(Arc::clone(&broker)).await;
         }
     })
 }
 
 /// Wraps a task that does disk I/O, so that each run happens on the blocking pool.
-fn blocking(chore: fn(&Broker)) -> impl Fn(Arc<Broker>) -> BoxFuture<'static, ()> {
+fn blocking(task: fn(&Broker)) -> impl Fn(Arc<Broker>) -> BoxFuture<'static, ()> {
     move |broker| {
         Box::pin(async move {
-            if blocking::begin(move || chore(&broker)).await.is_err() {
+            if blocking::spawn(move || task(&broker)).await.is_err() {
                 error!("periodic task panicked; it runs again at its next interval");
             }
         })
@@ -101,7 +101,7 @@ fn blocking(chore: fn(&Broker)) -> impl Fn(Arc<Broker>) -> BoxFuture<'static, ()
 async fn delete_old_segments(broker: Arc<Broker>, dir: Arc<LogDirHandle>) {
     for partition in broker.replicas.partitions.all() {
         if Arc::ptr_eq(partition.log_dir(), &dir) {
-            partition.retain(broker.doors.clock.now()).await;
+            partition.delete_old_segments(broker.env.clock.now()).await;
         }
     }
 }
@@ -120,19 +120,19 @@ fn sync_overdue(broker: &Broker) {
     let now = Instant::now();
     for partition in broker.replicas.partitions.all() {
         if partition.is_sync_overdue(now) {
-            partition.log_dir().want_sync(Arc::clone(&partition));
+            partition.log_dir().request_sync(Arc::clone(&partition));
         }
     }
 }
 
-fn look_for_room(broker: &Broker) {
-    broker.replicas.log_dirs.all().iter().for_each(|dir| dir.look_for_room());
+fn check_free_space(broker: &Broker) {
+    broker.replicas.log_dirs.all().iter().for_each(|dir| dir.check_disk_space());
 }
 
 fn expire_producers(broker: &Broker) {
     let expiration_ms = broker.config.producer_id_expiration.as_millis();
     let expiration_ms = i64::try_from(expiration_ms).unwrap_or(i64::MAX);
     for partition in broker.replicas.partitions.all() {
-        partition.expire_producers(broker.doors.clock.now(), expiration_ms);
+        partition.expire_producers(broker.env.clock.now(), expiration_ms);
     }
 }

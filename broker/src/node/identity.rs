@@ -26,7 +26,7 @@ use crate::{
     config::{BrokerConfig, Origin},
     error::Error,
     node::{InitialController, InitialControllers},
-    runtime::Doors,
+    runtime::Env,
 };
 
 /// The directory of the controller's store, within `metadata.log.dir`.
@@ -44,27 +44,27 @@ pub(crate) struct Identity {
     /// The directories of `log.dirs`, in their order, with their ids.
     pub(crate) log_dirs: Vec<(Arc<LogDir>, DirectoryId)>,
     /// Whether any directory of `log.dirs` failed to open.
-    pub(crate) lacks_log_dirs: bool,
+    pub(crate) has_failed_log_dirs: bool,
     /// Keeps `metadata.log.dir` locked if it is not in `log.dirs`.
     _metadata_dir: Option<Arc<LogDir>>,
 }
 
 impl Identity {
     /// Opens and checks the directories. Formats empty ones where that is allowed. Blocks.
-    pub(crate) fn establish(config: &BrokerConfig, doors: &Doors) -> Result<Self, Error> {
-        let mut directories = Directories::open(config, doors)?;
+    pub(crate) fn load_or_format(config: &BrokerConfig, env: &Env) -> Result<Self, Error> {
+        let mut directories = Directories::open(config, env)?;
         // The container image's default cluster id applies only to new nodes, since the operator
         // did not choose it.
         let is_new = directories.cluster_id(config)?.is_none();
         let given = config.cluster_id.as_ref().filter(|id| is_new || id.origin != Origin::Default);
         if let Some(given) = given.filter(|_| directories.unformatted().is_some()) {
-            auto_format::format_empty_directories(config, doors, directories, given)?;
-            directories = Directories::open(config, doors)?;
+            auto_format::format_empty_directories(config, env, directories, given)?;
+            directories = Directories::open(config, env)?;
         }
         if let Some(path) = directories.unformatted() {
             let known = directories.cluster_id(config)?;
             let empty = |path: PathBuf, cluster_id| {
-                let advice = directories.advice_for_new_disks(config, cluster_id);
+                let advice = directories.format_command(config, cluster_id);
                 Error::EmptyDirectory { path, node_id: config.node_id, advice }
             };
             if !config.is_quorum_of_one {
@@ -75,8 +75,8 @@ impl Identity {
             }
             // The store is formatted before the directories, so an interrupted format may have
             // chosen the cluster id already.
-            let store = format::formatted(&*doors.stores, &store_path(config))?;
-            let has_begun = format::has_begun(&*doors.stores, &store_path(config))?;
+            let store = format::formatted(&*env.stores, &store_path(config))?;
+            let has_begun = format::has_voted(&*env.stores, &store_path(config))?;
             let cluster_id = match (known, store) {
                 (Some(_), None) => return Err(Error::StoreLost { path: store_path(config) }),
                 (Some(cluster_id), Some(_)) if has_begun || !config.formats_itself => {
@@ -85,13 +85,13 @@ impl Identity {
                 (Some(cluster_id), Some(_)) => cluster_id,
                 (None, _) if !config.formats_itself => return Err(Error::Unformatted { path }),
                 (None, Some(store)) => store.format.cluster_id,
-                (None, None) => doors.entropy.uuid().to_string(),
+                (None, None) => env.entropy.uuid().to_string(),
             };
             drop(directories);
-            let alone = InitialControllers::Configured;
-            format_node(config, doors, &cluster_id, &alone, FormatMode::MissingOnly)?;
+            let initial = InitialControllers::Configured;
+            format_node(config, env, &cluster_id, &initial, FormatMode::MissingOnly)?;
             info!(cluster_id, "formatted a new single-node cluster");
-            directories = Directories::open(config, doors)?;
+            directories = Directories::open(config, env)?;
         }
         let cluster_id = directories.cluster_id(config)?.expect("formatted, as checked above");
         if let Some(given) = given.filter(|given| given.id != cluster_id) {
@@ -102,8 +102,8 @@ impl Identity {
                 "the directories are formatted with another cluster id, which is kept"
             );
         }
-        if directories.give_ids(config, doors, &cluster_id)? {
-            directories = Directories::open(config, doors)?;
+        if directories.assign_missing_ids(config, env, &cluster_id)? {
+            directories = Directories::open(config, env)?;
         }
         let Directories { mut opened, failed } = directories;
         for (path, fault) in &failed {
@@ -119,9 +119,9 @@ impl Identity {
             Some((dir, id.unwrap_or(DirectoryId::ZERO)))
         });
         let log_dirs = log_dirs.collect();
-        let lacks_log_dirs = failed.iter().any(|(path, _)| config.log_dirs.contains(path));
+        let has_failed_log_dirs = failed.iter().any(|(path, _)| config.log_dirs.contains(path));
         let _metadata_dir = opened.into_values().next();
-        Ok(Self { cluster_id, log_dirs, lacks_log_dirs, _metadata_dir })
+        Ok(Self { cluster_id, log_dirs, has_failed_log_dirs, _metadata_dir })
     }
 }
 
@@ -138,10 +138,10 @@ fn paths(config: &BrokerConfig) -> BTreeSet<&Path> {
 }
 
 impl Directories {
-    fn open(config: &BrokerConfig, doors: &Doors) -> Result<Self, Error> {
+    fn open(config: &BrokerConfig, env: &Env) -> Result<Self, Error> {
         let (mut opened, mut failed) = (BTreeMap::new(), Vec::new());
         for path in paths(config) {
-            match LogDir::open(Arc::clone(&doors.disk), path) {
+            match LogDir::open(Arc::clone(&env.disk), path) {
                 Ok(dir) => drop(opened.insert(path.to_owned(), dir)),
                 Err(fault @ storage::Error::Io { .. })
                     if !config.roles.controller || *path != config.metadata_log_dir =>
@@ -164,36 +164,38 @@ impl Directories {
     }
 
     /// The command that formats the empty directories of a node that was formatted before.
-    fn advice_for_new_disks(&self, config: &BrokerConfig, cluster_id: &str) -> String {
+    fn format_command(&self, config: &BrokerConfig, cluster_id: &str) -> String {
         let store = self.opened.get(&config.metadata_log_dir);
         let lacks_store =
             config.roles.controller && store.is_some_and(|dir| dir.meta_properties().is_none());
         // The quorum restores a lost store if the node keeps its old directory id.
-        let whom = if lacks_store && !config.is_quorum_of_one {
+        let quorum_flags = if lacks_store && !config.is_quorum_of_one {
             "--no-initial-controllers --directory-id ID_IN_CLUSTER_QUORUM "
         } else {
             ""
         };
-        format!("ottla format --ignore-formatted {whom}--cluster-id {cluster_id} --config FILE")
+        format!(
+            "ottla format --ignore-formatted {quorum_flags}--cluster-id {cluster_id} --config FILE"
+        )
     }
 
     /// Assigns ids to directories that Kafka formatted before KIP-858. Returns whether there were
     /// any, in which case all directories are closed and must be reopened.
-    fn give_ids(
+    fn assign_missing_ids(
         &mut self,
         config: &BrokerConfig,
-        doors: &Doors,
+        env: &Env,
         cluster_id: &str,
     ) -> Result<bool, Error> {
         let has_id = |dir: &LogDir| dir.meta_properties().is_some_and(|m| m.directory_id.is_some());
-        let without: Vec<_> = self.opened.extract_if(.., |_, dir| !has_id(dir)).collect();
-        for (path, _) in &without {
-            write_meta(config, doors, cluster_id, path, doors.entropy.uuid())?;
+        let without_id: Vec<_> = self.opened.extract_if(.., |_, dir| !has_id(dir)).collect();
+        for (path, _) in &without_id {
+            write_meta(config, env, cluster_id, path, env.entropy.uuid())?;
         }
-        if !without.is_empty() {
+        if !without_id.is_empty() {
             self.opened.clear();
         }
-        Ok(!without.is_empty())
+        Ok(!without_id.is_empty())
     }
 
     /// The cluster id of the formatted directories, or `None` if none is formatted. Fails if they
@@ -226,8 +228,9 @@ impl Directories {
 ///
 /// # Errors
 /// A directory is unusable, is locked, or belongs to another node or cluster.
-pub(crate) fn known_cluster(config: &BrokerConfig, doors: &Doors) -> Result<Option<String>, Error> {
-    Directories::open(config, doors)?.cluster_id(config)
+#[cfg(feature = "cli")]
+pub(crate) fn stored_cluster_id(config: &BrokerConfig, env: &Env) -> Result<Option<String>, Error> {
+    Directories::open(config, env)?.cluster_id(config)
 }
 
 /// Which directories to format.
@@ -257,12 +260,12 @@ pub enum DirectoryFormatted {
 /// in [`FormatMode::All`]; or the initial controllers do not match the configuration.
 pub fn format_node(
     config: &BrokerConfig,
-    doors: &Doors,
+    env: &Env,
     cluster_id: &str,
     initial: &InitialControllers,
     mode: FormatMode,
 ) -> Result<Vec<DirectoryFormatted>, Error> {
-    let mut directories = Directories::open(config, doors)?;
+    let mut directories = Directories::open(config, env)?;
     if let Some((_, fault)) = directories.failed.pop() {
         return Err(fault.into());
     }
@@ -289,8 +292,8 @@ pub fn format_node(
         // The store was created with this directory. A missing store is not recreated: its data is
         // lost, and startup reports that.
         Some(meta) => meta.directory_id.unwrap_or(DirectoryId::ZERO),
-        None if config.roles.controller => format_store(config, doors, cluster_id, initial)?,
-        None => doors.entropy.uuid(),
+        None if config.roles.controller => format_store(config, env, cluster_id, initial)?,
+        None => env.entropy.uuid(),
     };
     let mut done = Vec::new();
     for (path, dir) in &directories.opened {
@@ -300,9 +303,9 @@ pub fn format_node(
         }
         // A controller with a replaced disk keeps its old directory id in the quorum only. The log
         // directory gets a new id, so that the loss of its replicas is detected.
-        let is_its_own = *path == config.metadata_log_dir && initial.may_be_first();
-        let id = if is_its_own { metadata_id } else { doors.entropy.uuid() };
-        write_meta(config, doors, cluster_id, path, id)?;
+        let uses_store_id = *path == config.metadata_log_dir && initial.may_be_initial_voter();
+        let id = if uses_store_id { metadata_id } else { env.entropy.uuid() };
+        write_meta(config, env, cluster_id, path, id)?;
         done.push(DirectoryFormatted::Formatted(path.clone()));
     }
     Ok(done)
@@ -310,7 +313,7 @@ pub fn format_node(
 
 fn write_meta(
     config: &BrokerConfig,
-    doors: &Doors,
+    env: &Env,
     cluster_id: &str,
     path: &Path,
     id: DirectoryId,
@@ -320,7 +323,7 @@ fn write_meta(
         node_id: config.node_id,
         directory_id: Some(id),
     };
-    let written = meta.write(&*doors.disk, path);
+    let written = meta.write(&*env.disk, path);
     Ok(written.map_err(|source| storage::Error::Io { path: path.to_owned(), source })?)
 }
 
@@ -328,31 +331,33 @@ fn write_meta(
 /// store's directory id.
 fn format_store(
     config: &BrokerConfig,
-    doors: &Doors,
+    env: &Env,
     cluster_id: &str,
     initial: &InitialControllers,
 ) -> Result<DirectoryId, Error> {
     let path = store_path(config);
     for other in config.log_dirs.iter().filter(|other| **other != config.metadata_log_dir) {
         let store = other.join(STORE_DIRECTORY);
-        let exists = doors.disk.exists(&store);
+        let exists = env.disk.exists(&store);
         let exists = exists.map_err(|source| storage::Error::Io { path: other.clone(), source })?;
         // An unformatted store is only a leftover of an interrupted format.
-        if exists && format::formatted(&*doors.stores, &store)?.is_some() {
+        if exists && format::formatted(&*env.stores, &store)?.is_some() {
             // `metadata.log.dir` defaults to the first entry of `log.dirs`.
             let reason =
                 format!("holds the controller's store: set metadata.log.dir={}", other.display());
             return Err(Error::ForeignDirectory { path: other.clone(), reason });
         }
     }
-    if let Some(found) = format::formatted(&*doors.stores, &path)?
+    if let Some(found) = format::formatted(&*env.stores, &path)?
         && found.format.cluster_id == cluster_id
         && found.format.key.node_id == config.node_id
     {
         let directory_id = found.format.key.directory_id;
-        let is_other = initial.directory_of(config.node_id).is_some_and(|id| id != directory_id);
-        let (is_founder, may_be) = (!found.format.voters.is_empty(), initial.may_be_first());
-        if is_other || is_founder && !may_be {
+        let has_other_id =
+            initial.directory_of(config.node_id).is_some_and(|id| id != directory_id);
+        let (is_initial_voter, may_be_initial_voter) =
+            (!found.format.voters.is_empty(), initial.may_be_initial_voter());
+        if has_other_id || is_initial_voter && !may_be_initial_voter {
             let reason =
                 "was left by an interrupted format with different options: remove it, and \
                  format again"
@@ -366,7 +371,7 @@ fn format_store(
         reason: "a controller needs a listener that is named in controller.listener.names"
             .to_owned(),
     })?;
-    let directory_id = initial.directory_of(config.node_id).unwrap_or_else(|| doors.entropy.uuid());
+    let directory_id = initial.directory_of(config.node_id).unwrap_or_else(|| env.entropy.uuid());
     let key = VoterKey { node_id: config.node_id, directory_id };
     let voters = match initial {
         InitialControllers::Known(all) => all.iter().map(InitialController::voter).collect(),
@@ -377,9 +382,9 @@ fn format_store(
         InitialControllers::Others | InitialControllers::Replaced(_) => BTreeMap::new(),
     };
     let format = Format { cluster_id: cluster_id.to_owned(), key, voters };
-    match initial.may_be_first() {
-        true => format::format(&*doors.stores, &path, &format)?,
-        false => format::format_newcomer(&*doors.stores, &path, &format)?,
+    match initial.may_be_initial_voter() {
+        true => format::format(&*env.stores, &path, &format)?,
+        false => format::format_newcomer(&*env.stores, &path, &format)?,
     }
     Ok(directory_id)
 }

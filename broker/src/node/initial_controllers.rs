@@ -44,9 +44,9 @@ impl InitialControllers {
     /// # Errors
     /// A message, if the list is empty, or has a malformed or duplicate entry.
     pub fn parse(list: &str) -> Result<Self, String> {
-        let all = list.split(',').map(str::trim).filter(|one| !one.is_empty());
+        let all = list.split(',').map(str::trim).filter(|voter| !voter.is_empty());
         let all: Vec<InitialController> = all.map(str::parse).collect::<Result<_, _>>()?;
-        let mut ids: Vec<_> = all.iter().map(|one| one.id).collect();
+        let mut ids: Vec<_> = all.iter().map(|voter| voter.id).collect();
         ids.sort();
         if let Some(pair) = ids.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(format!("names controller {} twice", pair[0]));
@@ -59,25 +59,27 @@ impl InitialControllers {
     /// The directory id that the flags give for a node, if any.
     pub(crate) fn directory_of(&self, node: BrokerId) -> Option<DirectoryId> {
         match self {
-            Self::Known(all) => all.iter().find(|one| one.id == node).map(|one| one.directory_id),
+            Self::Known(all) => {
+                all.iter().find(|voter| voter.id == node).map(|voter| voter.directory_id)
+            }
             Self::Replaced(directory_id) => Some(*directory_id),
             Self::Configured | Self::Standalone | Self::Others => None,
         }
     }
 
     /// Whether a controller formatted with this value may be an initial voter.
-    pub(crate) fn may_be_first(&self) -> bool {
+    pub(crate) fn may_be_initial_voter(&self) -> bool {
         !matches!(self, Self::Others | Self::Replaced(_))
     }
 
     /// Checks this value against the node's configuration. The error describes the conflict.
     pub(crate) fn check(&self, config: &BrokerConfig) -> Result<(), String> {
         let Some(flag) = self.flag() else {
-            let is_told = !config.roles.controller
+            let has_known_voters = !config.roles.controller
                 || config.is_quorum_of_one
                 || !config.listed_voters().is_empty();
             // Otherwise each controller would form its own quorum under the same cluster id.
-            return if is_told { Ok(()) } else { Err(UNTOLD.to_owned()) };
+            return if has_known_voters { Ok(()) } else { Err(UNKNOWN_VOTERS_MESSAGE.to_owned()) };
         };
         if !config.roles.controller {
             return Err(format!(
@@ -92,11 +94,13 @@ impl InitialControllers {
             ));
         }
         match self {
-            Self::Known(all) if !all.iter().any(|one| one.id == config.node_id) => Err(format!(
-                "{flag} doesn't name this node: add {}@host:port:directory-id, or format it with \
+            Self::Known(all) if !all.iter().any(|voter| voter.id == config.node_id) => {
+                Err(format!(
+                    "{flag} doesn't name this node: add {}@host:port:directory-id, or format it with \
                  --no-initial-controllers",
-                config.node_id
-            )),
+                    config.node_id
+                ))
+            }
             Self::Known(all) if config.is_quorum_of_one && all.len() > 1 => Err(format!(
                 "{flag} names {} controllers, but the configuration has only this node: set \
                  controller.quorum.bootstrap.servers to all of them",
@@ -116,7 +120,7 @@ impl InitialControllers {
     }
 }
 
-const UNTOLD: &str = "\
+const UNKNOWN_VOTERS_MESSAGE: &str = "\
     the initial voters are unknown. For a new cluster, add --standalone if this is the only \
     controller, --initial-controllers if there are several, or --no-initial-controllers if this \
     one is not an initial voter. After a disk loss, add --no-initial-controllers --directory-id \
@@ -140,8 +144,8 @@ impl FromStr for InitialController {
             let id = id.trim().parse().ok().filter(|id: &i32| *id >= 0).map(BrokerId)?;
             let address = Address::parse(address).filter(|address| !address.host.is_empty())?;
             let directory_id: DirectoryId = directory_id.trim().parse().ok()?;
-            let is_drawn = directory_id != DirectoryId::ZERO;
-            is_drawn.then_some(Self { id, address, directory_id })
+            let is_valid = directory_id != DirectoryId::ZERO;
+            is_valid.then_some(Self { id, address, directory_id })
         };
         parse()
             .ok_or_else(|| format!("has {text}, which isn't of the form id@host:port:directory-id"))
@@ -168,20 +172,20 @@ mod tests {
         let Ok(InitialControllers::Known(all)) = InitialControllers::parse(LIST) else {
             panic!("a valid list must parse as `Known`")
         };
-        assert_eq!(all.iter().map(|one| one.id.0).collect::<Vec<_>>(), [1, 2, 3]);
+        assert_eq!(all.iter().map(|voter| voter.id.0).collect::<Vec<_>>(), [1, 2, 3]);
         assert_eq!(all[0].to_string(), "1@a:9093:4L6g3nShT-eMCtK--X86sw");
         assert_eq!((all[1].address.host.as_str(), all[1].address.port), ("::1", 9093));
     }
 
     #[test]
     fn invalid_lists_are_rejected() {
-        let refused = |list: &str| InitialControllers::parse(list).unwrap_err();
-        assert!(refused("").contains("names no controller"));
-        assert!(refused("1@a:9093").contains("id@host:port:directory-id"));
-        assert!(refused("1@a:9093:AAAAAAAAAAAAAAAAAAAAAA").contains("isn't of the form"));
+        let parse_error = |list: &str| InitialControllers::parse(list).unwrap_err();
+        assert!(parse_error("").contains("names no controller"));
+        assert!(parse_error("1@a:9093").contains("id@host:port:directory-id"));
+        assert!(parse_error("1@a:9093:AAAAAAAAAAAAAAAAAAAAAA").contains("isn't of the form"));
         let two = LIST.rsplit_once(',').unwrap().0;
         assert!(InitialControllers::parse(two).is_ok());
-        assert!(refused(&format!("{two},1@c:1:u_ucTMKWRwGUGuWNYVmUTA")).contains("1 twice"));
+        assert!(parse_error(&format!("{two},1@c:1:u_ucTMKWRwGUGuWNYVmUTA")).contains("1 twice"));
     }
 
     fn checked(sets: &[&str], initial: &InitialControllers) -> Result<(), String> {

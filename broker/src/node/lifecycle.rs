@@ -24,7 +24,7 @@ use crate::{
     cluster::{ChannelError, ChannelTimeouts, ClusterView, ControllerChannel},
     config::BrokerConfig,
     error::Error,
-    replica_manager::log_dirs::LogDirs,
+    replica_manager::log_dirs::LogManager,
     runtime::Shutdown,
 };
 
@@ -34,29 +34,29 @@ const STARTING_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The backoff after a retriable registration failure. A change of the active controller ends it
 /// early.
-const REGISTRATION_PAUSE: Duration = Duration::from_millis(50);
+const REGISTRATION_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The backoff after a failed heartbeat. It is short, so that a new active controller gets a
 /// heartbeat soon.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+const HEARTBEAT_BACKOFF: Duration = Duration::from_millis(20);
 
 /// The heartbeat interval during controlled shutdown, while leaderships move.
-const LEAVING_INTERVAL: Duration = Duration::from_millis(20);
+const SHUTDOWN_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A duplicate registration that outlasts this many session timeouts belongs to a live process. One
 /// is not enough: a controller failover restarts the session.
-const SESSIONS_OF_A_LIVING_PROCESS: u32 = 3;
+const DUPLICATE_SESSIONS_MAX: u32 = 3;
 
 /// How long controlled shutdown continues without a response from an active controller. There may
 /// be none left, if the whole cluster is stopping.
-const UNHEARD_TIME_MAX: Duration = Duration::from_secs(2);
+const SHUTDOWN_NO_CONTROLLER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A pause of the process or its machine counts at most this much towards the registration timeout.
-const STANDSTILL_COUNTED_MAX: Duration = Duration::from_secs(1);
+const PROCESS_PAUSE_COUNTED_MAX: Duration = Duration::from_secs(1);
 
 /// The details of this process that go into its BrokerRegistration request.
 #[derive(Clone, Debug)]
-pub(crate) struct Introduction {
+pub(crate) struct RegistrationInfo {
     /// Random, and new with each start of the process.
     pub(crate) incarnation_id: Uuid,
     /// The epoch in the clean-shutdown marker; -1 after an unclean shutdown.
@@ -69,36 +69,36 @@ pub(crate) struct Introduction {
 pub(crate) struct Lifecycle {
     config: Arc<BrokerConfig>,
     cluster: Arc<ClusterView>,
-    log_dirs: Arc<LogDirs>,
-    leaving: Shutdown,
+    log_dirs: Arc<LogManager>,
+    controlled_shutdown: Shutdown,
     /// Requested here when another process has registered with this broker's id.
     replaced: Shutdown,
     channel: ControllerChannel,
-    introduction: Introduction,
-    in_service: Arc<Notify>,
+    registration_info: RegistrationInfo,
+    unfenced: Arc<Notify>,
     state: State,
-    was_in_service: bool,
+    was_unfenced: bool,
     /// When the current run of DUPLICATE_BROKER_REGISTRATION errors began.
-    refused_as_duplicate_since: Option<Instant>,
+    duplicate_since: Option<Instant>,
     registration_warnings: Warnings,
     heartbeat_warnings: Warnings,
     /// Why the last registration attempt failed.
-    last_refusal: Option<String>,
+    last_failure: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Starting,
-    InService,
+    Running,
     ShuttingDown,
 }
 
 /// The result of a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Beat {
+enum HeartbeatResult {
     /// No active controller was reached.
-    Unheard,
-    Heard,
+    NoResponse,
+    Acknowledged,
     /// The broker may complete its shutdown.
     MayShutDown,
 }
@@ -108,9 +108,9 @@ impl Lifecycle {
     pub(crate) fn new(
         config: Arc<BrokerConfig>,
         cluster: Arc<ClusterView>,
-        log_dirs: Arc<LogDirs>,
-        introduction: Introduction,
-        leaving: Shutdown,
+        log_dirs: Arc<LogManager>,
+        registration_info: RegistrationInfo,
+        controlled_shutdown: Shutdown,
         replaced: Shutdown,
     ) -> Self {
         let channel = cluster.channels.open_with(ChannelTimeouts {
@@ -122,23 +122,23 @@ impl Lifecycle {
             config,
             cluster,
             log_dirs,
-            leaving,
+            controlled_shutdown,
             replaced,
             channel,
-            introduction,
-            in_service: Arc::default(),
+            registration_info,
+            unfenced: Arc::default(),
             state: State::Starting,
-            was_in_service: false,
-            refused_as_duplicate_since: None,
+            was_unfenced: false,
+            duplicate_since: None,
             registration_warnings: Warnings::default(),
             heartbeat_warnings: Warnings::default(),
-            last_refusal: None,
+            last_failure: None,
         }
     }
 
     /// Notified when the controller unfences this broker. Startup waits for the first notification.
-    pub(crate) fn in_service(&self) -> Arc<Notify> {
-        Arc::clone(&self.in_service)
+    pub(crate) fn unfenced(&self) -> Arc<Notify> {
+        Arc::clone(&self.unfenced)
     }
 
     /// Registers with the controller. Returns on success, or when shutdown is requested.
@@ -148,117 +148,121 @@ impl Lifecycle {
     /// `initial.broker.registration.timeout.ms`.
     pub(crate) async fn register(&mut self) -> Result<(), Error> {
         let time_max = self.config.initial_broker_registration_timeout;
-        let leaving = self.leaving.clone();
+        let controlled_shutdown = self.controlled_shutdown.clone();
         tokio::select! {
             biased;
-            () = leaving.requested() => Ok(()),
-            registered = self.register_once_possible() => {
-                registered.map_err(|code| Error::Registration(self.explain(code)))
+            () = controlled_shutdown.requested() => Ok(()),
+            registered = self.register_with_retries() => {
+                registered.map_err(|code| Error::Registration(self.describe_error(code)))
             }
-            () = have_tried_for(time_max) => {
-                let reason = self.last_refusal.take().unwrap_or_default();
+            () = sleep_excluding_pauses(time_max) => {
+                let reason = self.last_failure.take().unwrap_or_default();
                 Err(Error::NotRegistered { within: time_max, reason })
             }
         }
     }
 
-    async fn register_once_possible(&mut self) -> Result<(), ErrorCode> {
+    async fn register_with_retries(&mut self) -> Result<(), ErrorCode> {
         loop {
-            let request = self.registration();
-            let answered = self.channel.call(&request, |response| response.error_code).await;
-            let reason = match answered {
+            let request = self.registration_request();
+            let result = self.channel.call(&request, |response| response.error_code).await;
+            let reason = match result {
                 Ok(response) if response.error_code.is_none() => {
                     self.cluster.set_broker_epoch(response.broker_epoch);
-                    self.refused_as_duplicate_since = None;
+                    self.duplicate_since = None;
                     self.registration_warnings.end();
                     info!(broker_epoch = %response.broker_epoch, "registered with the controller");
                     return Ok(());
                 }
-                Ok(response) if is_final(response.error_code) => return Err(response.error_code),
+                Ok(response) if is_fatal(response.error_code) => return Err(response.error_code),
                 Ok(response) if self.is_replaced(response.error_code) => {
                     self.replaced.request();
                     return Err(response.error_code);
                 }
-                Ok(response) => self.explain(response.error_code),
+                Ok(response) => self.describe_error(response.error_code),
                 Err(error) => error.to_string(),
             };
             if self.registration_warnings.are_due() {
                 warn!("broker registration failed; retrying: {reason}");
             }
-            self.last_refusal = Some(reason);
-            let moved = self.cluster.active_controller.moved();
-            let _sooner = timeout(REGISTRATION_PAUSE, moved).await;
+            self.last_failure = Some(reason);
+            let changed = self.cluster.active_controller.wait_for_change();
+            let _changed = timeout(REGISTRATION_BACKOFF, changed).await;
         }
     }
 
     /// Whether another live process has taken this broker's id: a dead process's session would have
     /// expired by now. A broker that was never unfenced keeps retrying instead.
-    fn is_replaced(&mut self, refusal: ErrorCode) -> bool {
-        if refusal != ErrorCode::DuplicateBrokerRegistration || !self.was_in_service {
-            self.refused_as_duplicate_since = None;
+    fn is_replaced(&mut self, error: ErrorCode) -> bool {
+        if error != ErrorCode::DuplicateBrokerRegistration || !self.was_unfenced {
+            self.duplicate_since = None;
             return false;
         }
-        let since = *self.refused_as_duplicate_since.get_or_insert_with(Instant::now);
-        since.elapsed() > self.config.broker_session_timeout * SESSIONS_OF_A_LIVING_PROCESS
+        let since = *self.duplicate_since.get_or_insert_with(Instant::now);
+        since.elapsed() > self.config.broker_session_timeout * DUPLICATE_SESSIONS_MAX
     }
 
     /// Sends heartbeats until the controller allows the shutdown, or controlled shutdown times out.
     pub(crate) async fn run(mut self) {
         let mut shutdown_deadline = None;
-        let mut heard_at = Instant::now();
+        let mut last_response_at = Instant::now();
         loop {
-            if self.leaving.is_requested() && self.state != State::ShuttingDown {
+            if self.controlled_shutdown.is_requested() && self.state != State::ShuttingDown {
                 self.state = State::ShuttingDown;
-                shutdown_deadline = Some(Instant::now() + self.shutdown_time());
-                heard_at = Instant::now();
+                shutdown_deadline = Some(Instant::now() + self.shutdown_timeout());
+                last_response_at = Instant::now();
             }
-            let told_index = self.cluster.metadata.index();
-            let leaving = self.leaving.clone();
-            let beat = match self.state {
-                State::ShuttingDown => timeout(UNHEARD_TIME_MAX, self.heartbeat()).await,
+            let reported_index = self.cluster.metadata.index();
+            let controlled_shutdown = self.controlled_shutdown.clone();
+            let result = match self.state {
+                State::ShuttingDown => {
+                    timeout(SHUTDOWN_NO_CONTROLLER_TIMEOUT, self.heartbeat()).await
+                }
                 _ => tokio::select! {
                     biased;
                     // Abandon this heartbeat: the next one requests the shutdown.
-                    () = leaving.requested() => continue,
-                    beat = self.heartbeat() => Ok(beat),
+                    () = controlled_shutdown.requested() => continue,
+                    result = self.heartbeat() => Ok(result),
                 },
             };
-            let beat = beat.unwrap_or(Beat::Unheard);
-            if beat != Beat::Unheard {
-                heard_at = Instant::now();
+            let result = result.unwrap_or(HeartbeatResult::NoResponse);
+            if result != HeartbeatResult::NoResponse {
+                last_response_at = Instant::now();
             }
-            let late = shutdown_deadline.is_some_and(|deadline| Instant::now() >= deadline)
-                || heard_at.elapsed() >= UNHEARD_TIME_MAX;
-            if self.state == State::ShuttingDown && (beat == Beat::MayShutDown || late) {
+            let timed_out = shutdown_deadline.is_some_and(|deadline| Instant::now() >= deadline)
+                || last_response_at.elapsed() >= SHUTDOWN_NO_CONTROLLER_TIMEOUT;
+            if self.state == State::ShuttingDown
+                && (result == HeartbeatResult::MayShutDown || timed_out)
+            {
                 return;
             }
-            match beat {
-                Beat::Unheard => sleep(RETRY_PAUSE).await,
-                _ => self.pause(told_index).await,
+            match result {
+                HeartbeatResult::NoResponse => sleep(HEARTBEAT_BACKOFF).await,
+                _ => self.wait_for_next_heartbeat(reported_index).await,
             }
         }
     }
 
     /// Waits until the next heartbeat is due.
-    async fn pause(&self, told_index: i64) {
-        let leaving = self.leaving.clone();
+    async fn wait_for_next_heartbeat(&self, reported_index: i64) {
+        let controlled_shutdown = self.controlled_shutdown.clone();
         match self.state {
-            State::ShuttingDown => sleep(LEAVING_INTERVAL).await,
-            State::InService => {
+            State::ShuttingDown => sleep(SHUTDOWN_INTERVAL).await,
+            State::Running => {
                 let interval = self.config.broker_heartbeat_interval;
                 tokio::select! {
                     biased;
-                    () = leaving.requested() => {}
+                    () = controlled_shutdown.requested() => {}
                     // A new active controller needs a heartbeat from every broker.
-                    () = self.cluster.active_controller.moved() => {}
+                    () = self.cluster.active_controller.wait_for_change() => {}
                     () = sleep(interval) => {}
                 }
             }
             // The controller unfences the broker once a heartbeat reports that it has caught up.
             State::Starting => tokio::select! {
                 biased;
-                () = leaving.requested() => {}
-                () = self.cluster.metadata.wait_beyond(told_index) => {}
+                () = controlled_shutdown.requested() => {}
+                () = self.cluster.metadata.wait_beyond(reported_index) => {}
                 () = sleep(STARTING_INTERVAL) => {}
             },
         }
@@ -266,12 +270,12 @@ impl Lifecycle {
 
     /// The time limit of controlled shutdown. A broker that was never unfenced has no leaderships
     /// to move.
-    fn shutdown_time(&self) -> Duration {
-        let hands_over = self.config.controlled_shutdown_enable && self.was_in_service;
+    fn shutdown_timeout(&self) -> Duration {
+        let hands_over = self.config.controlled_shutdown_enable && self.was_unfenced;
         if hands_over { self.config.controlled_shutdown_time_max } else { Duration::ZERO }
     }
 
-    async fn heartbeat(&mut self) -> Beat {
+    async fn heartbeat(&mut self) -> HeartbeatResult {
         let request = BrokerHeartbeatRequest {
             broker_id: self.cluster.node_id,
             broker_epoch: self.cluster.broker_epoch(),
@@ -281,8 +285,8 @@ impl Lifecycle {
             offline_log_dirs: self.log_dirs.offline(),
             full_log_dirs: self.log_dirs.full(),
         };
-        let answered = self.channel.call(&request, |response| response.error_code).await;
-        let response = match answered {
+        let result = self.channel.call(&request, |response| response.error_code).await;
+        let response = match result {
             Ok(response) => {
                 self.heartbeat_warnings.end();
                 response
@@ -291,7 +295,7 @@ impl Lifecycle {
                 if !matches!(error, ChannelError::Moved) && self.heartbeat_warnings.are_due() {
                     warn!(%error, "heartbeat to the controller failed; retrying");
                 }
-                return Beat::Unheard;
+                return HeartbeatResult::NoResponse;
             }
         };
         match response.error_code {
@@ -305,32 +309,36 @@ impl Lifecycle {
                 );
                 // A running process has lost no data. It reports its last epoch as after a clean
                 // shutdown, so that its replicas stay in the ELR (KIP-966).
-                self.introduction.previous_epoch = self.cluster.broker_epoch();
+                self.registration_info.previous_epoch = self.cluster.broker_epoch();
                 match self.register().await {
                     // The new registration starts out fenced.
                     Ok(()) => self.state = State::Starting,
                     Err(error) => warn!(%error, "broker re-registration failed"),
                 }
-                return Beat::Heard;
+                return HeartbeatResult::Acknowledged;
             }
-            ErrorCode::NotController => return Beat::Unheard,
+            ErrorCode::NotController => return HeartbeatResult::NoResponse,
             // An unregistered broker has no leaderships to move.
             ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered => {
-                return Beat::MayShutDown;
+                return HeartbeatResult::MayShutDown;
             }
             error => debug!(%error, "heartbeat refused"),
         }
         if self.state == State::Starting && response.error_code.is_none() && !response.is_fenced {
-            self.state = State::InService;
-            self.was_in_service = true;
+            self.state = State::Running;
+            self.was_unfenced = true;
             info!("broker is running");
-            self.in_service.notify_one();
+            self.unfenced.notify_one();
         }
-        if response.should_shut_down { Beat::MayShutDown } else { Beat::Heard }
+        if response.should_shut_down {
+            HeartbeatResult::MayShutDown
+        } else {
+            HeartbeatResult::Acknowledged
+        }
     }
 
     /// Describes a registration error for the operator.
-    fn explain(&self, error: ErrorCode) -> String {
+    fn describe_error(&self, error: ErrorCode) -> String {
         let (config, cluster_id) = (&self.config, &self.cluster.cluster_id);
         let id = config.node_id;
         match error {
@@ -354,9 +362,9 @@ impl Lifecycle {
         }
     }
 
-    fn registration(&self) -> BrokerRegistrationRequest {
-        let Introduction { incarnation_id, previous_epoch, listeners, log_dirs } =
-            self.introduction.clone();
+    fn registration_request(&self) -> BrokerRegistrationRequest {
+        let RegistrationInfo { incarnation_id, previous_epoch, listeners, log_dirs } =
+            self.registration_info.clone();
         BrokerRegistrationRequest {
             broker_id: self.cluster.node_id,
             cluster_id: self.cluster.cluster_id.clone(),
@@ -372,10 +380,10 @@ impl Lifecycle {
 }
 
 /// Sleeps for `time`, extended by pauses of the process, during which it could not retry.
-async fn have_tried_for(time: Duration) {
+async fn sleep_excluding_pauses(time: Duration) {
     let mut left = time;
     while !left.is_zero() {
-        let step = left.min(STANDSTILL_COUNTED_MAX);
+        let step = left.min(PROCESS_PAUSE_COUNTED_MAX);
         sleep(step).await;
         left -= step;
     }
@@ -401,7 +409,7 @@ pub(crate) fn advertised(config: &BrokerConfig, bound: &[(String, SocketAddr)]) 
 
 /// Whether a registration error is permanent. DUPLICATE_BROKER_REGISTRATION is not: the other
 /// session may expire.
-fn is_final(error: ErrorCode) -> bool {
+fn is_fatal(error: ErrorCode) -> bool {
     matches!(
         error,
         ErrorCode::InconsistentClusterId

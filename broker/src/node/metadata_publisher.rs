@@ -23,11 +23,11 @@ impl BrokerMetadataPublisher {
     /// that was full may have space by now. New images are applied between the steps.
     pub(super) async fn retry_failed_replicas(&self) {
         let Broker { replicas, groups, .. } = &*self.broker;
-        replicas.give_up_failed();
+        replicas.report_failed_replicas();
         let mut last = None;
         loop {
             let _changing = self.changing.lock().await;
-            last = replicas.reopen_some(last).await;
+            last = replicas.retry_failed_opens(last).await;
             if last.is_none() {
                 return;
             }
@@ -38,7 +38,7 @@ impl BrokerMetadataPublisher {
 
 impl MetadataPublisher for BrokerMetadataPublisher {
     async fn publish(&self, image: Arc<ClusterImage>, index: i64) {
-        let Broker { replicas, groups, cluster, doors, .. } = &*self.broker;
+        let Broker { replicas, groups, cluster, env, .. } = &*self.broker;
         let _changing = self.changing.lock().await;
         let delta = replicas.apply_delta(&image).await;
         groups.update_partitions(&replicas.partitions.all());
@@ -47,7 +47,7 @@ impl MetadataPublisher for BrokerMetadataPublisher {
         if !deleted.is_empty() {
             groups.topics_deleted(&deleted);
         }
-        doors.witness.published(cluster.node_id, index, &image);
+        env.witness.published(cluster.node_id, index, &image);
         groups.set_image(Arc::clone(&image), index);
         cluster.metadata.publish(image, index);
     }

@@ -17,7 +17,7 @@ use protocol::{
         AlterPartitionResponse, AlterPartitionTopic, BrokerState,
     },
 };
-use replica::{CommittedIsr, IsrProposal, IsrRefusal};
+use replica::{CommittedIsr, IsrProposal, IsrRejection};
 use tokio::{
     sync::Notify,
     task::JoinHandle,
@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// The backoff after a failed request or a rejected proposal.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Collects the partitions whose ISR may need to change, and sends their proposals.
 #[derive(Debug, Default)]
@@ -41,13 +41,13 @@ pub(crate) struct AlterPartitionManager {
     candidates: Mutex<BTreeMap<Key, Arc<Partition>>>,
     /// The proposals with no definite outcome yet. They are kept here to survive a panic of the
     /// sender task, because a partition makes no new proposal until its last one is resolved.
-    asked: Mutex<Asked>,
+    in_flight: Mutex<Proposals>,
     wake: Notify,
 }
 
 impl AlterPartitionManager {
     /// Schedules an ISR check of a partition, because a follower may have caught up.
-    pub(crate) fn look_at(&self, partition: &Arc<Partition>) {
+    pub(crate) fn schedule_isr_check(&self, partition: &Arc<Partition>) {
         self.candidates().insert(partition.key(), Arc::clone(partition));
         self.wake.notify_one();
     }
@@ -72,13 +72,13 @@ impl AlterPartitionManager {
         self.candidates.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn asked(&self) -> MutexGuard<'_, Asked> {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner)
+    fn in_flight(&self) -> MutexGuard<'_, Proposals> {
+        self.in_flight.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// The unresolved ISR proposal of each partition.
-type Asked = BTreeMap<Key, (Arc<Partition>, IsrProposal)>;
+type Proposals = BTreeMap<Key, (Arc<Partition>, IsrProposal)>;
 
 /// The sender loop. Checks the scheduled partitions when woken, and all partitions twice per
 /// `replica.lag.time.max.ms`.
@@ -92,72 +92,76 @@ async fn run(
     // The timeout is short because an idle connection may be dead, while a partition below its
     // minimum ISR waits for the response. Resending is safe: the controller accepts at most one
     // proposal per partition epoch.
-    let answered_within = config.request_timeout.min(config.broker_session_timeout);
-    let channel = cluster.channels.open(answered_within);
-    let mut next_round = Instant::now() + lag_time_max / 2;
+    let request_timeout = config.request_timeout.min(config.broker_session_timeout);
+    let channel = cluster.channels.open(request_timeout);
+    let mut next_full_check = Instant::now() + lag_time_max / 2;
     loop {
-        let is_done = manager.asked().is_empty();
-        if is_done {
+        let is_idle = manager.in_flight().is_empty();
+        if is_idle {
             tokio::select! {
                 biased;
                 () = manager.wake.notified() => {}
-                () = sleep_until(next_round) => {}
+                () = sleep_until(next_full_check) => {}
             }
         }
-        let mut looked_at: Vec<_> =
+        let mut to_check: Vec<_> =
             std::mem::take(&mut *manager.candidates()).into_values().collect();
-        if Instant::now() >= next_round {
-            next_round = Instant::now() + lag_time_max / 2;
-            looked_at = partitions.all();
+        if Instant::now() >= next_full_check {
+            next_full_check = Instant::now() + lag_time_max / 2;
+            to_check = partitions.all();
         }
-        for partition in looked_at {
+        for partition in to_check {
             if let Some(proposal) = partition.propose_isr(lag_time_max) {
-                manager.asked().insert(partition.key(), (partition, proposal));
+                manager.in_flight().insert(partition.key(), (partition, proposal));
             }
         }
-        let asked = manager.asked().clone();
-        if !asked.is_empty() {
-            let unanswered = ask(cluster, &channel, asked).await;
-            *manager.asked() = unanswered;
+        let proposals = manager.in_flight().clone();
+        if !proposals.is_empty() {
+            let unresolved = send(cluster, &channel, proposals).await;
+            *manager.in_flight() = unresolved;
         }
     }
 }
 
 /// Sends the proposals and applies the results. Returns the proposals to resend, after a backoff if
 /// any failed.
-async fn ask(cluster: &ClusterView, channel: &ControllerChannel, asked: Asked) -> Asked {
-    let request = request(cluster, &asked);
-    let answered = channel.call(&request, |response| response.error_code).await;
-    let response = match answered {
+async fn send(
+    cluster: &ClusterView,
+    channel: &ControllerChannel,
+    proposals: Proposals,
+) -> Proposals {
+    let request = build_request(cluster, &proposals);
+    let result = channel.call(&request, |response| response.error_code).await;
+    let response = match result {
         Ok(response) if response.error_code.is_none() => response,
         Ok(AlterPartitionResponse { error_code, .. }) => {
             debug!(%error_code, "AlterPartition request failed; retrying");
-            sleep(RETRY_PAUSE).await;
-            return asked;
+            sleep(RETRY_BACKOFF).await;
+            return proposals;
         }
         Err(error) => {
             debug!(%error, "AlterPartition request failed; retrying");
-            sleep(RETRY_PAUSE).await;
-            return asked;
+            sleep(RETRY_BACKOFF).await;
+            return proposals;
         }
     };
-    let (unanswered, all_accepted) = take(asked, response);
+    let (unresolved, all_accepted) = handle_response(proposals, response);
     if !all_accepted {
-        sleep(RETRY_PAUSE).await;
+        sleep(RETRY_BACKOFF).await;
     }
-    unanswered
+    unresolved
 }
 
-fn request(cluster: &ClusterView, asked: &Asked) -> AlterPartitionRequest {
+fn build_request(cluster: &ClusterView, proposals: &Proposals) -> AlterPartitionRequest {
     let mut topics: Vec<AlterPartitionTopic> = Vec::new();
-    let (own, own_epoch) = (cluster.node_id, cluster.broker_epoch());
-    for ((topic_id, index), (_, proposal)) in asked {
+    let (node_id, own_broker_epoch) = (cluster.node_id, cluster.broker_epoch());
+    for ((topic_id, index), (_, proposal)) in proposals {
         if topics.last().is_none_or(|last| last.topic_id != *topic_id) {
             topics.push(AlterPartitionTopic { topic_id: *topic_id, partitions: Vec::new() });
         }
-        let epoch_of = |(broker, epoch): (_, &BrokerEpoch)| BrokerState {
+        let broker_state = |(broker, epoch): (_, &BrokerEpoch)| BrokerState {
             broker_id: broker,
-            broker_epoch: if broker == own { own_epoch } else { *epoch },
+            broker_epoch: if broker == node_id { own_broker_epoch } else { *epoch },
         };
         let partition = AlterPartitionPartition {
             partition_index: *index,
@@ -166,7 +170,7 @@ fn request(cluster: &ClusterView, asked: &Asked) -> AlterPartitionRequest {
             new_isr_with_epochs: proposal
                 .isr
                 .iter()
-                .map(|(id, epoch)| epoch_of((*id, epoch)))
+                .map(|(id, epoch)| broker_state((*id, epoch)))
                 .collect(),
             // RECOVERED: a leader has no recovery work to do after an unclean election (KIP-704).
             leader_recovery_state: 0,
@@ -174,34 +178,39 @@ fn request(cluster: &ClusterView, asked: &Asked) -> AlterPartitionRequest {
         };
         topics.last_mut().expect("pushed above").partitions.push(partition);
     }
-    AlterPartitionRequest { broker_id: own, broker_epoch: own_epoch, topics }
+    AlterPartitionRequest { broker_id: node_id, broker_epoch: own_broker_epoch, topics }
 }
 
 /// Applies each partition's result. Returns the proposals whose outcome is still unknown, and
 /// whether all results were successes.
-fn take(mut asked: Asked, response: AlterPartitionResponse) -> (Asked, bool) {
+fn handle_response(
+    mut proposals: Proposals,
+    response: AlterPartitionResponse,
+) -> (Proposals, bool) {
     let mut all_accepted = true;
     for topic in response.topics {
-        for answer in topic.partitions {
-            let key = (topic.topic_id, answer.partition_index);
-            let Some((partition, proposal)) = asked.remove(&key) else { continue };
-            let AlterPartitionPartitionResult { leader_epoch, partition_epoch, isr, .. } = answer;
-            let error = answer.error_code;
+        for result in topic.partitions {
+            let key = (topic.topic_id, result.partition_index);
+            let Some((partition, proposal)) = proposals.remove(&key) else { continue };
+            let AlterPartitionPartitionResult { leader_epoch, partition_epoch, isr, .. } = result;
+            let error = result.error_code;
             if error.is_none() {
-                partition
-                    .isr_decided(&proposal, CommittedIsr { leader_epoch, partition_epoch, isr });
+                partition.handle_isr_committed(
+                    &proposal,
+                    CommittedIsr { leader_epoch, partition_epoch, isr },
+                );
                 continue;
             }
             all_accepted = false;
             warn!(partition = %partition.name(), %error, "ISR change rejected by the controller");
-            match IsrRefusal::of(error) {
-                IsrRefusal::Definite => partition.isr_refused(&proposal),
-                IsrRefusal::Outdated => {}
-                IsrRefusal::Unknown => {
-                    asked.insert(key, (partition, proposal));
+            match IsrRejection::from_error(error) {
+                IsrRejection::Definite => partition.handle_isr_rejected(&proposal),
+                IsrRejection::Outdated => {}
+                IsrRejection::Unknown => {
+                    proposals.insert(key, (partition, proposal));
                 }
             }
         }
     }
-    (asked, all_accepted)
+    (proposals, all_accepted)
 }

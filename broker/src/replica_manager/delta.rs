@@ -6,8 +6,8 @@
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
 use metadata::{
-    ClusterImage, ConfigResource, Delta, LeaderRecoveryState, Partition as Decided, ResourceType,
-    config::TopicConfig,
+    ClusterImage, ConfigResource, Delta, LeaderRecoveryState, Partition as PartitionRegistration,
+    ResourceType, config::TopicConfig,
 };
 use protocol::{BrokerId, DirectoryId, TopicPartition};
 use replica::{ActiveBrokers, Assignment};
@@ -15,9 +15,9 @@ use tracing::info;
 
 use super::{
     Key, ReplicaManager, assignment_log,
-    log_dirs::{Opening, Retry},
+    log_dirs::{OpenRequest, Retry},
     partition::Partition,
-    replica_fetcher::Leadership,
+    replica_fetcher::LeaderAndEpoch,
 };
 use crate::{
     config::{BrokerConfig, topic_config},
@@ -25,59 +25,59 @@ use crate::{
 };
 
 /// The most logs that one call of `retry_failed_opens` opens.
-const REOPENED_AT_ONCE_MAX: usize = 8;
+const OPEN_RETRIES_PER_CALL_MAX: usize = 8;
 
 impl ReplicaManager {
     /// Updates the replicas from the published image to `newer`. Returns the delta between the two.
     pub(crate) async fn apply_delta(&self, newer: &Arc<ClusterImage>) -> Delta {
         if self.cluster.metadata.index() < 0 {
             let (log_dirs, image) = (Arc::clone(&self.log_dirs), Arc::clone(newer));
-            let strays = blocking::begin(move || log_dirs.set_strays_aside(&image));
+            let strays = blocking::spawn(move || log_dirs.mark_stray_logs(&image));
             strays.await.expect("renaming stray logs does not panic");
         }
         let delta = self.cluster.metadata.image().delta(newer);
-        let mut held = BTreeMap::clone(&self.partitions.held.load());
-        self.remove(&delta, &mut held).await;
-        self.open(newer, &delta, &mut held).await;
-        self.partitions.held.store(Arc::new(held));
-        self.assign(newer, &delta);
+        let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
+        self.remove_partitions(&delta, &mut hosted).await;
+        self.open_partitions(newer, &delta, &mut hosted).await;
+        self.partitions.hosted.store(Arc::new(hosted));
+        self.apply_assignments(newer, &delta);
         assignment_log::log_changes(self.cluster.node_id, &delta);
-        self.configure(newer, &delta);
+        self.apply_configs(newer, &delta);
         delta
     }
 
-    async fn remove(&self, delta: &Delta, held: &mut BTreeMap<Key, Arc<Partition>>) {
-        let (mut gone, mut unopened) = (Vec::new(), Vec::new());
+    async fn remove_partitions(&self, delta: &Delta, hosted: &mut BTreeMap<Key, Arc<Partition>>) {
+        let (mut removed, mut unopened) = (Vec::new(), Vec::new());
         for topic in delta.removed_topics.values() {
             for (index, _) in topic.partitions() {
-                gone.extend(held.remove(&(topic.id, index)));
-                self.fetchers.unfollow((topic.id, index));
+                removed.extend(hosted.remove(&(topic.id, index)));
+                self.fetchers.remove_partition((topic.id, index));
                 let missing = self.partitions.missing().remove(&(topic.id, index));
-                unopened.extend(missing.map(|(opening, _)| opening));
+                unopened.extend(missing.map(|(request, _)| request));
             }
         }
         self.log_dirs.delete_unopened(unopened).await;
-        if gone.is_empty() {
+        if removed.is_empty() {
             return;
         }
         // Unpublish the partitions first, so that no request finds one that is being deleted.
-        self.partitions.held.store(Arc::new(held.clone()));
-        self.log_dirs.delete_all(gone).await;
+        self.partitions.hosted.store(Arc::new(hosted.clone()));
+        self.log_dirs.delete_all(removed).await;
     }
 
-    async fn open(
+    async fn open_partitions(
         &self,
         image: &Arc<ClusterImage>,
         delta: &Delta,
-        held: &mut BTreeMap<Key, Arc<Partition>>,
+        hosted: &mut BTreeMap<Key, Arc<Partition>>,
     ) {
-        let mut openings = Vec::new();
+        let mut requests = Vec::new();
         for (id, topic) in &delta.topics {
             let name = &topic.topic.name;
             let missing = topic.partitions.iter().filter(|(index, partition)| {
                 partition.newer.replicas.contains(&self.cluster.node_id)
-                    && !held.contains_key(&(*id, **index))
-                    && !self.partitions.is_tried_later(&(*id, **index))
+                    && !hosted.contains_key(&(*id, **index))
+                    && !self.partitions.is_open_retriable(&(*id, **index))
             });
             let mut missing = missing.peekable();
             if missing.peek().is_none() {
@@ -86,36 +86,40 @@ impl ReplicaManager {
             let config = Arc::new(topic_config::resolve(&self.config, image, name.as_str()));
             for (index, partition) in missing {
                 let name = TopicPartition { topic: name.clone(), partition: *index };
-                let noted = partition.newer.directory(self.cluster.node_id);
-                let is_lost = noted.is_some_and(|id| self.log_dirs.has_lost(id));
-                let is_out_of_reach = is_lost && !self.log_dirs.hold(&name);
-                let opening = Opening { name, topic_id: *id, config: Arc::clone(&config) };
-                if is_out_of_reach {
+                let assigned_dir = partition.newer.directory(self.cluster.node_id);
+                let is_lost = assigned_dir.is_some_and(|id| self.log_dirs.is_failed(id));
+                let is_unavailable = is_lost && !self.log_dirs.has_log(&name);
+                let request = OpenRequest { name, topic_id: *id, config: Arc::clone(&config) };
+                if is_unavailable {
                     // The log returns with its directory. In another directory it would restart
                     // empty.
-                    self.partitions.missing().insert((*id, *index), (opening, Retry::Never));
+                    self.partitions.missing().insert((*id, *index), (request, Retry::Never));
                 } else {
-                    openings.push(opening);
+                    requests.push(request);
                 }
             }
         }
-        self.open_all(openings, held).await;
+        self.open_all(requests, hosted).await;
     }
 
-    async fn open_all(&self, openings: Vec<Opening>, held: &mut BTreeMap<Key, Arc<Partition>>) {
-        if openings.is_empty() {
+    async fn open_all(
+        &self,
+        requests: Vec<OpenRequest>,
+        hosted: &mut BTreeMap<Key, Arc<Partition>>,
+    ) {
+        if requests.is_empty() {
             return;
         }
-        let count = openings.len();
-        for (opening, opened) in self.log_dirs.open_all(openings).await {
-            let key = (opening.topic_id, opening.name.partition);
+        let count = requests.len();
+        for (request, opened) in self.log_dirs.open_all(requests).await {
+            let key = (request.topic_id, request.name.partition);
             match opened {
                 Ok(partition) => {
                     self.partitions.missing().remove(&key);
-                    held.insert(key, partition);
+                    hosted.insert(key, partition);
                 }
                 Err(retry) => {
-                    self.partitions.missing().insert(key, (opening, retry));
+                    self.partitions.missing().insert(key, (request, retry));
                 }
             }
         }
@@ -124,102 +128,107 @@ impl ReplicaManager {
 
     /// Reports the replicas that went offline in a healthy log directory, so that the controller
     /// elects other leaders.
-    pub(crate) fn give_up_failed(&self) {
+    pub(crate) fn report_failed_replicas(&self) {
         let image = self.cluster.metadata.image();
-        for partition in self.partitions.held.load().values().filter(|held| held.has_failed_alone())
+        for partition in self
+            .partitions
+            .hosted
+            .load()
+            .values()
+            .filter(|hosted| hosted.is_offline_in_healthy_dir())
         {
             let (id, index) = partition.key();
-            let decided = image.topics().by_id(id).and_then(|topic| topic.partition(index));
-            if let Some(decided) = decided {
-                self.tell_place(partition, decided.directory(self.cluster.node_id));
+            let registration = image.topics().by_id(id).and_then(|topic| topic.partition(index));
+            if let Some(registration) = registration {
+                self.report_directory(partition, registration.directory(self.cluster.node_id));
             }
         }
     }
 
-    fn tell_place(&self, partition: &Partition, noted: Option<DirectoryId>) {
-        if partition.has_failed_alone() {
-            self.directory_assignments.cannot_open(partition.key(), noted);
+    fn report_directory(&self, partition: &Partition, assigned_dir: Option<DirectoryId>) {
+        if partition.is_offline_in_healthy_dir() {
+            self.directory_assignments.report_lost(partition.key(), assigned_dir);
         } else {
-            self.directory_assignments.look_at(partition, noted);
+            self.directory_assignments.maybe_report(partition, assigned_dir);
         }
     }
 
     /// Retries opening the next few logs after `after` whose failure may be temporary. Returns the
     /// last one tried. The number is limited because recovery can take long, and metadata updates
     /// wait for this call.
-    pub(crate) async fn reopen_some(&self, after: Option<Key>) -> Option<Key> {
-        let openings: Vec<_> = {
+    pub(crate) async fn retry_failed_opens(&self, after: Option<Key>) -> Option<Key> {
+        let requests: Vec<_> = {
             let missing = self.partitions.missing();
             let next =
                 missing.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
-            let later =
+            let retriable =
                 next.map(|(_, missing)| missing).filter(|(_, retry)| *retry == Retry::Later);
             let image = self.cluster.metadata.image();
-            let config = |opening: &Opening| {
+            let config = |request: &OpenRequest| {
                 // The configuration may have changed since the first attempt.
-                let topic = opening.name.topic.as_str();
+                let topic = request.name.topic.as_str();
                 Arc::new(topic_config::resolve(&self.config, &image, topic))
             };
-            later
-                .take(REOPENED_AT_ONCE_MAX)
-                .map(|(opening, _)| Opening { config: config(opening), ..opening.clone() })
+            retriable
+                .take(OPEN_RETRIES_PER_CALL_MAX)
+                .map(|(request, _)| OpenRequest { config: config(request), ..request.clone() })
                 .collect()
         };
-        let last = openings.last().map(|opening| (opening.topic_id, opening.name.partition))?;
-        let mut held = BTreeMap::clone(&self.partitions.held.load());
-        self.open_all(openings, &mut held).await;
-        self.partitions.held.store(Arc::new(held));
-        let (nothing, image) = (ClusterImage::default(), self.cluster.metadata.owned_image());
-        self.assign(&image, &nothing.delta(&image));
+        let last = requests.last().map(|request| (request.topic_id, request.name.partition))?;
+        let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
+        self.open_all(requests, &mut hosted).await;
+        self.partitions.hosted.store(Arc::new(hosted));
+        let (empty, image) = (ClusterImage::default(), self.cluster.metadata.owned_image());
+        self.apply_assignments(&image, &empty.delta(&image));
         Some(last)
     }
 
     /// Applies the controller's decisions, in order: the active brokers, each replica's role, and
     /// the fetcher assignments.
-    fn assign(&self, image: &ClusterImage, delta: &Delta) {
-        let (own, held) = (self.cluster.node_id, self.partitions.held.load());
+    fn apply_assignments(&self, image: &ClusterImage, delta: &Delta) {
+        let (node_id, hosted) = (self.cluster.node_id, self.partitions.hosted.load());
         let configs = ChangedConfigs::new(&self.config, image, delta);
         let active = Arc::new(active_brokers(image));
         if !delta.brokers.is_empty() {
-            for partition in held.values().filter(|held| held.brokers_changed(&active)) {
-                self.alter_partition.look_at(partition);
+            for partition in hosted.values().filter(|hosted| hosted.brokers_changed(&active)) {
+                self.alter_partition.schedule_isr_check(partition);
             }
         }
         let mut following = Vec::new();
         for (id, topic) in &delta.topics {
             for (index, change) in &topic.partitions {
-                let Some(partition) = held.get(&(*id, *index)) else {
-                    let noted = change.newer.directory(own);
+                let Some(partition) = hosted.get(&(*id, *index)) else {
+                    let assigned_dir = change.newer.directory(node_id);
                     // A failed directory is reported in the broker heartbeat instead.
-                    let has_failed = noted.is_some_and(|at| self.log_dirs.has_lost(at));
-                    if self.partitions.cannot_be_opened(&(*id, *index)) && !has_failed {
-                        self.directory_assignments.cannot_open((*id, *index), noted);
+                    let has_failed = assigned_dir.is_some_and(|id| self.log_dirs.is_failed(id));
+                    if self.partitions.has_open_failed_permanently(&(*id, *index)) && !has_failed {
+                        self.directory_assignments.report_lost((*id, *index), assigned_dir);
                     }
                     continue;
                 };
-                if change.newer.replicas.contains(&own) {
-                    self.tell_place(partition, change.newer.directory(own));
-                    let config = configs.of(partition);
+                if change.newer.replicas.contains(&node_id) {
+                    self.report_directory(partition, change.newer.directory(node_id));
+                    let config = configs.get(partition);
                     if partition.assign(&assignment(&change.newer), config.as_ref(), &active) {
-                        self.alter_partition.look_at(partition);
+                        self.alter_partition.schedule_isr_check(partition);
                     }
-                    let leader = change.newer.leader.filter(|leader| *leader != own);
+                    let leader = change.newer.leader.filter(|leader| *leader != node_id);
                     let epoch = change.newer.leader_epoch;
-                    let followed = leader.map(|leader| Leadership { leader, epoch });
+                    let followed = leader.map(|leader| LeaderAndEpoch { leader, epoch });
                     following.push((Arc::clone(partition), followed));
                 }
             }
         }
-        self.fetchers.follow(following);
+        self.fetchers.update_partitions(following);
     }
 
-    fn configure(&self, image: &ClusterImage, delta: &Delta) {
+    fn apply_configs(&self, image: &ClusterImage, delta: &Delta) {
         if delta.configs.is_empty() {
             return;
         }
         let configs = ChangedConfigs::new(&self.config, image, delta);
-        for partition in self.partitions.held.load().values() {
-            if let Some(config) = configs.of(partition) {
+        for partition in self.partitions.hosted.load().values() {
+            if let Some(config) = configs.get(partition) {
                 partition.configure(Arc::new(config));
             }
         }
@@ -231,28 +240,29 @@ struct ChangedConfigs<'a> {
     config: &'a BrokerConfig,
     image: &'a ClusterImage,
     delta: &'a Delta,
-    everywhere: bool,
+    all_topics: bool,
 }
 
 impl<'a> ChangedConfigs<'a> {
     fn new(config: &'a BrokerConfig, image: &'a ClusterImage, delta: &'a Delta) -> Self {
-        let concerns_all = |resource| concerns_all_topics(resource, config.node_id);
-        let everywhere = delta.configs.keys().any(concerns_all);
-        Self { config, image, delta, everywhere }
+        let affects_all = |resource| affects_all_topics(resource, config.node_id);
+        let all_topics = delta.configs.keys().any(affects_all);
+        Self { config, image, delta, all_topics }
     }
 
     /// The configuration of a partition's topic, if it may have changed.
-    fn of(&self, partition: &Partition) -> Option<TopicConfig> {
+    fn get(&self, partition: &Partition) -> Option<TopicConfig> {
         let topic = partition.topic().as_str();
         let has_changed =
-            self.everywhere || self.delta.configs.contains_key(&ConfigResource::topic(topic));
+            self.all_topics || self.delta.configs.contains_key(&ConfigResource::topic(topic));
         has_changed.then(|| topic_config::resolve(self.config, self.image, topic))
     }
 }
 
-fn concerns_all_topics(resource: &ConfigResource, own: BrokerId) -> bool {
+fn affects_all_topics(resource: &ConfigResource, node_id: BrokerId) -> bool {
     resource.kind == ResourceType::Broker
-        && (*resource == ConfigResource::every_broker() || *resource == ConfigResource::broker(own))
+        && (*resource == ConfigResource::every_broker()
+            || *resource == ConfigResource::broker(node_id))
 }
 
 /// The brokers that are eligible for the ISR, with their broker epochs.
@@ -261,13 +271,13 @@ fn active_brokers(image: &ClusterImage) -> ActiveBrokers {
     active.map(|broker| (broker.id, broker.epoch)).collect()
 }
 
-fn assignment(decided: &Decided) -> Assignment {
+fn assignment(registration: &PartitionRegistration) -> Assignment {
     Assignment {
-        partition_epoch: decided.partition_epoch,
-        leader_epoch: decided.leader_epoch,
-        leader: decided.leader.unwrap_or(BrokerId(-1)),
-        replicas: decided.replicas.clone(),
-        isr: decided.isr.clone(),
-        is_recovering: decided.leader_recovery_state == LeaderRecoveryState::Recovering,
+        partition_epoch: registration.partition_epoch,
+        leader_epoch: registration.leader_epoch,
+        leader: registration.leader.unwrap_or(BrokerId(-1)),
+        replicas: registration.replicas.clone(),
+        isr: registration.isr.clone(),
+        is_recovering: registration.leader_recovery_state == LeaderRecoveryState::Recovering,
     }
 }

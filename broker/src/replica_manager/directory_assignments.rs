@@ -28,44 +28,44 @@ use crate::{cluster::ClusterView, runtime::Supervisor};
 const ASSIGNMENTS_PER_REQUEST_MAX: usize = 2250;
 
 /// The backoff after the first failed request. It doubles with each further failure.
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(50);
 
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// The log directory of each partition.
-type Places = BTreeMap<Key, DirectoryId>;
+type DirectoryMap = BTreeMap<Key, DirectoryId>;
 
 /// The queue of directory assignments that differ from the metadata image.
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryAssignments {
     /// The assignments that the controller has not yet acknowledged.
-    untold: Mutex<Places>,
+    pending: Mutex<DirectoryMap>,
     wake: Notify,
 }
 
 impl DirectoryAssignments {
     /// Queues a report if the partition's directory differs from `assigned_dir`, the one in the
     /// image.
-    pub(crate) fn look_at(&self, partition: &Partition, noted: Option<DirectoryId>) {
-        let place = match noted {
+    pub(crate) fn maybe_report(&self, partition: &Partition, assigned_dir: Option<DirectoryId>) {
+        let dir_id = match assigned_dir {
             // The controller assumes that a LOST replica may still have its records. If the log
             // restarted empty, report that first, by unassigning the directory.
             Some(DirectoryId::LOST) if partition.is_new() => DirectoryId::ZERO,
             _ => partition.log_dir().id(),
         };
-        if noted == Some(place) {
-            self.untold().remove(&partition.key());
+        if assigned_dir == Some(dir_id) {
+            self.pending().remove(&partition.key());
         } else {
-            self.untold().insert(partition.key(), place);
+            self.pending().insert(partition.key(), dir_id);
             self.wake.notify_one();
         }
     }
 
     /// Reports a replica's directory as LOST, because its log cannot be opened or used until a
     /// restart. The controller then elects another leader.
-    pub(crate) fn cannot_open(&self, key: Key, noted: Option<DirectoryId>) {
-        if noted != Some(DirectoryId::LOST) {
-            self.untold().insert(key, DirectoryId::LOST);
+    pub(crate) fn report_lost(&self, key: Key, assigned_dir: Option<DirectoryId>) {
+        if assigned_dir != Some(DirectoryId::LOST) {
+            self.pending().insert(key, DirectoryId::LOST);
             self.wake.notify_one();
         }
     }
@@ -83,46 +83,50 @@ impl DirectoryAssignments {
     }
 
     /// The pending assignments that fit in one request.
-    fn next(&self) -> Places {
-        let untold = self.untold();
-        let places = untold.iter().map(|(key, place)| (*key, *place));
-        places.take(ASSIGNMENTS_PER_REQUEST_MAX).collect()
+    fn next_batch(&self) -> DirectoryMap {
+        let pending = self.pending();
+        let batch = pending.iter().map(|(key, dir_id)| (*key, *dir_id));
+        batch.take(ASSIGNMENTS_PER_REQUEST_MAX).collect()
     }
 
     /// Removes an acknowledged assignment, unless the partition's directory has changed since.
-    fn told(&self, key: &Key, place: DirectoryId) {
-        let mut untold = self.untold();
-        if untold.get(key) == Some(&place) {
-            untold.remove(key);
+    fn acknowledge(&self, key: &Key, dir_id: DirectoryId) {
+        let mut pending = self.pending();
+        if pending.get(key) == Some(&dir_id) {
+            pending.remove(key);
         }
     }
 
-    fn untold(&self) -> MutexGuard<'_, Places> {
-        self.untold.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pending(&self) -> MutexGuard<'_, DirectoryMap> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// The sender loop. One request is in flight at a time.
 async fn run(assignments: Arc<DirectoryAssignments>, cluster: Arc<ClusterView>) {
-    let mut pause = RETRY_PAUSE_MIN;
+    let mut backoff = RETRY_BACKOFF_MIN;
     loop {
-        let places = assignments.next();
-        if places.is_empty() {
+        let batch = assignments.next_batch();
+        if batch.is_empty() {
             assignments.wake.notified().await;
-        } else if tell(&cluster, &assignments, places).await {
-            pause = RETRY_PAUSE_MIN;
+        } else if send(&cluster, &assignments, batch).await {
+            backoff = RETRY_BACKOFF_MIN;
         } else {
             // A change of the active controller ends the backoff early.
-            let _sooner = timeout(pause, cluster.active_controller.moved()).await;
-            pause = (pause * 2).min(RETRY_PAUSE_MAX);
+            let _timed_out = timeout(backoff, cluster.active_controller.wait_for_change()).await;
+            backoff = (backoff * 2).min(RETRY_BACKOFF_MAX);
         }
     }
 }
 
 /// Sends one request, and returns whether the controller responded for any partition. A rejected
 /// assignment is not retried: its topic is deleted, or the replica has left this broker.
-async fn tell(cluster: &ClusterView, assignments: &DirectoryAssignments, places: Places) -> bool {
-    let request = request(cluster, &places);
+async fn send(
+    cluster: &ClusterView,
+    assignments: &DirectoryAssignments,
+    batch: DirectoryMap,
+) -> bool {
+    let request = build_request(cluster, &batch);
     let response = match cluster.channel.call(&request, |response| response.error_code).await {
         Ok(response) if response.error_code.is_none() => response,
         Ok(AssignReplicasToDirsResponse { error_code, .. }) => {
@@ -134,13 +138,13 @@ async fn tell(cluster: &ClusterView, assignments: &DirectoryAssignments, places:
             return false;
         }
     };
-    let mut answered_any = false;
+    let mut has_results = false;
     for directory in response.directories {
         for topic in directory.topics {
-            for answer in topic.partitions {
-                let key = (topic.topic_id, answer.partition_index);
-                if !answer.error_code.is_none() {
-                    let (topic, partition, error) = (key.0, key.1, answer.error_code);
+            for result in topic.partitions {
+                let key = (topic.topic_id, result.partition_index);
+                if !result.error_code.is_none() {
+                    let (topic, partition, error) = (key.0, key.1, result.error_code);
                     warn!(
                         %topic,
                         %partition,
@@ -148,20 +152,20 @@ async fn tell(cluster: &ClusterView, assignments: &DirectoryAssignments, places:
                         "directory assignment rejected by the controller"
                     );
                 }
-                assignments.told(&key, directory.id);
-                answered_any = true;
+                assignments.acknowledge(&key, directory.id);
+                has_results = true;
             }
         }
     }
-    answered_any
+    has_results
 }
 
-fn request(cluster: &ClusterView, places: &Places) -> AssignReplicasToDirsRequest {
+fn build_request(cluster: &ClusterView, batch: &DirectoryMap) -> AssignReplicasToDirsRequest {
     let mut directories: BTreeMap<DirectoryId, BTreeMap<TopicId, Vec<AssignedPartition>>> =
         BTreeMap::new();
-    for ((topic_id, index), place) in places {
+    for ((topic_id, index), dir_id) in batch {
         let partition = AssignedPartition { partition_index: *index };
-        directories.entry(*place).or_default().entry(*topic_id).or_default().push(partition);
+        directories.entry(*dir_id).or_default().entry(*topic_id).or_default().push(partition);
     }
     let topic = |(topic_id, partitions)| AssignedTopic { topic_id, partitions };
     let directory = |(id, topics): (_, BTreeMap<_, _>)| AssignedDirectory {
@@ -188,22 +192,22 @@ mod tests {
     #[test]
     fn overflow_goes_into_the_next_request() {
         let assignments = DirectoryAssignments::default();
-        let place = protocol::Uuid([1; 16]);
+        let dir_id = protocol::Uuid([1; 16]);
         let keys = (0..=ASSIGNMENTS_PER_REQUEST_MAX).map(key);
-        assignments.untold().extend(keys.map(|key| (key, place)));
-        let first = assignments.next();
+        assignments.pending().extend(keys.map(|key| (key, dir_id)));
+        let first = assignments.next_batch();
         assert_eq!(first.len(), ASSIGNMENTS_PER_REQUEST_MAX);
-        first.iter().for_each(|(key, place)| assignments.told(key, *place));
+        first.iter().for_each(|(key, dir_id)| assignments.acknowledge(key, *dir_id));
         let last = key(ASSIGNMENTS_PER_REQUEST_MAX);
-        assert_eq!(assignments.next(), Places::from([(last, place)]));
+        assert_eq!(assignments.next_batch(), DirectoryMap::from([(last, dir_id)]));
     }
 
     #[test]
     fn stale_response_keeps_the_newer_assignment() {
         let assignments = DirectoryAssignments::default();
-        let [was, is] = [1, 2].map(|number| protocol::Uuid([number; 16]));
-        assignments.untold().insert(key(0), is);
-        assignments.told(&key(0), was);
-        assert_eq!(assignments.next(), Places::from([(key(0), is)]));
+        let [old_dir, new_dir] = [1, 2].map(|number| protocol::Uuid([number; 16]));
+        assignments.pending().insert(key(0), new_dir);
+        assignments.acknowledge(&key(0), old_dir);
+        assert_eq!(assignments.next_batch(), DirectoryMap::from([(key(0), new_dir)]));
     }
 }

@@ -62,7 +62,7 @@ impl FetchPartition {
 
 /// The offsets that were last sent to the client for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Told {
+pub(crate) struct CachedOffsets {
     pub(crate) high_watermark: Offset,
     pub(crate) last_stable_offset: Offset,
     pub(crate) log_start_offset: Offset,
@@ -70,76 +70,76 @@ pub(crate) struct Told {
 
 /// A session's entry for one partition.
 #[derive(Clone, Debug)]
-struct Remembered {
-    wanted: FetchPartition,
-    told: Option<Told>,
+struct CachedPartition {
+    params: FetchPartition,
+    offsets: Option<CachedOffsets>,
     /// The partition's key in `Session::read_order`.
-    turn: u64,
+    position: u64,
 }
 
 #[derive(Debug)]
 struct Session {
     /// The epoch that the next request must have.
     next_epoch: i32,
-    partitions: BTreeMap<FetchKey, Remembered>,
-    turns: BTreeMap<u64, FetchKey>,
-    next_turn: u64,
-    used_at: Instant,
-    names_topics_by_id: bool,
-    is_followers: bool,
+    partitions: BTreeMap<FetchKey, CachedPartition>,
+    read_order: BTreeMap<u64, FetchKey>,
+    next_position: u64,
+    last_used: Instant,
+    uses_topic_ids: bool,
+    is_follower: bool,
 }
 
 impl Session {
-    fn new(names_topics_by_id: bool, is_followers: bool, now: Instant) -> Self {
+    fn new(uses_topic_ids: bool, is_follower: bool, now: Instant) -> Self {
         Self {
             next_epoch: 1,
             partitions: BTreeMap::new(),
-            turns: BTreeMap::new(),
-            next_turn: 0,
-            used_at: now,
-            names_topics_by_id,
-            is_followers,
+            read_order: BTreeMap::new(),
+            next_position: 0,
+            last_used: now,
+            uses_topic_ids,
+            is_follower,
         }
     }
 
-    fn want(&mut self, wanted: FetchPartition) {
-        let key = wanted.key();
-        if let Some(remembered) = self.partitions.get_mut(&key) {
-            if remembered.wanted.current_leader_epoch != wanted.current_leader_epoch {
+    fn upsert(&mut self, params: FetchPartition) {
+        let key = params.key();
+        if let Some(cached) = self.partitions.get_mut(&key) {
+            if cached.params.current_leader_epoch != params.current_leader_epoch {
                 // The client may have discarded the response for the previous leader epoch.
-                remembered.told = None;
+                cached.offsets = None;
             }
-            remembered.wanted = wanted;
+            cached.params = params;
         } else {
-            let turn = self.take_turn(key.clone());
-            self.partitions.insert(key, Remembered { wanted, told: None, turn });
+            let position = self.push_to_read_order(key.clone());
+            self.partitions.insert(key, CachedPartition { params, offsets: None, position });
         }
     }
 
     fn forget(&mut self, key: &FetchKey) {
-        if let Some(remembered) = self.partitions.remove(key) {
-            self.turns.remove(&remembered.turn);
+        if let Some(cached) = self.partitions.remove(key) {
+            self.read_order.remove(&cached.position);
         }
     }
 
-    fn take_turn(&mut self, key: FetchKey) -> u64 {
-        let turn = self.next_turn;
-        self.next_turn += 1;
-        self.turns.insert(turn, key);
-        turn
+    fn push_to_read_order(&mut self, key: FetchKey) -> u64 {
+        let position = self.next_position;
+        self.next_position += 1;
+        self.read_order.insert(position, key);
+        position
     }
 
     /// Moves a partition to the end of the read order, so that a busy one cannot starve the others.
-    fn move_last(&mut self, key: &FetchKey) {
-        let turn = self.take_turn(key.clone());
-        if let Some(remembered) = self.partitions.get_mut(key) {
-            let before = std::mem::replace(&mut remembered.turn, turn);
-            self.turns.remove(&before);
+    fn move_to_end(&mut self, key: &FetchKey) {
+        let position = self.push_to_read_order(key.clone());
+        if let Some(cached) = self.partitions.get_mut(key) {
+            let before = std::mem::replace(&mut cached.position, position);
+            self.read_order.remove(&before);
         }
     }
 
-    fn in_turn(&self) -> Vec<FetchPartition> {
-        self.turns.values().map(|key| self.partitions[key].wanted.clone()).collect()
+    fn in_read_order(&self) -> Vec<FetchPartition> {
+        self.read_order.values().map(|key| self.partitions[key].params.clone()).collect()
     }
 }
 
@@ -148,15 +148,15 @@ impl Session {
 pub(crate) struct SessionRequest {
     pub(crate) session_id: i32,
     pub(crate) epoch: i32,
-    pub(crate) names_topics_by_id: bool,
-    pub(crate) is_followers: bool,
+    pub(crate) uses_topic_ids: bool,
+    pub(crate) is_follower: bool,
     pub(crate) partitions: Vec<FetchPartition>,
     pub(crate) forgotten: Vec<FetchKey>,
 }
 
 /// The partitions that a fetch reads, and the kind of response that it gets.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Begun {
+pub(crate) struct FetchContext {
     /// The session id for the response. 0 means no session: the client sends full requests.
     pub(crate) session_id: i32,
     /// Whether unchanged partitions may be omitted from the response.
@@ -180,27 +180,27 @@ pub(crate) enum SessionLimit {
 
 /// The fetch sessions of one broker.
 #[derive(Debug)]
-pub(crate) struct FetchSessions {
+pub(crate) struct FetchSessionCache {
     slots_max: usize,
     sessions: BTreeMap<i32, Session>,
 }
 
 /// Removes duplicate partitions, keeping the position of the first and the parameters of the last.
-fn once(partitions: Vec<FetchPartition>) -> Vec<FetchPartition> {
-    let (mut places, mut once) = (BTreeMap::new(), Vec::<FetchPartition>::new());
-    for wanted in partitions {
-        match places.entry(wanted.key()) {
-            Entry::Vacant(place) => {
-                place.insert(once.len());
-                once.push(wanted);
+fn deduplicate(partitions: Vec<FetchPartition>) -> Vec<FetchPartition> {
+    let (mut indexes, mut unique) = (BTreeMap::new(), Vec::<FetchPartition>::new());
+    for params in partitions {
+        match indexes.entry(params.key()) {
+            Entry::Vacant(entry) => {
+                entry.insert(unique.len());
+                unique.push(params);
             }
-            Entry::Occupied(place) => once[*place.get()] = wanted,
+            Entry::Occupied(entry) => unique[*entry.get()] = params,
         }
     }
-    once
+    unique
 }
 
-impl FetchSessions {
+impl FetchSessionCache {
     /// `slots_max` is `max.incremental.fetch.session.cache.slots`.
     pub(crate) fn new(slots_max: usize) -> Self {
         Self { slots_max, sessions: BTreeMap::new() }
@@ -209,59 +209,59 @@ impl FetchSessions {
     /// Resolves a request's session. Epoch -1 closes the session and fetches without one. Epoch 0
     /// is a full fetch that creates a session if the limits allow. Any other epoch is an
     /// incremental fetch. `new_id` generates a random session id.
-    pub(crate) fn begin(
+    pub(crate) fn new_context(
         &mut self,
         request: SessionRequest,
         now: Instant,
         mut new_id: impl FnMut() -> i32,
-    ) -> Result<Begun, ErrorCode> {
+    ) -> Result<FetchContext, ErrorCode> {
         if matches!(request.epoch, EPOCH_FINAL | EPOCH_INITIAL) {
             self.sessions.remove(&request.session_id);
-            let partitions = once(request.partitions);
+            let partitions = deduplicate(request.partitions);
             let wants_session = request.epoch == EPOCH_INITIAL;
             let session_limit = wants_session
-                .then(|| self.reserve(partitions.len(), request.is_followers, now).err())
+                .then(|| self.reserve(partitions.len(), request.is_follower, now).err())
                 .flatten();
-            let mut begun = Begun { session_id: 0, incremental: false, partitions, session_limit };
-            if wants_session && begun.session_limit.is_none() {
+            let mut context =
+                FetchContext { session_id: 0, incremental: false, partitions, session_limit };
+            if wants_session && context.session_limit.is_none() {
                 let session_id = std::iter::repeat_with(&mut new_id)
                     .find(|id| *id > 0 && !self.sessions.contains_key(id))
                     .expect("the sequence of candidate ids is endless");
-                let mut session =
-                    Session::new(request.names_topics_by_id, request.is_followers, now);
-                for wanted in &begun.partitions {
-                    session.want(wanted.clone());
+                let mut session = Session::new(request.uses_topic_ids, request.is_follower, now);
+                for params in &context.partitions {
+                    session.upsert(params.clone());
                 }
                 self.sessions.insert(session_id, session);
-                begun.session_id = session_id;
+                context.session_id = session_id;
             }
-            return Ok(begun);
+            return Ok(context);
         }
         let session =
             self.sessions.get_mut(&request.session_id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
         if session.next_epoch != request.epoch {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
-        if session.names_topics_by_id != request.names_topics_by_id {
+        if session.uses_topic_ids != request.uses_topic_ids {
             // A client that switches between topic names and ids needs a new session (KIP-516).
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
         session.next_epoch = request.epoch.checked_add(1).unwrap_or(1);
-        session.used_at = now;
+        session.last_used = now;
         let may_grow = !request.partitions.is_empty();
-        for wanted in request.partitions {
-            session.want(wanted);
+        for params in request.partitions {
+            session.upsert(params);
         }
         for key in &request.forgotten {
             session.forget(key);
         }
         let is_too_large = session.partitions.len() > SESSION_PARTITIONS_MAX;
-        if may_grow && (is_too_large || self.remembered() > PARTITIONS_MAX) {
+        if may_grow && (is_too_large || self.cached_partitions() > PARTITIONS_MAX) {
             self.sessions.remove(&request.session_id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
-        let partitions = self.sessions[&request.session_id].in_turn();
-        Ok(Begun {
+        let partitions = self.sessions[&request.session_id].in_read_order();
+        Ok(FetchContext {
             session_id: request.session_id,
             incremental: true,
             partitions,
@@ -273,66 +273,66 @@ impl FetchSessions {
     fn reserve(
         &mut self,
         partitions: usize,
-        is_followers: bool,
+        is_follower: bool,
         now: Instant,
     ) -> Result<(), SessionLimit> {
-        let cached = self.remembered() + partitions;
+        let cached = self.cached_partitions() + partitions;
         if partitions > SESSION_PARTITIONS_MAX {
             Err(SessionLimit::SessionPartitions(partitions))
         } else if cached > PARTITIONS_MAX {
             Err(SessionLimit::CachedPartitions(cached))
-        } else if self.make_room(is_followers, now) {
+        } else if self.try_free_slot(is_follower, now) {
             Ok(())
         } else {
             Err(SessionLimit::Slots(self.slots_max))
         }
     }
 
-    fn remembered(&self) -> usize {
+    fn cached_partitions(&self) -> usize {
         self.sessions.values().map(|session| session.partitions.len()).sum()
     }
 
     /// Caches the offsets that the response will carry; `offsets` is `None` for an error. Returns
     /// whether an incremental response must include the partition: it has records, an error, or
     /// offsets that are new to the client.
-    pub(crate) fn tell(
+    pub(crate) fn update_response(
         &mut self,
         session_id: i32,
         key: &FetchKey,
-        told: Option<Told>,
+        offsets: Option<CachedOffsets>,
         has_records: bool,
     ) -> bool {
         let Some(session) = self.sessions.get_mut(&session_id) else { return true };
-        let Some(remembered) = session.partitions.get_mut(key) else { return true };
+        let Some(cached) = session.partitions.get_mut(key) else { return true };
         // An error clears the cached offsets, so the next response includes the partition.
-        let news = told.is_none_or(|told| {
+        let has_changed = offsets.is_none_or(|offsets| {
             // A follower that had to truncate ignored the high watermark in that response.
-            let known = remembered.wanted.high_watermark;
-            remembered.told != Some(told)
-                || known != ANY_HIGH_WATERMARK && told.high_watermark > known
+            let known = cached.params.high_watermark;
+            cached.offsets != Some(offsets)
+                || known != ANY_HIGH_WATERMARK && offsets.high_watermark > known
         });
-        remembered.told = told;
-        if let Some(told) = told
-            && remembered.wanted.high_watermark != ANY_HIGH_WATERMARK
+        cached.offsets = offsets;
+        if let Some(offsets) = offsets
+            && cached.params.high_watermark != ANY_HIGH_WATERMARK
         {
-            remembered.wanted.high_watermark = told.high_watermark;
+            cached.params.high_watermark = offsets.high_watermark;
         }
         if has_records {
-            session.move_last(key);
+            session.move_to_end(key);
         }
-        news || has_records
+        has_changed || has_records
     }
 
-    fn make_room(&mut self, for_follower: bool, now: Instant) -> bool {
+    fn try_free_slot(&mut self, for_follower: bool, now: Instant) -> bool {
         if self.sessions.len() < self.slots_max {
             return true;
         }
         let is_evictable = |session: &Session| {
-            for_follower && !session.is_followers
-                || now.duration_since(session.used_at) > EVICTION_AGE_MIN
+            for_follower && !session.is_follower
+                || now.duration_since(session.last_used) > EVICTION_AGE_MIN
         };
         let evictable = self.sessions.iter().filter(|(_, session)| is_evictable(session));
-        let oldest = evictable.min_by_key(|(_, session)| session.used_at).map(|(id, _)| *id);
+        let oldest = evictable.min_by_key(|(_, session)| session.last_used).map(|(id, _)| *id);
         oldest.is_some_and(|id| self.sessions.remove(&id).is_some())
     }
 
@@ -364,15 +364,15 @@ mod tests {
         SessionRequest {
             session_id,
             epoch,
-            names_topics_by_id: false,
-            is_followers: false,
+            uses_topic_ids: false,
+            is_follower: false,
             partitions,
             forgotten: vec![],
         }
     }
 
-    fn told(high_watermark: i64) -> Option<Told> {
-        Some(Told {
+    fn offsets(high_watermark: i64) -> Option<CachedOffsets> {
+        Some(CachedOffsets {
             high_watermark: Offset(high_watermark),
             last_stable_offset: Offset(high_watermark),
             log_start_offset: Offset(0),
@@ -382,25 +382,28 @@ mod tests {
     #[test]
     fn session_caches_the_partitions_of_the_full_request() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(10);
+        let mut sessions = FetchSessionCache::new(10);
         let first = request(0, 0, vec![partition(0, 5), partition(1, 7)]);
-        let begun = sessions.begin(first, now, || 9).unwrap();
-        assert_eq!((begun.session_id, begun.incremental), (9, false));
+        let context = sessions.new_context(first, now, || 9).unwrap();
+        assert_eq!((context.session_id, context.incremental), (9, false));
 
-        let begun = sessions.begin(request(9, 1, vec![partition(1, 8)]), now, || 0).unwrap();
-        assert!(begun.incremental);
-        assert_eq!(begun.partitions, [partition(0, 5), partition(1, 8)]);
+        let context =
+            sessions.new_context(request(9, 1, vec![partition(1, 8)]), now, || 0).unwrap();
+        assert!(context.incremental);
+        assert_eq!(context.partitions, [partition(0, 5), partition(1, 8)]);
     }
 
     #[test]
     fn forgotten_partition_is_not_read_again() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(10);
-        sessions.begin(request(0, 0, vec![partition(0, 0), partition(1, 0)]), now, || 9).unwrap();
+        let mut sessions = FetchSessionCache::new(10);
+        sessions
+            .new_context(request(0, 0, vec![partition(0, 0), partition(1, 0)]), now, || 9)
+            .unwrap();
         let mut second = request(9, 1, vec![]);
         second.forgotten = vec![partition(0, 0).key()];
-        let begun = sessions.begin(second, now, || 0).unwrap();
-        assert_eq!(begun.partitions, [partition(1, 0)]);
+        let context = sessions.new_context(second, now, || 0).unwrap();
+        assert_eq!(context.partitions, [partition(1, 0)]);
         assert_eq!(sessions.sizes(), (1, vec![1]));
     }
 
@@ -409,14 +412,15 @@ mod tests {
         let (now, many) = (Instant::now(), i32::try_from(SESSION_PARTITIONS_MAX).unwrap());
         let partitions =
             |indexes: std::ops::Range<i32>| indexes.map(|it| partition(it, 0)).collect();
-        let mut sessions = FetchSessions::new(10);
-        let begun = sessions.begin(request(0, 0, partitions(0..many + 1)), now, || 9).unwrap();
-        assert_eq!((begun.session_id, begun.partitions.len()), (0, SESSION_PARTITIONS_MAX + 1));
-        let limit = begun.session_limit.unwrap().to_string();
+        let mut sessions = FetchSessionCache::new(10);
+        let context =
+            sessions.new_context(request(0, 0, partitions(0..many + 1)), now, || 9).unwrap();
+        assert_eq!((context.session_id, context.partitions.len()), (0, SESSION_PARTITIONS_MAX + 1));
+        let limit = context.session_limit.unwrap().to_string();
         assert_eq!(limit, "20001 partitions exceed the limit of 20000 per session");
 
-        sessions.begin(request(0, 0, partitions(0..many)), now, || 9).unwrap();
-        let grown = sessions.begin(request(9, 1, partitions(many..many + 1)), now, || 0);
+        sessions.new_context(request(0, 0, partitions(0..many)), now, || 9).unwrap();
+        let grown = sessions.new_context(request(9, 1, partitions(many..many + 1)), now, || 0);
         assert_eq!(grown, Err(ErrorCode::FetchSessionIdNotFound));
         assert_eq!(sessions.sizes(), (0, vec![]));
     }
@@ -424,94 +428,110 @@ mod tests {
     #[test]
     fn wrong_epoch_and_unknown_session_are_rejected() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(10);
-        sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
-        let wrong = sessions.begin(request(9, 2, vec![]), now, || 0);
+        let mut sessions = FetchSessionCache::new(10);
+        sessions.new_context(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
+        let wrong = sessions.new_context(request(9, 2, vec![]), now, || 0);
         assert_eq!(wrong, Err(ErrorCode::InvalidFetchSessionEpoch));
-        let unknown = sessions.begin(request(8, 1, vec![]), now, || 0);
+        let unknown = sessions.new_context(request(8, 1, vec![]), now, || 0);
         assert_eq!(unknown, Err(ErrorCode::FetchSessionIdNotFound));
     }
 
     #[test]
     fn epoch_wraps_around_to_one() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(10);
-        sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
+        let mut sessions = FetchSessionCache::new(10);
+        sessions.new_context(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
         sessions.sessions.get_mut(&9).unwrap().next_epoch = i32::MAX;
-        sessions.begin(request(9, i32::MAX, vec![]), now, || 0).unwrap();
-        assert!(sessions.begin(request(9, 1, vec![]), now, || 0).is_ok());
+        sessions.new_context(request(9, i32::MAX, vec![]), now, || 0).unwrap();
+        assert!(sessions.new_context(request(9, 1, vec![]), now, || 0).is_ok());
     }
 
     #[test]
     fn incremental_response_omits_unchanged_partitions() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(10);
-        sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
+        let mut sessions = FetchSessionCache::new(10);
+        sessions.new_context(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
         let key = partition(0, 0).key();
-        assert!(sessions.tell(9, &key, told(5), false), "the first response is included");
-        assert!(!sessions.tell(9, &key, told(5), false));
-        assert!(sessions.tell(9, &key, told(5), true), "records are included");
-        assert!(sessions.tell(9, &key, told(6), false), "a new high watermark is included");
-        assert!(sessions.tell(9, &key, None, false), "an error is included");
-        assert!(sessions.tell(9, &key, told(6), false), "the end of an error is included");
+        assert!(
+            sessions.update_response(9, &key, offsets(5), false),
+            "the first response is included"
+        );
+        assert!(!sessions.update_response(9, &key, offsets(5), false));
+        assert!(sessions.update_response(9, &key, offsets(5), true), "records are included");
+        assert!(
+            sessions.update_response(9, &key, offsets(6), false),
+            "a new high watermark is included"
+        );
+        assert!(sessions.update_response(9, &key, None, false), "an error is included");
+        assert!(
+            sessions.update_response(9, &key, offsets(6), false),
+            "the end of an error is included"
+        );
     }
 
     #[test]
     fn session_caches_the_high_watermark_sent_to_a_follower() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(10);
+        let mut sessions = FetchSessionCache::new(10);
         let first = FetchPartition { high_watermark: Offset(3), ..partition(0, 0) };
-        sessions.begin(request(0, 0, vec![first.clone(), partition(1, 0)]), now, || 9).unwrap();
-        sessions.tell(9, &first.key(), told(5), false);
-        sessions.tell(9, &partition(1, 0).key(), told(5), false);
-        let begun = sessions.begin(request(9, 1, vec![]), now, || 0).unwrap();
-        let known: Vec<_> = begun.partitions.iter().map(|wanted| wanted.high_watermark).collect();
+        sessions
+            .new_context(request(0, 0, vec![first.clone(), partition(1, 0)]), now, || 9)
+            .unwrap();
+        sessions.update_response(9, &first.key(), offsets(5), false);
+        sessions.update_response(9, &partition(1, 0).key(), offsets(5), false);
+        let context = sessions.new_context(request(9, 1, vec![]), now, || 0).unwrap();
+        let known: Vec<_> = context.partitions.iter().map(|params| params.high_watermark).collect();
         assert_eq!(known, [Offset(5), ANY_HIGH_WATERMARK]);
     }
 
     #[test]
     fn partition_that_returned_records_is_read_last() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(10);
-        sessions.begin(request(0, 0, vec![partition(0, 0), partition(1, 0)]), now, || 9).unwrap();
-        sessions.tell(9, &partition(0, 0).key(), told(5), true);
-        let begun = sessions.begin(request(9, 1, vec![]), now, || 0).unwrap();
-        assert_eq!(begun.partitions, [partition(1, 0), partition(0, 0)]);
+        let mut sessions = FetchSessionCache::new(10);
+        sessions
+            .new_context(request(0, 0, vec![partition(0, 0), partition(1, 0)]), now, || 9)
+            .unwrap();
+        sessions.update_response(9, &partition(0, 0).key(), offsets(5), true);
+        let context = sessions.new_context(request(9, 1, vec![]), now, || 0).unwrap();
+        assert_eq!(context.partitions, [partition(1, 0), partition(0, 0)]);
     }
 
     #[test]
     fn full_cache_evicts_only_idle_sessions() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(1);
-        sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
-        let begun = sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 8).unwrap();
-        assert_eq!(begun.session_id, 0, "the client continues without a session");
+        let mut sessions = FetchSessionCache::new(1);
+        sessions.new_context(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
+        let context =
+            sessions.new_context(request(0, 0, vec![partition(0, 0)]), now, || 8).unwrap();
+        assert_eq!(context.session_id, 0, "the client continues without a session");
         let later = now + EVICTION_AGE_MIN + Duration::from_millis(1);
-        let begun = sessions.begin(request(0, 0, vec![partition(0, 0)]), later, || 8).unwrap();
-        assert_eq!(begun.session_id, 8);
+        let context =
+            sessions.new_context(request(0, 0, vec![partition(0, 0)]), later, || 8).unwrap();
+        assert_eq!(context.session_id, 8);
         assert_eq!(sessions.sizes().0, 1);
     }
 
     #[test]
     fn follower_evicts_consumer_but_not_vice_versa() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(1);
-        let of_follower =
-            || SessionRequest { is_followers: true, ..request(0, 0, vec![partition(0, 0)]) };
-        sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
-        assert_eq!(sessions.begin(of_follower(), now, || 8).unwrap().session_id, 8);
-        let consumers = request(0, 0, vec![partition(0, 0)]);
-        assert_eq!(sessions.begin(consumers, now, || 7).unwrap().session_id, 0);
-        assert_eq!(sessions.begin(of_follower(), now, || 6).unwrap().session_id, 0);
+        let mut sessions = FetchSessionCache::new(1);
+        let follower_request =
+            || SessionRequest { is_follower: true, ..request(0, 0, vec![partition(0, 0)]) };
+        sessions.new_context(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
+        assert_eq!(sessions.new_context(follower_request(), now, || 8).unwrap().session_id, 8);
+        let consumer_request = request(0, 0, vec![partition(0, 0)]);
+        assert_eq!(sessions.new_context(consumer_request, now, || 7).unwrap().session_id, 0);
+        assert_eq!(sessions.new_context(follower_request(), now, || 6).unwrap().session_id, 0);
     }
 
     #[test]
     fn final_epoch_closes_the_session() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(10);
-        sessions.begin(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
-        let begun = sessions.begin(request(9, -1, vec![partition(0, 3)]), now, || 0).unwrap();
-        assert_eq!((begun.session_id, begun.incremental), (0, false));
+        let mut sessions = FetchSessionCache::new(10);
+        sessions.new_context(request(0, 0, vec![partition(0, 0)]), now, || 9).unwrap();
+        let context =
+            sessions.new_context(request(9, -1, vec![partition(0, 3)]), now, || 0).unwrap();
+        assert_eq!((context.session_id, context.incremental), (0, false));
         assert_eq!(sessions.sizes().0, 0);
     }
 }

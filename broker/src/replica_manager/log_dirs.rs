@@ -2,8 +2,8 @@
 //! closes their logs. Kafka's `LogManager`.
 
 mod delayed_deletes;
+mod disk_space;
 mod handle;
-mod room;
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
@@ -26,18 +26,18 @@ use tracing::{error, warn};
 use crate::{
     config::BrokerConfig,
     metrics::Metrics,
-    replica_manager::partition::{self, Partition, Sight, State},
-    runtime::{Doors, blocking, witness::ReplicaId},
+    replica_manager::partition::{self, Partition, PartitionState, ReplicaObserver},
+    runtime::{Env, blocking, observer::ReplicaId},
 };
 
+pub(crate) use disk_space::DiskSpaceState;
 pub(crate) use handle::LogDirHandle;
-pub(crate) use room::RoomFor;
 
 /// The most logs that one job on the blocking pool opens.
-const OPENINGS_AT_ONCE_MAX: usize = 32;
+const LOGS_PER_JOB_MAX: usize = 32;
 
 /// Each thread's share of the existing logs is split into at least this many jobs.
-const PARTS_PER_THREAD: usize = 8;
+const JOBS_PER_THREAD_MIN: usize = 8;
 
 /// How many threads create, delete or close logs. They mostly wait for the device, and concurrent
 /// syncs share that wait.
@@ -45,7 +45,7 @@ const SYNCING_THREADS: usize = 16;
 
 /// A request to open a partition's log, or to create it if it does not exist.
 #[derive(Clone, Debug)]
-pub(crate) struct Opening {
+pub(crate) struct OpenRequest {
     pub(crate) name: TopicPartition,
     pub(crate) topic_id: TopicId,
     pub(crate) config: Arc<TopicConfig>,
@@ -62,58 +62,58 @@ pub(crate) enum Retry {
 
 /// The log directories of this broker, and the location of every log in them.
 #[derive(Debug)]
-pub(crate) struct LogDirs {
+pub(crate) struct LogManager {
     config: Arc<BrokerConfig>,
-    doors: Doors,
+    env: Env,
     metrics: Arc<Metrics>,
     dirs: Vec<Arc<LogDirHandle>>,
     /// Whether any directory in `log.dirs` could not be opened at startup.
-    lacks_some: bool,
+    has_unopened_dirs: bool,
     /// The index in `dirs` of each partition's log, whether found at startup or created since.
-    places: Mutex<BTreeMap<TopicPartition, usize>>,
+    locations: Mutex<BTreeMap<TopicPartition, usize>>,
     /// Second logs of partitions that also have one in another directory. They arise when a
     /// directory was missing for a while.
-    twins: Mutex<Vec<(TopicPartition, usize)>>,
+    duplicates: Mutex<Vec<(TopicPartition, usize)>>,
     /// The tasks that remove the files of deleted logs. `removal_lock` lets one run at a time.
     removals: Mutex<Vec<JoinHandle<()>>>,
-    removing: Arc<tokio::sync::Mutex<()>>,
+    removal_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
-impl LogDirs {
+impl LogManager {
     /// Takes the opened directories and lists the logs in them. Blocks.
     pub(crate) fn new(
         dirs: Vec<(Arc<LogDir>, DirectoryId)>,
-        lacks_some: bool,
+        has_unopened_dirs: bool,
         config: Arc<BrokerConfig>,
-        doors: Doors,
+        env: Env,
         metrics: Arc<Metrics>,
     ) -> Result<Self, storage::Error> {
-        let (mut places, mut twins) = (BTreeMap::new(), Vec::new());
+        let (mut locations, mut duplicates) = (BTreeMap::new(), Vec::new());
         let mut handles = Vec::new();
-        for (place, (dir, id)) in dirs.into_iter().enumerate() {
-            for damage in dir.damage() {
-                warn!(error = %damage, "ignoring an unreadable checkpoint file");
+        for (dir_index, (dir, id)) in dirs.into_iter().enumerate() {
+            for error in dir.checkpoint_errors() {
+                warn!(error = %error, "ignoring an unreadable checkpoint file");
             }
             for partition in dir.partitions()? {
-                match places.entry(partition) {
-                    Entry::Vacant(entry) => drop(entry.insert(place)),
-                    Entry::Occupied(entry) => twins.push((entry.key().clone(), place)),
+                match locations.entry(partition) {
+                    Entry::Vacant(entry) => drop(entry.insert(dir_index)),
+                    Entry::Occupied(entry) => duplicates.push((entry.key().clone(), dir_index)),
                 }
             }
             let handle = LogDirHandle::new(dir, id, config.log_dir_free_bytes_min);
-            handle.look_for_room();
+            handle.check_disk_space();
             handles.push(Arc::new(handle));
         }
         Ok(Self {
             config,
-            doors,
+            env,
             metrics,
             dirs: handles,
-            lacks_some,
-            places: Mutex::new(places),
-            twins: Mutex::new(twins),
+            has_unopened_dirs,
+            locations: Mutex::new(locations),
+            duplicates: Mutex::new(duplicates),
             removals: Mutex::default(),
-            removing: Arc::default(),
+            removal_lock: Arc::default(),
         })
     }
 
@@ -134,22 +134,22 @@ impl LogDirs {
 
     /// The directories whose free space is too low for produce requests.
     pub(crate) fn full(&self) -> Vec<DirectoryId> {
-        let full = self.dirs.iter().filter(|dir| dir.has_room_for() < RoomFor::Everybody);
+        let full = self.dirs.iter().filter(|dir| dir.disk_space_state() < DiskSpaceState::Normal);
         full.map(|dir| dir.id).collect()
     }
 
     /// Whether a directory has failed, at startup or since. If one could not be opened, any unknown
     /// id may be that directory's, including LOST.
-    pub(crate) fn has_lost(&self, id: DirectoryId) -> bool {
+    pub(crate) fn is_failed(&self, id: DirectoryId) -> bool {
         match self.dirs.iter().find(|dir| dir.id == id) {
             Some(dir) => dir.is_offline(),
-            None => self.lacks_some && id != DirectoryId::ZERO,
+            None => self.has_unopened_dirs && id != DirectoryId::ZERO,
         }
     }
 
     /// Whether any directory has a log for the partition.
-    pub(crate) fn hold(&self, partition: &TopicPartition) -> bool {
-        self.places().contains_key(partition)
+    pub(crate) fn has_log(&self, partition: &TopicPartition) -> bool {
+        self.locations().contains_key(partition)
     }
 
     /// The broker epoch of the last clean shutdown, or -1 unless every directory has its marker.
@@ -166,35 +166,35 @@ impl LogDirs {
     /// Opens or creates logs in parallel on the blocking pool. Failures are logged.
     pub(crate) async fn open_all(
         self: &Arc<Self>,
-        openings: Vec<Opening>,
-    ) -> Vec<(Opening, Result<Arc<Partition>, Retry>)> {
+        requests: Vec<OpenRequest>,
+    ) -> Vec<(OpenRequest, Result<Arc<Partition>, Retry>)> {
         let are_new = {
-            let places = self.places();
-            openings.iter().all(|opening| !places.contains_key(&opening.name))
+            let locations = self.locations();
+            requests.iter().all(|request| !locations.contains_key(&request.name))
         };
         // Opening a clean log is faster than dispatching a job, so each job opens several. A log
         // that needs recovery delays the rest of its job, so each thread's share is split into
         // several jobs.
-        let (threads, parts) = if are_new {
+        let (threads, jobs_per_thread) = if are_new {
             (SYNCING_THREADS, 1)
         } else {
             let per_dir = self.config.recovery_threads_per_data_dir;
-            (per_dir * self.dirs.len().max(1), PARTS_PER_THREAD)
+            (per_dir * self.dirs.len().max(1), JOBS_PER_THREAD_MIN)
         };
-        let free = Arc::new(Semaphore::new(threads));
-        let at_once = (openings.len() / threads / parts).clamp(1, OPENINGS_AT_ONCE_MAX);
+        let permits = Arc::new(Semaphore::new(threads));
+        let logs_per_job = (requests.len() / threads / jobs_per_thread).clamp(1, LOGS_PER_JOB_MAX);
         let mut jobs = Vec::new();
-        for openings in openings.chunks(at_once).map(<[Opening]>::to_vec) {
+        for requests in requests.chunks(logs_per_job).map(<[OpenRequest]>::to_vec) {
             let permit =
-                Arc::clone(&free).acquire_owned().await.expect("the semaphore is never closed");
+                Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
             let log_dirs = Arc::clone(self);
-            jobs.push(blocking::begin(move || {
-                let opened = log_dirs.open_some(openings);
+            jobs.push(blocking::spawn(move || {
+                let opened = log_dirs.open_sequentially(requests);
                 drop(permit);
                 opened
             }));
         }
-        let mut opened = Vec::with_capacity(openings.len());
+        let mut opened = Vec::with_capacity(requests.len());
         for job in jobs {
             opened.extend(job.await.expect("a panic while opening a log is caught in the job"));
         }
@@ -210,185 +210,193 @@ impl LogDirs {
     }
 
     /// Opens or creates logs sequentially. Blocks.
-    fn open_some(&self, openings: Vec<Opening>) -> Vec<(Opening, Result<Arc<Partition>, Retry>)> {
+    fn open_sequentially(
+        &self,
+        requests: Vec<OpenRequest>,
+    ) -> Vec<(OpenRequest, Result<Arc<Partition>, Retry>)> {
         let mut created = BTreeSet::new();
-        let mut opened = Vec::with_capacity(openings.len());
-        for opening in openings {
+        let mut opened = Vec::with_capacity(requests.len());
+        for request in requests {
             // A log that is not yet open shares no state, so a panic affects only that log.
-            let open = AssertUnwindSafe(|| self.open(&opening, &mut created));
+            let open = AssertUnwindSafe(|| self.open_partition(&request, &mut created));
             let partition = match catch_unwind(open) {
                 Ok(Ok(partition)) => Ok(partition),
-                Ok(Err(fault)) => {
-                    error!(partition = %opening.name, error = %fault, "failed to open the log");
-                    let may_pass = matches!(fault, storage::Error::Io { .. });
-                    Err(if may_pass { Retry::Later } else { Retry::Never })
+                Ok(Err(error)) => {
+                    error!(partition = %request.name, error = %error, "failed to open the log");
+                    let is_transient = matches!(error, storage::Error::Io { .. });
+                    Err(if is_transient { Retry::Later } else { Retry::Never })
                 }
-                Err(_bug) => {
-                    error!(partition = %opening.name, "panic while opening the log; the replica is offline until the broker \
-                         restarts");
+                Err(_panic) => {
+                    error!(
+                        partition = %request.name,
+                        "panic while opening the log; the replica is offline until the broker \
+                         restarts"
+                    );
                     Err(Retry::Never)
                 }
             };
-            opened.push((opening, partition));
+            opened.push((request, partition));
         }
         // One sync per directory makes the new logs durable, before any of them is written to.
-        for place in created {
-            self.dirs[place].sync_names();
+        for dir_index in created {
+            self.dirs[dir_index].sync_entries();
         }
         opened
     }
 
     /// Opens a partition's log, or creates it in the directory with the fewest logs. Adds that
     /// directory to `created`, for the caller to sync.
-    fn open(
+    fn open_partition(
         &self,
-        opening: &Opening,
+        request: &OpenRequest,
         created: &mut BTreeSet<usize>,
     ) -> Result<Arc<Partition>, storage::Error> {
-        let now = self.doors.clock.now();
-        let (place, mut exists) = self.place(&opening.name);
-        let handle = &self.dirs[place];
+        let now = self.env.clock.now();
+        let (dir_index, mut exists) = self.locate_or_assign(&request.name);
+        let handle = &self.dirs[dir_index];
         handle.begin_writing().inspect_err(|_| {
             // No log was created, so a retry may choose another directory.
             if !exists {
-                self.places().remove(&opening.name);
+                self.locations().remove(&request.name);
             }
         })?;
-        let topic_id = if exists { handle.dir.topic_id(&opening.name)? } else { None };
+        let topic_id = if exists { handle.dir.topic_id(&request.name)? } else { None };
         let topic_id =
-            if bug!(LogOpenedByTopicName) { topic_id.map(|_| opening.topic_id) } else { topic_id };
-        if topic_id.is_some_and(|id| id != opening.topic_id) {
+            if bug!(LogOpenedByTopicName) { topic_id.map(|_| request.topic_id) } else { topic_id };
+        if topic_id.is_some_and(|id| id != request.topic_id) {
             // The log belongs to a deleted topic with the same name (KAFKA-14616).
-            handle.set_aside(&opening.name, self.doors.entropy.uuid())?;
+            handle.mark_stray(&request.name, self.env.entropy.uuid())?;
             exists = false;
         }
-        let jitter_draw = self.doors.entropy.number();
-        let config = partition::log_config(&opening.config, jitter_draw);
-        let mut producers = Rebuilt::default();
+        let jitter_seed = self.env.entropy.number();
+        let config = partition::log_config(&request.config, jitter_seed);
+        let mut producers = ProducerStateReplay::default();
         let log = if exists {
-            let (name, replay) = (&opening.name, &mut producers);
+            let (name, replay) = (&request.name, &mut producers);
             let mut log = handle.dir.open_log(name, topic_id, config, now, replay)?;
-            log.assign_topic_id(opening.topic_id)?;
+            log.assign_topic_id(request.topic_id)?;
             log
         } else {
-            let (name, topic_id) = (&opening.name, Some(opening.topic_id));
+            let (name, topic_id) = (&request.name, Some(request.topic_id));
             let log = handle.dir.create_log_unsynced(name, topic_id, config, now);
-            if log.is_ok() || matches!(handle.dir.has_log(&opening.name), Ok(true)) {
-                created.insert(place);
+            if log.is_ok() || matches!(handle.dir.has_log(&request.name), Ok(true)) {
+                created.insert(dir_index);
             } else {
                 // No log was created, so a retry may choose another directory.
-                self.places().remove(&opening.name);
+                self.locations().remove(&request.name);
             }
             log?
         };
-        let replica = self.replica(handle, opening, &log, producers.states);
-        let sight = Sight::new(
-            Arc::clone(&self.doors.witness),
+        let replica = self.open_replica(handle, request, &log, producers.states);
+        let observer = ReplicaObserver::new(
+            Arc::clone(&self.env.witness),
             ReplicaId {
-                topic: opening.topic_id,
-                partition: opening.name.partition,
+                topic: request.topic_id,
+                partition: request.name.partition,
                 broker: self.config.node_id,
             },
         );
         // An empty log counts as new: an earlier process may have created it and stopped before it
         // reported that to the controller.
         let is_new = !exists || log.log_end_offset() == Offset(0);
-        let state = State::new(replica, log, Arc::clone(&opening.config), jitter_draw, sight);
+        let state =
+            PartitionState::new(replica, log, Arc::clone(&request.config), jitter_seed, observer);
         let metrics = Arc::clone(&self.metrics);
-        let name = opening.name.clone();
+        let name = request.name.clone();
         Ok(Partition::new(name, Arc::clone(handle), state, metrics, is_new))
     }
 
-    fn replica(
+    fn open_replica(
         &self,
         handle: &LogDirHandle,
-        opening: &Opening,
+        request: &OpenRequest,
         log: &Log,
         producers: ProducerStates,
     ) -> Replica {
         let offsets = partition::log_offsets(log);
         let producers =
             if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers };
-        let high_watermark = handle.dir.high_watermark(&opening.name).unwrap_or(Offset(0));
-        let config = partition::replica_config(&opening.config);
+        let high_watermark = handle.dir.high_watermark(&request.name).unwrap_or(Offset(0));
+        let config = partition::replica_config(&request.config);
         Replica::open(self.config.node_id, config, offsets, high_watermark, producers)
     }
 
     /// Renames as stray the logs that the image does not assign to this broker, because their
     /// topics were deleted while it was down. Blocks.
-    pub(crate) fn set_strays_aside(&self, image: &ClusterImage) {
-        self.set_twins_aside(image);
+    pub(crate) fn mark_stray_logs(&self, image: &ClusterImage) {
+        self.resolve_duplicate_logs(image);
         let belongs = |partition: &TopicPartition| {
             let topic = image.topics().get(partition.topic.as_str());
             let found = topic.and_then(|topic| topic.partition(partition.partition));
             found.is_some_and(|found| found.replicas.contains(&self.config.node_id))
         };
         let strays: Vec<_> = {
-            let mut places = self.places();
-            let strays = places.extract_if(.., |partition, _| !belongs(partition));
+            let mut locations = self.locations();
+            let strays = locations.extract_if(.., |partition, _| !belongs(partition));
             strays.collect()
         };
-        for (partition, place) in strays {
-            let set_aside = self.dirs[place].set_aside(&partition, self.doors.entropy.uuid());
-            if let Err(fault) = set_aside {
-                error!(%partition, error = %fault, "failed to rename a stray log");
+        for (partition, dir_index) in strays {
+            let renamed = self.dirs[dir_index].mark_stray(&partition, self.env.entropy.uuid());
+            if let Err(error) = renamed {
+                error!(%partition, error = %error, "failed to rename a stray log");
             }
         }
     }
 
     /// Keeps one log per partition and renames the other as stray. It prefers the log with the
     /// current topic id, then the one in the directory that the image names. Blocks.
-    fn set_twins_aside(&self, image: &ClusterImage) {
-        let twins = mem::take(&mut *self.twins.lock().unwrap_or_else(PoisonError::into_inner));
-        for (partition, twin) in twins {
+    fn resolve_duplicate_logs(&self, image: &ClusterImage) {
+        let duplicates =
+            mem::take(&mut *self.duplicates.lock().unwrap_or_else(PoisonError::into_inner));
+        for (partition, duplicate) in duplicates {
             let topic = image.topics().get(partition.topic.as_str());
             let known = topic.and_then(|topic| topic.partition(partition.partition));
-            let claim = |place: usize| {
-                let LogDirHandle { dir, id, .. } = &*self.dirs[place];
+            let rank = |dir_index: usize| {
+                let LogDirHandle { dir, id, .. } = &*self.dirs[dir_index];
                 let own_id = dir.topic_id(&partition).ok().flatten();
-                let is_of_topic = own_id.is_some() && own_id == topic.map(|topic| topic.id);
+                let has_topic_id = own_id.is_some() && own_id == topic.map(|topic| topic.id);
                 (
-                    is_of_topic,
+                    has_topic_id,
                     known.and_then(|known| known.directory(self.config.node_id)) == Some(*id),
                 )
             };
-            let mut places = self.places();
-            let first = *places.get(&partition).expect("a duplicate log has a first location");
+            let mut locations = self.locations();
+            let first = *locations.get(&partition).expect("a duplicate log has a first location");
             let (kept, other) =
-                if claim(twin) > claim(first) { (twin, first) } else { (first, twin) };
-            places.insert(partition.clone(), kept);
-            drop(places);
-            if let Err(fault) = self.dirs[other].set_aside(&partition, self.doors.entropy.uuid()) {
-                error!(%partition, error = %fault, "failed to rename a duplicate log as stray");
+                if rank(duplicate) > rank(first) { (duplicate, first) } else { (first, duplicate) };
+            locations.insert(partition.clone(), kept);
+            drop(locations);
+            if let Err(error) = self.dirs[other].mark_stray(&partition, self.env.entropy.uuid()) {
+                error!(%partition, error = %error, "failed to rename a duplicate log as stray");
             }
         }
     }
 
     /// The directory index of a partition's log, and whether the log exists. Assigns a directory to
     /// a new log.
-    fn place(&self, partition: &TopicPartition) -> (usize, bool) {
-        let mut places = self.places();
-        if let Some(place) = places.get(partition) {
-            return (*place, true);
+    fn locate_or_assign(&self, partition: &TopicPartition) -> (usize, bool) {
+        let mut locations = self.locations();
+        if let Some(dir_index) = locations.get(partition) {
+            return (*dir_index, true);
         }
         let mut counts = vec![0_usize; self.dirs.len()];
-        for place in places.values() {
-            counts[*place] += 1;
+        for dir_index in locations.values() {
+            counts[*dir_index] += 1;
         }
-        let online = (0..self.dirs.len()).filter(|place| !self.dirs[*place].is_offline());
+        let online = (0..self.dirs.len()).filter(|dir_index| !self.dirs[*dir_index].is_offline());
         // A directory that refuses produce requests is the last choice.
-        let is_full = |at: usize| self.dirs[at].has_room_for() < RoomFor::Everybody;
-        let place = online.min_by_key(|at| (is_full(*at), counts[*at]));
-        let place = place.unwrap_or(0);
-        places.insert(partition.clone(), place);
-        (place, false)
+        let is_full = |index: usize| self.dirs[index].disk_space_state() < DiskSpaceState::Normal;
+        let dir_index = online.min_by_key(|index| (is_full(*index), counts[*index]));
+        let dir_index = dir_index.unwrap_or(0);
+        locations.insert(partition.clone(), dir_index);
+        (dir_index, false)
     }
 
     /// Deletes the logs of partitions in parallel. Their files are removed in the background.
     pub(crate) async fn delete_all(&self, partitions: Vec<Arc<Partition>>) {
         let deletions = partitions.into_iter().map(|partition| async move {
-            partition.log_dir().forget(partition.name());
-            let removal = partition.delete(self.doors.entropy.uuid()).await;
+            partition.log_dir().cancel_sync(partition.name());
+            let removal = partition.delete(self.env.entropy.uuid()).await;
             (partition, removal)
         });
         let mut deletions = stream::iter(deletions).buffer_unordered(SYNCING_THREADS);
@@ -396,7 +404,7 @@ impl LogDirs {
             // A log that could not be deleted keeps its location, so that the next topic with that
             // name finds it there, unless the directory is offline.
             if removal.is_some() || partition.log_dir().is_offline() {
-                self.places().remove(partition.name());
+                self.locations().remove(partition.name());
             }
             if let Some(removal) = removal {
                 self.remove_files(removal);
@@ -406,22 +414,23 @@ impl LogDirs {
 
     /// Deletes the unopened logs of deleted topics. The open may have failed on a full disk, and
     /// the deletion frees space.
-    pub(crate) async fn delete_unopened(&self, logs: Vec<Opening>) {
-        for Opening { name, topic_id, .. } in logs {
-            let Some(place) = self.places().get(&name).copied() else { continue };
-            let (dir, unique) = (Arc::clone(&self.dirs[place]), self.doors.entropy.uuid());
-            let of = name.clone();
-            let deleted = blocking::begin(move || dir.delete_unopened(&of, topic_id, unique)).await;
+    pub(crate) async fn delete_unopened(&self, logs: Vec<OpenRequest>) {
+        for OpenRequest { name, topic_id, .. } in logs {
+            let Some(dir_index) = self.locations().get(&name).copied() else { continue };
+            let (dir, suffix) = (Arc::clone(&self.dirs[dir_index]), self.env.entropy.uuid());
+            let partition = name.clone();
+            let deleted =
+                blocking::spawn(move || dir.delete_unopened(&partition, topic_id, suffix)).await;
             match deleted.expect("deleting a log does not panic") {
                 Ok(Some(removal)) => {
-                    self.places().remove(&name);
+                    self.locations().remove(&name);
                     self.remove_files(removal);
                 }
                 Ok(None) => {}
-                Err(fault) => {
-                    error!(partition = %name, error = %fault, "failed to delete the log");
-                    if self.dirs[place].is_offline() {
-                        self.places().remove(&name);
+                Err(error) => {
+                    error!(partition = %name, error = %error, "failed to delete the log");
+                    if self.dirs[dir_index].is_offline() {
+                        self.locations().remove(&name);
                     }
                 }
             }
@@ -430,22 +439,22 @@ impl LogDirs {
 
     /// Removes a deleted log's files in the background, one log at a time.
     fn remove_files(&self, removal: Removal) {
-        let turn = Arc::clone(&self.removing);
+        let lock = Arc::clone(&self.removal_lock);
         let mut removals = self.removals.lock().unwrap_or_else(PoisonError::into_inner);
         removals.retain(|removal| !removal.is_finished());
         removals.push(tokio::spawn(async move {
-            let _turn = turn.lock().await;
-            let removed = blocking::begin(move || removal.run()).await;
-            if let Err(fault) = removed.expect("removing files does not panic") {
-                error!(error = %fault, "failed to remove the files of a deleted log");
+            let _guard = lock.lock().await;
+            let removed = blocking::spawn(move || removal.run()).await;
+            if let Err(error) = removed.expect("removing files does not panic") {
+                error!(error = %error, "failed to remove the files of a deleted log");
             }
         }));
     }
 
     /// Writes the high watermark checkpoints: the current values for `hosted` partitions, and the
     /// previous values for other logs. Blocks.
-    pub(crate) fn checkpoint_high_watermarks(&self, held: &[Arc<Partition>]) {
-        held.iter().for_each(|partition| partition.note_high_watermark());
+    pub(crate) fn checkpoint_high_watermarks(&self, hosted: &[Arc<Partition>]) {
+        hosted.iter().for_each(|partition| partition.stage_high_watermark());
         self.dirs.iter().for_each(|dir| dir.checkpoint_high_watermarks());
     }
 
@@ -453,9 +462,9 @@ impl LogDirs {
     /// needs no recovery: all its logs were opened and closed, or it was not written to since its
     /// last marker. A negative epoch writes no marker, because this process never registered as a
     /// broker.
-    pub(crate) async fn close(&self, held: Vec<Arc<Partition>>, epoch: BrokerEpoch) {
-        let mut open = self.places().clone();
-        let closings = held.into_iter().map(|partition| async move {
+    pub(crate) async fn close(&self, hosted: Vec<Arc<Partition>>, epoch: BrokerEpoch) {
+        let mut open = self.locations().clone();
+        let closings = hosted.into_iter().map(|partition| async move {
             let closed = partition.close().await;
             (partition, closed)
         });
@@ -466,18 +475,21 @@ impl LogDirs {
             }
         }
         let handles = self.dirs.clone();
-        let closed = blocking::begin(move || {
-            for (place, dir) in handles.iter().enumerate() {
-                let all_closed = !open.values().any(|log| *log == place);
+        let closed = blocking::spawn(move || {
+            for (dir_index, dir) in handles.iter().enumerate() {
+                let all_closed = !open.values().any(|log| *log == dir_index);
                 if epoch < BrokerEpoch(0) || !(all_closed || dir.is_marked_clean()) {
-                    warn!(path = %dir.path().display(), "clean shutdown marker not written: a log was not closed, or the broker \
-                         never registered");
+                    warn!(
+                        path = %dir.path().display(),
+                        "clean shutdown marker not written: a log was not closed, or the broker \
+                         never registered"
+                    );
                     // The checkpoint still spares the closed logs a recovery.
                     dir.checkpoint();
-                } else if let Err(fault) = dir.close(epoch) {
+                } else if let Err(error) = dir.close(epoch) {
                     error!(
                         path = %dir.path().display(),
-                        error = %fault,
+                        error = %error,
                         "failed to close the log directory"
                     );
                 }
@@ -493,18 +505,18 @@ impl LogDirs {
         }
     }
 
-    fn places(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, usize>> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+    fn locations(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, usize>> {
+        self.locations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Rebuilds the producer state from a log's snapshot and batches.
 #[derive(Default)]
-pub(crate) struct Rebuilt {
+pub(crate) struct ProducerStateReplay {
     pub(crate) states: ProducerStates,
 }
 
-impl Replay for Rebuilt {
+impl Replay for ProducerStateReplay {
     fn snapshot(&mut self, entries: Vec<ProducerStateEntry>) {
         self.states = ProducerStates::from_snapshot(entries);
     }
@@ -520,18 +532,19 @@ mod tests {
     use super::*;
     use crate::config::Sources;
 
-    fn log_dirs(lacks_some: bool) -> LogDirs {
+    fn log_dirs(has_unopened_dirs: bool) -> LogManager {
         let config = BrokerConfig::load(&Sources::default()).unwrap().config;
-        let doors = Doors::production(tokio::runtime::Handle::current());
-        LogDirs::new(Vec::new(), lacks_some, Arc::new(config), doors, Arc::default()).unwrap()
+        let env = Env::production(tokio::runtime::Handle::current());
+        LogManager::new(Vec::new(), has_unopened_dirs, Arc::new(config), env, Arc::default())
+            .unwrap()
     }
 
     #[tokio::test]
     async fn lost_replica_may_be_in_a_directory_that_failed_to_open() {
         let all = log_dirs(false);
-        assert!(!all.has_lost(DirectoryId::LOST));
+        assert!(!all.is_failed(DirectoryId::LOST));
         let some = log_dirs(true);
-        assert!(some.has_lost(DirectoryId::LOST));
-        assert!(!some.has_lost(DirectoryId::ZERO), "an unassigned replica has no log to lose");
+        assert!(some.is_failed(DirectoryId::LOST));
+        assert!(!some.is_failed(DirectoryId::ZERO), "an unassigned replica has no log to lose");
     }
 }

@@ -12,20 +12,20 @@ mod cleaning;
 mod committed;
 mod fetch_waiter;
 mod fetched_batches;
-mod following;
-mod leading;
+mod follower;
+mod leader;
+mod maintenance;
+mod observer;
 mod produced_batch;
 mod queued_appends;
-mod reading;
+mod read;
 mod retention;
 mod rolling;
-mod sight;
 mod stall;
-mod standing;
 mod state;
+mod status;
 mod truncation;
-mod unseen_batches;
-mod upkeep;
+mod uncommitted_batches;
 
 use std::{
     ops::{Deref, DerefMut},
@@ -39,31 +39,31 @@ use protocol::{
     bug,
     records::{set_base_offset, set_partition_leader_epoch},
 };
-use replica::Append as Decided;
+use replica::Append as AppendDecision;
 pub(crate) use replica::{Acks, ActiveBrokers, Assignment};
 use storage::NoWaitScope;
 use tokio::time::Instant;
 use tracing::error;
 
-pub(crate) use ack_queue::Acknowledged;
-pub(crate) use cleaning::Cleaning;
-pub(crate) use committed::Committed;
+pub(crate) use ack_queue::PendingAck;
+pub(crate) use cleaning::CleaningStep;
+pub(crate) use committed::CommitState;
 pub(crate) use fetch_waiter::FetchWaiter;
 use fetched_batches::FetchedBatches;
-pub(crate) use following::{FollowerFetch, NoFetch, Taken};
-pub(crate) use leading::Follower;
+pub(crate) use follower::{FetchBlocked, FetchOutcome, FollowerFetch};
+pub(crate) use leader::Follower;
+pub(crate) use observer::ReplicaObserver;
 use produced_batch::ProducedBatch;
 pub(crate) use produced_batch::{BatchValidator, RecordError, RefusedBatch};
-pub(crate) use reading::{Isolation, OffsetAt, OffsetFound, Read, ReadSpec};
-pub(crate) use sight::Sight;
+pub(crate) use read::{FetchIsolation, LogReadInfo, OffsetSpec, ReadSpec, TimestampAndOffset};
 pub(crate) use stall::Stall;
-pub(crate) use standing::Standing;
-pub(crate) use state::{State, log_config, log_offsets, replica_config};
+pub(crate) use state::{PartitionState, log_config, log_offsets, replica_config};
+pub(crate) use status::ReplicaStatus;
 
 use crate::{
     metrics::{Metrics, Traffic},
     replica_manager::{
-        log_dirs::{LogDirHandle, RoomFor},
+        log_dirs::{DiskSpaceState, LogDirHandle},
         storage_error::error_code_for,
     },
 };
@@ -75,11 +75,11 @@ pub(crate) struct Partition {
     is_new: bool,
     topic_id: TopicId,
     log_dir: Arc<LogDirHandle>,
-    state: Mutex<State>,
+    state: Mutex<PartitionState>,
     /// Held during a sync, retention, a step of compaction, a truncation, closing and deletion.
-    upkeep: Arc<tokio::sync::Mutex<()>>,
+    maintenance_lock: Arc<tokio::sync::Mutex<()>>,
     /// Held while appends must wait: during a roll, a truncation, closing and deletion.
-    rolling: tokio::sync::Mutex<()>,
+    roll_lock: tokio::sync::Mutex<()>,
     /// Whether a task waits for `maintenance_lock` in order to sync.
     is_sync_waiting: AtomicBool,
     traffic: Traffic,
@@ -89,27 +89,27 @@ pub(crate) struct Partition {
 
 /// The locked state of a partition.
 pub(crate) struct StateGuard<'a> {
-    state: MutexGuard<'a, State>,
+    state: MutexGuard<'a, PartitionState>,
     _no_wait: NoWaitScope,
 }
 
 impl Deref for StateGuard<'_> {
-    type Target = State;
+    type Target = PartitionState;
 
-    fn deref(&self) -> &State {
+    fn deref(&self) -> &PartitionState {
         &self.state
     }
 }
 
 impl DerefMut for StateGuard<'_> {
-    fn deref_mut(&mut self) -> &mut State {
+    fn deref_mut(&mut self) -> &mut PartitionState {
         &mut self.state
     }
 }
 
 /// The fields of a produce response for an appended batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Appended {
+pub(crate) struct AppendInfo {
     pub(crate) base_offset: Offset,
     pub(crate) log_append_time: Option<Timestamp>,
     pub(crate) log_start_offset: Offset,
@@ -117,7 +117,7 @@ pub(crate) struct Appended {
 
 /// Facts about a produced batch that come from its request and connection.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ProduceTerms {
+pub(crate) struct ProduceContext {
     /// Whether the request's version allows zstd.
     pub(crate) zstd_allowed: bool,
     /// Whether an earlier batch of the same producer was refused and has not been retried yet.
@@ -126,27 +126,27 @@ pub(crate) struct ProduceTerms {
 
 /// The result of an append, with a receiver if the acknowledgement is still pending.
 #[derive(Debug)]
-pub(crate) struct Append {
-    pub(crate) appended: Appended,
-    pub(crate) wait: Option<Acknowledged>,
+pub(crate) struct AppendResult {
+    pub(crate) appended: AppendInfo,
+    pub(crate) wait: Option<PendingAck>,
 }
 
 impl Partition {
     pub(crate) fn new(
         name: TopicPartition,
         log_dir: Arc<LogDirHandle>,
-        state: State,
+        state: PartitionState,
         metrics: Arc<Metrics>,
         is_new: bool,
     ) -> Arc<Self> {
         Arc::new(Self {
             name,
             is_new,
-            topic_id: state.sight.of.topic,
+            topic_id: state.observer.replica_id.topic,
             log_dir,
             state: Mutex::new(state),
-            upkeep: Arc::default(),
-            rolling: tokio::sync::Mutex::default(),
+            maintenance_lock: Arc::default(),
+            roll_lock: tokio::sync::Mutex::default(),
             is_sync_waiting: AtomicBool::new(false),
             traffic: Traffic::default(),
             metrics,
@@ -176,7 +176,7 @@ impl Partition {
     }
 
     /// Whether this replica is offline until a restart, although its log directory is online.
-    pub(crate) fn has_failed_alone(&self) -> bool {
+    pub(crate) fn is_offline_in_healthy_dir(&self) -> bool {
         self.state().is_offline() && !self.log_dir.is_offline()
     }
 
@@ -186,22 +186,22 @@ impl Partition {
         validator: &BatchValidator,
         batch: BytesMut,
         acks: Acks,
-        terms: ProduceTerms,
+        context: ProduceContext,
         now: Timestamp,
-    ) -> Result<Append, RefusedBatch> {
+    ) -> Result<AppendResult, RefusedBatch> {
         // Check leadership first: whatever else fails here, the real leader may accept the batch.
         let config = {
             let state = self.state();
             state.replica.leader()?;
             Arc::clone(&state.config)
         };
-        if self.log_dir.has_room_for() < RoomFor::Everybody {
+        if self.log_dir.disk_space_state() < DiskSpaceState::Normal {
             // Reads, replication and deletion continue, so that space can be freed.
             let message = "The broker's disk is almost full: produce requests are refused until space is \
                  freed.";
             return Err(RefusedBatch::new(ErrorCode::KafkaStorageError, message));
         }
-        let mut batch = validator.check(batch, config, terms.zstd_allowed, now).await?;
+        let mut batch = validator.check(batch, config, context.zstd_allowed, now).await?;
         loop {
             {
                 let mut state = self.state();
@@ -209,7 +209,7 @@ impl Partition {
                     // The coordinator's queued batches have the next offsets.
                     return Err(ErrorCode::RequestTimedOut.into());
                 }
-                if let Some(append) = self.try_append(&mut state, &mut batch, acks, terms, now)? {
+                if let Some(append) = self.try_append(&mut state, &mut batch, acks, context, now)? {
                     return Ok(append);
                 }
             }
@@ -221,53 +221,55 @@ impl Partition {
     /// Assigns offsets to a batch and writes it. `None` if the log has to roll first.
     fn try_append(
         self: &Arc<Self>,
-        state: &mut State,
+        state: &mut PartitionState,
         batch: &mut ProducedBatch,
         acks: Acks,
-        terms: ProduceTerms,
+        context: ProduceContext,
         now: Timestamp,
-    ) -> Result<Option<Append>, RefusedBatch> {
+    ) -> Result<Option<AppendResult>, RefusedBatch> {
         let (bytes, mut header) = (&mut batch.bytes, batch.header);
         let log_append_time = batch.log_append_time;
-        let decided = state.replica.append(&header, acks)?;
-        if terms.follows_refused && !state.replica.producers().knows(header.producer_id) {
+        let decision = state.replica.append(&header, acks)?;
+        if context.follows_refused && !state.replica.producers().contains(header.producer_id) {
             return Err(ErrorCode::OutOfOrderSequenceNumber.into());
         }
-        let wait = decided.wait(&header, acks);
-        let mut appended = Appended {
-            base_offset: decided.base_offset(),
+        let wait = decision.wait(&header, acks);
+        let mut appended = AppendInfo {
+            base_offset: decision.base_offset(),
             log_append_time,
             log_start_offset: state.replica.log().log_start_offset,
         };
-        match decided {
-            Decided::New { base_offset, leader_epoch } => {
+        match decision {
+            AppendDecision::New { base_offset, leader_epoch } => {
                 (header.base_offset, header.partition_leader_epoch) = (base_offset, leader_epoch);
                 if !state.log.can_append(std::slice::from_ref(&header), now) {
                     return Ok(None);
                 }
                 set_base_offset(bytes, base_offset);
                 set_partition_leader_epoch(bytes, leader_epoch);
-                self.log_dir.take_room(bytes.len());
-                state.write(bytes, &header, now).map_err(|fault| self.fault(state, &fault))?;
+                self.log_dir.consume_space(bytes.len());
+                state
+                    .append_as_leader(bytes, &header, now)
+                    .map_err(|error| self.handle_storage_error(state, &error))?;
                 self.count_produced(bytes.len(), header.record_count);
-                if state.wants_sync(Instant::now()) {
-                    self.log_dir.want_sync(Arc::clone(self));
+                if state.is_sync_due(Instant::now()) {
+                    self.log_dir.request_sync(Arc::clone(self));
                 }
             }
-            Decided::Duplicate { batch, .. } => {
+            AppendDecision::Duplicate { batch, .. } => {
                 appended.log_append_time = log_append_time.map(|_| batch.timestamp);
             }
         }
         let wait = match (acks, state.replica.completion(&wait)) {
             (Acks::None, _) => None,
             (_, Some(Ok(()))) => {
-                state.sight.saw_acknowledged(&state.replica, &wait);
+                state.observer.emit_acknowledged(&state.replica, &wait);
                 None
             }
             (_, Some(Err(error))) => return Err(error.into()),
             (_, None) => Some(state.acks.push(wait)),
         };
-        Ok(Some(Append { appended, wait }))
+        Ok(Some(AppendResult { appended, wait }))
     }
 
     /// Applies an assignment from the controller, together with the active brokers of the same
@@ -280,26 +282,26 @@ impl Partition {
         active: &Arc<ActiveBrokers>,
     ) -> bool {
         let mut state = self.state();
-        let advance = state.replica.brokers_changed(Arc::clone(active));
-        state.advanced_by_others(advance);
+        let advance = state.replica.update_active_brokers(Arc::clone(active));
+        state.on_external_advance(advance);
         if let Some(config) = config {
             // Apply the configuration and the assignment atomically. With a new ISR and a stale
             // `min.insync.replicas`, or the reverse, the leader could acknowledge records that an
             // eligible leader replica lacks, or that no replica still has.
-            state.replica.expect_config(replica_config(config));
+            state.replica.stage_config(replica_config(config));
         }
         if state.log.is_truncating() && !state.is_offline() {
             state.deferred_assignment = Some(assignment.clone());
             return false;
         }
         let leader_epoch = state.replica.leader_epoch();
-        self.take_assignment(&mut state, assignment);
+        self.apply_assignment(&mut state, assignment);
         // KIP-101: a follower keeps the records above its high watermark, which may lag. The
         // leader's epochs determine which of them diverge.
         if bug!(TruncateToHighWatermark) && state.replica.leader_epoch() != leader_epoch {
             self.truncate_to_high_watermark(&state);
         }
-        state.replica.may_anyone_join_isr()
+        state.replica.any_follower_needs_expand_isr()
     }
 
     /// Applies a changed topic configuration.
@@ -308,7 +310,7 @@ impl Partition {
         state.configure(config);
         if state.has_unsynced() && state.config.flush_messages.is_some() {
             // Records appended before `flush.messages` was set have not requested a sync.
-            self.log_dir.want_sync(Arc::clone(self));
+            self.log_dir.request_sync(Arc::clone(self));
         }
     }
 
@@ -345,18 +347,22 @@ impl Partition {
     }
 
     /// Takes the replica offline after a panic outside the state lock.
-    fn bug(&self, cause: &str) {
+    fn handle_panic(&self, cause: &str) {
         error!(partition = %self.name, cause, "replica is offline until the broker restarts");
         self.state().take_offline();
     }
 
     /// Logs a storage error and returns the error code for the client. The replica goes offline if
     /// its log directory has; a full disk leaves both online.
-    pub(crate) fn fault(&self, state: &mut State, fault: &storage::Error) -> ErrorCode {
-        error!(partition = %self.name, error = %fault, "storage failed");
+    pub(crate) fn handle_storage_error(
+        &self,
+        state: &mut PartitionState,
+        error: &storage::Error,
+    ) -> ErrorCode {
+        error!(partition = %self.name, error = %error, "storage failed");
         if self.log_dir.is_offline() {
             state.take_offline();
         }
-        error_code_for(fault)
+        error_code_for(error)
     }
 }

@@ -11,16 +11,16 @@ use protocol::{ErrorCode, PartitionIndex, TopicId, TopicName};
 
 use super::{
     Key,
-    log_dirs::{Opening, Retry},
+    log_dirs::{OpenRequest, Retry},
     partition::Partition,
 };
 
 /// The hosted partitions. A lookup of one takes no lock.
 #[derive(Debug, Default)]
 pub(crate) struct Partitions {
-    pub(super) held: ArcSwap<BTreeMap<Key, Arc<Partition>>>,
+    pub(super) hosted: ArcSwap<BTreeMap<Key, Arc<Partition>>>,
     /// Partitions that are assigned to this broker, but whose logs could not be opened.
-    missing: Mutex<BTreeMap<Key, (Opening, Retry)>>,
+    missing: Mutex<BTreeMap<Key, (OpenRequest, Retry)>>,
 }
 
 impl Partitions {
@@ -34,7 +34,7 @@ impl Partitions {
         id: TopicId,
         index: PartitionIndex,
     ) -> Result<Arc<Partition>, ErrorCode> {
-        if let Some(partition) = self.held.load().get(&(id, index)) {
+        if let Some(partition) = self.hosted.load().get(&(id, index)) {
             return Ok(Arc::clone(partition));
         }
         let topic = image.topics().by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
@@ -62,7 +62,7 @@ impl Partitions {
 
     /// All hosted partitions, ordered by topic id.
     pub(crate) fn all(&self) -> Vec<Arc<Partition>> {
-        self.held.load().values().cloned().collect()
+        self.hosted.load().values().cloned().collect()
     }
 
     /// The number of assigned partitions whose logs could not be opened.
@@ -70,15 +70,15 @@ impl Partitions {
         self.missing().len()
     }
 
-    pub(super) fn is_tried_later(&self, key: &Key) -> bool {
+    pub(super) fn is_open_retriable(&self, key: &Key) -> bool {
         self.missing().get(key).is_some_and(|(_, retry)| *retry == Retry::Later)
     }
 
-    pub(super) fn cannot_be_opened(&self, key: &Key) -> bool {
+    pub(super) fn has_open_failed_permanently(&self, key: &Key) -> bool {
         self.missing().get(key).is_some_and(|(_, retry)| *retry == Retry::Never)
     }
 
-    pub(super) fn missing(&self) -> MutexGuard<'_, BTreeMap<Key, (Opening, Retry)>> {
+    pub(super) fn missing(&self) -> MutexGuard<'_, BTreeMap<Key, (OpenRequest, Retry)>> {
         self.missing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

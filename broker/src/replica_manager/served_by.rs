@@ -14,7 +14,7 @@ pub(crate) enum ServedBy {
 }
 
 impl ServedBy {
-    pub(crate) fn of(replica: BrokerId) -> Self {
+    pub(crate) fn for_replica(replica: BrokerId) -> Self {
         if replica == DEBUGGING_REPLICA { Self::AnyReplica } else { Self::Leader }
     }
 }

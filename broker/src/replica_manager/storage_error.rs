@@ -3,8 +3,8 @@
 use protocol::ErrorCode;
 
 /// The error code that a client gets for a partition's storage error.
-pub(super) fn error_code_for(fault: &storage::Error) -> ErrorCode {
-    match fault {
+pub(super) fn error_code_for(error: &storage::Error) -> ErrorCode {
+    match error {
         storage::Error::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         storage::Error::Corrupt { .. } => ErrorCode::CorruptMessage,
         // Retriable: the client refreshes its metadata and finds the current leader.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use client::{
-    door::{Clock, Entropy, SystemClock, SystemEntropy},
+    env::{Clock, Entropy, SystemClock, SystemEntropy},
     net::{Net, Tcp},
 };
 use storage::disk::{CachedDisk, Disk, OsDisk};
@@ -12,12 +12,12 @@ use tokio::runtime::Handle;
 
 use crate::runtime::{
     descriptors,
-    witness::{Nobody, Witness},
+    observer::{NoopObserver, Observer},
 };
 
 /// A node's interfaces to the network, disk, clock and randomness.
 #[derive(Clone, Debug)]
-pub struct Doors {
+pub struct Env {
     /// The network, for listening and connecting.
     pub net: Arc<dyn Net>,
     /// The limit on connections across all client listeners. A controller listener gets half as
@@ -35,10 +35,10 @@ pub struct Doors {
     /// that a stalled log disk gets no broker fenced.
     pub quorum_runtime: Handle,
     /// Receives replica and controller events.
-    pub witness: Arc<dyn Witness>,
+    pub witness: Arc<dyn Observer>,
 }
 
-impl Doors {
+impl Env {
     /// The real network, disk, clock and randomness. The quorum and heartbeats run on
     /// `quorum_runtime`.
     #[must_use]
@@ -51,7 +51,7 @@ impl Doors {
             clock: Arc::new(SystemClock),
             entropy: Arc::new(SystemEntropy),
             quorum_runtime,
-            witness: Arc::new(Nobody),
+            witness: Arc::new(NoopObserver),
         }
     }
 }

@@ -8,24 +8,24 @@ use std::time::Duration;
 use tokio::{task::yield_now, time::Instant};
 
 /// How long a task may run between yields: about the time of a few dozen small requests.
-const TURN_TIME_MAX: Duration = Duration::from_micros(200);
+const TIME_SLICE: Duration = Duration::from_micros(200);
 
 /// Tracks how long a task has run since it last yielded.
 #[derive(Debug)]
-pub(crate) struct Turn {
-    began: Instant,
+pub(crate) struct YieldBudget {
+    started_at: Instant,
 }
 
-impl Turn {
-    pub(crate) fn begin() -> Self {
-        Self { began: Instant::now() }
+impl YieldBudget {
+    pub(crate) fn start() -> Self {
+        Self { started_at: Instant::now() }
     }
 
     /// Yields to other tasks if the budget is used up. Call it between units of work.
-    pub(crate) async fn give_way(&mut self) {
-        if self.began.elapsed() >= TURN_TIME_MAX {
+    pub(crate) async fn maybe_yield(&mut self) {
+        if self.started_at.elapsed() >= TIME_SLICE {
             yield_now().await;
-            *self = Self::begin();
+            *self = Self::start();
         }
     }
 }
@@ -38,11 +38,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn yields_only_after_the_time_slice() {
-        let mut turn = Turn::begin();
-        assert!(turn.give_way().now_or_never().is_some());
-        tokio::time::advance(TURN_TIME_MAX).await;
-        assert!(turn.give_way().now_or_never().is_none());
-        turn.give_way().await;
-        assert!(turn.give_way().now_or_never().is_some());
+        let mut budget = YieldBudget::start();
+        assert!(budget.maybe_yield().now_or_never().is_some());
+        tokio::time::advance(TIME_SLICE).await;
+        assert!(budget.maybe_yield().now_or_never().is_none());
+        budget.maybe_yield().await;
+        assert!(budget.maybe_yield().now_or_never().is_some());
     }
 }

@@ -73,7 +73,7 @@ impl Cleaner {
 
     /// Removes the unfinished `.cleaned` files to free disk space. Files that cannot be removed now
     /// are removed when the log is next cleaned or opened.
-    pub fn give_up(&self) {
+    pub fn abort(&self) {
         let _ = remove_cleaned(&self.log.dir, &self.log.path);
     }
 
@@ -85,30 +85,34 @@ impl Cleaner {
     /// [`Error::LogDirOffline`]. After an error the log is unchanged and the cleaner must be
     /// dropped.
     pub fn step(&mut self, now: Timestamp) -> Result<CleanerStep, Error> {
-        let step = if self.unmapped.is_empty() { self.rewrite(now) } else { self.map() };
+        let step =
+            if self.unmapped.is_empty() { self.rewrite(now) } else { self.build_offset_map() };
         let Err(error) = step else { return step };
-        self.give_up();
+        self.abort();
         match error {
-            Error::Corrupt { .. } if self.log.truncations.happened() => Ok(CleanerStep::Done),
+            Error::Corrupt { .. } if self.log.truncation_watch.was_truncated() => {
+                Ok(CleanerStep::Done)
+            }
             error if error.is_not_found() => Ok(CleanerStep::Done),
             error => Err(error),
         }
     }
 
     /// Adds the keys of the next chunk of batches to the offset map.
-    fn map(&mut self) -> Result<CleanerStep, Error> {
+    fn build_offset_map(&mut self) -> Result<CleanerStep, Error> {
         let reader = self.unmapped.front_mut().expect("`step` checked that a segment is unmapped");
         let mut bytes = 0;
         for batch in reader.read()? {
             bytes += batch.bytes.len();
-            let is_full = self.round.map(&batch).map_err(|error| reader.corrupt(&batch, &error))?;
+            let is_full =
+                self.round.map_batch(&batch).map_err(|error| reader.corrupt(&batch, &error))?;
             if is_full {
                 self.unmapped.clear();
                 return Ok(CleanerStep::Worked(bytes));
             }
         }
         if reader.is_at_end() {
-            self.round.mapped_to(reader.end_offset());
+            self.round.advance_mapped_end(reader.end_offset());
             self.unmapped.pop_front();
         }
         Ok(CleanerStep::Worked(bytes))
@@ -117,7 +121,7 @@ impl Cleaner {
     /// Copies the retained records of the next chunk of batches to the cleaned segment.
     fn rewrite(&mut self, now: Timestamp) -> Result<CleanerStep, Error> {
         if self.group.is_none() {
-            self.round.time_is(now);
+            self.round.advance_time(now);
             self.group = Group::next(&mut self.log, self.round.mapped_end());
         }
         let Some(group) = &mut self.group else { return Ok(CleanerStep::Done) };

@@ -38,7 +38,7 @@ impl DeletedFiles {
         let deleted = PathBuf::from(deleted);
         match dir.check(path, dir.disk().rename(path, &deleted)) {
             Ok(()) => self.paths.push(deleted),
-            Err(error) if error.is_shortage() => drop(dir.remove_if_exists(path)?),
+            Err(error) if error.is_resource_exhausted() => drop(dir.remove_if_exists(path)?),
             Err(error) => return Err(error),
         }
         Ok(())
@@ -68,7 +68,7 @@ impl DeletedFiles {
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn remove(self) -> Result<(), Error> {
         for path in &self.paths {
-            self.dir.online()?;
+            self.dir.ensure_online()?;
             self.dir.remove_if_exists(path)?;
         }
         Ok(())

@@ -71,13 +71,13 @@ impl Error {
 
     /// Whether the call failed only for lack of disk space or file descriptors, and can be retried.
     #[must_use]
-    pub fn is_shortage(&self) -> bool {
-        matches!(self, Self::Io { source, .. } if is_shortage(source))
+    pub fn is_resource_exhausted(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if is_resource_exhausted(source))
     }
 }
 
 /// Whether a call failed only for lack of disk space or file descriptors. Existing data is intact.
-pub(crate) fn is_shortage(error: &io::Error) -> bool {
+pub(crate) fn is_resource_exhausted(error: &io::Error) -> bool {
     lacks_space(error) || lacks_descriptors(error)
 }
 

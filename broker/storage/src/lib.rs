@@ -6,7 +6,7 @@ mod config;
 mod deleted_files;
 pub mod disk;
 mod error;
-mod leader_epoch_checkpoint;
+mod leader_epoch_cache;
 mod log;
 mod log_dir;
 mod meta_properties;
@@ -29,7 +29,7 @@ pub use cleaner::{CleanedSegment, Cleaner, CleanerStep, LogToClean};
 pub use config::LogConfig;
 pub use deleted_files::DeletedFiles;
 pub use error::Error;
-pub use leader_epoch_checkpoint::EpochEntry;
+pub use leader_epoch_cache::EpochEntry;
 pub use log::{
     AgeLookup, DeletionJob, FirstBatch, Log, RollJob, Slice, SwapJob, SyncJob, TimestampOffset,
     TimestampSearch,

@@ -6,7 +6,7 @@
 
 mod append;
 mod cleaning;
-mod places;
+mod offset_validator;
 mod read;
 mod recovery;
 mod retention;
@@ -27,7 +27,7 @@ use protocol::{LeaderEpoch, Offset, ProducerStateEntry, Timestamp, TopicId, Topi
 
 use crate::{
     Error, LogConfig, LogDir,
-    leader_epoch_checkpoint::LeaderEpochs,
+    leader_epoch_cache::LeaderEpochCache,
     producer_snapshot,
     segment::{SNAPSHOT, Segment, file_name},
     segment_file::SegmentFile,
@@ -41,7 +41,7 @@ pub use segment_age::AgeLookup;
 pub(crate) use swap::remove_cleaned;
 pub use sync::SyncJob;
 pub use timestamp::{TimestampOffset, TimestampSearch};
-pub(crate) use truncation::Truncations;
+pub(crate) use truncation::TruncationWatch;
 
 /// The log of one partition.
 #[derive(Debug)]
@@ -55,19 +55,19 @@ pub struct Log {
     segments: BTreeMap<Offset, Segment>,
     log_start_offset: Offset,
     log_end_offset: Offset,
-    synced_end: Offset,
-    epochs: LeaderEpochs,
+    recovery_point: Offset,
+    epochs: LeaderEpochCache,
     /// The content of `leader-epoch-checkpoint`; `None` if unknown.
-    epochs_written: Option<LeaderEpochs>,
+    checkpointed_epochs: Option<LeaderEpochCache>,
     /// The offsets of the producer snapshots.
     snapshots: BTreeSet<Offset>,
     /// Producer snapshots that are not synced yet.
     snapshots_unsynced: Vec<Arc<SegmentFile>>,
-    names: Names,
+    dir_changes: DirChanges,
     /// Incremented by each truncation, so that concurrent readers can detect it.
-    truncations: Arc<AtomicU64>,
+    truncation_count: Arc<AtomicU64>,
     /// Whether a truncation has started to remove records and has not completed.
-    is_cut_in_part: bool,
+    is_partially_truncated: bool,
     /// Whether a [`RollJob`] is in progress.
     is_rolling: bool,
     /// Whether a working copy is being truncated, so that the files may not match this log.
@@ -76,7 +76,7 @@ pub struct Log {
 
 /// Counts of the changes to the partition directory's entries: all of them, and the synced ones.
 #[derive(Clone, Copy, Debug, Default)]
-struct Names {
+struct DirChanges {
     changed: u64,
     synced: u64,
 }
@@ -102,14 +102,14 @@ impl Log {
             segments: BTreeMap::from([(start, segment)]),
             log_start_offset: start,
             log_end_offset: start,
-            synced_end: start,
-            epochs: LeaderEpochs::default(),
-            epochs_written: Some(LeaderEpochs::default()),
+            recovery_point: start,
+            epochs: LeaderEpochCache::default(),
+            checkpointed_epochs: Some(LeaderEpochCache::default()),
             snapshots: BTreeSet::new(),
             snapshots_unsynced: Vec::new(),
-            names: Names::default(),
-            truncations: Arc::default(),
-            is_cut_in_part: false,
+            dir_changes: DirChanges::default(),
+            truncation_count: Arc::default(),
+            is_partially_truncated: false,
             is_rolling: false,
             is_truncating: false,
         }
@@ -130,10 +130,10 @@ impl Log {
             config: self.config.clone(),
             segments: self.segments.clone(),
             epochs: self.epochs.clone(),
-            epochs_written: self.epochs_written.clone(),
+            checkpointed_epochs: self.checkpointed_epochs.clone(),
             snapshots: self.snapshots.clone(),
             snapshots_unsynced: self.snapshots_unsynced.clone(),
-            truncations: Arc::clone(&self.truncations),
+            truncation_count: Arc::clone(&self.truncation_count),
             ..*self
         }
     }
@@ -208,8 +208,8 @@ impl Log {
 
     /// The recovery point: all records below this offset survive a power loss.
     #[must_use]
-    pub fn synced_end(&self) -> Offset {
-        self.synced_end
+    pub fn recovery_point(&self) -> Offset {
+        self.recovery_point
     }
 
     /// The size of all segments, in bytes.
@@ -225,8 +225,8 @@ impl Log {
 
     /// Whether a rolled segment is not synced yet. Until it is, recovery has to scan it.
     #[must_use]
-    pub fn has_closed_unsynced(&self) -> bool {
-        self.synced_end < self.active().base_offset
+    pub fn has_unsynced_closed_segment(&self) -> bool {
+        self.recovery_point < self.active().base_offset
     }
 
     /// The latest epoch in the leader epoch cache.
@@ -237,8 +237,8 @@ impl Log {
 
     /// The leader epoch of the record at `offset`.
     #[must_use]
-    pub fn epoch_of(&self, offset: Offset) -> Option<LeaderEpoch> {
-        self.epochs.epoch_of(offset)
+    pub fn epoch_for_offset(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.epochs.epoch_for_offset(offset)
     }
 
     /// The leader epoch of the last record; `None` if the log never had a record, or that record
@@ -248,7 +248,7 @@ impl Log {
         if self.was_emptied() {
             return self.latest_epoch();
         }
-        self.epochs.epoch_of(self.log_end_offset.plus(-1))
+        self.epochs.epoch_for_offset(self.log_end_offset.plus(-1))
     }
 
     /// Whether the log had records and all of them were deleted.
@@ -258,13 +258,14 @@ impl Log {
 
     /// Drops the epochs of leaders that wrote nothing. An emptied log keeps its last epoch, which
     /// is needed to detect divergence from the leader's log.
-    fn forget_epochs_without_records(&mut self) {
+    fn drop_epochs_without_records(&mut self) {
         let end = self.log_end_offset;
         self.epochs.truncate_from_end(end.plus(self.was_emptied().into()));
         // If two epochs started at the log end offset, the older one wrote the records and is
         // already checkpointed.
-        if self.epochs.start_at(end)
-            && let Some(written) = self.epochs_written.as_ref().filter(|known| known.start_at(end))
+        if self.epochs.has_epoch_starting_at(end)
+            && let Some(written) =
+                self.checkpointed_epochs.as_ref().filter(|known| known.has_epoch_starting_at(end))
         {
             self.epochs = written.clone();
         }
@@ -274,7 +275,7 @@ impl Log {
     /// `requested` is negative or later than every cached epoch.
     #[must_use]
     pub fn epoch_end_offset(&self, requested: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        self.epochs.end_offset(requested, self.log_end_offset)
+        self.epochs.end_offset_for(requested, self.log_end_offset)
     }
 
     /// Records the start offset of a new leader's epoch, before its first append. Appends assign
@@ -296,7 +297,7 @@ impl Log {
     }
 
     /// A segment's end offset: the next segment's base offset, or the log end offset.
-    fn end_of(&self, base_offset: Offset) -> Offset {
+    fn segment_end_offset(&self, base_offset: Offset) -> Offset {
         let after = (std::ops::Bound::Excluded(base_offset), std::ops::Bound::Unbounded);
         self.segments.range(after).next().map_or(self.log_end_offset, |(next, _)| *next)
     }
@@ -312,7 +313,7 @@ impl Log {
         let file = write_snapshot_file(&self.dir, self.snapshot_path(offset), producers)?;
         self.snapshots.insert(offset);
         self.snapshots_unsynced.push(file);
-        self.names.changed += 1;
+        self.dir_changes.changed += 1;
         self.remove_snapshots(Self::is_snapshot_obsolete)
     }
 
@@ -321,13 +322,13 @@ impl Log {
         offset != self.log_end_offset && !self.segments.contains_key(&offset)
     }
 
-    fn snapshots_where(&self, which: impl Fn(&Self, Offset) -> bool) -> Vec<Offset> {
-        self.snapshots.iter().copied().filter(|offset| which(self, *offset)).collect()
+    fn snapshots_where(&self, predicate: impl Fn(&Self, Offset) -> bool) -> Vec<Offset> {
+        self.snapshots.iter().copied().filter(|offset| predicate(self, *offset)).collect()
     }
 
     /// Removes the producer snapshots that match the predicate.
-    fn remove_snapshots(&mut self, which: impl Fn(&Self, Offset) -> bool) -> Result<(), Error> {
-        for offset in self.snapshots_where(which) {
+    fn remove_snapshots(&mut self, predicate: impl Fn(&Self, Offset) -> bool) -> Result<(), Error> {
+        for offset in self.snapshots_where(predicate) {
             self.remove_file(&self.snapshot_path(offset))?;
             self.forget_snapshot(offset);
         }
@@ -347,7 +348,7 @@ impl Log {
         if self.dir.check(path, disk.exists(path))? {
             self.dir.before_write()?;
             self.dir.check(path, disk.remove_file(path))?;
-            self.names.changed += 1;
+            self.dir_changes.changed += 1;
         }
         Ok(())
     }
@@ -363,10 +364,10 @@ impl Log {
     }
 
     /// Syncs the partition directory if its entries have changed.
-    fn sync_names(&mut self) -> Result<(), Error> {
-        if self.names.synced != self.names.changed {
+    fn sync_dir_entries(&mut self) -> Result<(), Error> {
+        if self.dir_changes.synced != self.dir_changes.changed {
             self.dir.sync_dir(&self.path)?;
-            self.names.synced = self.names.changed;
+            self.dir_changes.synced = self.dir_changes.changed;
         }
         Ok(())
     }

@@ -23,7 +23,7 @@ use protocol::{
 use crate::{
     Error, Log, LogConfig, MetaProperties, Replay, clean_shutdown,
     disk::{Disk, Lock, Space, TEMPORARY_SUFFIX, read_file, replace_file},
-    error::{is_shortage, lacks_descriptors},
+    error::{is_resource_exhausted, lacks_descriptors},
     meta_properties,
     no_wait::assert_may_wait,
     partition_metadata,
@@ -58,7 +58,7 @@ pub struct LogDir {
     log_start_offsets: Checkpoint,
     high_watermarks: Checkpoint,
     cleaner_offsets: Checkpoint,
-    damage: Vec<Error>,
+    checkpoint_errors: Vec<Error>,
     failure: OnceLock<String>,
 }
 
@@ -81,10 +81,10 @@ impl LogDir {
         let marker = read_file(&*disk, &marker).map_err(|error| io_error(&marker, error))?;
         let previous_broker_epoch = marker.as_deref().map(clean_shutdown::parse);
 
-        let mut damage = Vec::new();
+        let mut checkpoint_errors = Vec::new();
         let mut checkpoint = |name| -> Result<Checkpoint, Error> {
             let (checkpoint, damaged) = Checkpoint::open(&*disk, path.join(name))?;
-            damage.extend(damaged);
+            checkpoint_errors.extend(damaged);
             Ok(checkpoint)
         };
         let dir = Self {
@@ -97,7 +97,7 @@ impl LogDir {
             meta_properties,
             previous_broker_epoch,
             marked_clean: (AtomicBool::new(marker.is_some()), Mutex::new(())),
-            damage,
+            checkpoint_errors,
             failure: OnceLock::new(),
             disk,
         };
@@ -147,8 +147,8 @@ impl LogDir {
     /// The parse errors of damaged checkpoints, for the caller to log. Those checkpoints are
     /// treated as empty.
     #[must_use]
-    pub fn damage(&self) -> &[Error] {
-        &self.damage
+    pub fn checkpoint_errors(&self) -> &[Error] {
+        &self.checkpoint_errors
     }
 
     /// The partitions that have a log in this directory, sorted by directory name.
@@ -156,7 +156,7 @@ impl LogDir {
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn partitions(&self) -> Result<Vec<TopicPartition>, Error> {
-        self.online()?;
+        self.ensure_online()?;
         let entries = self.check(&self.path, self.disk.list(&self.path))?;
         let directories = entries.iter().filter(|entry| entry.is_dir);
         Ok(directories.filter_map(|entry| parse_log_name(&entry.name)).collect())
@@ -167,7 +167,7 @@ impl LogDir {
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn has_log(&self, partition: &TopicPartition) -> Result<bool, Error> {
-        self.online()?;
+        self.ensure_online()?;
         let path = self.log_path(partition);
         self.check(&path, self.disk.exists(&path))
     }
@@ -185,7 +185,7 @@ impl LogDir {
         now: Timestamp,
     ) -> Result<Log, Error> {
         let log = self.create_log_unsynced(partition, topic_id, config, now)?;
-        self.sync_names()?;
+        self.sync_entries()?;
         Ok(log)
     }
 
@@ -209,7 +209,7 @@ impl LogDir {
         }
         // Remove the checkpoint entries of an earlier log with the same name.
         for checkpoint in self.checkpoints() {
-            self.check(checkpoint.path(), checkpoint.forget(&*self.disk, partition))?;
+            self.check(checkpoint.path(), checkpoint.remove(&*self.disk, partition))?;
         }
         self.check(&path, self.disk.create_dir_all(&path))?;
         if let Some(topic_id) = topic_id
@@ -227,8 +227,8 @@ impl LogDir {
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`]. After a failed sync the directory is offline.
-    pub fn sync_names(&self) -> Result<(), Error> {
-        self.online()?;
+    pub fn sync_entries(&self) -> Result<(), Error> {
+        self.ensure_online()?;
         self.check_sync(&self.path, self.disk.sync_dir(&self.path))
     }
 
@@ -250,7 +250,7 @@ impl LogDir {
         now: Timestamp,
         replay: &mut dyn Replay,
     ) -> Result<Log, Error> {
-        self.online()?;
+        self.ensure_online()?;
         Log::open(self, partition.clone(), topic_id, config, now, replay)
     }
 
@@ -265,7 +265,7 @@ impl LogDir {
         unique: Uuid,
     ) -> Result<Removal, Error> {
         let to = self.path.join(unique_name(partition, unique, DELETED));
-        self.take_away(partition, &to)?;
+        self.rename_log_dir(partition, &to)?;
         Ok(Removal { dir: Arc::clone(self), path: to })
     }
 
@@ -275,7 +275,7 @@ impl LogDir {
     /// # Errors
     /// [`Error::Malformed`], [`Error::Io`], [`Error::LogDirOffline`].
     pub fn topic_id(&self, partition: &TopicPartition) -> Result<Option<TopicId>, Error> {
-        self.online()?;
+        self.ensure_online()?;
         let path = self.log_path(partition).join(partition_metadata::FILE_NAME);
         let bytes = self.check(&path, read_file(self.disk(), &path))?;
         bytes.map(|bytes| partition_metadata::parse(&path, &bytes)).transpose()
@@ -288,14 +288,14 @@ impl LogDir {
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
-    pub fn set_aside(&self, partition: &TopicPartition, unique: Uuid) -> Result<PathBuf, Error> {
+    pub fn mark_stray(&self, partition: &TopicPartition, unique: Uuid) -> Result<PathBuf, Error> {
         let to = self.path.join(unique_name(partition, unique, STRAY));
-        self.take_away(partition, &to)?;
+        self.rename_log_dir(partition, &to)?;
         Ok(to)
     }
 
     /// Renames a log's directory, durably, and drops its checkpoint entries.
-    fn take_away(&self, partition: &TopicPartition, to: &Path) -> Result<(), Error> {
+    fn rename_log_dir(&self, partition: &TopicPartition, to: &Path) -> Result<(), Error> {
         self.before_write()?;
         let from = self.log_path(partition);
         self.check(&from, self.disk.rename(&from, to))?;
@@ -306,7 +306,7 @@ impl LogDir {
             synced => self.check_sync(&self.path, synced)?,
         }
         // In memory only: `create_log_unsynced` rewrites the files before the name is reused.
-        self.checkpoints().iter().for_each(|checkpoint| checkpoint.forget_soon(partition));
+        self.checkpoints().iter().for_each(|checkpoint| checkpoint.remove_in_memory(partition));
         Ok(())
     }
 
@@ -330,7 +330,7 @@ impl LogDir {
 
     /// Records a partition's high watermark for the next checkpoint. Deleting the log drops the
     /// entry.
-    pub fn note_high_watermark(&self, partition: &TopicPartition, offset: Offset) {
+    pub fn set_high_watermark(&self, partition: &TopicPartition, offset: Offset) {
         self.high_watermarks.set(partition, offset);
     }
 
@@ -349,7 +349,7 @@ impl LogDir {
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn checkpoint_high_watermarks(&self) -> Result<(), Error> {
-        self.online()?;
+        self.ensure_online()?;
         let checkpoint = &self.high_watermarks;
         self.check(checkpoint.path(), checkpoint.write(&*self.disk))
     }
@@ -361,7 +361,7 @@ impl LogDir {
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn checkpoint(&self) -> Result<(), Error> {
-        self.online()?;
+        self.ensure_online()?;
         for checkpoint in [&self.recovery_points, &self.log_start_offsets, &self.cleaner_offsets] {
             self.check(checkpoint.path(), checkpoint.write(&*self.disk))?;
         }
@@ -408,7 +408,7 @@ impl LogDir {
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn space(&self) -> Result<Space, Error> {
-        self.online()?;
+        self.ensure_online()?;
         self.check(&self.path, self.disk().space(&self.path))
     }
 
@@ -431,7 +431,7 @@ impl LogDir {
         }
         match self.check(path, self.disk().remove_file(path)) {
             // Another job removed it in between.
-            Err(error) if error.is_not_found() => self.online().map(|()| false),
+            Err(error) if error.is_not_found() => self.ensure_online().map(|()| false),
             removed => removed.map(|()| true),
         }
     }
@@ -455,9 +455,9 @@ impl LogDir {
 
     /// Ensures that the checkpoint has a recovery point for the log, even if it is 0. Recovery uses
     /// the entry to distinguish this broker's logs from copied ones.
-    pub(crate) fn mention_recovery_point(&self, partition: &TopicPartition) -> Result<(), Error> {
+    pub(crate) fn ensure_recovery_point(&self, partition: &TopicPartition) -> Result<(), Error> {
         let checkpoint = &self.recovery_points;
-        self.check(checkpoint.path(), checkpoint.mention(&*self.disk, partition))
+        self.check(checkpoint.path(), checkpoint.ensure_entry(&*self.disk, partition))
     }
 
     /// Lowers the recovery point before a truncation below it. See [`Checkpoint::lower`].
@@ -519,7 +519,7 @@ impl LogDir {
     }
 
     /// Fails if the directory is offline.
-    pub(crate) fn online(&self) -> Result<(), Error> {
+    pub(crate) fn ensure_online(&self) -> Result<(), Error> {
         match self.failure.get() {
             None => Ok(()),
             Some(reason) => {
@@ -530,7 +530,7 @@ impl LogDir {
 
     /// Must precede every write. The first call removes the clean-shutdown marker, durably.
     pub(crate) fn before_write(&self) -> Result<(), Error> {
-        self.online()?;
+        self.ensure_online()?;
         let (marked, removing) = &self.marked_clean;
         if !marked.load(Ordering::Acquire) {
             return Ok(());
@@ -557,7 +557,7 @@ impl LogDir {
             let harmless = match source.kind() {
                 ErrorKind::NotFound => !self.has_vanished(),
                 ErrorKind::AlreadyExists | ErrorKind::InvalidFilename => true,
-                _ => is_shortage(&source),
+                _ => is_resource_exhausted(&source),
             };
             if !harmless {
                 self.fail(path, &source);
@@ -617,7 +617,7 @@ impl Removal {
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn run(self) -> Result<(), Error> {
-        self.dir.online()?;
+        self.dir.ensure_online()?;
         self.dir.check(&self.path, self.dir.disk().remove_dir_all(&self.path))
     }
 }

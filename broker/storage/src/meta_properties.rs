@@ -124,8 +124,11 @@ mod tests {
             let read = MetaProperties::parse(Path::new("f"), meta.format().as_bytes()).unwrap();
             assert_eq!(read, meta);
         }
-        let of_kafka = b"version=1\nnode.id=1\ncluster.id=Z\\u00FCrich\\=\\=\n";
-        assert_eq!(MetaProperties::parse(Path::new("f"), of_kafka).unwrap().cluster_id, "Zürich==");
+        let kafka_text = b"version=1\nnode.id=1\ncluster.id=Z\\u00FCrich\\=\\=\n";
+        assert_eq!(
+            MetaProperties::parse(Path::new("f"), kafka_text).unwrap().cluster_id,
+            "Zürich=="
+        );
     }
 
     #[test]

@@ -47,7 +47,7 @@ impl IndexEntry for OffsetEntry {
 }
 
 /// Whether `offset` fits in the 32-bit relative offsets of a segment's indexes.
-pub(crate) fn is_in_reach(base_offset: Offset, offset: Offset) -> bool {
+pub(crate) fn fits_relative_offset(base_offset: Offset, offset: Offset) -> bool {
     i32::try_from(offset.0 - base_offset.0).is_ok()
 }
 

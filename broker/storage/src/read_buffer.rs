@@ -12,33 +12,33 @@ use std::{
 use bytes::Bytes;
 
 /// The buffer sizes to pool. Smaller buffers are cheap to allocate, and larger ones are rare.
-const KEPT_SIZES: Range<usize> = 256 << 10..4 << 20;
+const POOLED_SIZES: Range<usize> = 256 << 10..4 << 20;
 
 /// The maximum number of idle buffers in the pool.
-const KEPT_MAX: usize = 4;
+const POOLED_MAX: usize = 4;
 
-static SHELF: Shelf = Shelf(Mutex::new(Vec::new()));
+static POOL: BufferPool = BufferPool(Mutex::new(Vec::new()));
 
 /// A pool of idle buffers, oldest first.
 #[derive(Debug)]
-struct Shelf(Mutex<Vec<Vec<u8>>>);
+struct BufferPool(Mutex<Vec<Vec<u8>>>);
 
-impl Shelf {
+impl BufferPool {
     /// Takes a buffer at most 25% larger than `size`, since memory limits do not count the excess.
     fn take(&self, size: usize) -> Option<Vec<u8>> {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pooled = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let fits = |buffer: &Vec<u8>| (size..=size + size / 4).contains(&buffer.len());
-        let fitting = kept.iter().position(fits)?;
-        Some(kept.remove(fitting))
+        let fitting = pooled.iter().position(fits)?;
+        Some(pooled.remove(fitting))
     }
 
     fn put(&self, buffer: Vec<u8>) {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if kept.len() == KEPT_MAX {
+        let mut pooled = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if pooled.len() == POOLED_MAX {
             // Evict the buffer that has been idle longest.
-            kept.remove(0);
+            pooled.remove(0);
         }
-        kept.push(buffer);
+        pooled.push(buffer);
     }
 }
 
@@ -46,42 +46,42 @@ impl Shelf {
 #[derive(Debug)]
 pub(crate) struct ReadBuffer {
     bytes: Vec<u8>,
-    shelf: &'static Shelf,
+    pool: &'static BufferPool,
 }
 
 impl ReadBuffer {
     pub(crate) fn empty() -> Self {
-        Self { bytes: Vec::new(), shelf: &SHELF }
+        Self { bytes: Vec::new(), pool: &POOL }
     }
 
     /// Returns a buffer of at least `size` bytes.
-    pub(crate) fn of(size: usize) -> Self {
-        Self::from(&SHELF, size)
+    pub(crate) fn with_size(size: usize) -> Self {
+        Self::from_pool(&POOL, size)
     }
 
-    fn from(shelf: &'static Shelf, size: usize) -> Self {
-        let kept = KEPT_SIZES.contains(&size).then(|| shelf.take(size)).flatten();
-        Self { bytes: kept.unwrap_or_else(|| vec![0; size]), shelf }
+    fn from_pool(pool: &'static BufferPool, size: usize) -> Self {
+        let pooled = POOLED_SIZES.contains(&size).then(|| pool.take(size)).flatten();
+        Self { bytes: pooled.unwrap_or_else(|| vec![0; size]), pool }
     }
 
     /// Converts a range of the buffer to `Bytes`, without copying.
-    pub(crate) fn into_bytes(mut self, part: Range<usize>) -> Bytes {
-        let bytes = match self.is_kept() {
+    pub(crate) fn into_bytes(mut self, range: Range<usize>) -> Bytes {
+        let bytes = match self.is_pooled() {
             true => Bytes::from_owner(self),
             false => Bytes::from(take(&mut self.bytes)),
         };
-        bytes.slice(part)
+        bytes.slice(range)
     }
 
-    fn is_kept(&self) -> bool {
-        KEPT_SIZES.contains(&self.bytes.len())
+    fn is_pooled(&self) -> bool {
+        POOLED_SIZES.contains(&self.bytes.len())
     }
 }
 
 impl Drop for ReadBuffer {
     fn drop(&mut self) {
-        if self.is_kept() {
-            self.shelf.put(take(&mut self.bytes));
+        if self.is_pooled() {
+            self.pool.put(take(&mut self.bytes));
         }
     }
 }
@@ -112,23 +112,24 @@ mod tests {
 
     #[test]
     fn large_buffer_is_reused_after_its_last_reference_is_dropped() {
-        static OWN: Shelf = Shelf(Mutex::new(Vec::new()));
-        let size = KEPT_SIZES.start;
-        let mut buffer = ReadBuffer::from(&OWN, size);
+        static TEST_POOL: BufferPool = BufferPool(Mutex::new(Vec::new()));
+        let size = POOLED_SIZES.start;
+        let mut buffer = ReadBuffer::from_pool(&TEST_POOL, size);
         buffer[..3].copy_from_slice(b"abc");
-        let place = buffer.as_ptr();
-        let shown = buffer.into_bytes(0..3);
-        assert_ne!(ReadBuffer::from(&OWN, size).as_ptr(), place);
-        assert_eq!(shown, b"abc"[..]);
-        drop(shown);
-        let both = [ReadBuffer::from(&OWN, size), ReadBuffer::from(&OWN, size)];
-        assert!(both.iter().any(|again| again.as_ptr() == place));
+        let address = buffer.as_ptr();
+        let bytes = buffer.into_bytes(0..3);
+        assert_ne!(ReadBuffer::from_pool(&TEST_POOL, size).as_ptr(), address);
+        assert_eq!(bytes, b"abc"[..]);
+        drop(bytes);
+        let both =
+            [ReadBuffer::from_pool(&TEST_POOL, size), ReadBuffer::from_pool(&TEST_POOL, size)];
+        assert!(both.iter().any(|again| again.as_ptr() == address));
     }
 
     #[test]
     fn small_buffer_is_not_pooled() {
-        static OWN: Shelf = Shelf(Mutex::new(Vec::new()));
-        drop(ReadBuffer::from(&OWN, KEPT_SIZES.start - 1));
-        assert!(OWN.0.lock().unwrap().is_empty());
+        static TEST_POOL: BufferPool = BufferPool(Mutex::new(Vec::new()));
+        drop(ReadBuffer::from_pool(&TEST_POOL, POOLED_SIZES.start - 1));
+        assert!(TEST_POOL.0.lock().unwrap().is_empty());
     }
 }

@@ -9,7 +9,7 @@ use crate::{
     Error,
     no_wait::assert_may_wait,
     read_buffer::ReadBuffer,
-    segment_file::{SegmentFile, Touch},
+    segment_file::{ReadMode, SegmentFile},
 };
 
 /// The default read size. One read covers many small batches, or the start of a large one.
@@ -23,16 +23,16 @@ pub(crate) enum Step {
     /// The scan reached its limit at a batch boundary.
     End,
     /// The header is invalid, or the batch is incomplete.
-    Broken(BatchError),
+    Invalid(BatchError),
     /// The data is not in the page cache, and the scan may not block.
-    Blocked,
+    WouldBlock,
 }
 
 /// A buffered cursor over a segment file.
 #[derive(Debug)]
 pub(crate) struct Scan {
     file: Arc<SegmentFile>,
-    touch: Touch,
+    read_mode: ReadMode,
     position: u64,
     limit: u64,
     read_bytes: usize,
@@ -48,7 +48,7 @@ impl Scan {
     pub(crate) fn new(file: &Arc<SegmentFile>, position: u64, limit: u64) -> Self {
         Self {
             file: Arc::clone(file),
-            touch: Touch::Disk,
+            read_mode: ReadMode::Blocking,
             position,
             limit,
             read_bytes: READ_BYTES,
@@ -59,8 +59,8 @@ impl Scan {
     }
 
     /// Sets the read mode and the read size.
-    pub(crate) fn reading(self, touch: Touch, read_bytes: usize) -> Self {
-        Self { touch, read_bytes, ..self }
+    pub(crate) fn with_reads(self, read_mode: ReadMode, read_bytes: usize) -> Self {
+        Self { read_mode, read_bytes, ..self }
     }
 
     /// The position of the next batch.
@@ -73,18 +73,21 @@ impl Scan {
         if position >= self.limit {
             return Ok(Step::End);
         }
-        if self.touch == Touch::Disk {
+        if self.read_mode == ReadMode::Blocking {
             assert_may_wait();
         }
-        let Some(bytes) = self.read(position, HEADER_SIZE)? else { return Ok(Step::Blocked) };
+        let Some(bytes) = self.read(position, HEADER_SIZE)? else { return Ok(Step::WouldBlock) };
         let header = match BatchHeader::parse(bytes) {
             Ok(header) => header,
-            Err(error) => return Ok(Step::Broken(error)),
+            Err(error) => return Ok(Step::Invalid(error)),
         };
         let needed = header.size_in_bytes();
         let end = position + needed as u64;
         if end > self.limit {
-            return Ok(Step::Broken(BatchError::Truncated { needed, left: self.left(position) }));
+            return Ok(Step::Invalid(BatchError::Truncated {
+                needed,
+                left: self.remaining(position),
+            }));
         }
         self.position = end;
         Ok(Step::Batch(position, header))
@@ -99,12 +102,14 @@ impl Scan {
     }
 
     /// Reads a batch and verifies its CRC. `None` if the read would block.
-    pub(crate) fn validated(
+    pub(crate) fn read_validated(
         &mut self,
         position: u64,
         header: &BatchHeader,
     ) -> Result<Option<Result<Bytes, BatchError>>, Error> {
-        let Some(bytes) = self.bytes(position, header.size_in_bytes())? else { return Ok(None) };
+        let Some(bytes) = self.take_bytes(position, header.size_in_bytes())? else {
+            return Ok(None);
+        };
         Ok(Some(records::validate(&bytes).map(|_| bytes)))
     }
 
@@ -121,8 +126,8 @@ impl Scan {
 
     /// Returns `len` bytes, fewer only at the limit, by taking over the scan's buffer. `None` if
     /// the read would block.
-    pub(crate) fn bytes(&mut self, position: u64, len: usize) -> Result<Option<Bytes>, Error> {
-        let len = self.left(position).min(len);
+    pub(crate) fn take_bytes(&mut self, position: u64, len: usize) -> Result<Option<Bytes>, Error> {
+        let len = self.remaining(position).min(len);
         let Some(found) = self.read(position, len)?.map(<[u8]>::len) else { return Ok(None) };
         let start = usize::try_from(position - self.buffered_at)
             .expect("the position is within the buffer");
@@ -131,27 +136,27 @@ impl Scan {
         Ok(Some(buffer.into_bytes(start..start + found)))
     }
 
-    fn left(&self, position: u64) -> usize {
+    fn remaining(&self, position: u64) -> usize {
         usize::try_from(self.limit - position).unwrap_or(usize::MAX)
     }
 
     /// Borrows `len` bytes from the buffer, fewer only at the limit. `None` if the read would
     /// block.
     fn read(&mut self, position: u64, len: usize) -> Result<Option<&[u8]>, Error> {
-        let len = self.left(position).min(len);
+        let len = self.remaining(position).min(len);
         let is_buffered = position >= self.buffered_at
             && position + len as u64 <= self.buffered_at + self.buffered as u64;
         if !is_buffered {
-            let wanted = self.left(position).min(len.max(self.read_bytes));
+            let wanted = self.remaining(position).min(len.max(self.read_bytes));
             if self.buffer.len() < wanted {
                 // Replace the buffer instead of growing it: its content is not needed.
-                self.buffer = ReadBuffer::of(wanted);
+                self.buffer = ReadBuffer::with_size(wanted);
             }
             self.buffered_at = position;
-            let read = self.file.read(self.touch, &mut self.buffer[..wanted], position);
+            let read = self.file.read(self.read_mode, &mut self.buffer[..wanted], position);
             self.buffered = read.as_ref().map_or(0, |read| read.unwrap_or(0));
             read?;
-            if self.touch == Touch::Memory && self.buffered < len {
+            if self.read_mode == ReadMode::CacheOnly && self.buffered < len {
                 return Ok(None);
             }
         }

@@ -13,9 +13,9 @@ use protocol::{Offset, Timestamp, bug, records::BatchHeader};
 use crate::{
     Error, LogConfig, LogDir,
     disk::Mode,
-    offset_index::{OffsetEntry, OffsetIndex, is_in_reach},
+    offset_index::{OffsetEntry, OffsetIndex, fits_relative_offset},
     scan::{Scan, Step},
-    segment_file::{SegmentFile, Touch},
+    segment_file::{ReadMode, SegmentFile},
     sparse_index::{Floor, IndexEntry as _},
     time_index::{TimeEntry, TimeIndex},
     txn_index,
@@ -70,15 +70,15 @@ pub(crate) struct Segment {
 impl Segment {
     /// A new active segment. Its files are created on first use.
     pub(crate) fn new(dir: &Arc<LogDir>, path: &Path, base: Offset, created: Timestamp) -> Self {
-        Self::named(dir, path, base, created, "")
+        Self::with_suffix(dir, path, base, created, "")
     }
 
     /// A segment for the cleaner to write, whose files have the `.cleaned` suffix.
     pub(crate) fn cleaned(dir: &Arc<LogDir>, path: &Path, base: Offset) -> Self {
-        Self::named(dir, path, base, Timestamp::default(), CLEANED)
+        Self::with_suffix(dir, path, base, Timestamp::default(), CLEANED)
     }
 
-    fn named(
+    fn with_suffix(
         dir: &Arc<LogDir>,
         path: &Path,
         base: Offset,
@@ -169,7 +169,7 @@ impl Segment {
     /// Prepares a segment for recovery, keeping only the index entries below the recovery point.
     /// Returns a scan over the batches to reindex: those above the recovery point, and earlier ones
     /// whose entries may have been lost.
-    pub(crate) fn salvage(
+    pub(crate) fn begin_recovery(
         &mut self,
         recovery_point: Offset,
         now: Timestamp,
@@ -178,11 +178,11 @@ impl Segment {
         self.log = self.log.reopened(Mode::Write);
         let index = self.offset_index.file().reopened(Mode::Write);
         let (size, durable) = (self.size, |offset: Offset| offset < recovery_point);
-        self.offset_index = OffsetIndex::salvage(index, base, |entry| {
+        self.offset_index = OffsetIndex::recover(index, base, |entry| {
             durable(entry.offset) && u64::from(entry.position) < size
         })?;
         let index = self.time_index.file().reopened(Mode::Write);
-        self.time_index = TimeIndex::salvage(index, base, |entry| durable(entry.offset))?;
+        self.time_index = TimeIndex::recover(index, base, |entry| durable(entry.offset))?;
 
         // The time index can be assumed complete only up to its last entry.
         let known = self.time_index.last().map(|entry| entry.offset);
@@ -226,7 +226,7 @@ impl Segment {
     }
 
     /// Whether the batches must go into a new segment, by Kafka's roll conditions.
-    pub(crate) fn must_roll(
+    pub(crate) fn should_roll(
         &self,
         len: usize,
         headers: &[BatchHeader],
@@ -234,19 +234,19 @@ impl Segment {
         now: Timestamp,
     ) -> bool {
         let last = headers.last().expect("an append has at least one batch").last_offset();
-        if !is_in_reach(self.base_offset, last) {
+        if !fits_relative_offset(self.base_offset, last) {
             return true;
         }
         if self.size == 0 {
             return false;
         }
         let latest = headers.iter().map(|header| header.max_timestamp).max().unwrap_or(now);
-        let waited = match self.rolling_timestamp {
+        let age_ms = match self.rolling_timestamp {
             Some(first) => latest.0.saturating_sub(first.0),
             None => now.0.saturating_sub(self.created.0),
         };
         self.size + len as u64 > u64::from(config.segment_bytes)
-            || waited > config.segment_age_max_ms()
+            || age_ms > config.segment_age_max_ms()
             || self.is_index_full(config)
     }
 
@@ -271,7 +271,7 @@ impl Segment {
         let mut position = self.size;
         self.size += bytes.len() as u64;
         for header in headers {
-            self.note(position, header, index_interval_bytes)?;
+            self.index_batch(position, header, index_interval_bytes)?;
             position += header.size_in_bytes() as u64;
         }
         Ok(())
@@ -283,7 +283,7 @@ impl Segment {
     }
 
     /// Updates the indexes and the largest timestamp for a batch that is already in the file.
-    pub(crate) fn note(
+    pub(crate) fn index_batch(
         &mut self,
         position: u64,
         header: &BatchHeader,
@@ -295,7 +295,7 @@ impl Segment {
         }
         let mut max =
             *self.max_timestamp.get().expect("a writable segment has its max timestamp loaded");
-        if latest_record(header) > max.timestamp {
+        if max_record_timestamp(header) > max.timestamp {
             max = TimeEntry { timestamp: header.max_timestamp, offset: header.last_offset() };
             self.max_timestamp = OnceLock::from(max);
         }
@@ -354,11 +354,11 @@ impl Segment {
         }
         if self.offset_index.file().is_idle() {
             let index = self.offset_index.file().reopened(Mode::Read);
-            self.offset_index.forget_handle(index);
+            self.offset_index.replace_handle(index);
         }
         if self.time_index.file().is_idle() {
             let index = self.time_index.file().reopened(Mode::Read);
-            self.time_index.forget_handle(index);
+            self.time_index.replace_handle(index);
         }
     }
 
@@ -366,9 +366,9 @@ impl Segment {
     pub(crate) fn close_files(&mut self) {
         self.log = self.log.reopened(Mode::Read);
         let index = self.offset_index.file().reopened(Mode::Read);
-        self.offset_index.forget_handle(index);
+        self.offset_index.replace_handle(index);
         let index = self.time_index.file().reopened(Mode::Read);
-        self.time_index.forget_handle(index);
+        self.time_index.replace_handle(index);
         self.has_files = false;
     }
 
@@ -380,7 +380,7 @@ impl Segment {
         }
         let max = match self.time_index.view().last()? {
             None => no_timestamp(self.base_offset),
-            Some(last) if self.has_batch_of(last)? => last,
+            Some(last) if self.has_matching_batch(last)? => last,
             // The entry is corrupt. Trusting it could make retention delete recent records.
             Some(_damaged) => self.max_timestamp_since(no_timestamp(self.base_offset))?,
         };
@@ -389,17 +389,17 @@ impl Segment {
 
     /// Whether the last entry of each index matches a batch. Indexes have no checksum, so this is
     /// the only way to detect corruption in them.
-    pub(crate) fn has_its_indexes(&self) -> Result<bool, Error> {
+    pub(crate) fn has_valid_indexes(&self) -> Result<bool, Error> {
         let last = self.offset_index.view().last()?;
         let is_found = last.is_none() || Self::checked_position(&self.log, self.size, last)? > 0;
         Ok(is_found
             && match self.time_index.view().last()? {
-                Some(last) => self.has_batch_of(last)?,
+                Some(last) => self.has_matching_batch(last)?,
                 None => true,
             })
     }
 
-    fn has_batch_of(&self, entry: TimeEntry) -> Result<bool, Error> {
+    fn has_matching_batch(&self, entry: TimeEntry) -> Result<bool, Error> {
         let mut scan = self.scan_from(entry.offset)?;
         while let Step::Batch(_, header) = scan.next()? {
             if header.last_offset() >= entry.offset {
@@ -415,7 +415,7 @@ impl Segment {
     fn max_timestamp_since(&self, mut max: TimeEntry) -> Result<TimeEntry, Error> {
         let mut scan = self.scan_from(max.offset)?;
         while let Step::Batch(_, header) = scan.next()? {
-            if latest_record(&header) > max.timestamp {
+            if max_record_timestamp(&header) > max.timestamp {
                 max = TimeEntry { timestamp: header.max_timestamp, offset: header.last_offset() };
             }
         }
@@ -423,7 +423,7 @@ impl Segment {
     }
 
     /// The largest timestamp, if it is cached.
-    pub(crate) fn known_max_timestamp(&self) -> Option<TimeEntry> {
+    pub(crate) fn cached_max_timestamp(&self) -> Option<TimeEntry> {
         self.max_timestamp.get().copied()
     }
 
@@ -442,8 +442,8 @@ impl Segment {
     }
 
     /// Whether [`Segment::retention_timestamp`] needs no disk access.
-    pub(crate) fn knows_retention_timestamp(&self) -> bool {
-        self.known_max_timestamp().is_some_and(|max| {
+    pub(crate) fn has_cached_retention_timestamp(&self) -> bool {
+        self.cached_max_timestamp().is_some_and(|max| {
             timestamp(max.timestamp).is_some() || self.fallback_timestamp.get().is_some()
         })
     }
@@ -465,7 +465,8 @@ impl Segment {
 
     /// A scan that starts at the nearest indexed batch at or before `offset`.
     pub(crate) fn scan_from(&self, offset: Offset) -> Result<Scan, Error> {
-        let floor = self.floor(offset).resolve(Touch::Disk, |entry| entry.offset <= offset)?;
+        let floor =
+            self.floor(offset).resolve(ReadMode::Blocking, |entry| entry.offset <= offset)?;
         let entry = floor.expect("a blocking read always completes");
         let position = Self::checked_position(&self.log, self.size, entry)?;
         Ok(Scan::new(&self.log, position, self.size))
@@ -492,7 +493,7 @@ impl Segment {
     /// Returns the end position and end offset of the last batch that lies entirely below `offset`.
     /// In a compacted log that may be far below `offset`, but recovery can only restore a log end
     /// offset that is the end of a batch.
-    pub(crate) fn cut_before(&self, offset: Offset) -> Result<(u64, Offset), Error> {
+    pub(crate) fn truncation_point(&self, offset: Offset) -> Result<(u64, Offset), Error> {
         let mut scan = self.scan_from(offset.plus(-1))?;
         let mut end = self.base_offset;
         loop {
@@ -502,15 +503,15 @@ impl Segment {
                     end = header.next_offset();
                 }
                 Step::Batch(..) | Step::End => return Ok((position, end)),
-                Step::Broken(error) => return Err(corrupt(&self.log, position, &error)),
-                Step::Blocked => unreachable!("a blocking scan always completes"),
+                Step::Invalid(error) => return Err(corrupt(&self.log, position, &error)),
+                Step::WouldBlock => unreachable!("a blocking scan always completes"),
             }
         }
     }
 
     /// Truncates the `.log` file and the indexes, durably. Old bytes that reappeared after a crash
     /// would be mistaken for later appends.
-    pub(crate) fn cut(&mut self, position: u64, offset: Offset) -> Result<(), Error> {
+    pub(crate) fn truncate_to(&mut self, position: u64, offset: Offset) -> Result<(), Error> {
         self.log.truncate(position)?;
         self.log.sync()?;
         self.size = position;
@@ -539,9 +540,9 @@ impl Segment {
         let mut scan = Scan::new(&self.log, 0, self.size);
         // Stop at a corrupt batch; a read of it reports the error.
         while let Step::Batch(position, header) = scan.next()?
-            && is_in_reach(self.base_offset, header.last_offset())
+            && fits_relative_offset(self.base_offset, header.last_offset())
         {
-            self.note(position, &header, index_interval_bytes)?;
+            self.index_batch(position, &header, index_interval_bytes)?;
         }
         self.finish_indexes()?;
         self.offset_index.file().replace(&index)?;
@@ -587,7 +588,7 @@ fn no_timestamp(base_offset: Offset) -> TimeEntry {
 
 /// The largest record timestamp of a batch; -1 if compaction emptied it, although its header keeps
 /// a timestamp.
-pub(crate) fn latest_record(header: &BatchHeader) -> Timestamp {
+pub(crate) fn max_record_timestamp(header: &BatchHeader) -> Timestamp {
     if header.record_count > 0 { header.max_timestamp } else { Timestamp::default() }
 }
 

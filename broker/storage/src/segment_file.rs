@@ -19,11 +19,11 @@ use crate::{
 
 /// Whether a read may wait for the device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Touch {
+pub(crate) enum ReadMode {
     /// Read from the page cache only.
-    Memory,
+    CacheOnly,
     /// Wait for the device if necessary.
-    Disk,
+    Blocking,
 }
 
 /// A file that is opened on first use. Readers share it with the log that writes it.
@@ -101,15 +101,15 @@ impl SegmentFile {
     /// Reads until the buffer is full or the file ends. `None` if a cache-only read would block.
     pub(crate) fn read(
         &self,
-        touch: Touch,
+        read_mode: ReadMode,
         buffer: &mut [u8],
         position: u64,
     ) -> Result<Option<usize>, Error> {
-        self.dir.online()?;
+        self.dir.ensure_online()?;
         self.used.store(true, Ordering::Relaxed);
-        let result = match touch {
-            Touch::Disk => self.handle()?.read_at(buffer, position),
-            Touch::Memory => match self.handle.get() {
+        let result = match read_mode {
+            ReadMode::Blocking => self.handle()?.read_at(buffer, position),
+            ReadMode::CacheOnly => match self.handle.get() {
                 Some(handle) => handle.try_read_at(buffer, position),
                 None => return Ok(None),
             },
@@ -140,7 +140,7 @@ impl SegmentFile {
     }
 
     pub(crate) fn sync(&self) -> Result<(), Error> {
-        self.dir.online()?;
+        self.dir.ensure_online()?;
         let handle = self.handle()?;
         let synced = handle.sync_data();
         if synced.as_ref().is_err_and(lacks_descriptors) {

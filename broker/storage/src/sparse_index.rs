@@ -10,8 +10,8 @@ use protocol::{Offset, bug};
 
 use crate::{
     Error,
-    error::is_shortage,
-    segment_file::{SegmentFile, Touch},
+    error::is_resource_exhausted,
+    segment_file::{ReadMode, SegmentFile},
 };
 
 /// When the in-memory tail reaches this many entries, its older half is written. Lookups near the
@@ -71,7 +71,7 @@ impl<E: IndexEntry> SparseIndex<E> {
 
     /// Opens an index after a crash, and truncates it to the longest ascending prefix that `keep`
     /// accepts. Lost sectors read as zeros, which break the ascending order.
-    pub(crate) fn salvage(
+    pub(crate) fn recover(
         file: Arc<SegmentFile>,
         base_offset: Offset,
         keep: impl Fn(&E) -> bool,
@@ -79,7 +79,7 @@ impl<E: IndexEntry> SparseIndex<E> {
         let mut index = Self::empty(file, base_offset);
         let len = usize::try_from(index.file.len()?).expect("an index fits in memory");
         let mut bytes = vec![0; len];
-        index.file.read(Touch::Disk, &mut bytes, 0)?;
+        index.file.read(ReadMode::Blocking, &mut bytes, 0)?;
         for bytes in bytes.chunks_exact(E::SIZE) {
             let entry = E::decode(base_offset, bytes);
             let follows = index.last.is_none_or(|last| entry.follows(&last));
@@ -92,14 +92,14 @@ impl<E: IndexEntry> SparseIndex<E> {
         let kept = index.stored.unwrap_or(0) * E::SIZE as u64;
         index.is_written = kept > 0;
         if kept < len as u64 {
-            index.cut_file(kept)?;
+            index.truncate_file(kept)?;
         }
         Ok(index)
     }
 
     /// Truncates the file, durably. An old entry that reappeared after a power loss would be
     /// mistaken for a newer one.
-    fn cut_file(&self, len: u64) -> Result<(), Error> {
+    fn truncate_file(&self, len: u64) -> Result<(), Error> {
         self.file.truncate(len)?;
         self.file.sync()
     }
@@ -114,7 +114,7 @@ impl<E: IndexEntry> SparseIndex<E> {
     }
 
     /// Replaces the file handle with an unopened one, which the next reader opens.
-    pub(crate) fn forget_handle(&mut self, file: Arc<SegmentFile>) {
+    pub(crate) fn replace_handle(&mut self, file: Arc<SegmentFile>) {
         self.file = file;
     }
 
@@ -139,7 +139,7 @@ impl<E: IndexEntry> SparseIndex<E> {
             return Ok(());
         }
         match self.write_first(TAIL_ENTRIES_MAX / 2) {
-            Err(Error::Io { source, .. }) if is_shortage(&source) => Ok(()),
+            Err(Error::Io { source, .. }) if is_resource_exhausted(&source) => Ok(()),
             result => result,
         }
     }
@@ -173,10 +173,11 @@ impl<E: IndexEntry> SparseIndex<E> {
         self.tail.truncate(self.tail.partition_point(|entry| entry.offset() < offset));
         let view = self.view();
         if self.tail.is_empty() {
-            let count = view.reader.count_where(Touch::Disk, |entry| entry.offset() < offset)?;
+            let count =
+                view.reader.count_where(ReadMode::Blocking, |entry| entry.offset() < offset)?;
             let count = count.expect("a blocking read always completes");
             if self.stored != Some(count) {
-                self.cut_file(count * E::SIZE as u64)?;
+                self.truncate_file(count * E::SIZE as u64)?;
                 self.stored = Some(count);
             }
         }
@@ -221,12 +222,12 @@ impl<E: IndexEntry> Floor<E> {
     /// Completes the lookup. `None` if the read would block.
     pub(crate) fn resolve(
         &self,
-        touch: Touch,
+        read_mode: ReadMode,
         before: impl Fn(&E) -> bool,
     ) -> Result<Option<Option<E>>, Error> {
         match self {
             Self::Known(entry) => Ok(Some(*entry)),
-            Self::InFile(reader) => reader.floor(touch, before),
+            Self::InFile(reader) => reader.floor(read_mode, before),
         }
     }
 }
@@ -243,7 +244,7 @@ impl<E: IndexEntry> IndexView<E> {
     pub(crate) fn floor(&self, before: impl Fn(&E) -> bool) -> Result<Option<E>, Error> {
         match self.tail.partition_point(&before).checked_sub(1) {
             Some(index) => Ok(Some(self.tail[index])),
-            None => Ok(self.reader.floor(Touch::Disk, before)?.flatten()),
+            None => Ok(self.reader.floor(ReadMode::Blocking, before)?.flatten()),
         }
     }
 
@@ -280,28 +281,36 @@ impl<E: IndexEntry> IndexReader<E> {
     fn last(&self) -> Result<Option<E>, Error> {
         match self.count()?.checked_sub(1) {
             None => Ok(None),
-            Some(index) => self.get(Touch::Disk, index),
+            Some(index) => self.get(ReadMode::Blocking, index),
         }
     }
 
-    fn floor(&self, touch: Touch, before: impl Fn(&E) -> bool) -> Result<Option<Option<E>>, Error> {
-        let Some(count) = self.count_where(touch, before)? else { return Ok(None) };
+    fn floor(
+        &self,
+        read_mode: ReadMode,
+        before: impl Fn(&E) -> bool,
+    ) -> Result<Option<Option<E>>, Error> {
+        let Some(count) = self.count_where(read_mode, before)? else { return Ok(None) };
         match count.checked_sub(1) {
             None => Ok(Some(None)),
-            Some(index) => Ok(self.get(touch, index)?.map(Some)),
+            Some(index) => Ok(self.get(read_mode, index)?.map(Some)),
         }
     }
 
     /// The number of leading entries that satisfy `before`, by binary search.
-    fn count_where(&self, touch: Touch, before: impl Fn(&E) -> bool) -> Result<Option<u64>, Error> {
-        if self.stored.is_none() && touch == Touch::Memory {
+    fn count_where(
+        &self,
+        read_mode: ReadMode,
+        before: impl Fn(&E) -> bool,
+    ) -> Result<Option<u64>, Error> {
+        if self.stored.is_none() && read_mode == ReadMode::CacheOnly {
             return Ok(None);
         }
         let (mut low, mut high) = (0, self.count()?);
         while low < high {
             let middle = low + (high - low) / 2;
-            match self.get(touch, middle)? {
-                None if touch == Touch::Memory => return Ok(None),
+            match self.get(read_mode, middle)? {
+                None if read_mode == ReadMode::CacheOnly => return Ok(None),
                 // The file was truncated meanwhile, so the caller will discard this read as
                 // outdated.
                 None => high = middle,
@@ -312,9 +321,9 @@ impl<E: IndexEntry> IndexReader<E> {
         Ok(Some(low))
     }
 
-    fn get(&self, touch: Touch, index: u64) -> Result<Option<E>, Error> {
+    fn get(&self, read_mode: ReadMode, index: u64) -> Result<Option<E>, Error> {
         let mut bytes = vec![0; E::SIZE];
-        let read = self.file.read(touch, &mut bytes, index * E::SIZE as u64)?;
+        let read = self.file.read(read_mode, &mut bytes, index * E::SIZE as u64)?;
         Ok((read == Some(E::SIZE)).then(|| E::decode(self.base_offset, &bytes)))
     }
 }

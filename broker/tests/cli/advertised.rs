@@ -20,17 +20,17 @@ fn closed_port_is_reported() {
     let address = free.local_addr().unwrap().to_string();
     drop(free);
     let node = Node::start_with(&[&advertising(&address)]);
-    let line = node.logs(&["WARN", KEY]);
+    let line = node.wait_for_log(&["WARN", KEY]);
     assert!(line.contains(&format!("{KEY}{address} ")), "{line}");
-    assert!(line.contains("nobody listens there"), "{line}");
-    assert!(line.contains("To mend it: write the address at which clients reach"), "{line}");
+    assert!(line.contains("connection refused"), "{line}");
+    assert!(line.contains("To fix it, advertise the address at which clients reach"), "{line}");
 }
 
 #[test]
 fn unresolvable_host_is_reported() {
     // RFC 2606: a name that never resolves.
     let node = Node::start_with(&[&advertising("kafka.invalid:9092")]);
-    let line = node.logs(&["WARN", KEY]);
+    let line = node.wait_for_log(&["WARN", KEY]);
     assert!(line.contains("kafka.invalid:9092"), "{line}");
     assert!(line.contains("its host name can't be resolved"), "{line}");
 }
@@ -39,16 +39,16 @@ fn unresolvable_host_is_reported() {
 fn address_of_another_node_is_reported() {
     let other = Node::start();
     let node = Node::start_with(&[&advertising(other.address())]);
-    let line = node.logs(&["WARN", KEY]);
-    assert!(line.contains("a node of another cluster answers there"), "{line}");
+    let line = node.wait_for_log(&["WARN", KEY]);
+    assert!(line.contains("the address belongs to a node of another cluster"), "{line}");
 }
 
 #[test]
 fn non_kafka_server_is_reported() {
     let (address, server) = http_server();
     let node = Node::start_with(&[&advertising(&address)]);
-    let line = node.logs(&["WARN", KEY]);
-    assert!(line.contains("what answers there is no broker"), "{line}");
+    let line = node.wait_for_log(&["WARN", KEY]);
+    assert!(line.contains("the peer is not a Kafka broker"), "{line}");
     server.join().unwrap();
 }
 

@@ -18,6 +18,6 @@ fn every_shell_gets_a_script() {
 fn unsupported_shell_is_rejected() {
     let output = ottla().args(["completions", "tcsh"]).output().unwrap();
     assert_eq!(output.status.code(), Some(2));
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.contains("possible values: bash, elvish, fish, powershell, zsh"), "{said}");
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.contains("possible values: bash, elvish, fish, powershell, zsh"), "{stderr}");
 }

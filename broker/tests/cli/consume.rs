@@ -194,8 +194,8 @@ fn new_records_print_immediately_until_interrupted() {
         lines.read_line(&mut line).unwrap();
         line
     };
-    let there: Vec<_> = (0..5).map(|_| next()).collect();
-    assert_eq!(there, ["one\n", "two\n", "\n", "four\n", "five\n"]);
+    let existing: Vec<_> = (0..5).map(|_| next()).collect();
+    assert_eq!(existing, ["one\n", "two\n", "\n", "four\n", "five\n"]);
     for line in ["six", "seven"] {
         Session::with(&node).run_with_input("produce orders", &format!("{line}\n"));
         assert_eq!(next(), format!("{line}\n"));

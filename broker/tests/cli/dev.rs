@@ -82,7 +82,7 @@ impl Dev {
         }
     }
 
-    fn logs(&self, words: &str) {
+    fn wait_for_log(&self, words: &str) {
         let deadline = Instant::now() + WAIT_MAX;
         while !self.log.lock().unwrap().contains(words) {
             assert!(Instant::now() < deadline, "no {words} in\n{}", self.log.lock().unwrap());
@@ -113,7 +113,7 @@ impl Dev {
     }
 
     /// Repeats a command until its output contains `words`.
-    fn until(&self, line: &str, words: &str) {
+    fn wait_for_output(&self, line: &str, words: &str) {
         let deadline = Instant::now() + WAIT_MAX;
         loop {
             let printed = self.run(line);
@@ -169,9 +169,9 @@ fn cluster_survives_a_killed_node() {
     let status = dev.run("cluster status");
     assert!(status.contains("6 partitions: 0 under-replicated"), "{status}");
     Dev::signal("-9", &dev.pids[0]);
-    dev.logs("node 1 | exited: signal: 9");
-    dev.until("cluster status", "6 partitions: 6 under-replicated");
-    dev.until("cluster events", "broker 1 is fenced");
+    dev.wait_for_log("node 1 | exited: signal: 9");
+    dev.wait_for_output("cluster status", "6 partitions: 6 under-replicated");
+    dev.wait_for_output("cluster events", "broker 1 is fenced");
     assert!(dev.run("cluster events").contains("orders-0 leader changed from 1 to 2"));
     assert!(dev.run("cluster status").contains("fenced"));
     // Topic creation works even if node 1 was the active controller.
@@ -190,10 +190,10 @@ fn restart_flag_restarts_a_killed_node() {
     let directory = tempfile::tempdir().unwrap();
     let dev = Dev::start(directory.path(), &["--restart"]);
     Dev::signal("-9", &dev.pids[1]);
-    dev.logs("node 2 | exited: signal: 9");
+    dev.wait_for_log("node 2 | exited: signal: 9");
     let deadline = Instant::now() + WAIT_MAX;
     // One line for each node's start, and one for the restart.
-    while dev.log.lock().unwrap().matches("in service").count() < 4 {
+    while dev.log.lock().unwrap().matches("broker is running").count() < 4 {
         assert!(Instant::now() < deadline, "{}", dev.log.lock().unwrap());
         thread::sleep(Duration::from_millis(20));
     }

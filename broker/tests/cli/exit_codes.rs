@@ -18,8 +18,8 @@ fn exit_code_identifies_the_kind_of_error() {
     // The cluster rejects the request.
     assert_eq!(code(&node, &["topic", "create", "orders"]), Some(1));
     // The cluster is unreachable.
-    let nobody = ["cluster", "--bootstrap", "127.0.0.1:1", "--timeout", "0"];
-    assert_eq!(code(&node, &nobody), Some(1));
+    let unreachable_cluster = ["cluster", "--bootstrap", "127.0.0.1:1", "--timeout", "0"];
+    assert_eq!(code(&node, &unreachable_cluster), Some(1));
     // Usage errors.
     assert_eq!(code(&node, &["topic"]), Some(2));
     assert_eq!(code(&node, &["topic", "create", "t", "--config", "retention.ms=x"]), Some(2));
@@ -46,13 +46,13 @@ fn interrupt_while_waiting_exits_130() {
 fn piped_output_has_no_colours() {
     let output = ottla().args(["topic", "creat"]).output().unwrap();
     assert!(!output.stderr.contains(&b'\x1b'));
-    let nobody = ["cluster", "--bootstrap", "127.0.0.1:1", "--timeout", "0"];
-    let output = ottla().args(nobody).output().unwrap();
+    let unreachable_cluster = ["cluster", "--bootstrap", "127.0.0.1:1", "--timeout", "0"];
+    let output = ottla().args(unreachable_cluster).output().unwrap();
     assert!(!output.stderr.contains(&b'\x1b'));
     // CLICOLOR_FORCE turns colours on, unless NO_COLOR is set.
     let forced = |name: &str| {
         let mut command = ottla();
-        command.args(nobody).env("CLICOLOR_FORCE", "1").env(name, "1");
+        command.args(unreachable_cluster).env("CLICOLOR_FORCE", "1").env(name, "1");
         command.output().unwrap().stderr.contains(&b'\x1b')
     };
     assert!(forced("IRRELEVANT"));

@@ -38,7 +38,7 @@ fn every_command_shows_examples() {
         session.run(&format!("{command} -h"));
     }
     let transcript = session.transcript();
-    let shown = transcript.matches("Examples:").count();
-    assert_eq!(shown, transcript.matches("$ ottla ").count(), "every command needs examples");
+    let view = transcript.matches("Examples:").count();
+    assert_eq!(view, transcript.matches("$ ottla ").count(), "every command needs examples");
     assert_golden!(session, "every_command_shows_examples");
 }

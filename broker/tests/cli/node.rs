@@ -13,7 +13,7 @@ use std::{
 use tempfile::TempDir;
 
 /// How long a test waits for a log line.
-const WORD_WITHIN: Duration = Duration::from_secs(30);
+const LOG_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The maximum number of start attempts.
 const STARTS_MAX: usize = 3;
@@ -73,15 +73,15 @@ impl Node {
     /// Starts a node whose `key=value` settings override the test defaults. Returns once it is
     /// serving.
     pub(crate) fn start_with(settings: &[&str]) -> Self {
-        let mut last_words = String::new();
+        let mut last_log = String::new();
         // Another process may take the controller's port between the probe and the start.
         for _ in 0..STARTS_MAX {
             match Self::try_start(settings) {
                 Ok(node) => return node,
-                Err(log) => last_words = log,
+                Err(log) => last_log = log,
             }
         }
-        panic!("the node did not start:\n{last_words}");
+        panic!("the node did not start:\n{last_log}");
     }
 
     fn try_start(settings: &[&str]) -> Result<Self, String> {
@@ -91,12 +91,12 @@ impl Node {
         // The voter list names the controller's port, so that port must be chosen before the start.
         let controller = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller}");
-        let own = [
+        let defaults = [
             listeners.as_str(),
             // Tests must pass on an almost full disk.
             "ottla.log.dir.free.bytes.min=0",
         ];
-        for setting in own.iter().chain(settings) {
+        for setting in defaults.iter().chain(settings) {
             command.args(["--set", setting]);
         }
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -114,7 +114,7 @@ impl Node {
             }
         });
         let mut output = BufReader::new(child.stdout.take().unwrap());
-        let Some(address) = ready(&mut output) else {
+        let Some(address) = read_address(&mut output) else {
             let _ = child.wait();
             reader.join().unwrap();
             return Err(log.lock().unwrap().clone());
@@ -145,8 +145,8 @@ impl Node {
     }
 
     /// Waits for a log line that contains all of `words`, and returns the first one.
-    pub(crate) fn logs(&self, words: &[&str]) -> String {
-        let deadline = Instant::now() + WORD_WITHIN;
+    pub(crate) fn wait_for_log(&self, words: &[&str]) -> String {
+        let deadline = Instant::now() + LOG_WAIT_MAX;
         loop {
             let log = self.log();
             let has_all = |line: &&str| words.iter().all(|word| line.contains(word));
@@ -171,7 +171,7 @@ impl Drop for Node {
 }
 
 /// Reads the address from the welcome message. `None` if the node exits before printing it.
-fn ready(output: &mut BufReader<ChildStdout>) -> Option<String> {
+fn read_address(output: &mut BufReader<ChildStdout>) -> Option<String> {
     loop {
         let mut line = String::new();
         if output.read_line(&mut line).unwrap() == 0 {

@@ -112,20 +112,20 @@ fn every_codec_carries_the_same_records() {
 fn console_producer_flags_are_accepted() {
     let node = Node::start();
     let mut session = Session::with(&node);
-    let own = format!("--bootstrap-server {} --topic orders", node.address());
+    let common = format!("--bootstrap-server {} --topic orders", node.address());
     let properties = "--property parse.key=true --property key.separator=:";
     session
         .run(&format!("{CREATE} 1"))
         .run_with_input(
-            &format!("produce {own} {properties} --reader-property null.marker=NULL"),
+            &format!("produce {common} {properties} --reader-property null.marker=NULL"),
             "a:one\nb:NULL\n",
         )
         .run_with_input(
-            &format!("produce {own} --compression-codec gzip --request-required-acks 1"),
+            &format!("produce {common} --compression-codec gzip --request-required-acks 1"),
             "three\n",
         )
         .run_with_input(
-            &format!("produce {own} --producer-property acks=1 -X linger.ms=0 -X batch.size=1"),
+            &format!("produce {common} --producer-property acks=1 -X linger.ms=0 -X batch.size=1"),
             "four\nfive\n",
         )
         .run(SHOW);

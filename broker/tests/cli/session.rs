@@ -48,8 +48,8 @@ impl Session {
     }
 
     /// Registers a text that varies between runs, and its placeholder.
-    pub(crate) fn replace(&mut self, own: &str, stands: &str) {
-        self.replaced.push((own.to_owned(), stands.to_owned()));
+    pub(crate) fn replace(&mut self, actual: &str, placeholder: &str) {
+        self.replaced.push((actual.to_owned(), placeholder.to_owned()));
     }
 
     /// Runs `ottla` with these arguments. Single quotes group words into one argument.
@@ -96,9 +96,10 @@ impl Session {
 
     /// The transcript, with placeholders for the texts that vary between runs.
     pub(crate) fn transcript(&self) -> String {
-        let text = self.replaced.iter().fold(self.transcript.clone(), |text, (own, stands)| {
-            text.replace(own.as_str(), stands)
-        });
+        let text =
+            self.replaced.iter().fold(self.transcript.clone(), |text, (actual, placeholder)| {
+                text.replace(actual.as_str(), placeholder)
+            });
         without_times(&without_ids(&text))
     }
 }
@@ -135,13 +136,13 @@ fn words(line: &str) -> Vec<String> {
 
 /// Replaces ids: 22 base64url characters whose last one encodes only two bits, as for 16 bytes.
 fn without_ids(text: &str) -> String {
-    let is_of_id = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    let is_id_char = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     let is_id = |word: &str| word.len() == 22 && word.ends_with(['A', 'Q', 'g', 'w']);
     let mut replaced = String::new();
     let mut rest = text;
-    while let Some(start) = rest.find(is_of_id) {
+    while let Some(start) = rest.find(is_id_char) {
         let (before, from) = rest.split_at(start);
-        let end = from.find(|c| !is_of_id(c)).unwrap_or(from.len());
+        let end = from.find(|c| !is_id_char(c)).unwrap_or(from.len());
         let (word, after) = from.split_at(end);
         replaced.push_str(before);
         replaced.push_str(if is_id(word) { ID } else { word });
@@ -157,8 +158,8 @@ const TIMESTAMP: &str = "\"timestamp\": 1769862600123";
 /// Replaces RFC 3339 times, and 13-digit `timestamp` fields.
 fn without_times(text: &str) -> String {
     let is_time = |word: &str| {
-        let shape = |(own, like): (char, char)| {
-            own.is_ascii_digit() && like.is_ascii_digit() || own == like
+        let shape = |(actual, like): (char, char)| {
+            actual.is_ascii_digit() && like.is_ascii_digit() || actual == like
         };
         word.len() == TIME.len() && word.chars().zip(TIME.chars()).all(shape)
     };
@@ -170,8 +171,8 @@ fn without_times(text: &str) -> String {
         let line = words.collect::<String>();
         match line.trim_start().strip_prefix("\"timestamp\": ") {
             Some(number) if number.trim_end_matches([',', '\n']).len() == 13 => {
-                let own = format!("\"timestamp\": {}", number.trim_end_matches([',', '\n']));
-                line.replace(&own, TIMESTAMP)
+                let actual = format!("\"timestamp\": {}", number.trim_end_matches([',', '\n']));
+                line.replace(&actual, TIMESTAMP)
             }
             _ => line,
         }

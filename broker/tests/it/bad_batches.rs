@@ -19,10 +19,10 @@ use crate::{
 
 /// Produces each batch and expects its error, then checks that a valid batch still gets offset 0.
 async fn assert_refused(client: &mut Client, topic: &Topic, cases: Vec<(&str, Bytes, ErrorCode)>) {
-    for (what, batch, expected) in cases {
+    for (case, batch, expected) in cases {
         let response = client.produce(topic, batch).await;
-        assert_eq!(response.error_code, expected, "{what}: {:?}", response.error_message);
-        assert_eq!(response.base_offset, Offset(-1), "{what}");
+        assert_eq!(response.error_code, expected, "{case}: {:?}", response.error_message);
+        assert_eq!(response.base_offset, Offset(-1), "{case}");
     }
     assert_eq!(client.list_offset(11, topic, LATEST).await.offset, Offset(0));
     assert_eq!(client.append(topic, batch(&["good"])).await, Offset(0));
@@ -169,8 +169,8 @@ async fn compacted_topic_rejects_keyless_and_undecodable_batches() {
     }
     // The header names a codec, but the records are not compressed.
     for codec in 1..=4 {
-        let lie = forge(&batch(&["plain"]), ATTRIBUTES, &[0, codec]);
-        cases.push(("wrong codec in the header", lie, ErrorCode::InvalidRecord));
+        let mislabelled = forge(&batch(&["plain"]), ATTRIBUTES, &[0, codec]);
+        cases.push(("wrong codec in the header", mislabelled, ErrorCode::InvalidRecord));
     }
     assert_refused(&mut client, &topic, cases).await;
     for codec in Compression::ALL {
@@ -197,8 +197,8 @@ async fn zstd_needs_produce_v7_but_any_fetch_version() {
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
     let zstd = compressed(&["value"], Compression::Zstd);
-    let early = client.produce_at(6, 1, &topic, zstd.clone()).await;
-    assert_eq!(early.error_code, ErrorCode::UnsupportedCompressionType);
+    let too_old = client.produce_at(6, 1, &topic, zstd.clone()).await;
+    assert_eq!(too_old.error_code, ErrorCode::UnsupportedCompressionType);
     assert_eq!(client.produce_at(7, 1, &topic, zstd).await.error_code, ErrorCode::None);
     // Old clients may support zstd too, such as kafka-python 2.0, which sends Fetch v4.
     for version in [4, 9, 10] {

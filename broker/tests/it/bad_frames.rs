@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Starts a node and opens two connections: one for bad input, one for valid requests.
-async fn setting() -> (TestNode, Client, Client) {
+async fn setup() -> (TestNode, Client, Client) {
     let node = TestNode::start(&[]).await;
     let (bad, mut good) = (node.connect().await, node.connect().await);
     good.assert_served().await;
@@ -39,7 +39,7 @@ fn metadata_frame() -> Vec<u8> {
 
 #[tokio::test]
 async fn garbage_closes_only_its_connection() {
-    let (node, _, mut good) = setting().await;
+    let (node, _, mut good) = setup().await;
     assert_closes(&node, &mut good, &[0xff; 4096]).await;
     assert_closes(&node, &mut good, b"GET / HTTP/1.1\r\nHost: broker\r\n\r\n").await;
     // The start of a TLS ClientHello.
@@ -52,7 +52,7 @@ async fn garbage_closes_only_its_connection() {
 
 #[tokio::test]
 async fn negative_or_oversized_frame_length_closes_the_connection() {
-    let (node, _, mut good) = setting().await;
+    let (node, _, mut good) = setup().await;
     assert_closes(&node, &mut good, &(-1_i32).to_be_bytes()).await;
     assert_closes(&node, &mut good, &i32::MIN.to_be_bytes()).await;
     assert_closes(&node, &mut good, &i32::MAX.to_be_bytes()).await;
@@ -79,7 +79,7 @@ async fn request_size_limit_is_exact() {
 
 #[tokio::test]
 async fn frame_truncated_by_eof_gets_no_response() {
-    let (node, _, mut good) = setting().await;
+    let (node, _, mut good) = setup().await;
     let whole = metadata_frame();
     for length in [1, 3, 4, 5, whole.len() - 1] {
         let mut bad = node.connect().await;
@@ -92,7 +92,7 @@ async fn frame_truncated_by_eof_gets_no_response() {
 
 #[tokio::test]
 async fn request_before_half_close_gets_a_response() {
-    let (_node, mut client, _) = setting().await;
+    let (_node, mut client, _) = setup().await;
     client.send_bytes(&metadata_frame()).await;
     client.finish_sending().await;
     assert!(client.receive_frame().await.is_some());
@@ -101,7 +101,7 @@ async fn request_before_half_close_gets_a_response() {
 
 #[tokio::test]
 async fn frame_sent_byte_by_byte_is_served_and_blocks_no_other_connection() {
-    let (_node, mut slow, mut good) = setting().await;
+    let (_node, mut slow, mut good) = setup().await;
     let whole = metadata_frame();
     let (first, rest) = whole.split_at(whole.len() / 2);
     for byte in first {
@@ -117,7 +117,7 @@ async fn frame_sent_byte_by_byte_is_served_and_blocks_no_other_connection() {
 
 #[tokio::test]
 async fn unknown_api_or_version_closes_the_connection() {
-    let (node, _, mut good) = setting().await;
+    let (node, _, mut good) = setup().await;
     let mut content = encode(13, CorrelationId(1), &MetadataRequest::default());
     for key in [-1, 4, 999, i16::MAX] {
         content[0..2].copy_from_slice(&key.to_be_bytes());
@@ -145,7 +145,7 @@ async fn unknown_api_or_version_closes_the_connection() {
 
 #[tokio::test]
 async fn controller_api_on_a_broker_listener_closes_the_connection() {
-    let (node, _, mut good) = setting().await;
+    let (node, _, mut good) = setup().await;
     let mut content = encode(0, CorrelationId(1), &MetadataRequest::default());
     let keys = [
         ApiKey::Envelope,
@@ -171,23 +171,23 @@ async fn controller_listener_does_not_serve_produce_or_fetch() {
         encode(13, CorrelationId(1), &ProduceRequest::default()),
         encode(13, CorrelationId(1), &FetchRequest::default()),
     ] {
-        let mut bad = Client::connect(node.site().controller_port()).await;
+        let mut bad = Client::connect(node.host().controller_port()).await;
         bad.send_frame(&frame).await;
         assert!(bad.is_closed().await);
     }
-    let mut good = Client::connect(node.site().controller_port()).await;
+    let mut good = Client::connect(node.host().controller_port()).await;
     let versions = good.call(0, &ApiVersionsRequest::default()).await;
     assert!(!versions.api_keys.iter().any(|api| api.api_key == ApiKey::Produce as i16));
 }
 
 #[tokio::test]
 async fn unsupported_api_versions_request_gets_a_v0_response_with_the_range() {
-    let (_node, mut client, _) = setting().await;
+    let (_node, mut client, _) = setup().await;
     for version in [5, 99, -1] {
         let mut content = encode(4, CorrelationId(0x01020304), &ApiVersionsRequest::default());
         content[2..4].copy_from_slice(&i16::to_be_bytes(version));
         client.send_frame(&content).await;
-        let answer = client.receive_frame().await.unwrap();
+        let response_bytes = client.receive_frame().await.unwrap();
         #[rustfmt::skip]
         let expected = [
             1, 2, 3, 4, // correlation id
@@ -195,7 +195,7 @@ async fn unsupported_api_versions_request_gets_a_v0_response_with_the_range() {
             0, 0, 0, 1, // one API
             0, 18, 0, 0, 0, 4, // ApiVersions, 0 to 4
         ];
-        assert_eq!(answer[..], expected, "KIP-511, for version {version}");
+        assert_eq!(response_bytes[..], expected, "KIP-511, for version {version}");
     }
     let response = client.call(0, &ApiVersionsRequest::default()).await;
     assert_eq!(response.error_code, ErrorCode::None, "the connection should stay usable");
@@ -203,24 +203,24 @@ async fn unsupported_api_versions_request_gets_a_v0_response_with_the_range() {
 
 #[tokio::test]
 async fn invalid_client_software_name_is_rejected() {
-    let (_node, mut client, _) = setting().await;
-    let mut ask = async |name: &str, version: &str| -> ApiVersionsResponse {
+    let (_node, mut client, _) = setup().await;
+    let mut send_software = async |name: &str, version: &str| -> ApiVersionsResponse {
         let request = ApiVersionsRequest {
             client_software_name: name.to_owned(),
             client_software_version: version.to_owned(),
         };
         client.call(3, &request).await
     };
-    assert_eq!(ask("librdkafka", "2.0.2").await.error_code, ErrorCode::None);
+    assert_eq!(send_software("librdkafka", "2.0.2").await.error_code, ErrorCode::None);
     for (name, version) in [("", "1"), ("a", ""), ("two words", "1"), ("-a", "1"), ("a", "1.")] {
-        let response = ask(name, version).await;
+        let response = send_software(name, version).await;
         assert_eq!(response.error_code, ErrorCode::InvalidRequest, "{name:?} {version:?}");
     }
 }
 
 #[tokio::test]
 async fn invalid_length_inside_a_request_closes_the_connection() {
-    let (node, _, mut good) = setting().await;
+    let (node, _, mut good) = setup().await;
     let id = CorrelationId(1);
     // Client id lengths: longer than the frame, and below -1 (null).
     for length in [i16::MAX, -2] {
@@ -246,7 +246,7 @@ async fn invalid_length_inside_a_request_closes_the_connection() {
 
 #[tokio::test]
 async fn request_truncated_at_any_byte_closes_the_connection() {
-    let (node, _, mut good) = setting().await;
+    let (node, _, mut good) = setup().await;
     let mut request = bytes::BytesMut::new();
     header::<FetchRequest>(12, CorrelationId(1)).write::<FetchRequest>(&mut request);
     let header_bytes = request.len();

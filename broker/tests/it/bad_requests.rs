@@ -47,7 +47,7 @@ async fn unknown_topic_gets_the_right_error_in_every_api() {
         assert_eq!((found.error_code, found.offset), (by_name, Offset(-1)));
     }
     for version in [2, 4] {
-        let found = epoch_end(&mut client, version, &unknown, 0, 0).await;
+        let found = offset_for_leader_epoch(&mut client, version, &unknown, 0, 0).await;
         assert_eq!(found, (by_name, LeaderEpoch(-1), Offset(-1)));
     }
 }
@@ -100,7 +100,7 @@ async fn future_leader_epoch_is_unknown() {
     }
     let data = only_partition(client.call(8, &request).await);
     assert_eq!(data.error_code, ErrorCode::None, "Fetch v8 has no leader epoch");
-    let found = epoch_end(&mut client, 4, &topic, 99, 0).await;
+    let found = offset_for_leader_epoch(&mut client, 4, &topic, 99, 0).await;
     assert_eq!(found.0, ErrorCode::UnknownLeaderEpoch);
 }
 
@@ -134,12 +134,12 @@ async fn timestamp_sentinel_needs_its_list_offsets_version() {
         (EARLIEST_PENDING_UPLOAD, 11),
     ];
     for (sentinel, from) in sentinels {
-        let early = client.list_offset(from - 1, &topic, sentinel).await;
-        assert_eq!(early.error_code, ErrorCode::UnsupportedVersion, "{sentinel}");
+        let too_old = client.list_offset(from - 1, &topic, sentinel).await;
+        assert_eq!(too_old.error_code, ErrorCode::UnsupportedVersion, "{sentinel}");
         assert_eq!(client.list_offset(from, &topic, sentinel).await.error_code, ErrorCode::None);
     }
-    let unheard_of = client.list_offset(11, &topic, Timestamp(-7)).await;
-    assert_eq!(unheard_of.error_code, ErrorCode::UnsupportedVersion);
+    let undefined = client.list_offset(11, &topic, Timestamp(-7)).await;
+    assert_eq!(undefined.error_code, ErrorCode::UnsupportedVersion);
     let empty = client.call(11, &ListOffsetsRequest::default()).await;
     assert!(empty.topics.is_empty());
 }
@@ -193,8 +193,8 @@ async fn invalid_topic_config_is_rejected() {
     for (name, value) in configs {
         let config =
             CreatableTopicConfig { name: name.to_owned(), value: value.map(str::to_owned) };
-        let wanted = CreatableTopic { configs: vec![config], ..topic("t") };
-        let error = create(&mut client, wanted).await;
+        let requested = CreatableTopic { configs: vec![config], ..topic("t") };
+        let error = create(&mut client, requested).await;
         assert_eq!(error, ErrorCode::InvalidConfig, "{name}={value:?}");
     }
 }
@@ -203,15 +203,15 @@ async fn invalid_topic_config_is_rejected() {
 async fn invalid_partition_count_or_replicas_are_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
-    let wanted = |num_partitions, replication_factor| CreatableTopic {
+    let requested = |num_partitions, replication_factor| CreatableTopic {
         num_partitions,
         replication_factor,
         ..topic("t")
     };
-    assert_eq!(create(&mut client, wanted(0, 1)).await, ErrorCode::InvalidPartitions);
-    assert_eq!(create(&mut client, wanted(-5, 1)).await, ErrorCode::InvalidPartitions);
-    assert_eq!(create(&mut client, wanted(1, 0)).await, ErrorCode::InvalidReplicationFactor);
-    assert_eq!(create(&mut client, wanted(1, 2)).await, ErrorCode::InvalidReplicationFactor);
+    assert_eq!(create(&mut client, requested(0, 1)).await, ErrorCode::InvalidPartitions);
+    assert_eq!(create(&mut client, requested(-5, 1)).await, ErrorCode::InvalidPartitions);
+    assert_eq!(create(&mut client, requested(1, 0)).await, ErrorCode::InvalidReplicationFactor);
+    assert_eq!(create(&mut client, requested(1, 2)).await, ErrorCode::InvalidReplicationFactor);
     let assigned = |brokers: &[i32]| CreatableTopic {
         num_partitions: -1,
         replication_factor: -1,
@@ -233,8 +233,8 @@ async fn invalid_partition_count_or_replicas_are_rejected() {
 async fn excessive_partition_count_is_rejected() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
-    let wanted = CreatableTopic { num_partitions: 1_000_000, ..topic("t") };
-    assert_eq!(create(&mut client, wanted).await, ErrorCode::PolicyViolation);
+    let requested = CreatableTopic { num_partitions: 1_000_000, ..topic("t") };
+    assert_eq!(create(&mut client, requested).await, ErrorCode::PolicyViolation);
     client.create_topic("u", 1, &[]).await;
     let more = CreatePartitionsTopic { name: "u".into(), count: 1_000_000, assignments: None };
     let request = CreatePartitionsRequest { topics: vec![more], ..Default::default() };
@@ -290,7 +290,7 @@ async fn deleting_an_unknown_topic_fails() {
 }
 
 /// Sends OffsetForLeaderEpoch for partition 0. Returns the error code, leader epoch and end offset.
-pub(crate) async fn epoch_end(
+pub(crate) async fn offset_for_leader_epoch(
     client: &mut Client,
     version: i16,
     topic: &Topic,

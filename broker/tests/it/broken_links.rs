@@ -9,14 +9,14 @@ use crate::{
     client::Topic,
     cluster::{
         self, active_controller, create_on, leader_and_isr, produce, produce_until_acknowledged,
-        read, until, until_brokers_are, until_isr_is, until_led_by_another,
+        read, wait_for, wait_for_brokers, wait_for_isr, wait_for_new_leader,
     },
     links::Links,
     node::TestNode,
 };
 
 /// The timeout of a produce request that is expected to fail.
-const SHORTLY: Duration = Duration::from_secs(1);
+const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Timeouts below the defaults, so that an unreachable peer is detected quickly.
 const SETTINGS: [&str; 3] = [
@@ -26,20 +26,20 @@ const SETTINGS: [&str; 3] = [
 ];
 
 /// Starts three nodes whose links the test can block.
-async fn three_linked() -> (Vec<TestNode>, Links) {
+async fn start_with_links() -> (Vec<TestNode>, Links) {
     let links = Links::default();
-    let mut sites = cluster::formatted(&SETTINGS);
-    for (id, site) in (1..).zip(&mut sites) {
-        let net = links.of(id);
-        site.set_doors(move |doors| doors.net = net.clone());
+    let mut hosts = cluster::formatted_hosts(&SETTINGS);
+    for (id, host) in (1..).zip(&mut hosts) {
+        let net = links.net_for(id);
+        host.override_env(move |env| env.net = net.clone());
     }
-    let nodes = cluster::start(sites).await;
-    until_brokers_are(&nodes[0], &[1, 2, 3]).await;
+    let nodes = cluster::start(hosts).await;
+    wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
     (nodes, links)
 }
 
 /// Creates two partitions led by brokers 1 and 3, with three replicas and `min.insync.replicas=2`.
-async fn two_partitions(nodes: &[TestNode]) -> Topic {
+async fn create_two_partitions(nodes: &[TestNode]) -> Topic {
     let replicas: [&[i32]; 2] = [&[1, 2, 3], &[3, 1, 2]];
     let topic = create_on(&nodes[0], "t", &replicas, &[("min.insync.replicas", "2")]).await;
     produce_until_acknowledged(&nodes[0], &topic, 0, "before").await;
@@ -50,8 +50,8 @@ async fn two_partitions(nodes: &[TestNode]) -> Topic {
 /// Asserts that both partitions regain a full ISR, accept writes and still have their first record.
 async fn assert_healed(nodes: &[TestNode], topic: &Topic) {
     for index in 0..2 {
-        until_isr_is(&nodes[1], topic, index, &[1, 2, 3]).await;
-        let leader = until("the partition has a leader", async || {
+        wait_for_isr(&nodes[1], topic, index, &[1, 2, 3]).await;
+        let leader = wait_for("the partition has a leader", async || {
             let (leader, _) = leader_and_isr(&nodes[1], topic, index).await?;
             usize::try_from(leader - 1).ok()
         });
@@ -65,71 +65,74 @@ async fn assert_healed(nodes: &[TestNode], topic: &Topic) {
 
 #[tokio::test]
 async fn broker_isolated_from_its_peers_leaves_the_isr_and_cannot_commit() {
-    let (nodes, links) = three_linked().await;
-    let topic = two_partitions(&nodes).await;
-    let lonely = &nodes[2];
+    let (nodes, links) = start_with_links().await;
+    let topic = create_two_partitions(&nodes).await;
+    let isolated = &nodes[2];
     for (id, peer) in [(1, &nodes[0]), (2, &nodes[1])] {
-        links.cut(3, peer.site().broker_port());
-        links.cut(id, lonely.site().broker_port());
+        links.block(3, peer.host().broker_port());
+        links.block(id, isolated.host().broker_port());
     }
 
     // Broker 3 falls behind with the first new record and leaves the ISR of the partition that it
     // follows.
     produce_until_acknowledged(&nodes[0], &topic, 0, "without 3").await;
-    until_isr_is(&nodes[0], &topic, 0, &[1, 2]).await;
+    wait_for_isr(&nodes[0], &topic, 0, &[1, 2]).await;
     // Broker 3's own partition has no followers, so the produce times out. The controllers are
     // reachable, so the ISR then shrinks below the minimum.
-    let waits_in_vain = produce(lonely, &topic, 1, "unanswered", SHORTLY).await;
-    assert_eq!(waits_in_vain.error_code, ErrorCode::RequestTimedOut);
-    until_isr_is(lonely, &topic, 1, &[3]).await;
+    let timed_out = produce(isolated, &topic, 1, "unanswered", SHORT_TIMEOUT).await;
+    assert_eq!(timed_out.error_code, ErrorCode::RequestTimedOut);
+    wait_for_isr(isolated, &topic, 1, &[3]).await;
     for _ in 0..3 {
-        let answer = produce(lonely, &topic, 1, "alone", SHORTLY).await;
-        assert_eq!(answer.error_code, ErrorCode::NotEnoughReplicas);
+        let response = produce(isolated, &topic, 1, "alone", SHORT_TIMEOUT).await;
+        assert_eq!(response.error_code, ErrorCode::NotEnoughReplicas);
     }
     // Its heartbeats still reach the controller, so it stays unfenced and remains the leader.
-    until_brokers_are(&nodes[0], &[1, 2, 3]).await;
+    wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
     assert_eq!(leader_and_isr(&nodes[0], &topic, 1).await, Some((3, vec![3])));
-    nodes.iter().for_each(|node| node.log().assert_nobody_was_fenced());
+    nodes.iter().for_each(|node| node.log().assert_no_fencing());
     // Both sides log the leader that they cannot reach.
-    let own = format!("127.0.0.1:{}", nodes[0].site().broker_port());
-    lonely.log().line(&["WARN", "fetching failed", "leader=1", &own]).await;
-    let theirs = format!("127.0.0.1:{}", lonely.site().broker_port());
-    nodes[0].log().line(&["WARN", "fetching failed", "leader=3", &theirs]).await;
+    let address_1 = format!("127.0.0.1:{}", nodes[0].host().broker_port());
+    isolated.log().wait_for_line(&["WARN", "replica fetch failed", "leader=1", &address_1]).await;
+    let address_3 = format!("127.0.0.1:{}", isolated.host().broker_port());
+    nodes[0].log().wait_for_line(&["WARN", "replica fetch failed", "leader=3", &address_3]).await;
 
-    links.mend_all();
+    links.restore_all();
     assert_healed(&nodes, &topic).await;
-    let alone = read(lonely, &topic, 1).await;
+    let alone = read(isolated, &topic, 1).await;
     assert!(!alone.contains(&"alone".to_owned()), "a rejected record is in the log: {alone:?}");
 }
 
 #[tokio::test]
 async fn broker_isolated_from_the_controllers_is_fenced_and_cannot_commit() {
-    let (nodes, links) = three_linked().await;
-    let topic = two_partitions(&nodes).await;
+    let (nodes, links) = start_with_links().await;
+    let topic = create_two_partitions(&nodes).await;
     let zombie = &nodes[2];
     for (id, other) in [(1, &nodes[0]), (2, &nodes[1])] {
-        links.cut(3, other.site().controller_port());
-        links.cut(id, zombie.site().controller_port());
+        links.block(3, other.host().controller_port());
+        links.block(id, zombie.host().controller_port());
     }
 
-    let leader = until_led_by_another(&nodes[0], &topic, 1, 3).await;
-    until_brokers_are(&nodes[0], &[1, 2]).await;
+    let leader = wait_for_new_leader(&nodes[0], &topic, 1, 3).await;
+    wait_for_brokers(&nodes[0], &[1, 2]).await;
     let active = usize::try_from(active_controller(&nodes[0]).await).unwrap();
-    nodes[active - 1].log().line(&["broker is silent, and fenced", "broker=3"]).await;
-    zombie.log().line(&["WARN", "heartbeat not answered"]).await;
+    nodes[active - 1]
+        .log()
+        .wait_for_line(&["fencing broker: heartbeat session expired", "broker=3"])
+        .await;
+    zombie.log().wait_for_line(&["WARN", "heartbeat to the controller failed"]).await;
 
     // The zombie's metadata is stale, and its followers have moved to the new leader.
     assert_eq!(leader_and_isr(zombie, &topic, 1).await, Some((3, vec![1, 2, 3])));
     for _ in 0..3 {
-        let answer = produce(zombie, &topic, 1, "zombie", SHORTLY).await;
-        assert_eq!(answer.error_code, ErrorCode::RequestTimedOut);
+        let response = produce(zombie, &topic, 1, "zombie", SHORT_TIMEOUT).await;
+        assert_eq!(response.error_code, ErrorCode::RequestTimedOut);
     }
     let leader = &nodes[usize::try_from(leader).unwrap() - 1];
     produce_until_acknowledged(leader, &topic, 1, "without 3").await;
     produce_until_acknowledged(&nodes[0], &topic, 0, "without 3").await;
 
-    links.mend_all();
-    until_brokers_are(&nodes[0], &[1, 2, 3]).await;
+    links.restore_all();
+    wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
     assert_healed(&nodes, &topic).await;
     let values = read(leader, &topic, 1).await;
     assert!(values.contains(&"without 3".to_owned()), "{values:?}");

@@ -27,7 +27,7 @@ use tokio::{
 };
 
 /// The response timeout, generous enough for a busy machine.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(20);
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// A topic's name and id.
 #[derive(Clone, Debug)]
@@ -102,7 +102,9 @@ impl Client {
 
     /// Reads the content of the next frame, or `None` if the connection closes first.
     pub(crate) async fn receive_frame(&mut self) -> Option<Bytes> {
-        timeout(ANSWER_TIME_MAX, self.read_frame()).await.expect("timed out waiting for a response")
+        timeout(RESPONSE_TIME_MAX, self.read_frame())
+            .await
+            .expect("timed out waiting for a response")
     }
 
     async fn read_frame(&mut self) -> Option<Bytes> {

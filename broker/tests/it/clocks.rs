@@ -9,14 +9,14 @@ use std::{
     time::Duration,
 };
 
-use client::door::{Clock, SystemClock};
+use client::env::{Clock, SystemClock};
 use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 
 use crate::{
     client::{Topic, produce_request},
     cluster::{
         self, active_controller, create_on, leader_and_isr, produce, produce_until_acknowledged,
-        read, until_brokers_are, until_isr_is, until_led_by_another,
+        read, wait_for_brokers, wait_for_isr, wait_for_new_leader,
     },
     node::TestNode,
     records::{batch_at, headers, now},
@@ -26,17 +26,17 @@ const TEN_MINUTES_MS: i64 = 600_000;
 
 /// The system clock plus an adjustable offset.
 #[derive(Clone, Debug, Default)]
-struct WrongClock {
+struct SkewedClock {
     offset_ms: Arc<AtomicI64>,
 }
 
-impl WrongClock {
+impl SkewedClock {
     fn set(&self, offset_ms: i64) {
         self.offset_ms.store(offset_ms, Ordering::Relaxed);
     }
 }
 
-impl Clock for WrongClock {
+impl Clock for SkewedClock {
     fn now(&self) -> Timestamp {
         Timestamp(SystemClock.now().0 + self.offset_ms.load(Ordering::Relaxed))
     }
@@ -44,22 +44,22 @@ impl Clock for WrongClock {
 
 /// Starts three nodes. Node 1's clock is ten minutes ahead, node 2's ten minutes behind, and node
 /// 3's correct.
-async fn three_wrong(settings: &[&str]) -> (Vec<TestNode>, Vec<WrongClock>) {
-    let mut sites = cluster::formatted(settings);
+async fn start_with_skewed_clocks(settings: &[&str]) -> (Vec<TestNode>, Vec<SkewedClock>) {
+    let mut hosts = cluster::formatted_hosts(settings);
     let mut clocks = Vec::new();
-    for (site, offset_ms) in sites.iter_mut().zip([TEN_MINUTES_MS, -TEN_MINUTES_MS, 0]) {
-        let clock = WrongClock::default();
+    for (host, offset_ms) in hosts.iter_mut().zip([TEN_MINUTES_MS, -TEN_MINUTES_MS, 0]) {
+        let clock = SkewedClock::default();
         clock.set(offset_ms);
         clocks.push(clock.clone());
-        site.set_doors(move |doors| doors.clock = Arc::new(clock.clone()));
+        host.override_env(move |env| env.clock = Arc::new(clock.clone()));
     }
-    let nodes = cluster::start(sites).await;
-    until_brokers_are(&nodes[0], &[1, 2, 3]).await;
+    let nodes = cluster::start(hosts).await;
+    wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
     (nodes, clocks)
 }
 
 /// Creates three partitions with three replicas each, led by brokers 1, 2 and 3.
-async fn led_by_each(nodes: &[TestNode], name: &str, configs: &[(&str, &str)]) -> Topic {
+async fn create_led_by_each(nodes: &[TestNode], name: &str, configs: &[(&str, &str)]) -> Topic {
     let replicas: [&[i32]; 3] = [&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
     let topic = create_on(&nodes[0], name, &replicas, configs).await;
     for (index, leader) in (0..).zip(nodes) {
@@ -75,21 +75,21 @@ async fn produce_at(
     timestamp: Timestamp,
 ) -> (ErrorCode, Option<String>) {
     let request = produce_request(-1, topic, &[(index, batch_at(timestamp, "timed"))]);
-    let mut answer = node.connect().await.call(13, &request).await;
-    let answer = answer.responses.remove(0).partition_responses.remove(0);
-    (answer.error_code, answer.error_message)
+    let mut response = node.connect().await.call(13, &request).await;
+    let response = response.responses.remove(0).partition_responses.remove(0);
+    (response.error_code, response.error_message)
 }
 
 #[tokio::test]
 async fn clock_skew_and_jumps_fence_no_broker_and_lose_no_record() {
     let settings = ["log.retention.check.interval.ms=100", "log.retention.hours=1"];
-    let (nodes, clocks) = three_wrong(&settings).await;
-    let topic = led_by_each(&nodes, "t", &[]).await;
+    let (nodes, clocks) = start_with_skewed_clocks(&settings).await;
+    let topic = create_led_by_each(&nodes, "t", &[]).await;
     let active = active_controller(&nodes[0]).await;
     for (id, node) in (1..).zip(&nodes).filter(|(id, _)| *id != active) {
         // Node 1 is ahead of both other nodes, and node 2 is behind both.
         let expected = if id == 1 || active == 2 { "ahead of" } else { "behind" };
-        node.log().line(&["WARN", "clock is", expected]).await;
+        node.log().wait_for_line(&["WARN", "clock is", expected]).await;
     }
     // Every clock jumps forward and back, including the active controller's.
     for offset_ms in [TEN_MINUTES_MS, -TEN_MINUTES_MS, 0] {
@@ -106,19 +106,19 @@ async fn clock_skew_and_jumps_fence_no_broker_and_lose_no_record() {
         let values = read(leader, &topic, index).await;
         assert!(values.iter().filter(|value| **value == "jump").count() >= 9, "{values:?}");
         assert_eq!(values[0], "first");
-        leader.log().assert_nobody_was_fenced();
+        leader.log().assert_no_fencing();
     }
     assert_eq!(active_controller(&nodes[2]).await, active);
 }
 
 #[tokio::test]
 async fn failover_to_a_leader_whose_clock_is_behind() {
-    let (mut nodes, _) = three_wrong(&[]).await;
+    let (mut nodes, _) = start_with_skewed_clocks(&[]).await;
     let configs = [("message.timestamp.type", "LogAppendTime")];
     let topic = create_on(&nodes[0], "t", &[&[1, 2]], &configs).await;
     produce_until_acknowledged(&nodes[0], &topic, 0, "ahead").await;
-    let site = nodes.remove(0).kill().await;
-    assert_eq!(until_led_by_another(&nodes[0], &topic, 0, 1).await, 2);
+    let host = nodes.remove(0).kill().await;
+    assert_eq!(wait_for_new_leader(&nodes[0], &topic, 0, 1).await, 2);
     produce_until_acknowledged(&nodes[0], &topic, 0, "behind").await;
 
     // Each batch has its leader's time, so timestamps go backwards while offsets increase.
@@ -130,15 +130,15 @@ async fn failover_to_a_leader_whose_clock_is_behind() {
     assert!(last.max_timestamp.0 < now().0 - TEN_MINUTES_MS / 2);
     assert!(last.base_offset > first.base_offset);
 
-    nodes.insert(0, site.start().await);
-    until_isr_is(&nodes[1], &topic, 0, &[1, 2]).await;
+    nodes.insert(0, host.start().await);
+    wait_for_isr(&nodes[1], &topic, 0, &[1, 2]).await;
 }
 
 #[tokio::test]
 async fn leader_validates_timestamps_against_its_own_clock() {
-    let (nodes, _) = three_wrong(&[]).await;
+    let (nodes, _) = start_with_skewed_clocks(&[]).await;
     // The default allows timestamps up to an hour ahead, so a skew of ten minutes passes.
-    let lenient = led_by_each(&nodes, "lenient", &[]).await;
+    let lenient = create_led_by_each(&nodes, "lenient", &[]).await;
     let strict = [("message.timestamp.after.max.ms", "60000")];
     let strict = create_on(&nodes[0], "strict", &[&[1, 2, 3], &[2, 3, 1]], &strict).await;
     produce_until_acknowledged(&nodes[0], &strict, 0, "behind its leader").await;
@@ -151,8 +151,8 @@ async fn leader_validates_timestamps_against_its_own_clock() {
     assert!(message.starts_with(&expected), "{message}");
 
     // Followers replicate the leader's batches without validating timestamps.
-    until_isr_is(&nodes[0], &strict, 0, &[1, 2, 3]).await;
-    let answer = produce(&nodes[0], &strict, 0, "again", Duration::from_secs(20)).await;
-    assert_eq!(answer.error_code, ErrorCode::None);
-    nodes.iter().for_each(|node| node.log().assert_nobody_was_fenced());
+    wait_for_isr(&nodes[0], &strict, 0, &[1, 2, 3]).await;
+    let response = produce(&nodes[0], &strict, 0, "again", Duration::from_secs(20)).await;
+    assert_eq!(response.error_code, ErrorCode::None);
+    nodes.iter().for_each(|node| node.log().assert_no_fencing());
 }

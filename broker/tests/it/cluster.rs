@@ -20,11 +20,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     client::{Topic, fetch_request, only_partition, produce_request},
-    node::{Site, TestNode},
+    node::{Host, TestNode},
     records::{batch, values},
 };
 
-pub(crate) const CLUSTER: &str = "4L6g3nShT-eMCtK--X86sw";
+pub(crate) const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 
 /// The limit for a cluster change on a busy machine. It spans several broker session timeouts.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(90);
@@ -34,38 +34,38 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Creates unformatted hosts for the combined broker/controller nodes 1, 2 and 3. `settings`
 /// override the test defaults.
-pub(crate) fn sites(settings: &[&str]) -> Vec<Site> {
-    let mut sites: Vec<_> = (0..3).map(|_| Site::new(settings)).collect();
-    let voters: Vec<_> = (1..).zip(&sites).map(|(id, site)| voter(id, site)).collect();
+pub(crate) fn three_hosts(settings: &[&str]) -> Vec<Host> {
+    let mut hosts: Vec<_> = (0..3).map(|_| Host::new(settings)).collect();
+    let voters: Vec<_> = (1..).zip(&hosts).map(|(id, host)| voter(id, host)).collect();
     let voters = format!("controller.quorum.voters={}", voters.join(","));
-    for (id, site) in (1..).zip(&mut sites) {
-        site.set(&format!("node.id={id}"));
-        site.set(&voters);
+    for (id, host) in (1..).zip(&mut hosts) {
+        host.set(&format!("node.id={id}"));
+        host.set(&voters);
     }
-    sites
+    hosts
 }
 
 /// Formats one entry of `controller.quorum.voters`.
-pub(crate) fn voter(id: i32, site: &Site) -> String {
-    format!("{id}@127.0.0.1:{}", site.controller_port())
+pub(crate) fn voter(id: i32, host: &Host) -> String {
+    format!("{id}@127.0.0.1:{}", host.controller_port())
 }
 
 /// Creates three hosts and formats them.
-pub(crate) fn formatted(settings: &[&str]) -> Vec<Site> {
-    let sites = sites(settings);
-    format(&sites);
-    sites
+pub(crate) fn formatted_hosts(settings: &[&str]) -> Vec<Host> {
+    let hosts = three_hosts(settings);
+    format(&hosts);
+    hosts
 }
 
-pub(crate) fn format(sites: &[Site]) {
-    for site in sites {
-        site.format(CLUSTER, &InitialControllers::Configured).unwrap();
+pub(crate) fn format(hosts: &[Host]) {
+    for host in hosts {
+        host.format(CLUSTER_ID, &InitialControllers::Configured).unwrap();
     }
 }
 
 /// Starts nodes concurrently, because a node's start waits for the quorum.
-pub(crate) async fn start(sites: Vec<Site>) -> Vec<TestNode> {
-    let starting: Vec<_> = sites.into_iter().map(|site| tokio::spawn(site.start())).collect();
+pub(crate) async fn start(hosts: Vec<Host>) -> Vec<TestNode> {
+    let starting: Vec<_> = hosts.into_iter().map(|host| tokio::spawn(host.start())).collect();
     let mut nodes = Vec::new();
     for node in starting {
         nodes.push(node.await.unwrap());
@@ -73,35 +73,35 @@ pub(crate) async fn start(sites: Vec<Site>) -> Vec<TestNode> {
     nodes
 }
 
-pub(crate) async fn three(settings: &[&str]) -> Vec<TestNode> {
-    start(formatted(settings)).await
+pub(crate) async fn start_three(settings: &[&str]) -> Vec<TestNode> {
+    start(formatted_hosts(settings)).await
 }
 
 /// Waits until the node's Metadata response lists exactly `brokers`. Returns the time waited.
-pub(crate) async fn until_brokers_are(node: &TestNode, brokers: &[i32]) -> Duration {
-    let began = Instant::now();
+pub(crate) async fn wait_for_brokers(node: &TestNode, brokers: &[i32]) -> Duration {
+    let started_at = Instant::now();
     let mut client = node.connect().await;
     loop {
-        let answer = client.call(12, &MetadataRequest::default()).await;
-        let live: Vec<_> = answer.brokers.iter().map(|broker| broker.node_id).collect();
+        let response = client.call(12, &MetadataRequest::default()).await;
+        let live: Vec<_> = response.brokers.iter().map(|broker| broker.node_id).collect();
         if live == brokers.iter().copied().map(BrokerId).collect::<Vec<_>>() {
-            return began.elapsed();
+            return started_at.elapsed();
         }
-        assert!(began.elapsed() < WAIT_MAX, "expected brokers {brokers:?}, found {live:?}");
+        assert!(started_at.elapsed() < WAIT_MAX, "expected brokers {brokers:?}, found {live:?}");
         sleep(Duration::from_millis(5)).await;
     }
 }
 
 /// Calls `poll` until it returns a value. Panics after `CHANGE_TIME_MAX`.
-pub(crate) async fn until<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
+pub(crate) async fn wait_for<T>(condition: &str, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + CHANGE_TIME_MAX;
     loop {
-        if let Some(answer) = ask().await {
-            return answer;
+        if let Some(value) = poll().await {
+            return value;
         }
         assert!(
             Instant::now() < deadline,
-            "timed out after {CHANGE_TIME_MAX:?} waiting until {what}"
+            "timed out after {CHANGE_TIME_MAX:?} waiting until {condition}"
         );
         sleep(Duration::from_millis(20)).await;
     }
@@ -130,12 +130,12 @@ pub(crate) async fn create_on(
         configs: configs.iter().map(config).collect(),
     };
     let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-    until("a controller creates the topic", async || {
+    wait_for("a controller creates the topic", async || {
         let created = node.connect().await.call(7, &request).await.topics.remove(0);
         match created.error_code {
             ErrorCode::None => Some(Topic { name: created.name, id: created.topic_id }),
             // An earlier attempt created the topic just before a controller failover.
-            ErrorCode::TopicAlreadyExists => find(node, name).await,
+            ErrorCode::TopicAlreadyExists => find_topic(node, name).await,
             ErrorCode::NotController | ErrorCode::RequestTimedOut => None,
             error => panic!("{error}: {:?}", created.error_message),
         }
@@ -144,7 +144,7 @@ pub(crate) async fn create_on(
 }
 
 /// Looks up a topic by name in the node's metadata.
-async fn find(node: &TestNode, name: &str) -> Option<Topic> {
+async fn find_topic(node: &TestNode, name: &str) -> Option<Topic> {
     let topic = MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
     let request = MetadataRequest {
         topics: Some(vec![topic]),
@@ -163,8 +163,8 @@ pub(crate) async fn leader_and_isr(
 ) -> Option<(i32, Vec<i32>)> {
     let topic = MetadataRequestTopic { topic_id: topic.id, name: None };
     let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
-    let answer = node.connect().await.call(12, &request).await;
-    let partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
+    let response = node.connect().await.call(12, &request).await;
+    let partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
     let partition = partitions.into_iter().find(|found| found.partition_index.0 == index)?;
     let mut isr: Vec<_> = partition.isr_nodes.iter().map(|broker| broker.0).collect();
     isr.sort_unstable();
@@ -172,8 +172,8 @@ pub(crate) async fn leader_and_isr(
 }
 
 /// Waits until the node's metadata has the expected ISR.
-pub(crate) async fn until_isr_is(node: &TestNode, topic: &Topic, index: i32, expected: &[i32]) {
-    until(&format!("{expected:?} is the ISR of {}-{index}", topic.name), async || {
+pub(crate) async fn wait_for_isr(node: &TestNode, topic: &Topic, index: i32, expected: &[i32]) {
+    wait_for(&format!("{expected:?} is the ISR of {}-{index}", topic.name), async || {
         let (_, isr) = leader_and_isr(node, topic, index).await?;
         (isr == expected).then_some(())
     })
@@ -181,15 +181,15 @@ pub(crate) async fn until_isr_is(node: &TestNode, topic: &Topic, index: i32, exp
 }
 
 /// Waits until the node's metadata has a leader other than `old_leader`, and returns its id.
-pub(crate) async fn until_led_by_another(
+pub(crate) async fn wait_for_new_leader(
     node: &TestNode,
     topic: &Topic,
     index: i32,
-    than: i32,
+    old_leader: i32,
 ) -> i32 {
-    until(&format!("{}-{index} has a leader other than {than}", topic.name), async || {
+    wait_for(&format!("{}-{index} has a leader other than {old_leader}", topic.name), async || {
         let (leader, _) = leader_and_isr(node, topic, index).await?;
-        (leader >= 0 && leader != than).then_some(leader)
+        (leader >= 0 && leader != old_leader).then_some(leader)
     })
     .await
 }
@@ -204,8 +204,8 @@ pub(crate) async fn produce(
 ) -> PartitionProduceResponse {
     let mut request = produce_request(-1, topic, &[(index, batch(&[value]))]);
     request.timeout_ms = i32::try_from(time.as_millis()).unwrap();
-    let mut answer = node.connect().await.call(13, &request).await;
-    answer.responses.remove(0).partition_responses.remove(0)
+    let mut response = node.connect().await.call(13, &request).await;
+    response.responses.remove(0).partition_responses.remove(0)
 }
 
 /// Retries an acks=all produce until it succeeds. Failed attempts may leave duplicates in the log.
@@ -215,11 +215,11 @@ pub(crate) async fn produce_until_acknowledged(
     index: i32,
     value: &str,
 ) {
-    until(
+    wait_for(
         &format!("{value} is acknowledged by the leader of {}-{index}", topic.name),
         async || {
-            let answer = produce(node, topic, index, value, Duration::from_secs(5)).await;
-            answer.error_code.is_none().then_some(())
+            let response = produce(node, topic, index, value, Duration::from_secs(5)).await;
+            response.error_code.is_none().then_some(())
         },
     )
     .await;
@@ -227,19 +227,22 @@ pub(crate) async fn produce_until_acknowledged(
 
 /// Like `produce_until_acknowledged`, but looks up the leader on `metadata_node` before each
 /// attempt. Returns the leader's id.
-pub(crate) async fn produce_to_whoever_leads(
+pub(crate) async fn produce_to_current_leader(
     nodes: &[TestNode],
-    known_by: &TestNode,
+    metadata_node: &TestNode,
     topic: &Topic,
     index: i32,
     value: &str,
 ) -> i32 {
-    until(&format!("{value} is acknowledged by any leader of {}-{index}", topic.name), async || {
-        let (leader, _) = leader_and_isr(known_by, topic, index).await?;
-        let node = nodes.get(usize::try_from(leader - 1).ok()?)?;
-        let answer = produce(node, topic, index, value, Duration::from_secs(5)).await;
-        answer.error_code.is_none().then_some(leader)
-    })
+    wait_for(
+        &format!("{value} is acknowledged by any leader of {}-{index}", topic.name),
+        async || {
+            let (leader, _) = leader_and_isr(metadata_node, topic, index).await?;
+            let node = nodes.get(usize::try_from(leader - 1).ok()?)?;
+            let response = produce(node, topic, index, value, Duration::from_secs(5)).await;
+            response.error_code.is_none().then_some(leader)
+        },
+    )
     .await
 }
 
@@ -258,9 +261,9 @@ pub(crate) async fn active_controller(node: &TestNode) -> i32 {
         partitions: vec![DescribeQuorumPartition::default()],
     };
     let request = DescribeQuorumRequest { topics: vec![topic] };
-    until("a controller is active", async || {
-        let answer = node.connect().await.call(2, &request).await;
-        let leader = answer.topics.first()?.partitions.first()?.leader_id.0;
+    wait_for("a controller is active", async || {
+        let response = node.connect().await.call(2, &request).await;
+        let leader = response.topics.first()?.partitions.first()?.leader_id.0;
         (leader > 0).then_some(leader)
     })
     .await

@@ -18,7 +18,7 @@ use protocol::{
 
 use crate::{
     client::{Client, Topic},
-    groups::{ALONE, commit_as_nobody, until_coordinated},
+    groups::{SINGLE_NODE, commit_as_non_member, wait_for_coordinator},
     node::TestNode,
 };
 
@@ -31,32 +31,32 @@ async fn commit(client: &mut Client, group: &str, topic: &Topic, partitions: &[i
         committed_metadata: Some(format!("said by {group}")),
     };
     let partitions = partitions.iter().map(partition).collect();
-    let answered = commit_as_nobody(client, group, topic, partitions).await.partitions;
-    assert!(answered.iter().all(|partition| partition.error_code.is_none()), "{answered:?}");
+    let results = commit_as_non_member(client, group, topic, partitions).await.partitions;
+    assert!(results.iter().all(|partition| partition.error_code.is_none()), "{results:?}");
 }
 
 /// Returns each partition's index, committed offset, leader epoch and metadata.
-fn told(group: &OffsetFetchResponseGroup) -> Vec<(i32, i64, i32, &str)> {
+fn committed(group: &OffsetFetchResponseGroup) -> Vec<(i32, i64, i32, &str)> {
     assert_eq!(group.error_code, ErrorCode::None);
     let partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
-    let told = partitions.map(|partition| {
-        let said = partition.metadata.as_deref().unwrap();
+    let rows = partitions.map(|partition| {
+        let metadata = partition.metadata.as_deref().unwrap();
         let (offset, epoch) = (partition.committed_offset.0, partition.committed_leader_epoch.0);
-        (partition.partition_index.0, offset, epoch, said)
+        (partition.partition_index.0, offset, epoch, metadata)
     });
-    told.collect()
+    rows.collect()
 }
 
 #[tokio::test]
 async fn offset_fetch_returns_offsets_and_metadata_of_several_groups() {
-    let node = TestNode::start(ALONE).await;
+    let node = TestNode::start(SINGLE_NODE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 2, &[]).await;
     for (group, offset) in [("g", 7), ("h", 8)] {
-        until_coordinated(&mut client, group).await;
+        wait_for_coordinator(&mut client, group).await;
         commit(&mut client, group, &topic, &[1], offset).await;
     }
-    let asked = |group: &str| OffsetFetchRequestGroup {
+    let request_group = |group: &str| OffsetFetchRequestGroup {
         group_id: GroupId::from(group),
         topics: Some(vec![OffsetFetchRequestTopic {
             name: topic.name.clone(),
@@ -66,7 +66,7 @@ async fn offset_fetch_returns_offsets_and_metadata_of_several_groups() {
         ..Default::default()
     };
     let request = OffsetFetchRequest {
-        groups: vec![asked("g"), asked("h"), asked("g")],
+        groups: vec![request_group("g"), request_group("h"), request_group("g")],
         require_stable: true,
         ..Default::default()
     };
@@ -74,17 +74,17 @@ async fn offset_fetch_returns_offsets_and_metadata_of_several_groups() {
     // A group that is requested twice appears once in the response.
     let names: Vec<_> = found.iter().map(|group| group.group_id.as_str()).collect();
     assert_eq!(names, ["g", "h"]);
-    assert_eq!(told(&found[0]), [(0, -1, -1, ""), (1, 7, 0, "said by g")]);
-    assert_eq!(told(&found[1]), [(0, -1, -1, ""), (1, 8, 0, "said by h")]);
+    assert_eq!(committed(&found[0]), [(0, -1, -1, ""), (1, 7, 0, "said by g")]);
+    assert_eq!(committed(&found[1]), [(0, -1, -1, ""), (1, 8, 0, "said by h")]);
 }
 
 #[tokio::test]
 async fn group_is_deleted_when_its_tombstones_exceed_one_batch() {
     const PARTITIONS: i32 = 60;
-    let node = TestNode::start(&[ALONE, &["message.max.bytes=1000"]].concat()).await;
+    let node = TestNode::start(&[SINGLE_NODE, &["message.max.bytes=1000"]].concat()).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", PARTITIONS, &[]).await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     for index in 0..PARTITIONS {
         commit(&mut client, "g", &topic, &[index], 5).await;
     }
@@ -93,18 +93,18 @@ async fn group_is_deleted_when_its_tombstones_exceed_one_batch() {
     assert_eq!(deleted.results[0].error_code, ErrorCode::None);
     let all = OffsetFetchRequestGroup { group_id: GroupId::from("g"), ..Default::default() };
     let request = OffsetFetchRequest { groups: vec![all], ..Default::default() };
-    assert_eq!(told(&client.call(9, &request).await.groups[0]), []);
+    assert_eq!(committed(&client.call(9, &request).await.groups[0]), []);
 }
 
 #[tokio::test]
 async fn offset_delete_removes_only_the_requested_partitions() {
-    let node = TestNode::start(ALONE).await;
+    let node = TestNode::start(SINGLE_NODE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 3, &[]).await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     commit(&mut client, "g", &topic, &[0, 1, 2], 5).await;
 
-    let named = |name: &str, partitions: &[i32]| OffsetDeleteRequestTopic {
+    let request_topic = |name: &str, partitions: &[i32]| OffsetDeleteRequestTopic {
         name: name.into(),
         partitions: partitions
             .iter()
@@ -113,24 +113,32 @@ async fn offset_delete_removes_only_the_requested_partitions() {
     };
     let request = OffsetDeleteRequest {
         group_id: GroupId::from("g"),
-        topics: vec![named("t", &[0, 7]), named("nobody-created-this", &[0]), named("t", &[2])],
+        topics: vec![
+            request_topic("t", &[0, 7]),
+            request_topic("nobody-created-this", &[0]),
+            request_topic("t", &[2]),
+        ],
     };
     let deleted = client.call(0, &request).await;
     assert_eq!(deleted.error_code, ErrorCode::None);
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for topic in &deleted.topics {
         for partition in &topic.partitions {
-            answers.push((topic.name.as_str(), partition.partition_index.0, partition.error_code));
+            responses.push((
+                topic.name.as_str(),
+                partition.partition_index.0,
+                partition.error_code,
+            ));
         }
     }
-    answers.sort_unstable_by_key(|(topic, partition, _)| (*topic, *partition));
+    responses.sort_unstable_by_key(|(topic, partition, _)| (*topic, *partition));
     let unknown = ErrorCode::UnknownTopicOrPartition;
     let expected =
         [("nobody-created-this", 0, unknown), ("t", 0, ErrorCode::None), ("t", 2, ErrorCode::None)];
-    assert_eq!(answers, [&expected[..], &[("t", 7, unknown)]].concat());
+    assert_eq!(responses, [&expected[..], &[("t", 7, unknown)]].concat());
 
     let all = OffsetFetchRequestGroup { group_id: GroupId::from("g"), ..Default::default() };
     let request = OffsetFetchRequest { groups: vec![all], ..Default::default() };
-    let left = client.call(9, &request).await.groups.remove(0);
-    assert_eq!(told(&left), [(1, 5, 0, "said by g")]);
+    let remaining = client.call(9, &request).await.groups.remove(0);
+    assert_eq!(committed(&remaining), [(1, 5, 0, "said by g")]);
 }

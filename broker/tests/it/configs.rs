@@ -74,13 +74,13 @@ pub(crate) async fn alter(
 
 /// Produces until the response has the expected error code. A config change is acknowledged when it
 /// commits, and the broker applies it shortly after.
-async fn until_answered(client: &mut Client, topic: &Topic, bytes: usize, expected: ErrorCode) {
-    let answered = async {
+async fn produce_until(client: &mut Client, topic: &Topic, bytes: usize, expected: ErrorCode) {
+    let retries = async {
         while client.produce(topic, batch_of_size(bytes)).await.error_code != expected {
             sleep(Duration::from_millis(5)).await;
         }
     };
-    timeout(Duration::from_secs(10), answered).await.unwrap();
+    timeout(Duration::from_secs(10), retries).await.unwrap();
 }
 
 #[tokio::test]
@@ -125,8 +125,8 @@ async fn broker_configs_are_described() {
     assert_eq!(partitions.value.as_deref(), Some("3"));
     assert_eq!(partitions.config_source, SOURCE_STATIC_BROKER);
     assert!(partitions.read_only);
-    let everywhere = describe(&mut client, 4, RESOURCE_BROKER, "", None).await;
-    assert_eq!(everywhere.error_code, ErrorCode::None);
+    let cluster_default = describe(&mut client, 4, RESOURCE_BROKER, "", None).await;
+    assert_eq!(cluster_default.error_code, ErrorCode::None);
 }
 
 #[tokio::test]
@@ -157,8 +157,8 @@ async fn altered_config_takes_effect_and_survives_a_restart() {
         let changed = alter(&mut client, version, RESOURCE_TOPIC, "t", (limit, SET, Some(bytes)));
         assert_eq!(changed.await, ErrorCode::None);
     }
-    until_answered(&mut client, &topic, 2000, ErrorCode::MessageTooLarge).await;
-    until_answered(&mut client, &topic, 1500, ErrorCode::None).await;
+    produce_until(&mut client, &topic, 2000, ErrorCode::MessageTooLarge).await;
+    produce_until(&mut client, &topic, 1500, ErrorCode::None).await;
 
     let node = node.restart().await;
     let mut client = node.connect().await;
@@ -166,7 +166,7 @@ async fn altered_config_takes_effect_and_survives_a_restart() {
     assert_eq!(refused.error_code, ErrorCode::MessageTooLarge);
     let changed = alter(&mut client, 1, RESOURCE_TOPIC, "t", (limit, DELETE, None)).await;
     assert_eq!(changed, ErrorCode::None);
-    until_answered(&mut client, &topic, 2000, ErrorCode::None).await;
+    produce_until(&mut client, &topic, 2000, ErrorCode::None).await;
 }
 
 #[tokio::test]
@@ -176,7 +176,7 @@ async fn cluster_wide_broker_config_is_the_topic_default() {
     let topic = client.create_topic("t", 1, &[]).await;
     let change = ("message.max.bytes", SET, Some("1000"));
     assert_eq!(alter(&mut client, 1, RESOURCE_BROKER, "", change).await, ErrorCode::None);
-    until_answered(&mut client, &topic, 2000, ErrorCode::MessageTooLarge).await;
+    produce_until(&mut client, &topic, 2000, ErrorCode::MessageTooLarge).await;
 }
 
 #[tokio::test]

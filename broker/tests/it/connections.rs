@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::{
     client::{encode, fetch_request, frame, only_partition},
-    groups::{join, until_coordinated},
+    groups::{join, wait_for_coordinator},
     node::TestNode,
 };
 
@@ -22,7 +22,7 @@ async fn connections_per_ip_are_limited() {
     first.assert_served().await;
     second.assert_served().await;
     assert!(node.connect().await.is_closed().await);
-    node.log().line(&["WARN", "limit=2", "max.connections.per.ip"]).await;
+    node.log().wait_for_line(&["WARN", "limit=2", "max.connections.per.ip"]).await;
     first.assert_served().await;
     drop(second);
     // The broker notices the closed connection asynchronously, so retry.
@@ -47,7 +47,7 @@ async fn new_connections_wait_at_max_connections() {
     let mut third = node.connect().await;
     let id = third.send(13, &MetadataRequest::default()).await;
     assert!(third.is_silent_for(Duration::from_millis(60)).await);
-    node.log().line(&["WARN", "limit=2", "max.connections"]).await;
+    node.log().wait_for_line(&["WARN", "limit=2", "max.connections"]).await;
     drop(first);
     third.receive::<MetadataRequest>(13, id).await;
     second.assert_served().await;
@@ -61,31 +61,31 @@ async fn idle_connection_is_closed_unless_a_request_is_pending() {
         "group.initial.rebalance.delay.ms=1200",
     ];
     let node = TestNode::start(&settings).await;
-    let mut silent = node.connect().await;
-    silent.assert_served().await;
-    let mut waits = node.connect().await;
-    until_coordinated(&mut waits, "g").await;
+    let mut idle = node.connect().await;
+    idle.assert_served().await;
+    let mut waiting = node.connect().await;
+    wait_for_coordinator(&mut waiting, "g").await;
     // JoinGroup v3 is the last version without the MEMBER_ID_REQUIRED round trip.
-    let id = waits.send(3, &join("g")).await;
-    assert!(silent.is_closed().await);
-    let joined = waits.receive::<JoinGroupRequest>(3, id).await;
+    let id = waiting.send(3, &join("g")).await;
+    assert!(idle.is_closed().await);
+    let joined = waiting.receive::<JoinGroupRequest>(3, id).await;
     assert_eq!(joined.error_code, ErrorCode::None);
 }
 
 #[tokio::test]
 async fn shutdown_completes_pending_fetches_promptly() {
     let node = TestNode::start(&[]).await;
-    let (mut silent, mut waits) = (node.connect().await, node.connect().await);
-    let topic = waits.create_topic("t", 1, &[]).await;
-    silent.assert_served().await;
+    let (mut idle, mut waiting) = (node.connect().await, node.connect().await);
+    let topic = waiting.create_topic("t", 1, &[]).await;
+    idle.assert_served().await;
     let request =
         FetchRequest { max_wait_ms: 15_000, min_bytes: 1, ..fetch_request(&topic, &[(0, 0)]) };
-    let id = waits.send(18, &request).await;
-    assert!(waits.is_silent_for(Duration::from_millis(60)).await);
-    let begun = Instant::now();
+    let id = waiting.send(18, &request).await;
+    assert!(waiting.is_silent_for(Duration::from_millis(60)).await);
+    let started_at = Instant::now();
     node.stop().await;
-    assert!(begun.elapsed() < Duration::from_secs(4), "{:?}", begun.elapsed());
-    only_partition(waits.receive::<FetchRequest>(18, id).await);
-    assert!(waits.is_closed().await);
-    assert!(silent.is_closed().await);
+    assert!(started_at.elapsed() < Duration::from_secs(4), "{:?}", started_at.elapsed());
+    only_partition(waiting.receive::<FetchRequest>(18, id).await);
+    assert!(waiting.is_closed().await);
+    assert!(idle.is_closed().await);
 }

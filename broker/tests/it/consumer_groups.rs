@@ -16,11 +16,11 @@ use protocol::{
 
 use crate::{
     client::{Client, Topic},
-    groups::{ALONE, until_coordinated},
+    groups::{SINGLE_NODE, wait_for_coordinator},
     node::TestNode,
 };
 
-fn joining(member_id: &str) -> ConsumerGroupHeartbeatRequest {
+fn join_heartbeat(member_id: &str) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {
         group_id: GroupId::from("g"),
         member_id: MemberId::from(member_id),
@@ -32,7 +32,7 @@ fn joining(member_id: &str) -> ConsumerGroupHeartbeatRequest {
 }
 
 /// Builds a follow-up heartbeat that reports no change except the owned partitions.
-fn staying(
+fn next_heartbeat(
     before: &ConsumerGroupHeartbeatResponse,
     owned: Option<Vec<TopicPartitions>>,
 ) -> ConsumerGroupHeartbeatRequest {
@@ -63,28 +63,28 @@ async fn describe(client: &mut Client) -> DescribedGroup {
 
 #[tokio::test]
 async fn heartbeats_reconcile_the_assignment() {
-    let node = TestNode::start(ALONE).await;
+    let node = TestNode::start(SINGLE_NODE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 4, &[]).await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
 
-    let first = client.call(1, &joining("first")).await;
+    let first = client.call(1, &join_heartbeat("first")).await;
     assert_eq!(first.error_code, ErrorCode::None, "{:?}", first.error_message);
     assert_eq!(partitions(&first), Some(vec![0, 1, 2, 3]));
     // In version 0 the coordinator generates the member id.
-    let second = client.call(0, &joining("")).await;
+    let second = client.call(0, &join_heartbeat("")).await;
     assert_ne!(second.member_id.clone().unwrap(), MemberId::default());
     assert_eq!(partitions(&second), Some(vec![]));
 
     // The first member owns every partition, and must revoke half of them.
     let all = owned(&topic, &[0, 1, 2, 3]);
-    let first = client.call(1, &staying(&first, all)).await;
+    let first = client.call(1, &next_heartbeat(&first, all)).await;
     let kept = partitions(&first).unwrap();
     assert_eq!(kept.len(), 2);
-    let first = client.call(1, &staying(&first, owned(&topic, &kept))).await;
-    let second = client.call(0, &staying(&second, None)).await;
-    let given = partitions(&second).unwrap();
-    let mut both = [kept, given].concat();
+    let first = client.call(1, &next_heartbeat(&first, owned(&topic, &kept))).await;
+    let second = client.call(0, &next_heartbeat(&second, None)).await;
+    let assigned = partitions(&second).unwrap();
+    let mut both = [kept, assigned].concat();
     both.sort_unstable();
     assert_eq!(both, [0, 1, 2, 3]);
     assert_eq!(first.member_epoch, second.member_epoch);
@@ -98,18 +98,18 @@ async fn heartbeats_reconcile_the_assignment() {
 
 #[tokio::test]
 async fn added_partition_is_assigned_in_a_later_heartbeat() {
-    let node = TestNode::start(ALONE).await;
+    let node = TestNode::start(SINGLE_NODE).await;
     let mut client = node.connect().await;
     client.create_topic("t", 1, &[]).await;
-    until_coordinated(&mut client, "g").await;
-    let mut member = client.call(1, &joining("first")).await;
+    wait_for_coordinator(&mut client, "g").await;
+    let mut member = client.call(1, &join_heartbeat("first")).await;
     assert_eq!(partitions(&member), Some(vec![0]));
     let more = CreatePartitionsTopic { name: "t".into(), count: 2, assignments: None };
     let request =
         CreatePartitionsRequest { topics: vec![more], timeout_ms: 10_000, ..Default::default() };
     assert_eq!(client.call(3, &request).await.results[0].error_code, ErrorCode::None);
     for _ in 0..1000 {
-        member = client.call(1, &staying(&member, None)).await;
+        member = client.call(1, &next_heartbeat(&member, None)).await;
         if partitions(&member) == Some(vec![0, 1]) {
             return;
         }
@@ -119,11 +119,11 @@ async fn added_partition_is_assigned_in_a_later_heartbeat() {
 
 #[tokio::test]
 async fn offset_fetch_validates_member_id_and_epoch() {
-    let node = TestNode::start(ALONE).await;
+    let node = TestNode::start(SINGLE_NODE).await;
     let mut client = node.connect().await;
     client.create_topic("t", 1, &[]).await;
-    until_coordinated(&mut client, "g").await;
-    let member = client.call(1, &joining("first")).await;
+    wait_for_coordinator(&mut client, "g").await;
+    let member = client.call(1, &join_heartbeat("first")).await;
     let epoch = member.member_epoch;
     for (name, epoch, expected) in [
         (None, MemberEpoch(-1), ErrorCode::None),
@@ -144,10 +144,10 @@ async fn offset_fetch_validates_member_id_and_epoch() {
 
 #[tokio::test]
 async fn consumer_protocol_needs_the_feature_and_the_broker_config() {
-    let node = TestNode::start(ALONE).await;
+    let node = TestNode::start(SINGLE_NODE).await;
     let mut client = node.connect().await;
     client.create_topic("t", 1, &[]).await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     for (level, upgrade_type, expected) in
         [(0, SAFE_DOWNGRADE, ErrorCode::UnsupportedVersion), (1, UPGRADE, ErrorCode::None)]
     {
@@ -159,10 +159,13 @@ async fn consumer_protocol_needs_the_feature_and_the_broker_config() {
         };
         let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
         assert_eq!(client.call(2, &request).await.error_code, ErrorCode::None);
-        assert_eq!(client.call(1, &joining("first")).await.error_code, expected);
+        assert_eq!(client.call(1, &join_heartbeat("first")).await.error_code, expected);
     }
-    let classic_alone = [ALONE, &["group.coordinator.rebalance.protocols=classic"]].concat();
-    let node = TestNode::start(&classic_alone).await;
+    let classic_only = [SINGLE_NODE, &["group.coordinator.rebalance.protocols=classic"]].concat();
+    let node = TestNode::start(&classic_only).await;
     let mut client = node.connect().await;
-    assert_eq!(client.call(1, &joining("first")).await.error_code, ErrorCode::UnsupportedVersion);
+    assert_eq!(
+        client.call(1, &join_heartbeat("first")).await.error_code,
+        ErrorCode::UnsupportedVersion
+    );
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::{
-    cluster::{create_on, leader_and_isr, three, until, until_brokers_are},
+    cluster::{create_on, leader_and_isr, start_three, wait_for, wait_for_brokers},
     node::{TestNode, files},
 };
 
@@ -26,27 +26,27 @@ async fn sole_controller_with_a_damaged_store_never_starts() {
     for name in ["damaged", "later"] {
         node.connect().await.create_topic(name, 1, &[]).await;
     }
-    let mut site = node.kill().await;
-    flip_bit_in_topic(&site.metadata_dir(), "damaged");
+    let mut host = node.kill().await;
+    flip_bit_in_topic(&host.metadata_dir(), "damaged");
     for _ in 0..2 {
-        let Err((same, error)) = site.try_start().await else {
+        let Err((same, error)) = host.try_start().await else {
             panic!("the node started on a damaged store")
         };
         assert!(error.to_string().contains("restore the directory from a backup"), "{error}");
-        site = same;
+        host = same;
     }
 }
 
 #[tokio::test]
 async fn voter_with_a_damaged_store_catches_up_and_votes_again() {
-    let mut nodes = three(&[]).await;
-    until_brokers_are(&nodes[0], &[1, 2, 3]).await;
+    let mut nodes = start_three(&[]).await;
+    wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
     let topic = create_on(&nodes[0], "damaged", &[&[1, 2, 3]], &[]).await;
-    until("node 3 has the topic", async || leader_and_isr(&nodes[2], &topic, 0).await).await;
-    let site = nodes.pop().unwrap().kill().await;
-    flip_bit_in_topic(&site.metadata_dir(), "damaged");
-    nodes.push(site.start().await);
-    nodes[2].log().line(&["votes from now on"]).await;
+    wait_for("node 3 has the topic", async || leader_and_isr(&nodes[2], &topic, 0).await).await;
+    let host = nodes.pop().unwrap().kill().await;
+    flip_bit_in_topic(&host.metadata_dir(), "damaged");
+    nodes.push(host.start().await);
+    nodes[2].log().wait_for_line(&["votes from now on"]).await;
 
     // With node 1 down, the majority needs the repaired voter.
     let _down = nodes.remove(0).kill().await;

@@ -10,20 +10,20 @@ use protocol::{
 
 use crate::{
     client::{fetch_request, only_partition},
-    cluster::{create_on, produce_until_acknowledged, three, until, until_brokers_are},
+    cluster::{create_on, produce_until_acknowledged, start_three, wait_for, wait_for_brokers},
     records::values,
 };
 
 #[tokio::test]
 async fn follower_serves_fetch_and_list_offsets_of_the_debugging_replica() {
-    let nodes = three(&[]).await;
-    until_brokers_are(&nodes[0], &[1, 2, 3]).await;
+    let nodes = start_three(&[]).await;
+    wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
     let topic = create_on(&nodes[0], "t", &[&[1, 2]], &[]).await;
     produce_until_acknowledged(&nodes[0], &topic, 0, "a").await;
     let mut follower = nodes[1].connect().await;
 
     let fetch = FetchRequest { replica_id: BrokerId(-2), ..fetch_request(&topic, &[(0, 0)]) };
-    let first = until("the follower serves the record", async || {
+    let first = wait_for("the follower serves the record", async || {
         values(only_partition(follower.call(11, &fetch).await).records.as_ref()).into_iter().next()
     })
     .await;

@@ -22,8 +22,8 @@ async fn delete(client: &mut Client, version: i16, name: &str, before: i64) -> (
         DeleteRecordsPartition { partition_index: PartitionIndex(0), offset: Offset(before) };
     let topic = DeleteRecordsTopic { name: name.into(), partitions: vec![partition] };
     let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 10_000 };
-    let answer = client.call(version, &request).await.topics.remove(0).partitions.remove(0);
-    (answer.error_code, answer.low_watermark)
+    let response = client.call(version, &request).await.topics.remove(0).partitions.remove(0);
+    (response.error_code, response.low_watermark)
 }
 
 #[tokio::test]
@@ -35,9 +35,9 @@ async fn deleted_records_stay_deleted_after_a_restart() {
         client.append(&topic, batch(&["a", "b"])).await;
     }
     // An offset inside a batch, an offset below the log start, then the first offset again.
-    for (version, before, begins_at) in [(0, 3, 3), (1, 1, 3), (2, 3, 3)] {
+    for (version, before, log_start) in [(0, 3, 3), (1, 1, 3), (2, 3, 3)] {
         let deleted = delete(&mut client, version, "t", before).await;
-        assert_eq!(deleted, (ErrorCode::None, Offset(begins_at)));
+        assert_eq!(deleted, (ErrorCode::None, Offset(log_start)));
     }
     assert_eq!(client.fetch(&topic, 2).await.error_code, ErrorCode::OffsetOutOfRange);
     assert_eq!(client.fetch(&topic, 3).await.error_code, ErrorCode::None);

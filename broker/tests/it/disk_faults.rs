@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     client::{Client, Topic, fetch_request, only_partition, produce_request},
-    node::{Site, TestNode, files},
+    node::{Host, TestNode, files},
     records::{batch, values},
 };
 
@@ -26,24 +26,24 @@ async fn fetch_from(client: &mut Client, topic: &Topic, partition: i32) -> Error
 }
 
 /// Produces until the response has the expected error code.
-async fn until_answered(client: &mut Client, topic: &Topic, expected: ErrorCode) {
-    let answered = async {
+async fn produce_until(client: &mut Client, topic: &Topic, expected: ErrorCode) {
+    let retries = async {
         while client.produce(topic, batch(&["again"])).await.error_code != expected {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(Duration::from_secs(10), answered).await.unwrap();
+    timeout(Duration::from_secs(10), retries).await.unwrap();
 }
 
 #[tokio::test]
 async fn full_disk_rejects_produce_but_serves_fetch() {
     let disk = SimDisk::new(1);
-    let node = Site::on(Arc::new(disk.clone()), &[]).start().await;
+    let node = Host::with_disk(Arc::new(disk.clone()), &[]).start().await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
     client.append(&topic, batch(&["before"])).await;
 
-    disk.leave_room(0);
+    disk.limit_free_space(0);
     for _ in 0..3 {
         let response = client.produce(&topic, batch(&["refused"])).await;
         assert_eq!(response.error_code, ErrorCode::KafkaStorageError);
@@ -51,7 +51,7 @@ async fn full_disk_rejects_produce_but_serves_fetch() {
     let read = client.fetch(&topic, 0).await;
     assert_eq!(values(read.records.as_ref()), [(Offset(0), "before".to_owned())]);
 
-    disk.make_room();
+    disk.restore_capacity();
     assert_eq!(client.append(&topic, batch(&["after"])).await, Offset(1));
     let node = node.stop().await.start().await;
     let read = node.connect().await.fetch(&topic, 0).await;
@@ -63,21 +63,21 @@ async fn full_disk_rejects_produce_but_serves_fetch() {
 async fn produce_is_rejected_below_the_free_space_threshold() {
     let disk = SimDisk::new(2);
     let settings = ["ottla.log.dir.free.bytes.min=1000000"];
-    let node = Site::on(Arc::new(disk.clone()), &settings).start().await;
+    let node = Host::with_disk(Arc::new(disk.clone()), &settings).start().await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
     client.append(&topic, batch(&["before"])).await;
-    disk.leave_room(999_999);
-    until_answered(&mut client, &topic, ErrorCode::KafkaStorageError).await;
+    disk.limit_free_space(999_999);
+    produce_until(&mut client, &topic, ErrorCode::KafkaStorageError).await;
     assert_eq!(fetch_from(&mut client, &topic, 0).await, ErrorCode::None);
-    disk.make_room();
-    until_answered(&mut client, &topic, ErrorCode::None).await;
+    disk.restore_capacity();
+    produce_until(&mut client, &topic, ErrorCode::None).await;
 }
 
 #[tokio::test]
 async fn failed_sync_is_not_acknowledged_and_fails_the_log_directory() {
     let disk = SimDisk::new(3);
-    let node = Site::on(Arc::new(disk.clone()), &[]).start().await;
+    let node = Host::with_disk(Arc::new(disk.clone()), &[]).start().await;
     let (mut client, mut other) = (node.connect().await, node.connect().await);
     let topic = client.create_topic("t", 1, &[("flush.messages", "1")]).await;
     client.append(&topic, batch(&["durable"])).await;
@@ -87,17 +87,17 @@ async fn failed_sync_is_not_acknowledged_and_fails_the_log_directory() {
     assert_eq!(produce_to(&mut client, &topic, 0).await, ErrorCode::KafkaStorageError);
     assert_eq!(fetch_from(&mut client, &topic, 0).await, ErrorCode::KafkaStorageError);
     other.assert_served().await;
-    let last_words = node.node().failed().await.to_string();
-    assert!(last_words.starts_with("all log directories have failed"), "{last_words}");
+    let fatal_error = node.node().failed().await.to_string();
+    assert!(fatal_error.starts_with("all log directories have failed"), "{fatal_error}");
 }
 
 #[tokio::test]
 async fn failed_log_directory_takes_only_its_partitions_offline() {
     let disk = SimDisk::new(4);
-    let mut site = Site::on(Arc::new(disk.clone()), &[]);
-    let dirs = ["a", "b"].map(|name| site.log_dir().join(name).display().to_string());
-    site.set(&format!("log.dirs={}", dirs.join(",")));
-    let node = site.start().await;
+    let mut host = Host::with_disk(Arc::new(disk.clone()), &[]);
+    let dirs = ["a", "b"].map(|name| host.log_dir().join(name).display().to_string());
+    host.set(&format!("log.dirs={}", dirs.join(",")));
+    let node = host.start().await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 4, &[("flush.messages", "1")]).await;
     for partition in 0..4 {
@@ -118,7 +118,7 @@ async fn failed_log_directory_takes_only_its_partitions_offline() {
 async fn acknowledged_records_survive_power_loss_with_flush_messages_1() {
     for acks in [1, -1] {
         let disk = SimDisk::new(5);
-        let node = Site::on(Arc::new(disk.clone()), &[]).start().await;
+        let node = Host::with_disk(Arc::new(disk.clone()), &[]).start().await;
         let mut client = node.connect().await;
         let topic = client.create_topic("t", 1, &[("flush.messages", "1")]).await;
         for value in ["a", "b", "c"] {
@@ -126,9 +126,9 @@ async fn acknowledged_records_survive_power_loss_with_flush_messages_1() {
             assert_eq!(response.error_code, ErrorCode::None);
         }
         disk.crash(Crash::Power);
-        let mut site = node.kill().await;
-        site.set_disk(Arc::new(disk.reopen()));
-        let node = site.start().await;
+        let mut host = node.kill().await;
+        host.set_disk(Arc::new(disk.reopen()));
+        let node = host.start().await;
         let read = node.connect().await.fetch(&topic, 0).await;
         let read: Vec<_> = values(read.records.as_ref()).into_iter().map(|(_, v)| v).collect();
         assert_eq!(read, ["a", "b", "c"], "acks={acks}");
@@ -160,12 +160,12 @@ async fn corrupt_segment_is_not_served_but_other_partitions_are() {
         assert_eq!(produce_to(&mut client, &topic, partition).await, ErrorCode::None);
     }
     let segment = files(&node.partition_dir("t", 0), ".log").remove(0);
-    let site = node.stop().await;
+    let host = node.stop().await;
     let mut bytes = std::fs::read(&segment).unwrap();
     *bytes.last_mut().unwrap() ^= 0x40;
     std::fs::write(&segment, bytes).unwrap();
 
-    let node = site.start().await;
+    let node = host.start().await;
     let mut client = node.connect().await;
     let damaged = fetch_from(&mut client, &topic, 0).await;
     assert!(

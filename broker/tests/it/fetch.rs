@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Long enough to show that a request is waiting.
-const A_WHILE: Duration = Duration::from_millis(60);
+const SHORT_WAIT: Duration = Duration::from_millis(60);
 
 async fn append_to(client: &mut Client, topic: &Topic, partition: i32, bytes: usize) {
     let request = produce_request(1, topic, &[(partition, batch_of_size(bytes))]);
@@ -24,7 +24,7 @@ async fn append_to(client: &mut Client, topic: &Topic, partition: i32, bytes: us
 }
 
 /// Builds a fetch of partition 0 that waits up to 15 seconds for data.
-fn waiting(topic: &Topic, offset: i64) -> FetchRequest {
+fn long_poll(topic: &Topic, offset: i64) -> FetchRequest {
     FetchRequest { max_wait_ms: 15_000, min_bytes: 1, ..fetch_request(topic, &[(0, offset)]) }
 }
 
@@ -32,7 +32,7 @@ async fn receive(client: &mut Client, version: i16, id: CorrelationId) -> FetchR
     client.receive::<FetchRequest>(version, id).await
 }
 
-fn sizes(response: &FetchResponse) -> Vec<(i32, usize)> {
+fn batch_counts(response: &FetchResponse) -> Vec<(i32, usize)> {
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     let size = |data: &PartitionData| headers(data.records.as_ref()).len();
     partitions.map(|data| (data.partition_index.0, size(data))).collect()
@@ -44,8 +44,8 @@ async fn append_wakes_a_waiting_fetch() {
     let (mut reader, mut writer) = (node.connect().await, node.connect().await);
     let topic = writer.create_topic("t", 1, &[]).await;
     for (offset, version) in [(0, 4), (1, 11), (2, 12), (3, 18)] {
-        let id = reader.send(version, &waiting(&topic, offset)).await;
-        assert!(reader.is_silent_for(A_WHILE).await);
+        let id = reader.send(version, &long_poll(&topic, offset)).await;
+        assert!(reader.is_silent_for(SHORT_WAIT).await);
         writer.append(&topic, batch(&["news"])).await;
         let data = only_partition(receive(&mut reader, version, id).await);
         assert_eq!(values(data.records.as_ref()), [(Offset(offset), "news".to_owned())]);
@@ -57,10 +57,10 @@ async fn empty_fetch_returns_after_max_wait() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
-    let begun = Instant::now();
-    let request = FetchRequest { max_wait_ms: 150, ..waiting(&topic, 0) };
+    let started_at = Instant::now();
+    let request = FetchRequest { max_wait_ms: 150, ..long_poll(&topic, 0) };
     let data = only_partition(client.call(18, &request).await);
-    assert!(begun.elapsed() >= Duration::from_millis(150));
+    assert!(started_at.elapsed() >= Duration::from_millis(150));
     assert_eq!(data.error_code, ErrorCode::None);
     assert!(data.records.unwrap().is_empty(), "records should be empty, not null");
 }
@@ -78,9 +78,9 @@ async fn min_bytes_counts_across_partitions() {
     let id = reader.send(18, &request).await;
     append_to(&mut writer, &topic, 0, 1000).await;
     append_to(&mut writer, &topic, 1, 1000).await;
-    assert!(reader.is_silent_for(A_WHILE).await, "2000 bytes are below min_bytes");
+    assert!(reader.is_silent_for(SHORT_WAIT).await, "2000 bytes are below min_bytes");
     append_to(&mut writer, &topic, 0, 1000).await;
-    assert_eq!(sizes(&receive(&mut reader, 18, id).await), [(0, 2), (1, 1)]);
+    assert_eq!(batch_counts(&receive(&mut reader, 18, id).await), [(0, 2), (1, 1)]);
 }
 
 #[tokio::test]
@@ -88,11 +88,15 @@ async fn fetch_error_is_returned_without_waiting() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
-    let begun = Instant::now();
-    for request in [waiting(&topic, 7), waiting(&Topic::unknown(), 0)] {
+    let started_at = Instant::now();
+    for request in [long_poll(&topic, 7), long_poll(&Topic::unknown(), 0)] {
         assert_ne!(only_partition(client.call(18, &request).await).error_code, ErrorCode::None);
     }
-    assert!(begun.elapsed() < Duration::from_secs(10), "the errors took {:?}", begun.elapsed());
+    assert!(
+        started_at.elapsed() < Duration::from_secs(10),
+        "the errors took {:?}",
+        started_at.elapsed()
+    );
 }
 
 #[tokio::test]
@@ -100,8 +104,8 @@ async fn topic_deletion_wakes_a_waiting_fetch() {
     let node = TestNode::start(&[]).await;
     let (mut reader, mut admin) = (node.connect().await, node.connect().await);
     let topic = admin.create_topic("t", 1, &[]).await;
-    let id = reader.send(18, &waiting(&topic, 0)).await;
-    assert!(reader.is_silent_for(A_WHILE).await);
+    let id = reader.send(18, &long_poll(&topic, 0)).await;
+    assert!(reader.is_silent_for(SHORT_WAIT).await);
     crate::topics::delete(&mut admin, &topic).await;
     let error = only_partition(receive(&mut reader, 18, id).await).error_code;
     // The broker may remove the partition before it publishes the image without the topic. Clients
@@ -122,12 +126,12 @@ async fn only_the_first_batch_may_exceed_the_size_limits() {
     // Partition 0 is empty, so the exception applies to the first partition with data.
     let mut request = fetch_request(&topic, &[(0, 0), (1, 0), (2, 0)]);
     request.max_bytes = 1;
-    assert_eq!(sizes(&client.call(18, &request).await), [(0, 0), (1, 1), (2, 0)]);
+    assert_eq!(batch_counts(&client.call(18, &request).await), [(0, 0), (1, 1), (2, 0)]);
     request.max_bytes = 50 << 20;
     for partition in &mut request.topics[0].partitions {
         partition.partition_max_bytes = 1;
     }
-    assert_eq!(sizes(&client.call(18, &request).await), [(0, 0), (1, 1), (2, 0)]);
+    assert_eq!(batch_counts(&client.call(18, &request).await), [(0, 0), (1, 1), (2, 0)]);
 }
 
 #[tokio::test]
@@ -140,9 +144,9 @@ async fn size_limits_apply_at_batch_boundaries() {
     }
     let mut request = fetch_request(&topic, &[(0, 0), (1, 0)]);
     request.topics[0].partitions[0].partition_max_bytes = 2500;
-    assert_eq!(sizes(&client.call(18, &request).await), [(0, 2), (1, 3)]);
+    assert_eq!(batch_counts(&client.call(18, &request).await), [(0, 2), (1, 3)]);
     request.max_bytes = 4000;
-    assert_eq!(sizes(&client.call(18, &request).await), [(0, 2), (1, 1)]);
+    assert_eq!(batch_counts(&client.call(18, &request).await), [(0, 2), (1, 1)]);
 }
 
 #[tokio::test]
@@ -154,12 +158,12 @@ async fn fetch_max_bytes_caps_the_response() {
         append_to(&mut client, &topic, 0, 1000).await;
     }
     let response = client.call(18, &fetch_request(&topic, &[(0, 0)])).await;
-    assert_eq!(sizes(&response), [(0, 2)]);
+    assert_eq!(batch_counts(&response), [(0, 2)]);
     // A `min_bytes` above the broker's limit does not delay the response.
-    let request = FetchRequest { min_bytes: 1 << 20, ..waiting(&topic, 0) };
-    let begun = Instant::now();
-    assert_eq!(sizes(&client.call(18, &request).await), [(0, 2)]);
-    assert!(begun.elapsed() < Duration::from_secs(10));
+    let request = FetchRequest { min_bytes: 1 << 20, ..long_poll(&topic, 0) };
+    let started_at = Instant::now();
+    assert_eq!(batch_counts(&client.call(18, &request).await), [(0, 2)]);
+    assert!(started_at.elapsed() < Duration::from_secs(10));
 }
 
 /// A read that stops at a size limit or a segment's end has more data behind it, so `min_bytes`
@@ -172,17 +176,17 @@ async fn fetch_does_not_wait_when_more_data_is_available() {
     for _ in 0..3 {
         append_to(&mut client, &topic, 0, 600_000).await;
     }
-    let begun = Instant::now();
-    let mut request = FetchRequest { min_bytes: 1 << 20, ..waiting(&topic, 0) };
+    let started_at = Instant::now();
+    let mut request = FetchRequest { min_bytes: 1 << 20, ..long_poll(&topic, 0) };
     let response = client.call(18, &request).await;
     assert_eq!(
-        sizes(&response),
+        batch_counts(&response),
         [(0, 1)],
         "later batches are in other segments or above the limit"
     );
     request.topics[0].partitions[0].partition_max_bytes = 1000;
-    assert_eq!(sizes(&client.call(18, &request).await), [(0, 1)]);
-    assert!(begun.elapsed() < Duration::from_secs(10));
+    assert_eq!(batch_counts(&client.call(18, &request).await), [(0, 1)]);
+    assert!(started_at.elapsed() < Duration::from_secs(10));
 }
 
 #[tokio::test]
@@ -225,7 +229,7 @@ async fn diverged_fetcher_gets_the_diverging_epoch() {
     let node = node.restart().await;
     let mut client = node.connect().await;
     client.append(&topic, batch(&["c", "d"])).await;
-    let mut request = waiting(&topic, 3);
+    let mut request = long_poll(&topic, 3);
     request.topics[0].partitions[0].last_fetched_epoch = crate::client::FIRST_EPOCH;
     let data = only_partition(client.call(18, &request).await);
     assert_eq!(data.error_code, ErrorCode::None);
@@ -260,7 +264,7 @@ async fn consumer_advances_past_offsets_removed_by_compaction() {
     let deadline = Instant::now() + Duration::from_secs(30);
     while size() > 1_500_000 {
         assert!(Instant::now() < deadline, "{} bytes are left", size());
-        tokio::time::sleep(A_WHILE).await;
+        tokio::time::sleep(SHORT_WAIT).await;
     }
     let mut next = 0;
     while next < 50 {

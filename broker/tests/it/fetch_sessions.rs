@@ -90,20 +90,20 @@ async fn forgotten_partition_is_not_read() {
 #[tokio::test]
 async fn wrong_epoch_unknown_session_and_closed_session_are_rejected() {
     let mut session = Session::open(18).await;
-    let refused = |epoch, id| FetchRequest {
+    let request_with = |epoch, id| FetchRequest {
         session_id: id,
         session_epoch: epoch,
         ..FetchRequest::default()
     };
-    let response = session.client.call(18, &refused(5, session.id)).await;
+    let response = session.client.call(18, &request_with(5, session.id)).await;
     assert_eq!(response.error_code, ErrorCode::InvalidFetchSessionEpoch);
-    let response = session.client.call(18, &refused(1, session.id ^ 1)).await;
+    let response = session.client.call(18, &request_with(1, session.id ^ 1)).await;
     assert_eq!(response.error_code, ErrorCode::FetchSessionIdNotFound);
-    let response = session.client.call(12, &refused(1, session.id)).await;
+    let response = session.client.call(12, &request_with(1, session.id)).await;
     assert_eq!(response.error_code, ErrorCode::FetchSessionTopicIdError);
 
     assert_eq!(indexes(&session.next(&[], &[]).await), [0_i32; 0], "the session should survive");
-    let response = session.client.call(18, &refused(-1, session.id)).await;
+    let response = session.client.call(18, &request_with(-1, session.id)).await;
     assert_eq!((response.error_code, response.session_id), (ErrorCode::None, 0));
     let response = session.next(&[], &[]).await;
     assert_eq!(response.error_code, ErrorCode::FetchSessionIdNotFound);

@@ -19,7 +19,7 @@ use store::{Batch, Durability, Order, RocksStores, Store, Stores};
 pub(crate) struct GatedDisk {
     gate: Arc<Gate>,
     /// Whether every call blocks at the gate, not only syncs.
-    is_whole: bool,
+    blocks_all_calls: bool,
     /// If set, only calls on paths that contain this pattern block, and page-cache reads and writes
     /// never do.
     pattern: Option<&'static str>,
@@ -46,8 +46,8 @@ struct Gate {
 
 impl GatedDisk {
     /// Creates a disk on which every call blocks.
-    pub(crate) fn whole() -> Self {
-        Self { is_whole: true, ..Self::default() }
+    pub(crate) fn for_all_calls() -> Self {
+        Self { blocks_all_calls: true, ..Self::default() }
     }
 
     /// Creates a disk that blocks only for paths that contain `pattern`.
@@ -66,13 +66,13 @@ impl GatedDisk {
     }
 
     fn pass(&self, path: &Path) {
-        if self.is_whole || self.matches(path) {
+        if self.blocks_all_calls || self.matches(path) {
             self.gate.pass();
         }
     }
 
     fn pass_page_cache(&self) {
-        if self.is_whole {
+        if self.blocks_all_calls {
             self.gate.pass();
         }
     }

@@ -26,11 +26,11 @@ use crate::{
     records::batch,
 };
 
-pub(crate) const ALONE: &[&str] =
+pub(crate) const SINGLE_NODE: &[&str] =
     &["offsets.topic.replication.factor=1", "group.initial.rebalance.delay.ms=0"];
 
 /// Waits until the group has a coordinator that has loaded its `__consumer_offsets` partition.
-pub(crate) async fn until_coordinated(client: &mut Client, group: &str) {
+pub(crate) async fn wait_for_coordinator(client: &mut Client, group: &str) {
     let request = FindCoordinatorRequest {
         key_type: KEY_GROUP,
         coordinator_keys: vec![group.to_owned()],
@@ -64,21 +64,21 @@ async fn commit_partitions(
         ..Default::default()
     };
     let partitions = partitions.map(partition).collect();
-    commit_as_nobody(client, group, topic, partitions).await.partitions[0].error_code
+    commit_as_non_member(client, group, topic, partitions).await.partitions[0].error_code
 }
 
 /// Commits offsets without a member id or generation.
-pub(crate) async fn commit_as_nobody(
+pub(crate) async fn commit_as_non_member(
     client: &mut Client,
     group: &str,
     topic: &Topic,
     partitions: Vec<OffsetCommitRequestPartition>,
 ) -> OffsetCommitResponseTopic {
-    let named =
+    let request_topic =
         OffsetCommitRequestTopic { name: topic.name.clone(), partitions, ..Default::default() };
     let request = OffsetCommitRequest {
         group_id: GroupId::from(group),
-        topics: vec![named],
+        topics: vec![request_topic],
         ..Default::default()
     };
     client.call(9, &request).await.topics.remove(0)
@@ -86,8 +86,9 @@ pub(crate) async fn commit_as_nobody(
 
 /// All offsets that a group has committed.
 async fn fetch(client: &mut Client, group: &str) -> Result<Vec<i64>, ErrorCode> {
-    let asked = OffsetFetchRequestGroup { group_id: GroupId::from(group), ..Default::default() };
-    let request = OffsetFetchRequest { groups: vec![asked], ..Default::default() };
+    let request_group =
+        OffsetFetchRequestGroup { group_id: GroupId::from(group), ..Default::default() };
+    let request = OffsetFetchRequest { groups: vec![request_group], ..Default::default() };
     let found = client.call(9, &request).await.groups.remove(0);
     if !found.error_code.is_none() {
         return Err(found.error_code);
@@ -98,56 +99,57 @@ async fn fetch(client: &mut Client, group: &str) -> Result<Vec<i64>, ErrorCode> 
 
 #[tokio::test]
 async fn committed_offsets_survive_a_crash_and_a_restart() {
-    let node = TestNode::start(ALONE).await;
+    let node = TestNode::start(SINGLE_NODE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     assert_eq!(fetch(&mut client, "g").await, Ok(vec![]));
     assert_eq!(commit(&mut client, "g", &topic, 7).await, ErrorCode::None);
     assert_eq!(fetch(&mut client, "g").await, Ok(vec![7]));
 
     let node = node.kill().await.start().await;
     let mut client = node.connect().await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     assert_eq!(fetch(&mut client, "g").await, Ok(vec![7]));
     assert_eq!(commit(&mut client, "g", &topic, 8).await, ErrorCode::None);
 
     let node = node.restart().await;
     let mut client = node.connect().await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     assert_eq!(fetch(&mut client, "g").await, Ok(vec![8]));
 }
 
 /// Applies `damage` to the offsets view between two starts. The view is derived from the log, so no
 /// offset may be lost.
-async fn read_anew_after(accident: impl FnOnce(&Path)) {
-    let node = TestNode::start(ALONE).await;
+async fn assert_view_is_rebuilt_after(damage: impl FnOnce(&Path)) {
+    let node = TestNode::start(SINGLE_NODE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     assert_eq!(commit(&mut client, "g", &topic, 7).await, ErrorCode::None);
-    let site = node.stop().await;
-    accident(&site.log_dir().join("groups"));
-    let node = site.start().await;
+    let host = node.stop().await;
+    damage(&host.log_dir().join("groups"));
+    let node = host.start().await;
     let mut client = node.connect().await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     assert_eq!(fetch(&mut client, "g").await, Ok(vec![7]));
 }
 
 #[tokio::test]
 async fn lost_view_is_rebuilt_from_the_log() {
-    read_anew_after(|view| std::fs::remove_dir_all(view).unwrap()).await;
+    assert_view_is_rebuilt_after(|view| std::fs::remove_dir_all(view).unwrap()).await;
 }
 
 #[tokio::test]
 async fn corrupt_view_is_rebuilt_from_the_log() {
-    read_anew_after(|view| std::fs::write(view.join("CURRENT"), "nothing\n").unwrap()).await;
+    assert_view_is_rebuilt_after(|view| std::fs::write(view.join("CURRENT"), "nothing\n").unwrap())
+        .await;
 }
 
 #[tokio::test]
 async fn offsets_log_is_compacted() {
     let settings = [
-        ALONE,
+        SINGLE_NODE,
         &[
             "offsets.topic.num.partitions=1",
             "offsets.topic.segment.bytes=1048576",
@@ -157,7 +159,7 @@ async fn offsets_log_is_compacted() {
     let node = TestNode::start(&settings.concat()).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1000, &[]).await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     for offset in 1..=1000 {
         let error = commit_partitions(&mut client, "g", &topic, 0..1000, offset).await;
         assert_eq!(error, ErrorCode::None);
@@ -178,17 +180,17 @@ async fn offsets_log_is_compacted() {
 /// partitions expands to gigabytes.
 #[tokio::test]
 async fn commit_that_expands_beyond_the_batch_limit_is_rejected() {
-    let node = TestNode::start(ALONE).await;
+    let node = TestNode::start(SINGLE_NODE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
     let group = "g".repeat(30_000);
-    until_coordinated(&mut client, &group).await;
+    wait_for_coordinator(&mut client, &group).await;
     let partition = OffsetCommitRequestPartition {
         partition_index: PartitionIndex(0),
         committed_offset: Offset(1),
         ..Default::default()
     };
-    let named = OffsetCommitRequestTopic {
+    let request_topic = OffsetCommitRequestTopic {
         name: topic.name.clone(),
         partitions: vec![partition; 60_000],
         ..Default::default()
@@ -196,7 +198,7 @@ async fn commit_that_expands_beyond_the_batch_limit_is_rejected() {
     let request = OffsetCommitRequest {
         group_id: group.as_str().into(),
         generation_id_or_member_epoch: -1,
-        topics: vec![named],
+        topics: vec![request_topic],
         ..Default::default()
     };
     let refused = client.call(8, &request).await;
@@ -212,7 +214,7 @@ async fn offsets_topic_is_not_created_with_too_few_brokers() {
     let found = client.call(2, &request).await;
     assert_eq!(found.error_code, ErrorCode::CoordinatorNotAvailable);
     assert_eq!(fetch(&mut client, "g").await, Err(ErrorCode::NotCoordinator));
-    assert!(!node.site().log_dir().join("__consumer_offsets-0").exists());
+    assert!(!node.host().log_dir().join("__consumer_offsets-0").exists());
 }
 
 /// Builds the JoinGroup request of a new consumer.
@@ -231,18 +233,18 @@ pub(crate) fn join(group: &str) -> JoinGroupRequest {
 }
 
 /// Sends the request at the supported version closest to `max_version`.
-async fn call<R: Request>(client: &mut Client, up_to: i16, request: &R) -> R::Response {
-    client.call(up_to.clamp(*R::VERSIONS.start(), *R::VERSIONS.end()), request).await
+async fn call<R: Request>(client: &mut Client, max_version: i16, request: &R) -> R::Response {
+    client.call(max_version.clamp(*R::VERSIONS.start(), *R::VERSIONS.end()), request).await
 }
 
 #[tokio::test]
 async fn member_joins_commits_and_leaves_at_every_version() {
-    let node = TestNode::start(ALONE).await;
+    let node = TestNode::start(SINGLE_NODE).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
     for version in 0..=10 {
         let group_id = GroupId::from(format!("g{version}").as_str());
-        until_coordinated(&mut client, group_id.as_str()).await;
+        wait_for_coordinator(&mut client, group_id.as_str()).await;
         let mut request = join(group_id.as_str());
         let mut joined = call(&mut client, version, &request).await;
         if version >= 4 {
@@ -295,19 +297,19 @@ async fn member_joins_commits_and_leaves_at_every_version() {
         };
         let committed = call(&mut client, version, &commit).await.topics.remove(0);
         assert_eq!(committed.partitions[0].error_code, ErrorCode::None, "committed at {version}");
-        let asked = Some(vec![OffsetFetchRequestTopic {
+        let request_topics = Some(vec![OffsetFetchRequestTopic {
             name: topic.name.clone(),
             topic_id: topic.id,
             partition_indexes: vec![PartitionIndex(0)],
         }]);
         let group = OffsetFetchRequestGroup {
             group_id: group_id.clone(),
-            topics: asked.clone(),
+            topics: request_topics.clone(),
             ..Default::default()
         };
         let fetch = OffsetFetchRequest {
             group_id: group_id.clone(),
-            topics: asked,
+            topics: request_topics,
             groups: vec![group],
             ..Default::default()
         };
@@ -337,7 +339,7 @@ async fn pending_join_gets_not_coordinator_on_shutdown() {
     let settings = ["offsets.topic.replication.factor=1", "group.initial.rebalance.delay.ms=60000"];
     let node = TestNode::start(&settings).await;
     let mut client = node.connect().await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     let mut request = join("g");
     let JoinGroupResponse { error_code, member_id, .. } = client.call(9, &request).await;
     assert_eq!(error_code, ErrorCode::MemberIdRequired);
@@ -352,9 +354,9 @@ async fn pending_join_gets_not_coordinator_on_shutdown() {
 
 #[tokio::test]
 async fn clients_cannot_produce_to_the_offsets_topic() {
-    let node = TestNode::start(ALONE).await;
+    let node = TestNode::start(SINGLE_NODE).await;
     let mut client = node.connect().await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     let all = client.call(13, &MetadataRequest::default()).await.topics;
     let offsets = all.into_iter().find(|topic| topic.is_internal).unwrap();
     let topic = Topic { name: offsets.name.unwrap(), id: offsets.topic_id };

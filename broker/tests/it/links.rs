@@ -19,39 +19,39 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// All links of a cluster. A link goes from a node to a port of another node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Links {
-    cuts: Arc<Mutex<Cuts>>,
+    blocked: Arc<Mutex<BlockedLinks>>,
 }
 
 type Link = (i32, u16);
 
 #[derive(Debug, Default)]
-struct Cuts {
+struct BlockedLinks {
     links: BTreeSet<Link>,
     /// Tasks waiting on a blocked link.
     waiting: Vec<Waker>,
 }
 
 impl Links {
-    pub(crate) fn cut(&self, from: i32, to: u16) {
-        self.cuts.lock().unwrap().links.insert((from, to));
+    pub(crate) fn block(&self, from: i32, to: u16) {
+        self.blocked.lock().unwrap().links.insert((from, to));
     }
 
-    pub(crate) fn mend_all(&self) {
-        let cuts = std::mem::take(&mut *self.cuts.lock().unwrap());
-        cuts.waiting.into_iter().for_each(Waker::wake);
+    pub(crate) fn restore_all(&self) {
+        let blocked = std::mem::take(&mut *self.blocked.lock().unwrap());
+        blocked.waiting.into_iter().for_each(Waker::wake);
     }
 
     /// Returns the network to inject into `node`.
-    pub(crate) fn of(&self, node: i32) -> Arc<dyn Net> {
+    pub(crate) fn net_for(&self, node: i32) -> Arc<dyn Net> {
         Arc::new(LinkedNet { node, links: self.clone() })
     }
 
     fn poll_open(&self, link: Link, context: &Context<'_>) -> Poll<()> {
-        let mut cuts = self.cuts.lock().unwrap();
-        if !cuts.links.contains(&link) {
+        let mut blocked = self.blocked.lock().unwrap();
+        if !blocked.links.contains(&link) {
             return Poll::Ready(());
         }
-        cuts.waiting.push(context.waker().clone());
+        blocked.waiting.push(context.waker().clone());
         Poll::Pending
     }
 }

@@ -7,9 +7,9 @@ use protocol::{
 
 use crate::{client::Topic, node::TestNode};
 
-const OFF: &[&str] = &["auto.create.topics.enable=false"];
+const NO_AUTO_CREATE: &[&str] = &["auto.create.topics.enable=false"];
 
-fn named(names: &[&str]) -> MetadataRequest {
+fn by_name(names: &[&str]) -> MetadataRequest {
     let topic = |name: &&str| MetadataRequestTopic {
         name: Some(TopicName::from(*name)),
         ..MetadataRequestTopic::default()
@@ -29,7 +29,7 @@ fn names(response: &MetadataResponse) -> Vec<&str> {
 
 #[tokio::test]
 async fn all_topics_and_no_topics_at_every_version() {
-    let node = TestNode::start(OFF).await;
+    let node = TestNode::start(NO_AUTO_CREATE).await;
     let mut client = node.connect().await;
     for name in ["b", "a"] {
         client.create_topic(name, 1, &[]).await;
@@ -38,9 +38,9 @@ async fn all_topics_and_no_topics_at_every_version() {
         // Version 0 encodes null as an empty list, which selects all topics.
         let all = client.call(version, &MetadataRequest::default()).await;
         assert_eq!(names(&all), ["a", "b"], "all at {version}");
-        let none = client.call(version, &named(&[])).await;
+        let none = client.call(version, &by_name(&[])).await;
         assert_eq!(names(&none).is_empty(), version >= 1, "none at {version}");
-        let one = client.call(version, &named(&["b"])).await;
+        let one = client.call(version, &by_name(&["b"])).await;
         assert_eq!(names(&one), ["b"]);
     }
 }
@@ -51,13 +51,13 @@ async fn cluster_is_fully_described_at_every_version() {
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 2, &[]).await;
     for version in MetadataRequest::VERSIONS {
-        let mut request = named(&["t"]);
+        let mut request = by_name(&["t"]);
         request.include_topic_authorized_operations = version == 9;
         let response = client.call(version, &request).await;
         assert_eq!(response.throttle_time_ms, 0);
         let broker = &response.brokers[0];
         assert_eq!((broker.node_id, broker.host.as_str()), (BrokerId(1), "127.0.0.1"));
-        assert_eq!(broker.port, i32::from(node.site().broker_port()));
+        assert_eq!(broker.port, i32::from(node.host().broker_port()));
         assert_eq!(broker.rack.as_deref(), (version >= 1).then_some("r1"));
         if version >= 1 {
             assert_eq!(
@@ -109,7 +109,7 @@ async fn topic_is_auto_created_when_client_and_broker_allow_it() {
     let mut client = node.connect().await;
     for version in MetadataRequest::VERSIONS {
         let name = format!("asked-for-at-{version}");
-        let mut request = named(&[&name]);
+        let mut request = by_name(&[&name]);
         if version >= 4 {
             request.allow_auto_topic_creation = false;
             let response = client.call(version, &request).await;
@@ -127,18 +127,18 @@ async fn offsets_topic_is_auto_created_with_its_own_settings() {
     let settings = ["offsets.topic.num.partitions=7", "offsets.topic.replication.factor=1"];
     let node = TestNode::start(&settings).await;
     let mut client = node.connect().await;
-    let asked = named(&["__consumer_offsets", "__transaction_state"]);
-    let response = client.call(9, &asked).await;
+    let request = by_name(&["__consumer_offsets", "__transaction_state"]);
+    let response = client.call(9, &request).await;
     assert_eq!(response.topics[0].partitions.len(), 7);
     assert_eq!(response.topics[1].error_code, ErrorCode::UnknownTopicOrPartition);
 }
 
 #[tokio::test]
 async fn topic_is_not_auto_created_when_the_broker_disables_it() {
-    let node = TestNode::start(OFF).await;
+    let node = TestNode::start(NO_AUTO_CREATE).await;
     let mut client = node.connect().await;
     for version in MetadataRequest::VERSIONS {
-        let response = client.call(version, &named(&["wanted"])).await;
+        let response = client.call(version, &by_name(&["wanted"])).await;
         assert_eq!(response.topics[0].error_code, ErrorCode::UnknownTopicOrPartition);
     }
 }
@@ -148,7 +148,7 @@ async fn invalid_topic_name_is_reported_and_not_created() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     for version in [0, 4, 13] {
-        let response = client.call(version, &named(&["no/good", "fine"])).await;
+        let response = client.call(version, &by_name(&["no/good", "fine"])).await;
         assert_eq!(response.topics.len(), 2);
         for topic in response.topics {
             let is_fine = topic.name.unwrap().as_str() == "fine";

@@ -14,7 +14,7 @@ use std::{
 };
 
 use broker::{
-    Doors, Error, FormatMode, InitialControllers, Node,
+    Env, Error, FormatMode, InitialControllers, Node,
     config::{BrokerConfig, Sources},
 };
 use storage::disk::{Disk, OsDisk};
@@ -33,50 +33,50 @@ const START_TIME_MAX: Duration = Duration::from_secs(30);
 const KILL_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Replaces part of the node's production I/O with a test's own.
-type ChangeDoors = Box<dyn Fn(&mut Doors) + Send + Sync>;
+type EnvOverride = Box<dyn Fn(&mut Env) + Send + Sync>;
 
 /// A node's directory, ports and configuration, which persist across its restarts.
-pub(crate) struct Site {
+pub(crate) struct Host {
     directory: TempDir,
-    doors: Vec<ChangeDoors>,
+    env_overrides: Vec<EnvOverride>,
     broker_port: u16,
     controller_port: u16,
     settings: Vec<String>,
-    has_file: bool,
-    environment: Vec<(String, String)>,
+    has_config_file: bool,
+    env_vars: Vec<(String, String)>,
     log: NodeLog,
 }
 
-impl Site {
+impl Host {
     /// Creates a host whose `key=value` settings override the test defaults.
     pub(crate) fn new(settings: &[&str]) -> Self {
         Self {
             directory: tempfile::tempdir().unwrap(),
-            doors: Vec::new(),
+            env_overrides: Vec::new(),
             broker_port: free_port(),
             controller_port: free_port(),
             settings: settings.iter().map(|&setting| setting.to_owned()).collect(),
-            has_file: false,
-            environment: Vec::new(),
+            has_config_file: false,
+            env_vars: Vec::new(),
             log: NodeLog::default(),
         }
     }
 
     /// Like `new`, with the partition logs on `disk`.
-    pub(crate) fn on(disk: Arc<dyn Disk>, settings: &[&str]) -> Self {
-        let mut site = Self::new(settings);
-        site.set_disk(disk);
-        site
+    pub(crate) fn with_disk(disk: Arc<dyn Disk>, settings: &[&str]) -> Self {
+        let mut host = Self::new(settings);
+        host.set_disk(disk);
+        host
     }
 
     /// Passes the settings as a `server.properties` file, as in a production deployment.
-    pub(crate) fn with_file(mut self) -> Self {
+    pub(crate) fn with_config_file(mut self) -> Self {
         let roles = ["process.roles=broker,controller", "node.id=1"];
         let names = "controller.listener.names=CONTROLLER";
         let quorum = format!("controller.quorum.voters=1@127.0.0.1:{}", self.controller_port);
         self.settings.extend(roles.into_iter().chain([names]).map(str::to_owned));
         self.settings.push(quorum);
-        self.has_file = true;
+        self.has_config_file = true;
         self
     }
 
@@ -87,17 +87,17 @@ impl Site {
 
     /// Replaces the disk for the next start.
     pub(crate) fn set_disk(&mut self, disk: Arc<dyn Disk>) {
-        self.set_doors(move |doors| doors.disk = Arc::clone(&disk));
+        self.override_env(move |env| env.disk = Arc::clone(&disk));
     }
 
     /// Adds an override of the injected I/O for every later start.
-    pub(crate) fn set_doors(&mut self, change: impl Fn(&mut Doors) + Send + Sync + 'static) {
-        self.doors.push(Box::new(change));
+    pub(crate) fn override_env(&mut self, change: impl Fn(&mut Env) + Send + Sync + 'static) {
+        self.env_overrides.push(Box::new(change));
     }
 
     /// Sets an environment variable for the next start.
-    pub(crate) fn set_variable(&mut self, name: &str, value: &str) {
-        self.environment.push((name.to_owned(), value.to_owned()));
+    pub(crate) fn set_env_var(&mut self, name: &str, value: &str) {
+        self.env_vars.push((name.to_owned(), value.to_owned()));
     }
 
     pub(crate) fn log(&self) -> &NodeLog {
@@ -120,10 +120,10 @@ impl Site {
         self.controller_port
     }
 
-    fn doors(&self, quorum_runtime: Handle) -> Doors {
-        let mut doors = Doors::production(quorum_runtime);
-        self.doors.iter().for_each(|change| change(&mut doors));
-        doors
+    fn env(&self, quorum_runtime: Handle) -> Env {
+        let mut env = Env::production(quorum_runtime);
+        self.env_overrides.iter().for_each(|change| change(&mut env));
+        env
     }
 
     fn config(&self) -> BrokerConfig {
@@ -136,14 +136,14 @@ impl Site {
             "ottla.log.dir.free.bytes.min=0".to_owned(),
         ];
         sets.extend(self.settings.iter().cloned());
-        let sources = match self.has_file {
+        let sources = match self.has_config_file {
             true => {
                 let file = Some(("server.properties".into(), sets.join("\n")));
                 Sources { file, ..Sources::default() }
             }
             false => Sources { sets, ..Sources::default() },
         };
-        let sources = Sources { environment: self.environment.clone(), ..sources };
+        let sources = Sources { environment: self.env_vars.clone(), ..sources };
         BrokerConfig::load(&sources).unwrap().config
     }
 
@@ -157,7 +157,7 @@ impl Site {
     }
 
     /// Formats only the unformatted directories, like `ottla format --ignore-formatted`.
-    pub(crate) fn format_what_is_missing(&self, cluster_id: &str) -> Result<(), String> {
+    pub(crate) fn format_missing(&self, cluster_id: &str) -> Result<(), String> {
         self.format_as(FormatMode::MissingOnly, cluster_id, &InitialControllers::Configured)
     }
 
@@ -167,9 +167,9 @@ impl Site {
         cluster_id: &str,
         initial: &InitialControllers,
     ) -> Result<(), String> {
-        let doors = self.doors(Handle::current());
+        let env = self.env(Handle::current());
         let config = self.config();
-        let formatted = broker::format_node(&config, &doors, cluster_id, initial, mode);
+        let formatted = broker::format_node(&config, &env, cluster_id, initial, mode);
         formatted.map(drop).map_err(|error| error.to_string())
     }
 
@@ -186,15 +186,15 @@ impl Site {
     pub(crate) async fn try_start(self) -> Result<TestNode, (Self, Error)> {
         let config = self.config();
         let runtimes = Runtimes::new(&self.log);
-        let doors = self.doors(runtimes.quorum.handle().clone());
-        let started = runtimes.main.spawn(Box::pin(Node::start(config, doors)));
+        let env = self.env(runtimes.quorum.handle().clone());
+        let started = runtimes.main.spawn(Box::pin(Node::start(config, env)));
         let started = timeout(START_TIME_MAX, started)
             .await
             .expect("timed out waiting for the node to start")
             .unwrap();
         match started {
             Ok(node) => {
-                Ok(TestNode { node: Some(node), runtimes: Some(runtimes), site: Some(self) })
+                Ok(TestNode { node: Some(node), runtimes: Some(runtimes), host: Some(self) })
             }
             Err(error) => {
                 runtimes.end();
@@ -208,7 +208,7 @@ impl Site {
     }
 
     /// Expects the start to fail, and returns the error message.
-    pub(crate) async fn refusal(self) -> String {
+    pub(crate) async fn start_error(self) -> String {
         match self.try_start().await {
             Ok(_) => panic!("the node should have refused to start"),
             Err((_, error)) => error.to_string(),
@@ -220,16 +220,16 @@ impl Site {
 pub(crate) struct TestNode {
     node: Option<Node>,
     runtimes: Option<Runtimes>,
-    site: Option<Site>,
+    host: Option<Host>,
 }
 
 impl TestNode {
     pub(crate) async fn start(settings: &[&str]) -> Self {
-        Site::new(settings).start().await
+        Host::new(settings).start().await
     }
 
-    pub(crate) fn site(&self) -> &Site {
-        self.site.as_ref().unwrap()
+    pub(crate) fn host(&self) -> &Host {
+        self.host.as_ref().unwrap()
     }
 
     pub(crate) fn node(&self) -> &Node {
@@ -237,16 +237,16 @@ impl TestNode {
     }
 
     pub(crate) fn log(&self) -> &NodeLog {
-        self.site().log()
+        self.host().log()
     }
 
     pub(crate) async fn connect(&self) -> Client {
-        Client::connect(self.site().broker_port()).await
+        Client::connect(self.host().broker_port()).await
     }
 
     /// The directory of a partition's log.
     pub(crate) fn partition_dir(&self, topic: &str, partition: i32) -> PathBuf {
-        self.site().log_dir().join(format!("{topic}-{partition}"))
+        self.host().log_dir().join(format!("{topic}-{partition}"))
     }
 
     /// The total size of a partition's `.log` files, in bytes.
@@ -256,7 +256,7 @@ impl TestNode {
     }
 
     /// Stops the node with a controlled shutdown.
-    pub(crate) async fn stop(mut self) -> Site {
+    pub(crate) async fn stop(mut self) -> Host {
         let node = self.node.take().unwrap();
         let runtimes = self.runtimes.as_ref().unwrap();
         runtimes.main.spawn(Box::pin(node.shutdown())).await.unwrap();
@@ -264,7 +264,7 @@ impl TestNode {
     }
 
     /// Stops the node abruptly, as a crash would.
-    pub(crate) async fn kill(mut self) -> Site {
+    pub(crate) async fn kill(mut self) -> Host {
         self.end().await
     }
 
@@ -272,11 +272,11 @@ impl TestNode {
         self.stop().await.start().await
     }
 
-    async fn end(&mut self) -> Site {
+    async fn end(&mut self) -> Host {
         let runtimes = self.runtimes.take().unwrap();
         tokio::task::spawn_blocking(move || runtimes.end()).await.unwrap();
         self.node = None;
-        self.site.take().unwrap()
+        self.host.take().unwrap()
     }
 }
 
@@ -284,9 +284,9 @@ impl Drop for TestNode {
     #[allow(clippy::print_stderr)] // The test harness captures stderr.
     fn drop(&mut self) {
         if std::thread::panicking()
-            && let Some(site) = &self.site
+            && let Some(host) = &self.host
         {
-            eprintln!("{}", site.log);
+            eprintln!("{}", host.log);
         }
         if let Some(runtimes) = self.runtimes.take() {
             runtimes.end();
@@ -304,7 +304,7 @@ impl Runtimes {
     fn new(log: &NodeLog) -> Self {
         let runtime = || {
             let mut builder = Builder::new_multi_thread();
-            builder.worker_threads(1).enable_all().on_thread_start(log.taken_by_threads());
+            builder.worker_threads(1).enable_all().on_thread_start(log.thread_start_hook());
             builder.build().unwrap()
         };
         Self { main: runtime(), quorum: runtime() }
@@ -315,11 +315,11 @@ impl Runtimes {
     /// heartbeats stop.
     #[allow(clippy::disallowed_methods)] // These tests never run in the simulator.
     fn end(self) {
-        let ending = std::thread::spawn(move || {
+        let thread = std::thread::spawn(move || {
             self.main.shutdown_timeout(KILL_TIME_MAX);
             self.quorum.shutdown_timeout(KILL_TIME_MAX);
         });
-        ending.join().unwrap();
+        thread.join().unwrap();
     }
 }
 
@@ -333,8 +333,8 @@ const PORTS_PER_PROCESS: u16 = 1000;
 /// listening on the first one.
 pub(crate) fn free_port() -> u16 {
     static BLOCK: LazyLock<TcpListener> = LazyLock::new(|| {
-        let mut firsts = PORTS.step_by(PORTS_PER_PROCESS.into());
-        let block = firsts.find_map(|first| TcpListener::bind(("127.0.0.1", first)).ok());
+        let mut block_starts = PORTS.step_by(PORTS_PER_PROCESS.into());
+        let block = block_starts.find_map(|first| TcpListener::bind(("127.0.0.1", first)).ok());
         block.expect("every block of test ports is in use")
     });
     static NEXT: AtomicU16 = AtomicU16::new(1);
@@ -349,8 +349,8 @@ pub(crate) fn free_port() -> u16 {
 }
 
 /// The files in `directory` whose names end with `suffix`, sorted by name.
-pub(crate) fn files(directory: &Path, ending: &str) -> Vec<PathBuf> {
+pub(crate) fn files(directory: &Path, suffix: &str) -> Vec<PathBuf> {
     let entries = OsDisk.list(directory).unwrap();
     let names = entries.into_iter().map(|entry| entry.name);
-    names.filter(|name| name.ends_with(ending)).map(|name| directory.join(name)).collect()
+    names.filter(|name| name.ends_with(suffix)).map(|name| directory.join(name)).collect()
 }

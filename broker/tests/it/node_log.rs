@@ -21,7 +21,7 @@ pub(crate) struct NodeLog {
 
 impl NodeLog {
     /// Returns a thread-start hook that sends the thread's log output here.
-    pub(crate) fn taken_by_threads(&self) -> impl Fn() + Send + Sync + 'static {
+    pub(crate) fn thread_start_hook(&self) -> impl Fn() + Send + Sync + 'static {
         let log = self.clone();
         let subscriber = tracing_subscriber::fmt()
             .with_env_filter("info,openraft=error")
@@ -34,10 +34,10 @@ impl NodeLog {
     }
 
     /// Waits for a line that contains all of `words`, and returns it.
-    pub(crate) async fn line(&self, words: &[&str]) -> String {
+    pub(crate) async fn wait_for_line(&self, words: &[&str]) -> String {
         let deadline = Instant::now() + LINE_TIME_MAX;
         loop {
-            if let Some(line) = self.has(words) {
+            if let Some(line) = self.find_line(words) {
                 return line;
             }
             assert!(Instant::now() < deadline, "no line with {words:?} in\n{self}");
@@ -46,15 +46,15 @@ impl NodeLog {
     }
 
     /// Returns the first line that contains all of `words`.
-    pub(crate) fn has(&self, words: &[&str]) -> Option<String> {
+    pub(crate) fn find_line(&self, words: &[&str]) -> Option<String> {
         let text = self.text.lock().unwrap();
         let line = text.lines().find(|line| words.iter().all(|word| line.contains(word)));
         line.map(str::to_owned)
     }
 
     /// Asserts that this node has not logged any fencing.
-    pub(crate) fn assert_nobody_was_fenced(&self) {
-        assert_eq!(self.has(&["fenced"]), None);
+    pub(crate) fn assert_no_fencing(&self) {
+        assert_eq!(self.find_line(&["fenced"]), None);
     }
 }
 

@@ -7,7 +7,7 @@ use storage::disk::{CachedDisk, OsDisk};
 
 use crate::{
     cluster::{produce_until_acknowledged, read},
-    node::{Site, TestNode},
+    node::{Host, TestNode},
 };
 
 const PARTITIONS: i32 = 40;
@@ -18,14 +18,14 @@ const OTHER_FILES_MAX: usize = 12;
 fn open_log_files(node: &TestNode) -> usize {
     let descriptors = fs::read_dir("/proc/self/fd").unwrap().flatten();
     let paths = descriptors.filter_map(|descriptor| fs::read_link(descriptor.path()).ok());
-    let partitions = node.site().log_dir().join("t-").display().to_string();
+    let partitions = node.host().log_dir().join("t-").display().to_string();
     paths.filter(|path| path.display().to_string().starts_with(&partitions)).count()
 }
 
 #[tokio::test]
 async fn open_files_stay_bounded_across_a_clean_restart_and_recovery() {
     let disk = Arc::new(CachedDisk::new(Arc::new(OsDisk), CAPACITY));
-    let mut node = Site::on(disk, &[]).start().await;
+    let mut node = Host::with_disk(disk, &[]).start().await;
     let topic = node.connect().await.create_topic("t", PARTITIONS, &[]).await;
     for phase in ["new", "restarted", "recovered"] {
         node = match phase {

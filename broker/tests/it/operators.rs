@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use ::client::{Admin, Cluster, ClusterOptions, Doors, Endpoint};
+use ::client::{Admin, Cluster, ClusterOptions, Endpoint, Env};
 use controller::events::{ClusterEvent, ClusterEventsRequest};
 use protocol::{
     ErrorCode, Offset, PartitionIndex, TopicPartition,
@@ -17,10 +17,10 @@ use tokio::{
 use crate::{
     client::{Topic, produce_request},
     cluster::{
-        active_controller, create_on, formatted, produce_until_acknowledged, read, start, until,
-        until_brokers_are, until_isr_is,
+        active_controller, create_on, formatted_hosts, produce_until_acknowledged, read, start,
+        wait_for, wait_for_brokers, wait_for_isr,
     },
-    node::{Site, TestNode, free_port},
+    node::{Host, TestNode, free_port},
     records::batch,
 };
 
@@ -31,28 +31,28 @@ const TIME_MAX: Duration = Duration::from_secs(60);
 async fn http(port: u16, request: &str) -> String {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    response
 }
 
 /// The metrics of several nodes, summed by series.
 #[derive(Debug)]
-struct Numbers(BTreeMap<String, i64>);
+struct Metrics(BTreeMap<String, i64>);
 
-impl Numbers {
-    async fn of(ports: &[u16]) -> Self {
-        let mut numbers = BTreeMap::new();
+impl Metrics {
+    async fn scrape(ports: &[u16]) -> Self {
+        let mut metrics = BTreeMap::new();
         for port in ports {
             let page = http(*port, "GET /metrics HTTP/1.1\r\nHost: here\r\n\r\n").await;
             let (head, body) = page.split_once("\r\n\r\n").unwrap();
             assert!(head.starts_with("HTTP/1.1 200 OK\r\n"), "{head}");
             for line in body.lines().filter(|line| !line.starts_with('#')) {
                 let (name, value) = line.rsplit_once(' ').unwrap();
-                *numbers.entry(name.to_owned()).or_default() += value.parse::<i64>().unwrap();
+                *metrics.entry(name.to_owned()).or_default() += value.parse::<i64>().unwrap();
             }
         }
-        Self(numbers)
+        Self(metrics)
     }
 
     fn get(&self, name: &str) -> i64 {
@@ -60,16 +60,16 @@ impl Numbers {
     }
 
     /// Returns the first series that differs from its expected value, with its actual value.
-    fn other_than(&self, expected: &[(&str, i64)]) -> Option<(String, i64)> {
+    fn first_mismatch(&self, expected: &[(&str, i64)]) -> Option<(String, i64)> {
         let wrong = expected.iter().find(|(name, value)| self.get(name) != *value);
         wrong.map(|(name, _)| ((*name).to_owned(), self.get(name)))
     }
 }
 
-async fn until_numbers_are(ports: &[u16], expected: &[(&str, i64)]) {
+async fn wait_for_metrics(ports: &[u16], expected: &[(&str, i64)]) {
     let deadline = Instant::now() + TIME_MAX;
-    while let Some(other) = Numbers::of(ports).await.other_than(expected) {
-        assert!(Instant::now() < deadline, "found {other:?}, expected {expected:?}");
+    while let Some(mismatch) = Metrics::scrape(ports).await.first_mismatch(expected) {
+        assert!(Instant::now() < deadline, "found {mismatch:?}, expected {expected:?}");
         sleep(Duration::from_millis(20)).await;
     }
 }
@@ -102,19 +102,19 @@ const REPLICATION_OUT: &str = "kafka_server_brokertopicmetrics_replicationbyteso
 const PRODUCE: &str = "kafka_network_requestmetrics_requests_total{request=\"Produce\"}";
 
 /// Starts three nodes, and returns them with their admin ports.
-async fn three() -> (Vec<TestNode>, Vec<u16>) {
-    let mut sites = formatted(&[]);
-    let ports: Vec<_> = sites.iter_mut().map(open_admin_port).collect();
-    let nodes = start(sites).await;
+async fn start_with_admin_ports() -> (Vec<TestNode>, Vec<u16>) {
+    let mut hosts = formatted_hosts(&[]);
+    let ports: Vec<_> = hosts.iter_mut().map(open_admin_port).collect();
+    let nodes = start(hosts).await;
     for node in &nodes {
-        until_brokers_are(node, &[1, 2, 3]).await;
+        wait_for_brokers(node, &[1, 2, 3]).await;
     }
     (nodes, ports)
 }
 
-fn open_admin_port(site: &mut Site) -> u16 {
+fn open_admin_port(host: &mut Host) -> u16 {
     let port = free_port();
-    site.set(&format!("ottla.admin.listener=127.0.0.1:{port}"));
+    host.set(&format!("ottla.admin.listener=127.0.0.1:{port}"));
     port
 }
 
@@ -128,14 +128,14 @@ async fn produce_to_leader(node: &TestNode, topic: &Topic, index: i32, values: &
 
 #[tokio::test]
 async fn coordinator_exports_consumer_group_lag() {
-    let (nodes, ports) = three().await;
+    let (nodes, ports) = start_with_admin_ports().await;
     let topic = create_on(&nodes[0], "orders", &[&[1], &[2], &[3]], &[]).await;
     for (index, node) in nodes.iter().enumerate() {
         produce_until_acknowledged(node, &topic, i32::try_from(index).unwrap(), "a").await;
     }
-    let port = nodes[0].site().broker_port();
+    let port = nodes[0].host().broker_port();
     let bootstrap = vec![Endpoint { host: "127.0.0.1".to_owned(), port }];
-    let connecting = Cluster::connect(Doors::system(), bootstrap, ClusterOptions::default());
+    let connecting = Cluster::connect(Env::system(), bootstrap, ClusterOptions::default());
     let at = |index| TopicPartition { topic: "orders".into(), partition: PartitionIndex(index) };
     let offsets = (0..3).map(|index| (at(index), Offset((index / 2).into()).into()));
     let admin = Admin::new(connecting.await.unwrap());
@@ -147,30 +147,30 @@ async fn coordinator_exports_consumer_group_lag() {
         format!("kafka_consumergroup_lag{{{labels}}}")
     };
     let deadline = Instant::now() + TIME_MAX;
-    let numbers = loop {
-        let numbers = Numbers::of(&ports).await;
-        if numbers.0.contains_key(&lag(2)) {
-            break numbers;
+    let metrics = loop {
+        let metrics = Metrics::scrape(&ports).await;
+        if metrics.0.contains_key(&lag(2)) {
+            break metrics;
         }
-        assert!(Instant::now() < deadline, "no lag in {numbers:#?}");
+        assert!(Instant::now() < deadline, "no lag in {metrics:#?}");
         sleep(Duration::from_millis(20)).await;
     };
-    assert_eq!([0, 1, 2].map(|index| numbers.get(&lag(index))), [1, 1, 0]);
+    assert_eq!([0, 1, 2].map(|index| metrics.get(&lag(index))), [1, 1, 0]);
     let groups = "kafka_coordinator_group_groupmetadatamanager_numgroups";
-    assert_eq!((numbers.get(groups), numbers.get(&format!("{groups}empty"))), (1, 1));
+    assert_eq!((metrics.get(groups), metrics.get(&format!("{groups}empty"))), (1, 1));
 }
 
 #[tokio::test]
 async fn metrics_track_a_broker_failure_and_recovery() {
-    let (mut nodes, ports) = three().await;
+    let (mut nodes, ports) = start_with_admin_ports().await;
     let replicas: [&[i32]; 3] = [&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
     let topic = create_on(&nodes[0], "orders", &replicas, &[("min.insync.replicas", "3")]).await;
     let alone = create_on(&nodes[0], "alone", &[&[3]], &[]).await;
     for index in 0..3 {
-        until_isr_is(&nodes[0], &topic, index, &[1, 2, 3]).await;
+        wait_for_isr(&nodes[0], &topic, index, &[1, 2, 3]).await;
     }
     produce_until_acknowledged(&nodes[0], &topic, 0, "a").await;
-    until_numbers_are(
+    wait_for_metrics(
         &ports,
         &[
             (PARTITIONS, 10),
@@ -195,20 +195,20 @@ async fn metrics_track_a_broker_failure_and_recovery() {
         ],
     )
     .await;
-    let numbers = Numbers::of(&ports).await;
-    let one = numbers.get(BYTES_IN);
+    let metrics = Metrics::scrape(&ports).await;
+    let one = metrics.get(BYTES_IN);
     assert!(one > 0);
-    assert_eq!(numbers.get("kafka_server_brokertopicmetrics_bytesin_total{topic=\"orders\"}"), one);
-    assert_eq!((numbers.get(REPLICATION_IN), numbers.get(REPLICATION_OUT)), (2 * one, 2 * one));
+    assert_eq!(metrics.get("kafka_server_brokertopicmetrics_bytesin_total{topic=\"orders\"}"), one);
+    assert_eq!((metrics.get(REPLICATION_IN), metrics.get(REPLICATION_OUT)), (2 * one, 2 * one));
     assert_eq!(read(&nodes[0], &topic, 0).await, ["a"]);
-    until_numbers_are(&ports, &[(BYTES_OUT, one)]).await;
+    wait_for_metrics(&ports, &[(BYTES_OUT, one)]).await;
 
     // Take the baseline from nodes 1 and 2 only: if node 3 is the active controller, its election
     // counters are lost with it.
-    let before = Numbers::of(&ports[..2]).await;
-    let site = nodes.pop().unwrap().kill().await;
+    let before = Metrics::scrape(&ports[..2]).await;
+    let host = nodes.pop().unwrap().kill().await;
     let rest = &ports[..2];
-    until_numbers_are(
+    wait_for_metrics(
         rest,
         &[
             (PARTITIONS, 6),
@@ -227,15 +227,15 @@ async fn metrics_track_a_broker_failure_and_recovery() {
         ],
     )
     .await;
-    let numbers = Numbers::of(rest).await;
-    assert_eq!(numbers.get(GONE) + numbers.get(SILENT), 1);
+    let metrics = Metrics::scrape(rest).await;
+    assert_eq!(metrics.get(GONE) + metrics.get(SILENT), 1);
     produce_to_leader(&nodes[0], &topic, 0, &["b", "c"]).await;
     let lag = "ottla_replica_lag{topic=\"orders\",partition=\"0\",follower=\"3\"}";
-    until_numbers_are(rest, &[(lag, 2), (MESSAGES, 3)]).await;
-    assert!(Numbers::of(rest).await.get(LAG_OF_3) >= 2);
+    wait_for_metrics(rest, &[(lag, 2), (MESSAGES, 3)]).await;
+    assert!(Metrics::scrape(rest).await.get(LAG_OF_3) >= 2);
 
-    nodes.push(site.start().await);
-    until_numbers_are(
+    nodes.push(host.start().await);
+    wait_for_metrics(
         &ports,
         &[
             (PARTITIONS, 10),
@@ -252,29 +252,29 @@ async fn metrics_track_a_broker_failure_and_recovery() {
         ],
     )
     .await;
-    until_isr_is(&nodes[0], &alone, 0, &[3]).await;
+    wait_for_isr(&nodes[0], &alone, 0, &[3]).await;
 }
 
 #[tokio::test]
 async fn bad_admin_requests_do_not_affect_the_node() {
-    let mut site = Site::new(&[]);
-    let port = open_admin_port(&mut site);
-    let node = site.start().await;
+    let mut host = Host::new(&[]);
+    let port = open_admin_port(&mut host);
+    let node = host.start().await;
     let status = async |request: &str| {
-        let answer = http(port, request).await;
-        answer.lines().next().unwrap_or_default().to_owned()
+        let response = http(port, request).await;
+        response.lines().next().unwrap_or_default().to_owned()
     };
     assert_eq!(status("GET /metric HTTP/1.1\r\n\r\n").await, "HTTP/1.1 404 Not Found");
     assert_eq!(status("\r\nnonsense\r\n\r\n").await, "HTTP/1.1 400 Bad Request");
     let long = format!("GET /metrics HTTP/1.1\r\nx: {}", "x".repeat((8 << 10) - 26));
     assert_eq!(status(&long).await, "HTTP/1.1 431 Request Header Fields Too Large");
     // Idle connections do not block other requests.
-    let mut silent = Vec::new();
+    let mut idle = Vec::new();
     for _ in 0..15 {
-        silent.push(TcpStream::connect(("127.0.0.1", port)).await.unwrap());
+        idle.push(TcpStream::connect(("127.0.0.1", port)).await.unwrap());
     }
     assert_eq!(status("HEAD /metrics HTTP/1.1\r\n\r\n").await, "HTTP/1.1 200 OK");
-    drop(silent);
+    drop(idle);
     let accept = "Accept: application/openmetrics-text;version=1.0.0";
     let page = http(port, &format!("GET /metrics HTTP/1.1\r\n{accept}\r\n\r\n")).await;
     assert!(page.contains("# TYPE ottla_leader_elections counter\n"), "{page}");
@@ -285,57 +285,57 @@ async fn bad_admin_requests_do_not_affect_the_node() {
 
 /// Fetches the cluster events through `node`.
 async fn events(node: &TestNode) -> Vec<ClusterEvent> {
-    until("a controller returns the cluster events", async || {
-        let answer = node.connect().await.call(0, &ClusterEventsRequest::default()).await;
-        answer.error_code.is_none().then_some(answer.events)
+    wait_for("a controller returns the cluster events", async || {
+        let response = node.connect().await.call(0, &ClusterEventsRequest::default()).await;
+        response.error_code.is_none().then_some(response.events)
     })
     .await
 }
 
-fn of_broker(events: &[ClusterEvent], id: i32) -> Vec<&str> {
+fn broker_event_kinds(events: &[ClusterEvent], id: i32) -> Vec<&str> {
     let own = events.iter().filter(|event| event.topic.is_none() && event.broker.0 == id);
     own.map(|event| event.kind.as_str()).filter(|kind| *kind != "controller-changed").collect()
 }
 
 #[tokio::test]
 async fn cluster_events_survive_a_controller_failover() {
-    let (mut nodes, _) = three().await;
+    let (mut nodes, _) = start_with_admin_ports().await;
     let topic = create_on(&nodes[0], "orders", &[&[3, 1, 2]], &[]).await;
-    until_isr_is(&nodes[0], &topic, 0, &[1, 2, 3]).await;
-    let site = nodes.pop().unwrap().kill().await;
-    until_brokers_are(&nodes[0], &[1, 2]).await;
-    nodes.push(site.start().await);
+    wait_for_isr(&nodes[0], &topic, 0, &[1, 2, 3]).await;
+    let host = nodes.pop().unwrap().kill().await;
+    wait_for_brokers(&nodes[0], &[1, 2]).await;
+    nodes.push(host.start().await);
     for node in &nodes {
-        until_brokers_are(node, &[1, 2, 3]).await;
+        wait_for_brokers(node, &[1, 2, 3]).await;
     }
-    let told = events(&nodes[0]).await;
-    let in_service = ["broker-registered", "broker-unfenced"];
-    assert_eq!(of_broker(&told, 1), in_service);
-    let all = [&in_service[..], &["broker-fenced"], &in_service].concat();
-    assert_eq!(of_broker(&told, 3), all, "{told:#?}");
-    let moved = told.iter().find(|event| event.kind == "leader-changed").unwrap();
+    let history = events(&nodes[0]).await;
+    let startup = ["broker-registered", "broker-unfenced"];
+    assert_eq!(broker_event_kinds(&history, 1), startup);
+    let all = [&startup[..], &["broker-fenced"], &startup].concat();
+    assert_eq!(broker_event_kinds(&history, 3), all, "{history:#?}");
+    let moved = history.iter().find(|event| event.kind == "leader-changed").unwrap();
     assert_eq!((moved.previous_leader.0, moved.leader.0), (3, 1));
     assert_eq!(moved.reason.as_deref(), Some("in sync"));
-    let fenced = told.iter().find(|event| event.kind == "broker-fenced").unwrap();
+    let fenced = history.iter().find(|event| event.kind == "broker-fenced").unwrap();
     assert_eq!(fenced.index, moved.index);
     assert!(fenced.reason.is_some());
-    assert!(told.iter().all(|event| event.timestamp.0 > 0), "{told:#?}");
-    assert!(told.iter().any(|event| event.kind == "controller-changed"), "{told:#?}");
+    assert!(history.iter().all(|event| event.timestamp.0 > 0), "{history:#?}");
+    assert!(history.iter().any(|event| event.kind == "controller-changed"), "{history:#?}");
 
     // The next controller has the same events from its own log, and so does a restarted one.
     let active = active_controller(&nodes[0]).await;
     let victim = usize::try_from(active - 1).unwrap();
-    let site = nodes.remove(victim).kill().await;
-    until_brokers_are(
+    let host = nodes.remove(victim).kill().await;
+    wait_for_brokers(
         &nodes[0],
         &[1, 2, 3].into_iter().filter(|id| *id != active).collect::<Vec<_>>(),
     )
     .await;
     let later = events(&nodes[1]).await;
-    assert_eq!(later[..told.len()], told);
-    assert_eq!(of_broker(&later, active).last(), Some(&"broker-fenced"));
-    let again = site.start().await;
-    until_brokers_are(&again, &[1, 2, 3]).await;
-    let told_by_it = events(&again).await;
-    assert_eq!(told_by_it[..later.len()], later);
+    assert_eq!(later[..history.len()], history);
+    assert_eq!(broker_event_kinds(&later, active).last(), Some(&"broker-fenced"));
+    let restarted = host.start().await;
+    wait_for_brokers(&restarted, &[1, 2, 3]).await;
+    let after_restart = events(&restarted).await;
+    assert_eq!(after_restart[..later.len()], later);
 }

@@ -103,11 +103,11 @@ async fn five_idempotent_batches_in_flight_are_appended_in_order() {
 #[tokio::test]
 async fn client_that_never_reads_blocks_no_other_client() {
     let node = TestNode::start(&[]).await;
-    let (mut deaf, mut good) = (node.connect().await, node.connect().await);
+    let (mut never_reads, mut good) = (node.connect().await, node.connect().await);
     let topic = good.create_topic("t", 1, &[]).await;
     good.append(&topic, crate::records::batch_of_size(1_000_000)).await;
     for _ in 0..40 {
-        deaf.send(18, &fetch_request(&topic, &[(0, 0)])).await;
+        never_reads.send(18, &fetch_request(&topic, &[(0, 0)])).await;
     }
     for _ in 0..5 {
         good.assert_served().await;

@@ -21,7 +21,7 @@ async fn send(
     (response.error_code, response.base_offset)
 }
 
-fn at(offset: i64) -> (ErrorCode, Offset) {
+fn appended_at(offset: i64) -> (ErrorCode, Offset) {
     (ErrorCode::None, Offset(offset))
 }
 
@@ -30,22 +30,25 @@ fn refused(error: ErrorCode) -> (ErrorCode, Offset) {
 }
 
 /// Starts a node with a topic and a producer that has sent seven single-record batches.
-async fn setting() -> (TestNode, Client, Topic, ProducerId) {
+async fn setup() -> (TestNode, Client, Topic, ProducerId) {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
     let id = client.producer_id().await;
     for sequence in 0..7 {
-        assert_eq!(send(&mut client, &topic, id, (0, sequence)).await, at(sequence.into()));
+        assert_eq!(
+            send(&mut client, &topic, id, (0, sequence)).await,
+            appended_at(sequence.into())
+        );
     }
     (node, client, topic, id)
 }
 
 /// Asserts that the last five batches are duplicates, and that older batches and gaps are out of
 /// order.
-async fn assert_window(client: &mut Client, topic: &Topic, id: ProducerId) {
+async fn assert_duplicate_window(client: &mut Client, topic: &Topic, id: ProducerId) {
     for sequence in 2..7 {
-        assert_eq!(send(client, topic, id, (0, sequence)).await, at(sequence.into()));
+        assert_eq!(send(client, topic, id, (0, sequence)).await, appended_at(sequence.into()));
     }
     for sequence in [0, 1, 8, 100] {
         let expected = refused(ErrorCode::OutOfOrderSequenceNumber);
@@ -55,9 +58,9 @@ async fn assert_window(client: &mut Client, topic: &Topic, id: ProducerId) {
 
 #[tokio::test]
 async fn last_five_batches_are_deduplicated_and_a_gap_is_rejected() {
-    let (_node, mut client, topic, id) = setting().await;
-    assert_window(&mut client, &topic, id).await;
-    assert_eq!(send(&mut client, &topic, id, (0, 7)).await, at(7));
+    let (_node, mut client, topic, id) = setup().await;
+    assert_duplicate_window(&mut client, &topic, id).await;
+    assert_eq!(send(&mut client, &topic, id, (0, 7)).await, appended_at(7));
     let data = client.fetch(&topic, 0).await;
     let sequences = headers(data.records.as_ref()).into_iter().map(|h| h.base_sequence.0);
     assert_eq!(sequences.collect::<Vec<_>>(), [0, 1, 2, 3, 4, 5, 6, 7]);
@@ -67,34 +70,38 @@ async fn last_five_batches_are_deduplicated_and_a_gap_is_rejected() {
 /// would send it again under a new epoch.
 #[tokio::test]
 async fn producer_state_survives_a_clean_restart() {
-    let (node, client, topic, id) = setting().await;
+    let (node, client, topic, id) = setup().await;
     drop(client);
     let node = node.restart().await;
     let mut client = node.connect().await;
-    assert_window(&mut client, &topic, id).await;
-    assert_eq!(send(&mut client, &topic, id, (0, 7)).await, at(7));
+    assert_duplicate_window(&mut client, &topic, id).await;
+    assert_eq!(send(&mut client, &topic, id, (0, 7)).await, appended_at(7));
 }
 
 #[tokio::test]
 async fn producer_state_survives_a_crash() {
-    let (node, client, topic, id) = setting().await;
+    let (node, client, topic, id) = setup().await;
     drop(client);
     let node = node.kill().await.start().await;
     let mut client = node.connect().await;
-    assert_window(&mut client, &topic, id).await;
-    assert_eq!(send(&mut client, &topic, id, (0, 7)).await, at(7));
+    assert_duplicate_window(&mut client, &topic, id).await;
+    assert_eq!(send(&mut client, &topic, id, (0, 7)).await, appended_at(7));
 }
 
 #[tokio::test]
 async fn new_epoch_starts_at_sequence_0_and_fences_the_old_epoch() {
-    let (_node, mut client, topic, id) = setting().await;
+    let (_node, mut client, topic, id) = setup().await;
     let gap = refused(ErrorCode::OutOfOrderSequenceNumber);
     assert_eq!(send(&mut client, &topic, id, (1, 5)).await, gap);
-    assert_eq!(send(&mut client, &topic, id, (1, 0)).await, at(7));
+    assert_eq!(send(&mut client, &topic, id, (1, 0)).await, appended_at(7));
     let fenced = refused(ErrorCode::InvalidProducerEpoch);
     assert_eq!(send(&mut client, &topic, id, (0, 7)).await, fenced);
-    assert_eq!(send(&mut client, &topic, id, (1, 0)).await, at(7), "a retry is a duplicate");
-    assert_eq!(send(&mut client, &topic, id, (1, 1)).await, at(8));
+    assert_eq!(
+        send(&mut client, &topic, id, (1, 0)).await,
+        appended_at(7),
+        "a retry is a duplicate"
+    );
+    assert_eq!(send(&mut client, &topic, id, (1, 1)).await, appended_at(8));
 }
 
 /// A client pipelines its batches. If the broker accepted the second as the producer's first, the
@@ -116,7 +123,7 @@ async fn batch_after_a_rejected_first_batch_is_out_of_order() {
         }
     }
     let (unknown, gap) = (ErrorCode::UnknownTopicOrPartition, ErrorCode::OutOfOrderSequenceNumber);
-    assert_eq!(sent, [refused(unknown), refused(gap), at(0), at(1)]);
+    assert_eq!(sent, [refused(unknown), refused(gap), appended_at(0), appended_at(1)]);
 }
 
 #[tokio::test]
@@ -126,17 +133,21 @@ async fn sequences_wrap_around() {
     let topic = client.create_topic("t", 1, &[]).await;
     let id = client.producer_id().await;
     // This producer has no state on the partition, so its first sequence need not be 0.
-    assert_eq!(send(&mut client, &topic, id, (0, i32::MAX)).await, at(0));
-    assert_eq!(send(&mut client, &topic, id, (0, 0)).await, at(1));
-    assert_eq!(send(&mut client, &topic, id, (0, i32::MAX)).await, at(0), "a retry is a duplicate");
+    assert_eq!(send(&mut client, &topic, id, (0, i32::MAX)).await, appended_at(0));
+    assert_eq!(send(&mut client, &topic, id, (0, 0)).await, appended_at(1));
+    assert_eq!(
+        send(&mut client, &topic, id, (0, i32::MAX)).await,
+        appended_at(0),
+        "a retry is a duplicate"
+    );
 }
 
 #[tokio::test]
 async fn producers_have_independent_sequences() {
-    let (_node, mut client, topic, _) = setting().await;
+    let (_node, mut client, topic, _) = setup().await;
     let other = client.producer_id().await;
-    assert_eq!(send(&mut client, &topic, other, (0, 0)).await, at(7));
-    assert_eq!(send(&mut client, &topic, other, (0, 1)).await, at(8));
+    assert_eq!(send(&mut client, &topic, other, (0, 0)).await, appended_at(7));
+    assert_eq!(send(&mut client, &topic, other, (0, 1)).await, appended_at(8));
 }
 
 #[tokio::test]
@@ -169,12 +180,12 @@ async fn idle_producers_expire() {
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
     let id = client.producer_id().await;
-    assert_eq!(send(&mut client, &topic, id, (0, 0)).await, at(0));
-    let forgotten = async {
+    assert_eq!(send(&mut client, &topic, id, (0, 0)).await, appended_at(0));
+    let expired = async {
         // A gap is accepted once the producer's state has expired.
-        while send(&mut client, &topic, id, (0, 50)).await != at(1) {
+        while send(&mut client, &topic, id, (0, 50)).await != appended_at(1) {
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(std::time::Duration::from_secs(10), forgotten).await.unwrap();
+    tokio::time::timeout(std::time::Duration::from_secs(10), expired).await.unwrap();
 }

@@ -1,7 +1,7 @@
 //! Builds valid and malformed record batches, and decodes fetched ones.
 
 use bytes::{Bytes, BytesMut};
-use client::door::{Clock, SystemClock};
+use client::env::{Clock, SystemClock};
 use protocol::{
     Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
     records::{

@@ -5,7 +5,7 @@
 use std::{ops::Range, process::Command, sync::Arc};
 
 use bytes::Bytes;
-use client::door::{Clock, SystemClock};
+use client::env::{Clock, SystemClock};
 use protocol::{
     ErrorCode, GroupId, Offset, PartitionIndex, ProducerId, Sequence, Timestamp,
     api::{
@@ -27,7 +27,7 @@ use protocol::{
 
 use crate::{
     client::{Client, Topic, fetch_request, only_partition, produce_request},
-    cluster::{self, leader_and_isr, until, until_brokers_are, until_isr_is},
+    cluster::{self, leader_and_isr, wait_for, wait_for_brokers, wait_for_isr},
     node::TestNode,
     records::{headers, records},
 };
@@ -125,29 +125,29 @@ struct Restored {
 impl Restored {
     async fn start() -> Self {
         let clock = Arc::new(ResumedClock { offset_ms: KILLED_AT_MS - SystemClock.now().0 });
-        let mut sites = cluster::sites(SETTINGS);
-        for (id, site) in (1..).zip(&mut sites) {
+        let mut hosts = cluster::three_hosts(SETTINGS);
+        for (id, host) in (1..).zip(&mut hosts) {
             let mut tar = Command::new("tar");
             tar.args(["-xzf", ARCHIVE, "--strip-components=1", "-C"]);
-            tar.arg(site.log_dir().parent().unwrap()).arg(format!("node-{id}"));
+            tar.arg(host.log_dir().parent().unwrap()).arg(format!("node-{id}"));
             assert!(tar.status().unwrap().success(), "{tar:?}");
             let clock = Arc::clone(&clock);
-            site.set_doors(move |doors| doors.clock = clock.clone());
+            host.override_env(move |env| env.clock = clock.clone());
         }
-        Self::once_registered(cluster::start(sites).await).await
+        Self::once_registered(cluster::start(hosts).await).await
     }
 
     async fn kill_and_restart(self) -> Self {
-        let mut sites = Vec::new();
+        let mut hosts = Vec::new();
         for node in self.nodes {
-            sites.push(node.kill().await);
+            hosts.push(node.kill().await);
         }
-        Self::once_registered(cluster::start(sites).await).await
+        Self::once_registered(cluster::start(hosts).await).await
     }
 
     async fn once_registered(nodes: Vec<TestNode>) -> Self {
         for node in &nodes {
-            until_brokers_are(node, &[1, 2, 3]).await;
+            wait_for_brokers(node, &[1, 2, 3]).await;
         }
         Self { nodes }
     }
@@ -192,13 +192,13 @@ impl Restored {
         offsets: Range<i64>,
     ) -> (Vec<BatchHeader>, Vec<Record>) {
         let topic = self.topic(name).await;
-        until_isr_is(&self.nodes[0], &topic, partition, &[1, 2, 3]).await;
+        wait_for_isr(&self.nodes[0], &topic, partition, &[1, 2, 3]).await;
         let (mut batches, mut fetched) = (Vec::<BatchHeader>::new(), Vec::new());
         let mut next = offsets.start;
         while next < offsets.end {
             let request = fetch_request(&topic, &[(partition, next)]);
             let goal = format!("{name}-{partition} is served up to offset {}", offsets.end);
-            let data = until(&goal, async || {
+            let data = wait_for(&goal, async || {
                 let mut leader = self.leader(&topic, partition).await?;
                 let data = only_partition(leader.call(18, &request).await);
                 (data.error_code.is_none() && data.high_watermark.0 == offsets.end).then_some(data)
@@ -258,7 +258,7 @@ impl Restored {
     async fn assert_group_members(&self) {
         let groups = vec![GroupId::from("classic-group")];
         let request = DescribeGroupsRequest { groups, ..Default::default() };
-        let classic = until("the classic group is loaded", async || {
+        let classic = wait_for("the classic group is loaded", async || {
             let mut coordinator = self.coordinator("classic-group").await?;
             let group = coordinator.call(5, &request).await.groups.remove(0);
             group.error_code.is_none().then_some(group)
@@ -270,7 +270,7 @@ impl Restored {
 
         let group_ids = vec![GroupId::from("consumer-group")];
         let request = ConsumerGroupDescribeRequest { group_ids, ..Default::default() };
-        let consumer = until("the consumer group is loaded", async || {
+        let consumer = wait_for("the consumer group is loaded", async || {
             let mut coordinator = self.coordinator("consumer-group").await?;
             let group = coordinator.call(1, &request).await.groups.remove(0);
             group.error_code.is_none().then_some(group)
@@ -286,7 +286,7 @@ impl Restored {
     async fn assert_committed(&self, group: &str, base: i64) {
         let all = OffsetFetchRequestGroup { group_id: GroupId::from(group), ..Default::default() };
         let request = OffsetFetchRequest { groups: vec![all], ..Default::default() };
-        let response = until(&format!("the offsets of {group} are loaded"), async || {
+        let response = wait_for(&format!("the offsets of {group} are loaded"), async || {
             let response = self.coordinator(group).await?.call(9, &request).await.groups.remove(0);
             response.error_code.is_none().then_some(response)
         })
@@ -324,7 +324,7 @@ impl Restored {
             topics: vec![topic("gzip"), topic("zstd")],
             ..Default::default()
         };
-        until(&format!("{group} commits"), async || {
+        wait_for(&format!("{group} commits"), async || {
             let response = self.coordinator(group).await?.call(9, &request).await;
             let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
             partitions.all(|partition| partition.error_code.is_none()).then_some(())
@@ -346,7 +346,7 @@ impl Restored {
         ] {
             let batch = batch_after(&last, name, partition, first);
             let request = produce_request(-1, &topic, &[(partition, batch)]);
-            let response = until(&format!("{name}-{partition} has a leader"), async || {
+            let response = wait_for(&format!("{name}-{partition} has a leader"), async || {
                 let mut response = self.leader(&topic, partition).await?.call(13, &request).await;
                 let response = response.responses.remove(0).partition_responses.remove(0);
                 let retriable = [ErrorCode::NotLeaderOrFollower, ErrorCode::NotEnoughReplicas];

@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     client::{Client, Topic, fetch_request, only_partition, produce_request},
-    node::{Site, TestNode},
+    node::{Host, TestNode},
     records::{batch, values},
 };
 
@@ -21,9 +21,9 @@ async fn append_when_served(client: &mut Client, topic: &Topic, partition: i32) 
     let appended = async {
         loop {
             let mut response = client.call(13, &request).await;
-            let answer = response.responses.remove(0).partition_responses.remove(0);
-            if answer.error_code == ErrorCode::None {
-                return answer.base_offset;
+            let response = response.responses.remove(0).partition_responses.remove(0);
+            if response.error_code == ErrorCode::None {
+                return response.base_offset;
             }
             sleep(Duration::from_millis(20)).await;
         }
@@ -40,16 +40,16 @@ async fn read(client: &mut Client, topic: &Topic, partition: i32) -> Vec<String>
 }
 
 /// The host's two log directories.
-fn log_dirs(site: &Site) -> [PathBuf; 2] {
-    ["a", "b"].map(|name| site.log_dir().join(name))
+fn log_dirs(host: &Host) -> [PathBuf; 2] {
+    ["a", "b"].map(|name| host.log_dir().join(name))
 }
 
 /// Starts a node with two log directories and a topic with two partitions in each.
 pub(crate) async fn with_two_directories() -> (TestNode, Topic) {
-    let mut site = Site::new(&[]);
-    let dirs = log_dirs(&site).map(|dir| dir.display().to_string());
-    site.set(&format!("log.dirs={}", dirs.join(",")));
-    let node = site.start().await;
+    let mut host = Host::new(&[]);
+    let dirs = log_dirs(&host).map(|dir| dir.display().to_string());
+    host.set(&format!("log.dirs={}", dirs.join(",")));
+    let node = host.start().await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 4, &[]).await;
     for partition in 0..4 {
@@ -62,36 +62,36 @@ pub(crate) async fn with_two_directories() -> (TestNode, Topic) {
 
 /// Starts a node that has empty log directories. They could be unmounted disks, so the start fails
 /// until the operator formats them.
-async fn start_with_new_disks(site: Site) -> TestNode {
-    let Err((site, error)) = site.try_start().await else {
+async fn start_with_new_disks(host: Host) -> TestNode {
+    let Err((host, error)) = host.try_start().await else {
         panic!("started with an unformatted log directory")
     };
     let advice = error.to_string();
     assert!(advice.contains("Mount its disk"), "{advice}");
     let (_, cluster_id) =
         advice.split_once("--cluster-id ").expect("the error should include the format command");
-    site.format_what_is_missing(cluster_id.split(' ').next().unwrap()).unwrap();
-    site.start().await
+    host.format_missing(cluster_id.split(' ').next().unwrap()).unwrap();
+    host.start().await
 }
 
 /// Restarts with the second directory empty, and checks which records remain.
-async fn start_without_second_directory(site: Site, topic: &Topic) -> TestNode {
-    let [_, replaced] = log_dirs(&site);
+async fn start_without_second_directory(host: Host, topic: &Topic) -> TestNode {
+    let [_, replaced] = log_dirs(&host);
     let lost: Vec<_> =
         (0..4).filter(|index| replaced.join(format!("t-{index}")).exists()).collect();
     assert_eq!(lost.len(), 2);
     std::fs::remove_dir_all(&replaced).unwrap();
 
-    let node = start_with_new_disks(site).await;
+    let node = start_with_new_disks(host).await;
     let mut client = node.connect().await;
     for partition in 0..4 {
         let offset = append_when_served(&mut client, topic, partition).await;
-        let left = read(&mut client, topic, partition).await;
+        let remaining = read(&mut client, topic, partition).await;
         if lost.contains(&partition) {
-            assert_eq!((offset, left), (Offset(0), vec!["after".to_owned()]));
+            assert_eq!((offset, remaining), (Offset(0), vec!["after".to_owned()]));
         } else {
             let both = vec!["before".to_owned(), "after".to_owned()];
-            assert_eq!((offset, left), (Offset(1), both));
+            assert_eq!((offset, remaining), (Offset(1), both));
         }
     }
     node
@@ -121,10 +121,10 @@ async fn only_log_directory_is_replaced() {
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
     client.append(&topic, batch(&["before"])).await;
-    let site = node.stop().await;
-    std::fs::remove_dir_all(site.log_dir()).unwrap();
+    let host = node.stop().await;
+    std::fs::remove_dir_all(host.log_dir()).unwrap();
 
-    let node = start_with_new_disks(site).await;
+    let node = start_with_new_disks(host).await;
     let mut client = node.connect().await;
     assert_eq!(append_when_served(&mut client, &topic, 0).await, Offset(0));
     assert_eq!(read(&mut client, &topic, 0).await, ["after"]);
@@ -133,27 +133,27 @@ async fn only_log_directory_is_replaced() {
 #[tokio::test]
 async fn stale_copy_of_a_log_yields_to_the_newer_one() {
     let (node, topic) = with_two_directories().await;
-    let site = node.stop().await;
-    let (dirs, away) = (log_dirs(&site), site.log_dir().join("away"));
+    let host = node.stop().await;
+    let (dirs, unmounted) = (log_dirs(&host), host.log_dir().join("away"));
     let lost: Vec<_> = (0..4).filter(|index| dirs[1].join(format!("t-{index}")).exists()).collect();
-    std::fs::rename(&dirs[1], &away).unwrap();
-    let node = start_with_new_disks(site).await;
+    std::fs::rename(&dirs[1], &unmounted).unwrap();
+    let node = start_with_new_disks(host).await;
     let mut client = node.connect().await;
     for partition in 0..4 {
         append_when_served(&mut client, &topic, partition).await;
     }
     drop(client);
-    let site = node.stop().await;
+    let host = node.stop().await;
     // The new logs may be in either directory. Put each stale copy into the other one.
     for index in &lost {
         let name = format!("t-{index}");
         for dir in &dirs {
             if !dir.join(&name).exists() {
-                std::fs::rename(away.join(&name), dir.join(&name)).unwrap();
+                std::fs::rename(unmounted.join(&name), dir.join(&name)).unwrap();
             }
         }
     }
-    let node = site.start().await;
+    let node = host.start().await;
     let mut client = node.connect().await;
     for partition in lost {
         assert_eq!(append_when_served(&mut client, &topic, partition).await, Offset(1));
@@ -164,27 +164,33 @@ async fn stale_copy_of_a_log_yields_to_the_newer_one() {
 #[tokio::test]
 async fn unusable_directory_does_not_affect_the_other() {
     let (node, topic) = with_two_directories().await;
-    let site = node.stop().await;
-    let (dirs, away) = (log_dirs(&site), site.log_dir().join("away"));
-    let is_away = |index: i32| away.join(format!("t-{index}")).exists();
-    std::fs::rename(&dirs[1], &away).unwrap();
+    let host = node.stop().await;
+    let (dirs, unmounted) = (log_dirs(&host), host.log_dir().join("away"));
+    let is_unmounted = |index: i32| unmounted.join(format!("t-{index}")).exists();
+    std::fs::rename(&dirs[1], &unmounted).unwrap();
     std::fs::write(&dirs[1], "no directory").unwrap();
-    let node = site.start().await;
+    let node = host.start().await;
     let mut client = node.connect().await;
     for partition in 0..4 {
         let request = produce_request(-1, &topic, &[(partition, batch(&["after"]))]);
         let mut response = client.call(13, &request).await;
-        let answer = response.responses.remove(0).partition_responses.remove(0);
-        assert_eq!(answer.error_code == ErrorCode::None, !is_away(partition), "{answer:?}");
+        let response = response.responses.remove(0).partition_responses.remove(0);
+        assert_eq!(
+            response.error_code == ErrorCode::None,
+            !is_unmounted(partition),
+            "{response:?}"
+        );
     }
     drop(client);
-    let site = node.stop().await;
-    assert!(!(0..4).any(|index| is_away(index) && dirs[0].join(format!("t-{index}")).exists()));
+    let host = node.stop().await;
+    assert!(
+        !(0..4).any(|index| is_unmounted(index) && dirs[0].join(format!("t-{index}")).exists())
+    );
 
-    let lost: Vec<_> = (0..4).filter(|index| is_away(*index)).collect();
+    let lost: Vec<_> = (0..4).filter(|index| is_unmounted(*index)).collect();
     std::fs::remove_file(&dirs[1]).unwrap();
-    std::fs::rename(&away, &dirs[1]).unwrap();
-    let node = site.start().await;
+    std::fs::rename(&unmounted, &dirs[1]).unwrap();
+    let node = host.start().await;
     let mut client = node.connect().await;
     assert_eq!(lost.len(), 2);
     for partition in lost {

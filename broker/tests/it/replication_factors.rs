@@ -15,7 +15,7 @@ use protocol::{
 };
 
 use crate::{
-    cluster::{create_on, produce_until_acknowledged, three, until_brokers_are, until_isr_is},
+    cluster::{create_on, produce_until_acknowledged, start_three, wait_for_brokers, wait_for_isr},
     node::TestNode,
 };
 
@@ -33,19 +33,19 @@ fn topic(name: &str, replication_factor: i16) -> CreatableTopic {
     }
 }
 
-const FOUR_OF_THREE: &str = "Unable to replicate the partition 4 time(s): The target replication \
+const TOO_FEW_BROKERS: &str = "Unable to replicate the partition 4 time(s): The target replication \
      factor of 4 cannot be reached because only 3 broker(s) are registered.";
 
 #[tokio::test]
 async fn replication_factor_above_the_broker_count_is_rejected() {
-    let nodes = three(&["default.replication.factor=4"]).await;
+    let nodes = start_three(&["default.replication.factor=4"]).await;
     for node in &nodes {
-        until_brokers_are(node, &[1, 2, 3]).await;
+        wait_for_brokers(node, &[1, 2, 3]).await;
         // An explicit replication factor, then the default.
         for replication_factor in [4, -1] {
             let refused = create(node, topic("t", replication_factor)).await;
             assert_eq!(refused.error_code, ErrorCode::InvalidReplicationFactor);
-            assert_eq!(refused.error_message.as_deref(), Some(FOUR_OF_THREE));
+            assert_eq!(refused.error_message.as_deref(), Some(TOO_FEW_BROKERS));
         }
     }
     let refused = create(&nodes[0], topic("t", 0)).await;
@@ -59,22 +59,24 @@ async fn replication_factor_above_the_broker_count_is_rejected() {
 
 #[tokio::test]
 async fn failed_auto_creation_is_logged_with_its_cause() {
-    let nodes = three(&["default.replication.factor=4"]).await;
-    until_brokers_are(&nodes[0], &[1, 2, 3]).await;
-    let asked = MetadataRequestTopic { name: Some("t".into()), ..MetadataRequestTopic::default() };
-    let request = MetadataRequest { topics: Some(vec![asked]), ..MetadataRequest::default() };
-    let answer = nodes[0].connect().await.call(12, &request).await;
-    assert_eq!(answer.topics[0].error_code, ErrorCode::UnknownTopicOrPartition);
-    assert_eq!(answer.brokers.len(), 3);
-    let words = ["WARN", "not be created on demand", "topic=t ", "INVALID_REPLICATION_FACTOR"];
-    let line = nodes[0].log().line(&words).await;
-    assert!(line.contains(FOUR_OF_THREE), "{line}");
+    let nodes = start_three(&["default.replication.factor=4"]).await;
+    wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
+    let requested =
+        MetadataRequestTopic { name: Some("t".into()), ..MetadataRequestTopic::default() };
+    let request = MetadataRequest { topics: Some(vec![requested]), ..MetadataRequest::default() };
+    let response = nodes[0].connect().await.call(12, &request).await;
+    assert_eq!(response.topics[0].error_code, ErrorCode::UnknownTopicOrPartition);
+    assert_eq!(response.brokers.len(), 3);
+    let words =
+        ["WARN", "automatic topic creation failed", "topic=t ", "INVALID_REPLICATION_FACTOR"];
+    let line = nodes[0].log().wait_for_line(&words).await;
+    assert!(line.contains(TOO_FEW_BROKERS), "{line}");
 }
 
 #[tokio::test]
 async fn assignment_to_an_unknown_broker_is_rejected() {
-    let nodes = three(&[]).await;
-    until_brokers_are(&nodes[0], &[1, 2, 3]).await;
+    let nodes = start_three(&[]).await;
+    wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
     let assignment = CreatableReplicaAssignment {
         partition_index: PartitionIndex(0),
         broker_ids: [1, 2, 4].map(BrokerId).into(),
@@ -100,6 +102,6 @@ async fn assignment_to_an_unknown_broker_is_rejected() {
     assert_eq!(refused.error_code, ErrorCode::InvalidReplicaAssignment);
     assert_eq!(refused.error_message.as_deref(), Some(expected));
 
-    until_isr_is(&nodes[0], &created, 0, &[1, 2, 3]).await;
+    wait_for_isr(&nodes[0], &created, 0, &[1, 2, 3]).await;
     produce_until_acknowledged(&nodes[0], &created, 0, "served").await;
 }

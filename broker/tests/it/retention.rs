@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     client::{Client, Topic},
-    cluster::until,
+    cluster::wait_for,
     node::{TestNode, files},
     records::{batch_at, batch_of_size, now},
 };
@@ -28,7 +28,7 @@ const SEGMENT_BYTES: &str = "1048576";
 const BATCH_BYTES: usize = 700_000;
 
 /// Waits until the log start offset is greater than `offset`, and returns it.
-async fn until_start_is_behind(client: &mut Client, topic: &Topic, offset: i64) -> Offset {
+async fn wait_for_log_start_above(client: &mut Client, topic: &Topic, offset: i64) -> Offset {
     let moved = async {
         loop {
             let start = client.list_offset(11, topic, EARLIEST).await.offset;
@@ -76,12 +76,12 @@ async fn size_retention_deletes_the_oldest_segments() {
     let change = ("retention.bytes", SET, Some("1500000"));
     let changed = crate::configs::alter(&mut client, 1, RESOURCE_TOPIC, "t", change).await;
     assert_eq!(changed, ErrorCode::None);
-    let start = until_start_is_behind(&mut client, &topic, 0).await;
+    let start = wait_for_log_start_above(&mut client, &topic, 0).await;
     assert_eq!(start, Offset(1), "deleting another segment would go below retention.bytes");
-    let gone = client.fetch(&topic, 0).await;
-    assert_eq!(gone.error_code, ErrorCode::OffsetOutOfRange);
-    let there = client.fetch(&topic, 1).await;
-    assert_eq!((there.error_code, there.log_start_offset), (ErrorCode::None, start));
+    let deleted = client.fetch(&topic, 0).await;
+    assert_eq!(deleted.error_code, ErrorCode::OffsetOutOfRange);
+    let retained = client.fetch(&topic, 1).await;
+    assert_eq!((retained.error_code, retained.log_start_offset), (ErrorCode::None, start));
     assert_eq!(client.list_offset(11, &topic, LATEST).await.offset, Offset(4));
     let response = client.produce(&topic, batch_of_size(10)).await;
     assert_eq!(response.log_start_offset, start);
@@ -98,7 +98,7 @@ async fn time_retention_deletes_the_active_segment_and_offsets_continue() {
     let topic = client.create_topic("t", 1, &[("retention.ms", "3600000")]).await;
     let two_hours_ago = Timestamp(now().0 - 2 * 3_600_000);
     client.append(&topic, batch_at(two_hours_ago, "old")).await;
-    assert_eq!(until_start_is_behind(&mut client, &topic, 0).await, Offset(1));
+    assert_eq!(wait_for_log_start_above(&mut client, &topic, 0).await, Offset(1));
     assert_eq!(client.append(&topic, batch_at(now(), "new")).await, Offset(1));
     sleep(Duration::from_millis(150)).await;
     assert_eq!(client.list_offset(11, &topic, EARLIEST).await.offset, Offset(1));
@@ -118,7 +118,7 @@ async fn deleted_segments_are_removed_from_disk() {
     for _ in 0..4 {
         client.append(&topic, batch_of_size(BATCH_BYTES)).await;
     }
-    until_start_is_behind(&mut client, &topic, 2).await;
+    wait_for_log_start_above(&mut client, &topic, 2).await;
     let gone = async {
         while files(&node.partition_dir("t", 0), "").iter().any(|path| {
             path.file_name().unwrap().to_str().unwrap().starts_with("00000000000000000000")
@@ -140,9 +140,9 @@ async fn deleted_segments_stay_renamed_for_the_delay_or_until_a_restart() {
     let deleted = |node: &TestNode, topic| files(&node.partition_dir(topic, 0), ".deleted");
 
     client.append(&slow, batch_at(expired, "old")).await;
-    until("the segment is renamed", async || deleted(&node, "slow").pop()).await;
+    wait_for("the segment is renamed", async || deleted(&node, "slow").pop()).await;
     client.append(&fast, batch_at(expired, "old")).await;
-    until("the segment with the short delay is removed", async || {
+    wait_for("the segment with the short delay is removed", async || {
         let files = files(&node.partition_dir("fast", 0), "");
         let is_first = |path: &PathBuf| path.to_string_lossy().contains("00000000000000000000.");
         (!files.iter().any(is_first)).then_some(())

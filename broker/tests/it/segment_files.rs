@@ -23,12 +23,12 @@ async fn independent_decoder_reads_every_segment() {
         for codec in Compression::ALL {
             let values = [format!("{codec} {round} a"), format!("{codec} {round} b")];
             let batch = compressed(&[&values[0], &values[1]], codec);
-            let answer = client.produce_at(13, -1, &topic, batch).await;
-            assert_eq!(answer.error_code, ErrorCode::None);
+            let response = client.produce_at(13, -1, &topic, batch).await;
+            assert_eq!(response.error_code, ErrorCode::None);
             sent.extend(values.map(Bytes::from));
         }
-        let answer = client.produce_at(13, -1, &topic, batch_of_size(600_000)).await;
-        assert_eq!(answer.error_code, ErrorCode::None);
+        let response = client.produce_at(13, -1, &topic, batch_of_size(600_000)).await;
+        assert_eq!(response.error_code, ErrorCode::None);
         sent.push(Bytes::from("x".repeat(600_000)));
     }
     let directory = node.partition_dir("orders", 0);

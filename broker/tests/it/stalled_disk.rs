@@ -10,11 +10,11 @@ use tokio::time::{Instant, sleep_until};
 use crate::{
     client::Topic,
     cluster::{
-        self, active_controller, create_on, leader_and_isr, produce_to_whoever_leads,
-        produce_until_acknowledged, read, until_brokers_are, until_isr_is, voter,
+        self, active_controller, create_on, leader_and_isr, produce_to_current_leader,
+        produce_until_acknowledged, read, voter, wait_for_brokers, wait_for_isr,
     },
     gated_disk::GatedDisk,
-    node::{Site, TestNode},
+    node::{Host, TestNode},
 };
 
 const STALL: Duration = Duration::from_secs(8);
@@ -32,35 +32,35 @@ enum OnDevice {
     LogsAndMetadata,
 }
 
-struct Stage {
+struct Fixture {
     nodes: Vec<TestNode>,
     disks: Vec<GatedDisk>,
     /// Partition `i` is led by broker `i + 1` and replicated to both other brokers.
     everywhere: Topic,
 }
 
-async fn stage(on_device: OnDevice) -> Stage {
-    let disks: Vec<_> = (0..3).map(|_| GatedDisk::whole()).collect();
-    let mut sites = cluster::formatted(&SETTINGS);
-    for (disk, site) in disks.iter().cloned().zip(&mut sites) {
-        site.set_doors(move |doors| {
-            doors.disk = Arc::new(disk.clone());
+async fn setup(on_device: OnDevice) -> Fixture {
+    let disks: Vec<_> = (0..3).map(|_| GatedDisk::for_all_calls()).collect();
+    let mut hosts = cluster::formatted_hosts(&SETTINGS);
+    for (disk, host) in disks.iter().cloned().zip(&mut hosts) {
+        host.override_env(move |env| {
+            env.disk = Arc::new(disk.clone());
             if on_device == OnDevice::LogsAndMetadata {
-                doors.stores = disk.stores();
+                env.stores = disk.stores();
             }
         });
     }
-    let nodes = cluster::start(sites).await;
-    until_brokers_are(&nodes[0], &[1, 2, 3]).await;
+    let nodes = cluster::start(hosts).await;
+    wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
     let replicas: [&[i32]; 3] = [&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
     let everywhere = create_on(&nodes[0], "everywhere", &replicas, &[]).await;
     for (index, leader) in (0..).zip(&nodes) {
         produce_until_acknowledged(leader, &everywhere, index, "before").await;
     }
-    Stage { nodes, disks, everywhere }
+    Fixture { nodes, disks, everywhere }
 }
 
-impl Stage {
+impl Fixture {
     /// Stalls one node's device. The stall lasts until the other nodes have served all their
     /// requests, so they cannot have waited for it.
     async fn stall(&self, victim: usize) {
@@ -70,7 +70,7 @@ impl Stage {
         let before = create_on(leader, "before-the-stall", &[&brokers], &[]).await;
 
         self.disks[victim].close();
-        let ends = Instant::now() + STALL;
+        let stall_end = Instant::now() + STALL;
         for number in 0..RECORDS {
             produce_until_acknowledged(leader, &before, 0, &number.to_string()).await;
         }
@@ -79,7 +79,7 @@ impl Stage {
         // A produce may have to wait where the stalled broker is the leader or in the ISR.
         let waiting = self.produce_everywhere(leader, "during");
         let opening = async {
-            sleep_until(ends).await;
+            sleep_until(stall_end).await;
             self.disks[victim].open_again();
         };
         tokio::join!(waiting, opening);
@@ -88,25 +88,26 @@ impl Stage {
         for node in &others {
             let id = format!("broker={} ", node + 1);
             for node in &self.nodes {
-                assert_eq!(node.log().has(&["fenced", &id]), None);
+                assert_eq!(node.log().find_line(&["fenced", &id]), None);
             }
         }
     }
 
-    async fn produce_everywhere(&self, known_by: &TestNode, value: &str) {
-        let produce =
-            |index| produce_to_whoever_leads(&self.nodes, known_by, &self.everywhere, index, value);
+    async fn produce_everywhere(&self, metadata_node: &TestNode, value: &str) {
+        let produce = |index| {
+            produce_to_current_leader(&self.nodes, metadata_node, &self.everywhere, index, value)
+        };
         tokio::join!(produce(0), produce(1), produce(2));
     }
 
     /// Asserts that every ISR recovers and no acknowledged record is missing.
     async fn assert_healed(&self) {
-        until_brokers_are(&self.nodes[0], &[1, 2, 3]).await;
+        wait_for_brokers(&self.nodes[0], &[1, 2, 3]).await;
         for index in 0..3 {
-            until_isr_is(&self.nodes[0], &self.everywhere, index, &[1, 2, 3]).await;
+            wait_for_isr(&self.nodes[0], &self.everywhere, index, &[1, 2, 3]).await;
             let (nodes, topic) = (&self.nodes, &self.everywhere);
             let leader =
-                produce_to_whoever_leads(nodes, &nodes[0], topic, index, "afterwards").await;
+                produce_to_current_leader(nodes, &nodes[0], topic, index, "afterwards").await;
             let values = read(&nodes[usize::try_from(leader - 1).unwrap()], topic, index).await;
             for value in ["before", "during", "afterwards"] {
                 assert!(values.contains(&value.to_owned()), "{value} is missing: {values:?}");
@@ -117,55 +118,55 @@ impl Stage {
 
 #[tokio::test]
 async fn stalled_log_directory_fences_no_broker() {
-    let stage = stage(OnDevice::Logs).await;
-    stage.stall(2).await;
-    stage.nodes.iter().for_each(|node| node.log().assert_nobody_was_fenced());
-    stage.assert_healed().await;
+    let fixture = setup(OnDevice::Logs).await;
+    fixture.stall(2).await;
+    fixture.nodes.iter().for_each(|node| node.log().assert_no_fencing());
+    fixture.assert_healed().await;
 }
 
 #[tokio::test]
 async fn stalled_active_controller_fences_no_other_broker() {
-    let stage = stage(OnDevice::LogsAndMetadata).await;
-    let active = active_controller(&stage.nodes[0]).await;
-    stage.stall(usize::try_from(active - 1).unwrap()).await;
-    stage.assert_healed().await;
+    let fixture = setup(OnDevice::LogsAndMetadata).await;
+    let active = active_controller(&fixture.nodes[0]).await;
+    fixture.stall(usize::try_from(active - 1).unwrap()).await;
+    fixture.assert_healed().await;
 }
 
 #[tokio::test]
 async fn stalled_dedicated_controller_fences_no_broker() {
-    let disks: Vec<_> = (0..3).map(|_| GatedDisk::whole()).collect();
-    let mut controllers = cluster::sites(&["process.roles=controller"]);
-    for (disk, site) in disks.iter().cloned().zip(&mut controllers) {
-        let listener = format!("listeners=CONTROLLER://127.0.0.1:{}", site.controller_port());
-        site.set(&listener);
-        site.set_doors(move |doors| doors.stores = disk.stores());
+    let disks: Vec<_> = (0..3).map(|_| GatedDisk::for_all_calls()).collect();
+    let mut controllers = cluster::three_hosts(&["process.roles=controller"]);
+    for (disk, host) in disks.iter().cloned().zip(&mut controllers) {
+        let listener = format!("listeners=CONTROLLER://127.0.0.1:{}", host.controller_port());
+        host.set(&listener);
+        host.override_env(move |env| env.stores = disk.stores());
     }
-    let voters: Vec<_> = (1..).zip(&controllers).map(|(id, site)| voter(id, site)).collect();
-    let broker_of = |id: i32| {
-        let mut site = Site::new(&["process.roles=broker"]);
-        site.set(&format!("node.id={id}"));
-        site.set(&format!("controller.quorum.voters={}", voters.join(",")));
-        site.set(&format!("listeners=PLAINTEXT://127.0.0.1:{}", site.broker_port()));
-        site
+    let voters: Vec<_> = (1..).zip(&controllers).map(|(id, host)| voter(id, host)).collect();
+    let broker_host = |id: i32| {
+        let mut host = Host::new(&["process.roles=broker"]);
+        host.set(&format!("node.id={id}"));
+        host.set(&format!("controller.quorum.voters={}", voters.join(",")));
+        host.set(&format!("listeners=PLAINTEXT://127.0.0.1:{}", host.broker_port()));
+        host
     };
-    let mut sites = controllers;
-    sites.extend([11, 12].map(broker_of));
-    cluster::format(&sites);
-    let nodes = cluster::start(sites).await;
+    let mut hosts = controllers;
+    hosts.extend([11, 12].map(broker_host));
+    cluster::format(&hosts);
+    let nodes = cluster::start(hosts).await;
     let broker = &nodes[3];
-    until_brokers_are(broker, &[11, 12]).await;
+    wait_for_brokers(broker, &[11, 12]).await;
     let active = usize::try_from(active_controller(broker).await - 1).unwrap();
 
     disks[active].close();
-    let ends = Instant::now() + STALL;
+    let stall_end = Instant::now() + STALL;
     // Another controller takes over, and the brokers discover it.
     let topic = create_on(broker, "meanwhile", &[&[11, 12]], &[]).await;
     for number in 0..RECORDS {
         produce_until_acknowledged(broker, &topic, 0, &number.to_string()).await;
     }
-    sleep_until(ends).await;
+    sleep_until(stall_end).await;
     disks[active].open_again();
-    until_brokers_are(broker, &[11, 12]).await;
+    wait_for_brokers(broker, &[11, 12]).await;
     assert_eq!(leader_and_isr(broker, &topic, 0).await, Some((11, vec![11, 12])));
-    nodes.iter().for_each(|node| node.log().assert_nobody_was_fenced());
+    nodes.iter().for_each(|node| node.log().assert_no_fencing());
 }

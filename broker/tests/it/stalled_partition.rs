@@ -18,10 +18,10 @@ use protocol::{
 
 use crate::{
     client::{Client, Topic, produce_request},
-    cluster::{self, create_on, produce_until_acknowledged, until, until_isr_is},
+    cluster::{self, create_on, produce_until_acknowledged, wait_for, wait_for_isr},
     gated_disk::GatedDisk,
-    groups::{ALONE, commit_as_nobody, until_coordinated},
-    node::{Site, TestNode, files},
+    groups::{SINGLE_NODE, commit_as_non_member, wait_for_coordinator},
+    node::{Host, TestNode, files},
     records::{batch, batch_at, batch_of_size, headers, now},
 };
 
@@ -33,13 +33,13 @@ const BATCH_BYTES: usize = 700_000;
 /// Starts a node whose disk can stall for the paths that contain `pattern`.
 async fn start(pattern: &'static str, settings: &[&str]) -> (TestNode, Client, GatedDisk) {
     let disk = GatedDisk::for_paths_with(pattern);
-    let node = Site::on(Arc::new(disk.clone()), settings).start().await;
+    let node = Host::with_disk(Arc::new(disk.clone()), settings).start().await;
     let client = node.connect().await;
     (node, client, disk)
 }
 
-async fn until_stalled(disk: &GatedDisk) {
-    until("a call waits for the device", async || disk.has_waiter().then_some(())).await;
+async fn wait_for_stall(disk: &GatedDisk) {
+    wait_for("a call waits for the device", async || disk.has_waiter().then_some(())).await;
 }
 
 /// Creates, rolls, syncs and reads another partition in the same log directory.
@@ -71,7 +71,7 @@ async fn stalled_roll_blocks_only_later_appends_and_keeps_their_order() {
     for batch in [batch_of_size(BATCH_BYTES), batch(&["a"]), batch(&["b"])] {
         requests.push(producer.send(13, &produce_request(1, &topic, &[(0, batch)])).await);
     }
-    until_stalled(&disk).await;
+    wait_for_stall(&disk).await;
     assert_others_are_served(&mut client).await;
     assert_eq!(first_offset(&mut client, &topic, 0).await, Offset(0));
     assert_eq!(client.list_offset(11, &topic, LATEST).await.offset, Offset(1));
@@ -91,7 +91,7 @@ async fn roll_finishes_after_its_producer_disconnects() {
     disk.close();
     let mut producer = node.connect().await;
     producer.send(13, &produce_request(1, &topic, &[(0, batch(&["lost"]))])).await;
-    until_stalled(&disk).await;
+    wait_for_stall(&disk).await;
     producer.finish_sending().await;
     assert!(producer.is_closed().await);
     disk.open_again();
@@ -105,7 +105,7 @@ async fn stalled_retention_blocks_no_append_roll_or_read() {
         client.create_topic("stalled", 1, &[("retention.ms", "3600000"), SEGMENT_BYTES]).await;
     disk.close();
     client.append(&topic, batch_at(Timestamp(now().0 - 2 * 3_600_000), "expired")).await;
-    until_stalled(&disk).await;
+    wait_for_stall(&disk).await;
 
     assert_eq!(client.list_offset(11, &topic, EARLIEST).await.offset, Offset(1));
     for offset in 1..3 {
@@ -117,7 +117,7 @@ async fn stalled_retention_blocks_no_append_roll_or_read() {
 
     disk.open_again();
     let dir = node.partition_dir("stalled", 0);
-    until("the segment is renamed", async || files(&dir, ".log.deleted").pop()).await;
+    wait_for("the segment is renamed", async || files(&dir, ".log.deleted").pop()).await;
 }
 
 #[tokio::test]
@@ -134,7 +134,7 @@ async fn stalled_swap_blocks_no_append_roll_or_read() {
     for _ in 0..2 {
         client.append(&topic, batch_of_size(BATCH_BYTES)).await;
     }
-    until_stalled(&disk).await;
+    wait_for_stall(&disk).await;
 
     assert_eq!(client.append(&topic, batch_of_size(BATCH_BYTES)).await, Offset(3));
     for offset in 0..4 {
@@ -144,15 +144,15 @@ async fn stalled_swap_blocks_no_append_roll_or_read() {
 
     disk.open_again();
     let dir = node.partition_dir("stalled", 0);
-    until("the original is renamed", async || files(&dir, ".log.deleted").pop()).await;
+    wait_for("the original is renamed", async || files(&dir, ".log.deleted").pop()).await;
     assert_eq!(first_offset(&mut client, &topic, 3).await, Offset(3));
 }
 
 #[tokio::test]
 async fn offset_commits_wait_for_a_stalled_roll_and_succeed() {
-    let (node, mut client, disk) = start("__consumer_offsets-", ALONE).await;
+    let (node, mut client, disk) = start("__consumer_offsets-", SINGLE_NODE).await;
     let topic = client.create_topic("t", 2, &[]).await;
-    until_coordinated(&mut client, "g").await;
+    wait_for_coordinator(&mut client, "g").await;
     disk.close();
     let commit = async |index| {
         let partition = OffsetCommitRequestPartition {
@@ -161,12 +161,13 @@ async fn offset_commits_wait_for_a_stalled_roll_and_succeed() {
             ..Default::default()
         };
         let mut client = node.connect().await;
-        commit_as_nobody(&mut client, "g", &topic, vec![partition]).await.partitions[0].error_code
+        commit_as_non_member(&mut client, "g", &topic, vec![partition]).await.partitions[0]
+            .error_code
     };
     let meanwhile = async {
-        until_stalled(&disk).await;
+        wait_for_stall(&disk).await;
         client.append(&topic, batch(&["served"])).await;
-        until_coordinated(&mut client, "g").await;
+        wait_for_coordinator(&mut client, "g").await;
         disk.open_again();
     };
     let (first, second, ()) = tokio::join!(commit(0), commit(1), meanwhile);
@@ -177,17 +178,17 @@ async fn offset_commits_wait_for_a_stalled_roll_and_succeed() {
 async fn stalled_truncation_blocks_no_other_partition_of_its_fetcher() {
     // The follower restarts its log at the leader's log start offset, 3.
     let disk = GatedDisk::for_paths_with("stalled-0/00000000000000000003.log");
-    let mut sites = cluster::formatted(&[]);
-    sites[2].set_disk(Arc::new(disk.clone()));
-    let mut nodes = cluster::start(sites).await;
-    cluster::until_brokers_are(&nodes[0], &[1, 2, 3]).await;
+    let mut hosts = cluster::formatted_hosts(&[]);
+    hosts[2].set_disk(Arc::new(disk.clone()));
+    let mut nodes = cluster::start(hosts).await;
+    cluster::wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
     let stalled = create_on(&nodes[0], "stalled", &[&[1, 3]], &[]).await;
     let other = create_on(&nodes[0], "other", &[&[1, 3]], &[]).await;
     produce_until_acknowledged(&nodes[0], &stalled, 0, "replicated").await;
     let follower = nodes.remove(2).stop().await;
     let leader = &nodes[0];
-    until_isr_is(leader, &stalled, 0, &[1]).await;
-    until_isr_is(leader, &other, 0, &[1]).await;
+    wait_for_isr(leader, &stalled, 0, &[1]).await;
+    wait_for_isr(leader, &other, 0, &[1]).await;
     let mut client = leader.connect().await;
     client.append(&stalled, batch(&["a"])).await;
     client.append(&stalled, batch(&["b"])).await;
@@ -199,12 +200,12 @@ async fn stalled_truncation_blocks_no_other_partition_of_its_fetcher() {
 
     disk.close();
     let follower = follower.start().await;
-    until_stalled(&disk).await;
-    until_isr_is(leader, &other, 0, &[1, 3]).await;
+    wait_for_stall(&disk).await;
+    wait_for_isr(leader, &other, 0, &[1, 3]).await;
     let replicated = cluster::produce(leader, &other, 0, "x", Duration::from_secs(10)).await;
     assert_eq!(replicated.error_code, ErrorCode::None);
-    cluster::until_brokers_are(&follower, &[1, 2, 3]).await;
+    cluster::wait_for_brokers(&follower, &[1, 2, 3]).await;
 
     disk.open_again();
-    until_isr_is(leader, &stalled, 0, &[1, 3]).await;
+    wait_for_isr(leader, &stalled, 0, &[1, 3]).await;
 }

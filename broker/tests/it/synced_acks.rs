@@ -10,15 +10,15 @@ use protocol::{
 use crate::{
     client::{Client, Topic, fetch_request, only_partition, produce_request},
     gated_disk::GatedDisk,
-    node::{Site, TestNode},
+    node::{Host, TestNode},
     records::{batch, values},
 };
 
-const A_WHILE: Duration = Duration::from_millis(80);
+const SHORT_WAIT: Duration = Duration::from_millis(80);
 
-async fn setting() -> (GatedDisk, TestNode, Client, Topic) {
+async fn setup() -> (GatedDisk, TestNode, Client, Topic) {
     let disk = GatedDisk::default();
-    let node = Site::on(Arc::new(disk.clone()), &[]).start().await;
+    let node = Host::with_disk(Arc::new(disk.clone()), &[]).start().await;
     let mut client = node.connect().await;
     let topic = client.create_topic("synced", 1, &[("flush.messages", "1")]).await;
     client.append(&topic, batch(&["before"])).await;
@@ -27,12 +27,12 @@ async fn setting() -> (GatedDisk, TestNode, Client, Topic) {
 
 #[tokio::test]
 async fn acknowledgement_waits_for_the_sync() {
-    let (disk, _node, mut client, topic) = setting().await;
+    let (disk, _node, mut client, topic) = setup().await;
     for (acks, expected) in [(1, 1), (-1, 2)] {
         disk.close();
         let id = client.send(13, &produce_request(acks, &topic, &[(0, batch(&["v"]))])).await;
-        let behind = client.send(13, &MetadataRequest::default()).await;
-        assert!(client.is_silent_for(A_WHILE).await, "acks={acks}");
+        let metadata_id = client.send(13, &MetadataRequest::default()).await;
+        assert!(client.is_silent_for(SHORT_WAIT).await, "acks={acks}");
         disk.open_again();
         let response = client.receive::<ProduceRequest>(13, id).await;
         let partition = &response.responses[0].partition_responses[0];
@@ -40,20 +40,20 @@ async fn acknowledgement_waits_for_the_sync() {
             (partition.error_code, partition.base_offset),
             (ErrorCode::None, Offset(expected))
         );
-        client.receive::<MetadataRequest>(13, behind).await;
+        client.receive::<MetadataRequest>(13, metadata_id).await;
     }
 }
 
 #[tokio::test]
 async fn consumers_see_records_only_after_the_sync() {
-    let (disk, node, mut client, topic) = setting().await;
+    let (disk, node, mut client, topic) = setup().await;
     let mut reader = node.connect().await;
     disk.close();
     client.send(13, &produce_request(1, &topic, &[(0, batch(&["after"]))])).await;
     let request =
         FetchRequest { max_wait_ms: 15_000, min_bytes: 1, ..fetch_request(&topic, &[(0, 1)]) };
     let id = reader.send(18, &request).await;
-    assert!(reader.is_silent_for(A_WHILE).await);
+    assert!(reader.is_silent_for(SHORT_WAIT).await);
     disk.open_again();
     let data = only_partition(reader.receive::<FetchRequest>(18, id).await);
     assert_eq!(values(data.records.as_ref()), [(Offset(1), "after".to_owned())]);
@@ -61,7 +61,7 @@ async fn consumers_see_records_only_after_the_sync() {
 
 #[tokio::test]
 async fn produce_times_out_during_a_stalled_sync() {
-    let (disk, _node, mut client, topic) = setting().await;
+    let (disk, _node, mut client, topic) = setup().await;
     disk.close();
     let request =
         ProduceRequest { timeout_ms: 50, ..produce_request(-1, &topic, &[(0, batch(&["v"]))]) };
@@ -75,12 +75,12 @@ async fn produce_times_out_during_a_stalled_sync() {
 
 #[tokio::test]
 async fn stalled_sync_blocks_no_unrelated_request() {
-    let (disk, node, mut client, topic) = setting().await;
+    let (disk, node, mut client, topic) = setup().await;
     let mut other = node.connect().await;
     let plain = other.create_topic("plain", 1, &[]).await;
     disk.close();
     let id = client.send(13, &produce_request(-1, &topic, &[(0, batch(&["v"]))])).await;
-    assert!(client.is_silent_for(A_WHILE).await);
+    assert!(client.is_silent_for(SHORT_WAIT).await);
     for offset in 0..5 {
         assert_eq!(other.append(&plain, batch(&["v"])).await, Offset(offset));
         assert_eq!(other.fetch(&topic, 0).await.high_watermark, Offset(1));

@@ -171,12 +171,12 @@ async fn unreadable_log_is_deleted_with_its_topic() {
     let topic = node.connect().await.create_topic("t", 1, &[]).await;
     node.connect().await.append(&topic, batch(&["a"])).await;
     let directory = node.partition_dir("t", 0);
-    let site = node.stop().await;
+    let host = node.stop().await;
     let segment = files(&directory, ".log").remove(0);
     let size = std::fs::metadata(&segment).unwrap().len();
     std::fs::write(&segment, vec![0xff; usize::try_from(size).unwrap()]).unwrap();
 
-    let node = site.start().await;
+    let node = host.start().await;
     let mut client = node.connect().await;
     assert_eq!(client.fetch(&topic, 0).await.error_code, ErrorCode::KafkaStorageError);
     delete(&mut client, &topic).await;

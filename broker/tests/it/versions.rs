@@ -49,7 +49,7 @@ use crate::{
 
 /// The (API key, minimum, maximum) versions that Apache Kafka 4.2 advertises for the APIs served
 /// here.
-const KAFKA: &[(i16, i16, i16)] = &[
+const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (0, 0, 13),
     (1, 4, 18),
     (2, 1, 11),
@@ -85,7 +85,7 @@ const KAFKA: &[(i16, i16, i16)] = &[
     (69, 0, 1),
 ];
 
-fn software() -> ApiVersionsRequest {
+fn api_versions_request() -> ApiVersionsRequest {
     ApiVersionsRequest {
         client_software_name: "it".to_owned(),
         client_software_version: "1".to_owned(),
@@ -97,12 +97,12 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     for version in 0..=4 {
-        let response = client.call(version, &software()).await;
+        let response = client.call(version, &api_versions_request()).await;
         assert_eq!(response.error_code, ErrorCode::None);
         let ranges = response.api_keys.iter();
         let ranges: Vec<_> = ranges.map(|a| (a.api_key, a.min_version, a.max_version)).collect();
         // Ottla's own ClusterEvents API follows Kafka's ranges.
-        assert_eq!(ranges, [KAFKA, &[(10_005, 0, 0)]].concat());
+        assert_eq!(ranges, [KAFKA_RANGES, &[(10_005, 0, 0)]].concat());
         let has_features = !response.finalized_features.is_empty();
         assert_eq!(has_features, version >= 3);
         // KAFKA-17011: an ApiVersions v3 client cannot read a minimum feature version of 0.
@@ -112,7 +112,7 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
     }
 }
 
-async fn answers_at_every_version<R: Request>(client: &mut Client, request: R) {
+async fn call_at_every_version<R: Request>(client: &mut Client, request: R) {
     for version in R::VERSIONS {
         client.call(version, &request).await;
     }
@@ -122,41 +122,41 @@ async fn answers_at_every_version<R: Request>(client: &mut Client, request: R) {
 async fn minimal_request_gets_a_response_at_every_version() {
     let node = TestNode::start(&[]).await;
     let mut c = node.connect().await;
-    answers_at_every_version(&mut c, software()).await;
-    answers_at_every_version(&mut c, MetadataRequest::default()).await;
-    answers_at_every_version(&mut c, ProduceRequest { acks: 1, ..Default::default() }).await;
-    answers_at_every_version(&mut c, FetchRequest::default()).await;
-    answers_at_every_version(&mut c, ListOffsetsRequest::default()).await;
-    answers_at_every_version(&mut c, OffsetForLeaderEpochRequest::default()).await;
-    answers_at_every_version(&mut c, InitProducerIdRequest::default()).await;
-    answers_at_every_version(&mut c, CreateTopicsRequest::default()).await;
-    answers_at_every_version(&mut c, CreatePartitionsRequest::default()).await;
-    answers_at_every_version(&mut c, DeleteTopicsRequest::default()).await;
-    answers_at_every_version(&mut c, DeleteRecordsRequest::default()).await;
-    answers_at_every_version(&mut c, DescribeConfigsRequest::default()).await;
-    answers_at_every_version(&mut c, DescribeLogDirsRequest::default()).await;
-    answers_at_every_version(&mut c, AlterConfigsRequest::default()).await;
-    answers_at_every_version(&mut c, IncrementalAlterConfigsRequest::default()).await;
-    answers_at_every_version(&mut c, DescribeClusterRequest::default()).await;
-    answers_at_every_version(&mut c, ElectLeadersRequest::default()).await;
-    answers_at_every_version(&mut c, DescribeQuorumRequest::default()).await;
-    answers_at_every_version(&mut c, UpdateFeaturesRequest::default()).await;
-    let nobody = UnregisterBrokerRequest { broker_id: BrokerId(77) };
-    answers_at_every_version(&mut c, nobody).await;
-    answers_at_every_version(&mut c, FindCoordinatorRequest::default()).await;
-    answers_at_every_version(&mut c, JoinGroupRequest::default()).await;
-    answers_at_every_version(&mut c, SyncGroupRequest::default()).await;
-    answers_at_every_version(&mut c, HeartbeatRequest::default()).await;
-    answers_at_every_version(&mut c, LeaveGroupRequest::default()).await;
-    answers_at_every_version(&mut c, OffsetCommitRequest::default()).await;
-    answers_at_every_version(&mut c, OffsetFetchRequest::default()).await;
-    answers_at_every_version(&mut c, OffsetDeleteRequest::default()).await;
-    answers_at_every_version(&mut c, DescribeGroupsRequest::default()).await;
-    answers_at_every_version(&mut c, ListGroupsRequest::default()).await;
-    answers_at_every_version(&mut c, DeleteGroupsRequest::default()).await;
-    answers_at_every_version(&mut c, ConsumerGroupHeartbeatRequest::default()).await;
-    answers_at_every_version(&mut c, ConsumerGroupDescribeRequest::default()).await;
-    answers_at_every_version(&mut c, ClusterEventsRequest::default()).await;
+    call_at_every_version(&mut c, api_versions_request()).await;
+    call_at_every_version(&mut c, MetadataRequest::default()).await;
+    call_at_every_version(&mut c, ProduceRequest { acks: 1, ..Default::default() }).await;
+    call_at_every_version(&mut c, FetchRequest::default()).await;
+    call_at_every_version(&mut c, ListOffsetsRequest::default()).await;
+    call_at_every_version(&mut c, OffsetForLeaderEpochRequest::default()).await;
+    call_at_every_version(&mut c, InitProducerIdRequest::default()).await;
+    call_at_every_version(&mut c, CreateTopicsRequest::default()).await;
+    call_at_every_version(&mut c, CreatePartitionsRequest::default()).await;
+    call_at_every_version(&mut c, DeleteTopicsRequest::default()).await;
+    call_at_every_version(&mut c, DeleteRecordsRequest::default()).await;
+    call_at_every_version(&mut c, DescribeConfigsRequest::default()).await;
+    call_at_every_version(&mut c, DescribeLogDirsRequest::default()).await;
+    call_at_every_version(&mut c, AlterConfigsRequest::default()).await;
+    call_at_every_version(&mut c, IncrementalAlterConfigsRequest::default()).await;
+    call_at_every_version(&mut c, DescribeClusterRequest::default()).await;
+    call_at_every_version(&mut c, ElectLeadersRequest::default()).await;
+    call_at_every_version(&mut c, DescribeQuorumRequest::default()).await;
+    call_at_every_version(&mut c, UpdateFeaturesRequest::default()).await;
+    let unknown_broker = UnregisterBrokerRequest { broker_id: BrokerId(77) };
+    call_at_every_version(&mut c, unknown_broker).await;
+    call_at_every_version(&mut c, FindCoordinatorRequest::default()).await;
+    call_at_every_version(&mut c, JoinGroupRequest::default()).await;
+    call_at_every_version(&mut c, SyncGroupRequest::default()).await;
+    call_at_every_version(&mut c, HeartbeatRequest::default()).await;
+    call_at_every_version(&mut c, LeaveGroupRequest::default()).await;
+    call_at_every_version(&mut c, OffsetCommitRequest::default()).await;
+    call_at_every_version(&mut c, OffsetFetchRequest::default()).await;
+    call_at_every_version(&mut c, OffsetDeleteRequest::default()).await;
+    call_at_every_version(&mut c, DescribeGroupsRequest::default()).await;
+    call_at_every_version(&mut c, ListGroupsRequest::default()).await;
+    call_at_every_version(&mut c, DeleteGroupsRequest::default()).await;
+    call_at_every_version(&mut c, ConsumerGroupHeartbeatRequest::default()).await;
+    call_at_every_version(&mut c, ConsumerGroupDescribeRequest::default()).await;
+    call_at_every_version(&mut c, ClusterEventsRequest::default()).await;
 }
 
 #[tokio::test]
@@ -303,7 +303,7 @@ async fn describe_cluster_at_every_version_and_endpoint_type() {
         assert_eq!(response.error_code, ErrorCode::None);
         assert_eq!(response.cluster_id, node.node().cluster_id());
         assert_eq!(response.brokers.len(), 1);
-        assert_eq!(response.brokers[0].port, i32::from(node.site().broker_port()));
+        assert_eq!(response.brokers[0].port, i32::from(node.host().broker_port()));
         assert_eq!(response.controller_id, response.brokers[0].broker_id);
         assert_eq!(response.cluster_authorized_operations == i32::MIN, version != 1);
     }
@@ -315,11 +315,11 @@ async fn describe_cluster_at_every_version_and_endpoint_type() {
     let response = client.call(2, &neither).await;
     assert_eq!(response.error_code, ErrorCode::UnsupportedEndpointType);
 
-    let mut client = Client::connect(node.site().controller_port()).await;
+    let mut client = Client::connect(node.host().controller_port()).await;
     let response = client.call(2, &controllers).await;
     assert_eq!(response.error_code, ErrorCode::None);
     assert_eq!(response.brokers.len(), 1);
-    assert_eq!(response.brokers[0].port, i32::from(node.site().controller_port()));
+    assert_eq!(response.brokers[0].port, i32::from(node.host().controller_port()));
 }
 
 #[tokio::test]
@@ -332,7 +332,13 @@ async fn offset_for_leader_epoch_at_every_version() {
     let end = |epoch, offset| (ErrorCode::None, protocol::LeaderEpoch(epoch), Offset(offset));
     let node = {
         for version in 2..=4 {
-            let found = crate::bad_requests::epoch_end(&mut client, version, &topic, -1, first);
+            let found = crate::bad_requests::offset_for_leader_epoch(
+                &mut client,
+                version,
+                &topic,
+                -1,
+                first,
+            );
             assert_eq!(found.await, end(first, 3));
         }
         node.restart().await
@@ -342,12 +348,19 @@ async fn offset_for_leader_epoch_at_every_version() {
     let newest = client.list_offset(11, &topic, protocol::api::list_offsets::LATEST).await;
     let newest = newest.leader_epoch.0;
     for version in 2..=4 {
-        let mut ask = async |epoch| {
-            crate::bad_requests::epoch_end(&mut client, version, &topic, newest, epoch).await
+        let mut end_of = async |epoch| {
+            crate::bad_requests::offset_for_leader_epoch(
+                &mut client,
+                version,
+                &topic,
+                newest,
+                epoch,
+            )
+            .await
         };
-        assert_eq!(ask(first).await, end(first, 3), "an epoch ends where the next one starts");
-        assert_eq!(ask(newest).await, end(newest, 4));
-        assert_eq!(ask(newest + 5).await.2, Offset(-1), "a future epoch has no end offset");
+        assert_eq!(end_of(first).await, end(first, 3), "an epoch ends where the next one starts");
+        assert_eq!(end_of(newest).await, end(newest, 4));
+        assert_eq!(end_of(newest + 5).await.2, Offset(-1), "a future epoch has no end offset");
     }
 }
 

@@ -17,17 +17,17 @@ use protocol::{
 
 use crate::{
     client::Client,
-    groups::{ALONE, until_coordinated},
+    groups::{SINGLE_NODE, wait_for_coordinator},
     node::TestNode,
 };
 
 /// Member metadata that does not parse as a consumer subscription.
-const OWN_WORDS: &[u8] = b"\xff\xff\x00{\"url\":\"http://worker\"}";
+const OPAQUE_METADATA: &[u8] = b"\xff\xff\x00{\"url\":\"http://worker\"}";
 
-fn join(member_id: &MemberId, speaks: &[&str]) -> JoinGroupRequest {
+fn join(member_id: &MemberId, protocols: &[&str]) -> JoinGroupRequest {
     let protocol = |name: &&str| JoinGroupRequestProtocol {
         name: (*name).to_owned(),
-        metadata: Bytes::from_static(OWN_WORDS),
+        metadata: Bytes::from_static(OPAQUE_METADATA),
     };
     JoinGroupRequest {
         group_id: GroupId::from("connect-cluster"),
@@ -35,15 +35,15 @@ fn join(member_id: &MemberId, speaks: &[&str]) -> JoinGroupRequest {
         rebalance_timeout_ms: 60_000,
         member_id: member_id.clone(),
         protocol_type: "connect".to_owned(),
-        protocols: speaks.iter().map(protocol).collect(),
+        protocols: protocols.iter().map(protocol).collect(),
         ..Default::default()
     }
 }
 
-async fn new_id(client: &mut Client, speaks: &[&str]) -> MemberId {
-    let told = client.call(9, &join(&MemberId::default(), speaks)).await;
-    assert_eq!(told.error_code, ErrorCode::MemberIdRequired);
-    told.member_id
+async fn new_id(client: &mut Client, protocols: &[&str]) -> MemberId {
+    let response = client.call(9, &join(&MemberId::default(), protocols)).await;
+    assert_eq!(response.error_code, ErrorCode::MemberIdRequired);
+    response.member_id
 }
 
 fn sync(joined: &JoinGroupResponse, work: &[(&MemberId, &'static [u8])]) -> SyncGroupRequest {
@@ -63,7 +63,7 @@ fn sync(joined: &JoinGroupResponse, work: &[(&MemberId, &'static [u8])]) -> Sync
 }
 
 /// Sends heartbeats until the coordinator starts a rebalance.
-async fn until_told_to_join(client: &mut Client, heartbeat: &HeartbeatRequest) {
+async fn wait_for_rebalance(client: &mut Client, heartbeat: &HeartbeatRequest) {
     for _ in 0..1000 {
         match client.call(4, heartbeat).await.error_code {
             ErrorCode::None => tokio::time::sleep(Duration::from_millis(10)).await,
@@ -81,9 +81,9 @@ async fn describe(client: &mut Client) -> DescribedGroup {
 
 #[tokio::test]
 async fn workers_share_work_with_opaque_metadata() {
-    let node = TestNode::start(ALONE).await;
+    let node = TestNode::start(SINGLE_NODE).await;
     let (mut one, mut other) = (node.connect().await, node.connect().await);
-    until_coordinated(&mut one, "connect-cluster").await;
+    wait_for_coordinator(&mut one, "connect-cluster").await;
     let first = new_id(&mut one, &["sessioned", "compatible"]).await;
     let alone = one.call(9, &join(&first, &["sessioned", "compatible"])).await;
     assert_eq!((alone.error_code, &alone.leader), (ErrorCode::None, &first));
@@ -97,38 +97,41 @@ async fn workers_share_work_with_opaque_metadata() {
         member_id: first.clone(),
         ..Default::default()
     };
-    until_told_to_join(&mut one, &heartbeat).await;
-    let leads = one.call(9, &join(&first, &["sessioned", "compatible"])).await;
-    let follows = other.receive::<JoinGroupRequest>(9, joining).await;
-    assert_eq!((leads.error_code, follows.error_code), (ErrorCode::None, ErrorCode::None));
-    assert_eq!((&leads.leader, &follows.leader), (&first, &first));
-    assert_eq!(leads.protocol_name.as_deref(), Some("compatible"));
-    assert!(follows.members.is_empty());
-    assert_eq!(leads.members.len(), 2);
-    assert!(leads.members.iter().all(|member| member.metadata == OWN_WORDS));
+    wait_for_rebalance(&mut one, &heartbeat).await;
+    let leader = one.call(9, &join(&first, &["sessioned", "compatible"])).await;
+    let follower = other.receive::<JoinGroupRequest>(9, joining).await;
+    assert_eq!((leader.error_code, follower.error_code), (ErrorCode::None, ErrorCode::None));
+    assert_eq!((&leader.leader, &follower.leader), (&first, &first));
+    assert_eq!(leader.protocol_name.as_deref(), Some("compatible"));
+    assert!(follower.members.is_empty());
+    assert_eq!(leader.members.len(), 2);
+    assert!(leader.members.iter().all(|member| member.metadata == OPAQUE_METADATA));
 
     let work: [(&MemberId, &[u8]); 2] = [(&first, b"\x00sources"), (&second, b"\xfesinks")];
-    let given = one.call(5, &sync(&leads, &work)).await;
-    assert_eq!((given.error_code, &given.assignment[..]), (ErrorCode::None, work[0].1));
-    let given = other.call(5, &sync(&follows, &[])).await;
-    assert_eq!((given.error_code, &given.assignment[..]), (ErrorCode::None, work[1].1));
+    let synced = one.call(5, &sync(&leader, &work)).await;
+    assert_eq!((synced.error_code, &synced.assignment[..]), (ErrorCode::None, work[0].1));
+    let synced = other.call(5, &sync(&follower, &[])).await;
+    assert_eq!((synced.error_code, &synced.assignment[..]), (ErrorCode::None, work[1].1));
 
     let described = describe(&mut one).await;
-    let of = [&*described.group_state, &*described.protocol_type, &*described.protocol_data];
-    assert_eq!(of, ["Stable", "connect", "compatible"]);
+    let summary = [&*described.group_state, &*described.protocol_type, &*described.protocol_data];
+    assert_eq!(summary, ["Stable", "connect", "compatible"]);
     for (member, work) in work {
         let found = described.members.iter().find(|found| found.member_id == *member).unwrap();
-        assert_eq!((&found.member_metadata[..], &found.member_assignment[..]), (OWN_WORDS, work));
+        assert_eq!(
+            (&found.member_metadata[..], &found.member_assignment[..]),
+            (OPAQUE_METADATA, work)
+        );
     }
     let listed = one.call(5, &ListGroupsRequest::default()).await.groups.remove(0);
     assert_eq!((&*listed.protocol_type, &*listed.group_type), ("connect", "classic"));
 
     // A consumer cannot join a group with a different protocol type.
-    let lost = JoinGroupRequest {
+    let consumer = JoinGroupRequest {
         protocol_type: "consumer".to_owned(),
         ..join(&MemberId::default(), &["compatible"])
     };
-    let refused = other.call(9, &lost).await;
+    let refused = other.call(9, &consumer).await;
     assert_eq!(refused.error_code, ErrorCode::InconsistentGroupProtocol);
     assert_eq!(describe(&mut one).await.group_state, "Stable");
 }

@@ -95,7 +95,7 @@ api_keys! {
 impl ApiKey {
     /// Whether the API is an Ottla extension, which Apache Kafka does not have.
     #[must_use]
-    pub fn is_ours(self) -> bool {
+    pub fn is_extension(self) -> bool {
         self >= Self::RaftAppend
     }
 }

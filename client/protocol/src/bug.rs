@@ -137,7 +137,7 @@ mod armed {
     // Each simulation run has its own thread.
     thread_local! {
         static ARMED: Cell<Option<Bug>> = const { Cell::new(None) };
-        static MET: Cell<u64> = const { Cell::new(0) };
+        static HITS: Cell<u64> = const { Cell::new(0) };
     }
 
     impl Bug {
@@ -146,7 +146,7 @@ mod armed {
         pub fn is_armed(self) -> bool {
             let is_armed = ARMED.get() == Some(self);
             if is_armed {
-                MET.set(MET.get() + 1);
+                HITS.set(HITS.get() + 1);
             }
             is_armed
         }
@@ -154,13 +154,13 @@ mod armed {
         /// Arms a bug on this thread, or disarms with `None`. Resets the hit count.
         pub fn arm(bug: Option<Self>) {
             ARMED.set(bug);
-            MET.set(0);
+            HITS.set(0);
         }
 
         /// How often the armed bug's switch was reached. A run with no hits cannot detect the bug.
         #[must_use]
         pub fn times_met() -> u64 {
-            MET.get()
+            HITS.get()
         }
     }
 }

@@ -68,3 +68,17 @@ bug_codes! {
     G6 => CoordinatorServesBeforeLoad,
     G8 => StaticMemberNotFenced,
 }
+
+/// Methods under their former names.
+mod methods {
+    use crate::ApiKey;
+
+    impl ApiKey {
+        /// The former name of `is_extension`.
+        #[deprecated(note = "use `is_extension`")]
+        #[must_use]
+        pub fn is_ours(self) -> bool {
+            self.is_extension()
+        }
+    }
+}

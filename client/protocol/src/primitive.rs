@@ -195,8 +195,8 @@ impl<T: Wire> Wire for Vec<T> {
             return Err(DecodeError::Truncated { needed: length, left: from.remaining() });
         }
         from.begin_array(length)?;
-        let affordable = from.remaining() * RESERVE_FACTOR / size_of::<T>().max(1);
-        let mut elements = Self::with_capacity(length.min(affordable));
+        let capacity_max = from.remaining() * RESERVE_FACTOR / size_of::<T>().max(1);
+        let mut elements = Self::with_capacity(length.min(capacity_max));
         for _ in 0..length {
             let start = from.position();
             let element = T::decode(from, cx)?;

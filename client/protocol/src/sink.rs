@@ -71,7 +71,7 @@ const SHARED_BYTES_MIN: usize = 512;
 impl Chunks {
     /// Returns the chunks in order. None is empty.
     pub fn finish(mut self) -> Vec<Bytes> {
-        self.cut();
+        self.flush_tail();
         self.done
     }
 
@@ -85,7 +85,7 @@ impl Chunks {
         self.len() == 0
     }
 
-    fn cut(&mut self) {
+    fn flush_tail(&mut self) {
         if !self.tail.is_empty() {
             self.done.push(self.tail.split().freeze());
         }
@@ -101,7 +101,7 @@ impl Sink for Chunks {
         if bytes.len() < SHARED_BYTES_MIN {
             self.tail.put_slice(bytes);
         } else {
-            self.cut();
+            self.flush_tail();
             self.done.push(bytes.clone());
         }
     }

@@ -16,7 +16,7 @@ use protocol::{
     },
 };
 
-use super::{Admin, Answer};
+use super::{Admin, ResourceResult};
 use crate::{Connection, cluster::Pool, error::Error};
 
 /// A resource that has a configuration.
@@ -163,18 +163,18 @@ impl Admin {
         let pool = Pool::new(self.cluster.clone());
         let mut results = BTreeMap::new();
         for (broker, resources) in by_broker(resources) {
-            let ask = |remaining| self.ask_configs(&pool, broker, remaining);
-            results.extend(self.each(resources, ToString::to_string, ask).await?);
+            let send = |remaining| self.send_describe_configs(&pool, broker, remaining);
+            results.extend(self.call_per_resource(resources, ToString::to_string, send).await?);
         }
         Ok(results)
     }
 
-    async fn ask_configs(
+    async fn send_describe_configs(
         &self,
         pool: &Pool,
         broker: Option<BrokerId>,
         resources: Vec<ConfigResource>,
-    ) -> Result<Vec<Answer<ConfigResource, Configs>>, Error> {
+    ) -> Result<Vec<ResourceResult<ConfigResource, Configs>>, Error> {
         let resource = |resource: &ConfigResource| {
             let (resource_type, resource_name) = resource.key();
             DescribeConfigsResource { resource_type, resource_name, configuration_keys: None }
@@ -186,13 +186,13 @@ impl Admin {
         };
         let connection = self.connection_to(pool, broker).await?;
         let results = connection.call(&request).await?.results.into_iter();
-        let answer = |result: DescribeConfigsResult| {
+        let to_result = |result: DescribeConfigsResult| {
             let key = (result.resource_type, result.resource_name);
-            let thing = resources.iter().find(|resource| resource.key() == key)?.clone();
+            let matching = resources.iter().find(|resource| resource.key() == key)?.clone();
             let (code, message) = (result.error_code, result.error_message);
-            Some(Answer { thing, code, message, value: result.configs })
+            Some(ResourceResult { resource: matching, code, message, value: result.configs })
         };
-        Ok(results.filter_map(answer).collect())
+        Ok(results.filter_map(to_result).collect())
     }
 
     /// Alters the given keys and leaves all others unchanged. The changes to one resource are
@@ -225,7 +225,7 @@ impl Admin {
         for (broker, resources) in by_broker(changes.keys()) {
             // If the target broker is not in the metadata, send the request to any broker.
             let broker = broker.filter(|id| self.cluster.brokers().iter().any(|it| it.id == *id));
-            let ask = |remaining: Vec<ConfigResource>| {
+            let send = |remaining: Vec<ConfigResource>| {
                 let resource = |resource: &ConfigResource| {
                     let (resource_type, resource_name) = resource.key();
                     let configs = changes[resource].iter().map(ConfigChange::alterable).collect();
@@ -235,8 +235,8 @@ impl Admin {
                 let request = IncrementalAlterConfigsRequest { resources, validate_only };
                 self.alter_configs(&pool, broker, remaining, request)
             };
-            match self.each(resources.clone(), ToString::to_string, ask).await {
-                Ok(answered) => results.extend(answered),
+            match self.call_per_resource(resources.clone(), ToString::to_string, send).await {
+                Ok(altered) => results.extend(altered),
                 Err(error) => {
                     results.extend(resources.into_iter().map(|it| (it, Err(error.clone()))));
                     failure = Some(error);
@@ -255,16 +255,16 @@ impl Admin {
         broker: Option<BrokerId>,
         resources: Vec<ConfigResource>,
         request: IncrementalAlterConfigsRequest,
-    ) -> Result<Vec<Answer<ConfigResource, ()>>, Error> {
+    ) -> Result<Vec<ResourceResult<ConfigResource, ()>>, Error> {
         let connection = self.connection_to(pool, broker).await?;
         let results = connection.call(&request).await?.responses.into_iter();
-        let answer = |result: AlterConfigsResourceResponse| {
+        let to_result = |result: AlterConfigsResourceResponse| {
             let key = (result.resource_type, result.resource_name);
-            let thing = resources.iter().find(|resource| resource.key() == key)?.clone();
+            let matching = resources.iter().find(|resource| resource.key() == key)?.clone();
             let (code, message) = (result.error_code, result.error_message);
-            Some(Answer { thing, code, message, value: () })
+            Some(ResourceResult { resource: matching, code, message, value: () })
         };
-        Ok(results.filter_map(answer).collect())
+        Ok(results.filter_map(to_result).collect())
     }
 
     /// A connection to `broker`, or to any broker for `None`.

@@ -9,12 +9,12 @@ use protocol::{
     },
 };
 
-use super::{Admin, left_out, operation_timeout_ms};
+use super::{Admin, missing_from_response, operation_timeout_ms};
 use crate::error::Error;
 
 /// The first ElectLeaders version with an election type. Version 0 always holds a preferred
 /// election.
-const TYPED_FROM: i16 = 1;
+const ELECTION_TYPE_FROM: i16 = 1;
 
 /// The type of a leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,32 +56,32 @@ impl Admin {
         election: Election,
         partitions: Option<&[TopicPartition]>,
     ) -> Result<ElectionResults, Error> {
-        let (election_type, since) = match election {
+        let (election_type, version_min) = match election {
             Election::Preferred => (ELECTION_PREFERRED, 0),
-            Election::Unclean => (ELECTION_UNCLEAN, TYPED_FROM),
+            Election::Unclean => (ELECTION_UNCLEAN, ELECTION_TYPE_FROM),
         };
         let request = ElectLeadersRequest {
             election_type,
             topic_partitions: partitions.map(by_topic),
             timeout_ms: operation_timeout_ms(),
         };
-        let results = self.cluster.retry(|| self.ask_election(&request, since)).await?;
+        let results = self.cluster.retry(|| self.send_elect_leaders(&request, version_min)).await?;
         let named = partitions.unwrap_or_default().iter();
-        let unanswered = named.map(|at| (at.clone(), Err(left_out(at))));
-        let mut all: ElectionResults = unanswered.collect();
+        let missing = named.map(|at| (at.clone(), Err(missing_from_response(at))));
+        let mut all: ElectionResults = missing.collect();
         all.extend(results);
         all.keys().for_each(|at| self.cluster.invalidate(&at.topic));
         Ok(all)
     }
 
     /// Sends one request. Partition errors are returned as results and are not retried.
-    async fn ask_election(
+    async fn send_elect_leaders(
         &self,
         request: &ElectLeadersRequest,
-        since: i16,
+        version_min: i16,
     ) -> Result<ElectionResults, Error> {
         let connection = self.cluster.any().await?;
-        let versions = since..=*ElectLeadersRequest::VERSIONS.end();
+        let versions = version_min..=*ElectLeadersRequest::VERSIONS.end();
         let version = connection.version_within::<ElectLeadersRequest>(versions)?;
         let response = connection.call_at(request, version).await?;
         Error::check(response.error_code, "ElectLeaders", None)?;

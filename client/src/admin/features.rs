@@ -66,20 +66,24 @@ impl Admin {
         levels: &BTreeMap<String, NewLevel>,
         validate_only: bool,
     ) -> Result<(), Error> {
-        let needs_kinds = validate_only
+        let needs_upgrade_types = validate_only
             || levels.values().any(|level| matches!(level, NewLevel::UnsafeDowngrade(_)));
-        let since = if needs_kinds { DRY_RUNS_FROM } else { 0 };
+        let version_min = if needs_upgrade_types { DRY_RUNS_FROM } else { 0 };
         let request = UpdateFeaturesRequest {
             timeout_ms: operation_timeout_ms(),
             feature_updates: levels.iter().map(|(name, level)| level.update(name)).collect(),
             validate_only,
         };
-        self.cluster.retry(|| self.ask_features(&request, since)).await
+        self.cluster.retry(|| self.send_update_features(&request, version_min)).await
     }
 
-    async fn ask_features(&self, request: &UpdateFeaturesRequest, since: i16) -> Result<(), Error> {
+    async fn send_update_features(
+        &self,
+        request: &UpdateFeaturesRequest,
+        version_min: i16,
+    ) -> Result<(), Error> {
         let connection = self.cluster.any().await?;
-        let versions = since..=*UpdateFeaturesRequest::VERSIONS.end();
+        let versions = version_min..=*UpdateFeaturesRequest::VERSIONS.end();
         let version = connection.version_within::<UpdateFeaturesRequest>(versions)?;
         let response = connection.call_at(request, version).await?;
         Error::check(response.error_code, "UpdateFeatures", response.error_message.as_deref())?;

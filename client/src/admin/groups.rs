@@ -18,7 +18,7 @@ use protocol::{
     },
 };
 
-use super::{Admin, is_worth_another_try, left_out};
+use super::{Admin, missing_from_response, should_retry};
 use crate::{
     cluster::Pool,
     connection::Connection,
@@ -26,7 +26,7 @@ use crate::{
     error::Error,
     group::{
         GroupMetadata, Offsets,
-        consumer_protocol::{PROTOCOL_TYPE, partitions},
+        consumer_protocol::{PROTOCOL_TYPE, decode_assignment},
         offsets::{commit, commit_request, fetch},
     },
 };
@@ -81,14 +81,14 @@ impl Admin {
         let mut groups = BTreeMap::new();
         for broker in self.cluster.brokers() {
             let (pool, id) = (&pool, broker.id);
-            let ask = || async move {
+            let send = || async move {
                 let connection = pool.connection(id).await?;
                 let response = connection.call(&ListGroupsRequest::default()).await?;
                 let subject = format!("ListGroups from broker {id}");
                 Error::check(response.error_code, subject, None)?;
                 Ok(response.groups)
             };
-            let theirs = self.cluster.retry(ask).await?;
+            let theirs = self.cluster.retry(send).await?;
             groups.extend(theirs.into_iter().map(|group| (group.group_id.clone(), group)));
         }
         Ok(groups.into_values().collect())
@@ -110,8 +110,8 @@ impl Admin {
     }
 
     async fn describe(&self, pool: &Arc<Pool>, group: &GroupId) -> Result<GroupDescription, Error> {
-        let describe = |to: Connection| async move {
-            match describe_assigned(&to, group).await {
+        let describe = |connection: Connection| async move {
+            match describe_consumer(&connection, group).await {
                 // It may be a classic group, or the broker may not support KIP-848.
                 Err(error)
                     if matches!(error, Error::UnsupportedVersion { .. })
@@ -120,12 +120,12 @@ impl Admin {
                             Some(ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion)
                         ) =>
                 {
-                    describe_classic(&to, group).await
+                    describe_classic(&connection, group).await
                 }
                 described => described,
             }
         };
-        self.ask_coordinator(pool, group, describe).await
+        self.call_coordinator(pool, group, describe).await
     }
 
     /// Deletes groups and their committed offsets.
@@ -142,12 +142,12 @@ impl Admin {
 
     async fn delete(&self, pool: &Arc<Pool>, group: &GroupId) -> Result<(), Error> {
         let request = &DeleteGroupsRequest { groups_names: vec![group.clone()] };
-        let delete = |to: Connection| async move {
-            let deleted = to.call(request).await?.results.pop();
-            let deleted = deleted.ok_or_else(|| left_out(subject(group)))?;
+        let delete = |connection: Connection| async move {
+            let deleted = connection.call(request).await?.results.pop();
+            let deleted = deleted.ok_or_else(|| missing_from_response(subject(group)))?;
             Error::check(deleted.error_code, subject(group), None)
         };
-        self.ask_coordinator(pool, group, delete).await
+        self.call_coordinator(pool, group, delete).await
     }
 
     /// All committed offsets of a group.
@@ -156,7 +156,9 @@ impl Admin {
     /// If the coordinator does not respond. An unknown group has no offsets and is not an error.
     pub async fn list_consumer_group_offsets(&self, group: &GroupId) -> Result<Offsets, Error> {
         let offsets = self
-            .ask_coordinator(&self.pool(), group, |to| async move { fetch(&to, group, None).await })
+            .call_coordinator(&self.pool(), group, |connection| async move {
+                fetch(&connection, group, None).await
+            })
             .await?;
         Ok(offsets.into_iter().filter_map(|(at, committed)| Some((at, committed?))).collect())
     }
@@ -182,10 +184,12 @@ impl Admin {
         group: &GroupId,
         offsets: &Offsets,
     ) -> Result<(), Error> {
-        let nobody = GroupMetadata { group_id: group.clone(), ..Default::default() };
-        let request = &commit_request(&nobody, offsets);
-        self.ask_coordinator(&self.pool(), group, |to| async move { commit(&to, request).await })
-            .await
+        let non_member = GroupMetadata { group_id: group.clone(), ..Default::default() };
+        let request = &commit_request(&non_member, offsets);
+        self.call_coordinator(&self.pool(), group, |connection| async move {
+            commit(&connection, request).await
+        })
+        .await
     }
 
     /// Deletes a group's committed offsets for some partitions. Its next members start there
@@ -210,18 +214,18 @@ impl Admin {
         };
         let topics = topics.into_iter().map(topic).collect();
         let request = &OffsetDeleteRequest { group_id: group.clone(), topics };
-        let delete = |to: Connection| async move {
-            let response = to.call(request).await?;
+        let delete = |connection: Connection| async move {
+            let response = connection.call(request).await?;
             Error::check(response.error_code, subject(group), None)?;
             Ok(response.topics)
         };
-        let unanswered = partitions.iter().map(|at| (at.clone(), Err(left_out(at))));
-        let mut results: BTreeMap<_, _> = unanswered.collect();
-        for topic in self.ask_coordinator(&self.pool(), group, delete).await? {
-            for answer in topic.partitions {
-                let partition = answer.partition_index;
+        let missing = partitions.iter().map(|at| (at.clone(), Err(missing_from_response(at))));
+        let mut results: BTreeMap<_, _> = missing.collect();
+        for topic in self.call_coordinator(&self.pool(), group, delete).await? {
+            for entry in topic.partitions {
+                let partition = entry.partition_index;
                 let at = TopicPartition { topic: topic.name.clone(), partition };
-                let result = Error::check(answer.error_code, &at, None);
+                let result = Error::check(entry.error_code, &at, None);
                 results.insert(at, result);
             }
         }
@@ -229,24 +233,24 @@ impl Admin {
     }
 
     /// Sends a request to a group's coordinator, retrying after retriable errors.
-    async fn ask_coordinator<T, F>(
+    async fn call_coordinator<T, F>(
         &self,
         pool: &Arc<Pool>,
         group: &GroupId,
-        ask: impl Fn(Connection) -> F,
+        send: impl Fn(Connection) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         let coordinator = Coordinator::new(self.cluster.clone(), pool.clone(), group.clone());
-        let (coordinator, ask) = (&coordinator, &ask);
-        let ask = || async move {
-            match coordinator.ask(ask).await {
-                Err(error) if !is_worth_another_try(&error) => Ok(Err(error)),
+        let (coordinator, send) = (&coordinator, &send);
+        let send = || async move {
+            match coordinator.call(send).await {
+                Err(error) if !should_retry(&error) => Ok(Err(error)),
                 result => result.map(Ok),
             }
         };
-        self.cluster.retry(ask).await?
+        self.cluster.retry(send).await?
     }
 
     fn pool(&self) -> Arc<Pool> {
@@ -255,25 +259,31 @@ impl Admin {
 }
 
 /// Describes a group of the consumer protocol (KIP-848).
-async fn describe_assigned(to: &Connection, group: &GroupId) -> Result<GroupDescription, Error> {
+async fn describe_consumer(
+    connection: &Connection,
+    group: &GroupId,
+) -> Result<GroupDescription, Error> {
     let request =
         ConsumerGroupDescribeRequest { group_ids: vec![group.clone()], ..Default::default() };
-    let described = to.call(&request).await?.groups.pop();
-    let described = described.ok_or_else(|| left_out(subject(group)))?;
+    let described = connection.call(&request).await?.groups.pop();
+    let described = described.ok_or_else(|| missing_from_response(subject(group)))?;
     let message = described.error_message.as_deref();
     Error::check(described.error_code, subject(group), message)?;
     Ok(described.into())
 }
 
-async fn describe_classic(to: &Connection, group: &GroupId) -> Result<GroupDescription, Error> {
+async fn describe_classic(
+    connection: &Connection,
+    group: &GroupId,
+) -> Result<GroupDescription, Error> {
     let request = DescribeGroupsRequest { groups: vec![group.clone()], ..Default::default() };
-    let described = to.call(&request).await?.groups.pop();
-    let described = described.ok_or_else(|| left_out(subject(group)))?;
+    let described = connection.call(&request).await?.groups.pop();
+    let described = described.ok_or_else(|| missing_from_response(subject(group)))?;
     let message = described.error_message.as_deref();
     Error::check(described.error_code, subject(group), message)?;
     // Older brokers report an unknown group as `Dead`.
     if described.group_state == "Dead" {
-        return Err(Error::answer(ErrorCode::GroupIdNotFound, subject(group), None));
+        return Err(Error::from_code(ErrorCode::GroupIdNotFound, subject(group), None));
     }
     Ok(described.into())
 }
@@ -306,15 +316,17 @@ impl From<consumer_group_describe::DescribedGroup> for GroupDescription {
 
 impl From<DescribedGroup> for GroupDescription {
     fn from(group: DescribedGroup) -> Self {
-        let is_of_consumers = group.protocol_type == PROTOCOL_TYPE;
+        let is_consumer_group = group.protocol_type == PROTOCOL_TYPE;
         let member = |member: DescribedGroupMember| {
             // Only consumer groups use the consumer assignment format.
-            let assignment = Some(member.member_assignment).filter(|_| is_of_consumers);
+            let assignment = Some(member.member_assignment).filter(|_| is_consumer_group);
             let description = MemberDescription {
                 instance_id: member.group_instance_id,
                 client_id: member.client_id,
                 client_host: member.client_host,
-                assignment: assignment.and_then(|it| partitions(it).ok()).unwrap_or_default(),
+                assignment: assignment
+                    .and_then(|it| decode_assignment(it).ok())
+                    .unwrap_or_default(),
             };
             (member.member_id, description)
         };

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{BrokerId, TopicPartition};
 
-use super::{Admin, left_out};
+use super::{Admin, missing_from_response};
 use crate::{
     cluster::Pool,
     error::Error,
-    offsets::{self, Found, Isolation, Place, Question},
+    offsets::{self, Isolation, ListedOffset, OffsetQuery, OffsetSpec},
 };
 
-type Questions = BTreeMap<TopicPartition, Question>;
+type Queries = BTreeMap<TopicPartition, OffsetQuery>;
 
 impl Admin {
     /// Resolves offset specifications, with one request per leader.
@@ -35,54 +35,54 @@ impl Admin {
     /// results.
     pub async fn list_offsets(
         &self,
-        places: &BTreeMap<TopicPartition, Place>,
+        specs: &BTreeMap<TopicPartition, OffsetSpec>,
         isolation: Isolation,
-    ) -> Result<BTreeMap<TopicPartition, Found>, Error> {
+    ) -> Result<BTreeMap<TopicPartition, ListedOffset>, Error> {
         let pool = Pool::new(self.cluster.clone());
         let mut found = BTreeMap::new();
-        let mut attempts = self.cluster.attempts(self.cluster.options().retry_for);
-        while found.len() < places.len() {
-            let missing = places.iter().filter(|(partition, _)| !found.contains_key(*partition));
-            let missing: BTreeMap<_, _> = missing.map(|(at, place)| (at.clone(), *place)).collect();
-            if let Err(error) = self.find(&pool, missing, isolation, &mut found).await {
-                attempts.after(error).await?;
+        let mut retries = self.cluster.retries(self.cluster.options().retry_for);
+        while found.len() < specs.len() {
+            let missing = specs.iter().filter(|(partition, _)| !found.contains_key(*partition));
+            let missing: BTreeMap<_, _> = missing.map(|(at, spec)| (at.clone(), *spec)).collect();
+            if let Err(error) = self.try_list_offsets(&pool, missing, isolation, &mut found).await {
+                retries.back_off_if_retriable(error).await?;
             }
         }
         Ok(found)
     }
 
     /// Makes one attempt, adding the resolved offsets to `found`.
-    async fn find(
+    async fn try_list_offsets(
         &self,
         pool: &Pool,
-        places: BTreeMap<TopicPartition, Place>,
+        specs: BTreeMap<TopicPartition, OffsetSpec>,
         isolation: Isolation,
-        found: &mut BTreeMap<TopicPartition, Found>,
+        found: &mut BTreeMap<TopicPartition, ListedOffset>,
     ) -> Result<(), Error> {
-        let topics: BTreeSet<_> = places.keys().map(|partition| partition.topic.clone()).collect();
-        self.cluster.ask_topics(&Vec::from_iter(topics), false).await?;
-        let mut by_leader: BTreeMap<BrokerId, Questions> = BTreeMap::new();
-        for (partition, place) in places {
+        let topics: BTreeSet<_> = specs.keys().map(|partition| partition.topic.clone()).collect();
+        self.cluster.refresh_with(&Vec::from_iter(topics), false).await?;
+        let mut by_leader: BTreeMap<BrokerId, Queries> = BTreeMap::new();
+        for (partition, spec) in specs {
             // An offset lookup must not auto-create a topic, especially not a deleted one.
-            let leader = self.cluster.leader_if_any(&partition).await?;
-            if let Place::At(offset) = place {
-                let at = Found { offset: Some(offset), timestamp: None, leader_epoch: None };
+            let leader = self.cluster.leader_without_creating(&partition).await?;
+            if let OffsetSpec::At(offset) = spec {
+                let at = ListedOffset { offset: Some(offset), timestamp: None, leader_epoch: None };
                 found.insert(partition, at);
-            } else if let Some(question) = Question::new(place, leader.epoch) {
-                by_leader.entry(leader.id).or_default().insert(partition, question);
+            } else if let Some(query) = OffsetQuery::new(spec, leader.epoch) {
+                by_leader.entry(leader.id).or_default().insert(partition, query);
             }
         }
         let mut failure = None;
-        for (leader, questions) in by_leader {
+        for (leader, queries) in by_leader {
             let connection = pool.connection(leader).await?;
-            let mut answers = offsets::list(&connection, isolation, &questions).await?;
-            for partition in questions.into_keys() {
-                let answer = answers.remove(&partition);
-                match answer.unwrap_or_else(|| Err(left_out(&partition))) {
-                    Ok(place) => _ = found.insert(partition, place),
+            let mut responses = offsets::list(&connection, isolation, &queries).await?;
+            for partition in queries.into_keys() {
+                let result = responses.remove(&partition);
+                match result.unwrap_or_else(|| Err(missing_from_response(&partition))) {
+                    Ok(listed) => _ = found.insert(partition, listed),
                     Err(error) if !error.is_retriable() => return Err(error),
                     Err(error) => {
-                        if error.is_of_stale_metadata() {
+                        if error.indicates_stale_metadata() {
                             self.cluster.invalidate(&partition.topic);
                         }
                         failure = Some(error);

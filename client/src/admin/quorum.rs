@@ -10,7 +10,7 @@ use protocol::{
     },
 };
 
-use super::{Admin, left_out};
+use super::{Admin, missing_from_response};
 use crate::error::Error;
 
 /// The controller quorum, as described by its leader.
@@ -70,10 +70,10 @@ fn quorum(response: DescribeQuorumResponse) -> Result<Quorum, Error> {
     const SUBJECT: &str = "controller quorum";
     Error::check(response.error_code, SUBJECT, response.error_message.as_deref())?;
     let partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
-    let described = partitions.into_iter().next().ok_or_else(|| left_out(SUBJECT))?;
+    let described = partitions.into_iter().next().ok_or_else(|| missing_from_response(SUBJECT))?;
     Error::check(described.error_code, SUBJECT, described.error_message.as_deref())?;
     if described.leader_id == BrokerId::default() {
-        return Err(Error::answer(ErrorCode::LeaderNotAvailable, SUBJECT, None));
+        return Err(Error::from_code(ErrorCode::LeaderNotAvailable, SUBJECT, None));
     }
     Ok(Quorum {
         leader: described.leader_id,

@@ -7,7 +7,7 @@ use protocol::{
     api::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
 };
 
-use super::{Admin, Answer, operation_timeout_ms};
+use super::{Admin, ResourceResult, operation_timeout_ms};
 use crate::{cluster::Pool, error::Error};
 
 impl Admin {
@@ -37,19 +37,19 @@ impl Admin {
         before: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<BTreeMap<TopicPartition, Result<Offset, Error>>, Error> {
         let pool = Pool::new(self.cluster.clone());
-        let ask = |remaining| self.ask_leaders(&pool, before, remaining);
-        self.each(before.keys().cloned(), ToString::to_string, ask).await
+        let send = |remaining| self.send_delete_records(&pool, before, remaining);
+        self.call_per_resource(before.keys().cloned(), ToString::to_string, send).await
     }
 
-    async fn ask_leaders(
+    async fn send_delete_records(
         &self,
         pool: &Pool,
         before: &BTreeMap<TopicPartition, Offset>,
         partitions: Vec<TopicPartition>,
-    ) -> Result<Vec<Answer<TopicPartition, Offset>>, Error> {
+    ) -> Result<Vec<ResourceResult<TopicPartition, Offset>>, Error> {
         let mut by_leader: BTreeMap<BrokerId, Vec<DeleteRecordsTopic>> = BTreeMap::new();
         for partition in partitions {
-            let leader = self.cluster.leader_if_any(&partition).await?;
+            let leader = self.cluster.leader_without_creating(&partition).await?;
             by_leader.entry(leader.id).or_default().push(DeleteRecordsTopic {
                 partitions: vec![DeleteRecordsPartition {
                     partition_index: partition.partition,
@@ -58,20 +58,20 @@ impl Admin {
                 name: partition.topic,
             });
         }
-        let mut answers = Vec::new();
+        let mut results = Vec::new();
         for (leader, topics) in by_leader {
             let request = DeleteRecordsRequest { topics, timeout_ms: operation_timeout_ms() };
             let response = pool.connection(leader).await?.call(&request).await?;
             for topic in response.topics {
                 for result in topic.partitions {
                     let (topic, partition) = (topic.name.clone(), result.partition_index);
-                    let thing = TopicPartition { topic, partition };
-                    let checked = Error::check(result.error_code, &thing, None);
-                    if checked.is_err_and(|error| error.is_of_stale_metadata()) {
-                        self.cluster.invalidate(&thing.topic);
+                    let resource = TopicPartition { topic, partition };
+                    let checked = Error::check(result.error_code, &resource, None);
+                    if checked.is_err_and(|error| error.indicates_stale_metadata()) {
+                        self.cluster.invalidate(&resource.topic);
                     }
-                    answers.push(Answer {
-                        thing,
+                    results.push(ResourceResult {
+                        resource,
                         code: result.error_code,
                         message: None,
                         value: result.low_watermark,
@@ -79,6 +79,6 @@ impl Admin {
                 }
             }
         }
-        Ok(answers)
+        Ok(results)
     }
 }

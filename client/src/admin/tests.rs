@@ -6,7 +6,7 @@ use super::*;
 use crate::{
     fake::FakeBroker,
     group::{GroupConsumer, GroupOptions, Offsets},
-    offsets::{Isolation, Place},
+    offsets::{Isolation, OffsetSpec},
 };
 
 #[tokio::test(start_paused = true)]
@@ -141,9 +141,9 @@ async fn list_offsets_resolves_specs() {
     let broker = FakeBroker::with_topic("orders", 3);
     let admin = Admin::new(broker.cluster().await);
     let at = |partition| TopicPartition { topic: "orders".into(), partition };
-    let places = [Place::Beginning, Place::End, Place::At(Offset(7))];
-    let places: BTreeMap<_, _> = (0..).map(PartitionIndex).map(at).zip(places).collect();
-    let found = admin.list_offsets(&places, Isolation::default()).await.unwrap();
+    let specs = [OffsetSpec::Beginning, OffsetSpec::End, OffsetSpec::At(Offset(7))];
+    let specs: BTreeMap<_, _> = (0..).map(PartitionIndex).map(at).zip(specs).collect();
+    let found = admin.list_offsets(&specs, Isolation::default()).await.unwrap();
     let offsets: Vec<_> = found.values().map(|found| found.offset.unwrap().0).collect();
     assert_eq!(offsets, [0, 0, 7]);
 }

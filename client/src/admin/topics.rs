@@ -15,7 +15,7 @@ use protocol::{
     },
 };
 
-use super::{Admin, Answer, operation_timeout_ms};
+use super::{Admin, ResourceResult, operation_timeout_ms};
 use crate::{error::Error, metadata_cache::Topic};
 
 /// The first DeleteTopics version that supports topic ids.
@@ -151,13 +151,13 @@ impl Admin {
             timeout_ms: operation_timeout_ms(),
             validate_only,
         };
-        let ask = |remaining: Vec<TopicName>| async move {
+        let send = |remaining: Vec<TopicName>| async move {
             let mut request = all.clone();
             request.topics.retain(|topic| remaining.contains(&topic.name));
             let results = self.call(&request).await?.topics.into_iter();
-            Ok(results.map(|r| answer(r.name, r.error_code, r.error_message)).collect())
+            Ok(results.map(|r| resource_result(r.name, r.error_code, r.error_message)).collect())
         };
-        self.each(topics.iter().map(|topic| topic.name.clone()), subject, ask).await
+        self.call_per_resource(topics.iter().map(|topic| topic.name.clone()), subject, send).await
     }
 
     /// Deletes topics and their data.
@@ -173,7 +173,7 @@ impl Admin {
     /// # Errors
     /// If no broker responds. Errors of single topics are in the result.
     pub async fn delete_topics(&self, topics: &[TopicName]) -> Result<TopicResults, Error> {
-        let ask = |remaining: Vec<TopicName>| async move {
+        let send = |remaining: Vec<TopicName>| async move {
             let connection = self.cluster.any().await?;
             let version = connection.version_of::<DeleteTopicsRequest>()?;
             let mut request =
@@ -186,9 +186,9 @@ impl Admin {
             }
             let results = connection.call_at(&request, version).await?.responses.into_iter();
             let named = results.filter_map(|r| Some((r.name?, r.error_code, r.error_message)));
-            Ok(named.map(|(name, code, message)| answer(name, code, message)).collect())
+            Ok(named.map(|(name, code, message)| resource_result(name, code, message)).collect())
         };
-        let results = self.each(topics.iter().cloned(), subject, ask).await?;
+        let results = self.call_per_resource(topics.iter().cloned(), subject, send).await?;
         topics.iter().for_each(|topic| self.cluster.invalidate(topic));
         Ok(results)
     }
@@ -211,7 +211,7 @@ impl Admin {
         &self,
         topics: &[TopicId],
     ) -> Result<BTreeMap<TopicId, Result<(), Error>>, Error> {
-        let ask = |remaining: Vec<TopicId>| async move {
+        let send = |remaining: Vec<TopicId>| async move {
             let connection = self.cluster.any().await?;
             let versions = DELETE_BY_STATE_FROM..=*DeleteTopicsRequest::VERSIONS.end();
             let version = connection.version_within::<DeleteTopicsRequest>(versions)?;
@@ -225,11 +225,12 @@ impl Admin {
             results.iter().filter_map(|r| r.name.as_ref()).for_each(|name| {
                 self.cluster.invalidate(name);
             });
-            let answer =
-                |r: DeletableTopicResult| answer(r.topic_id, r.error_code, r.error_message);
-            Ok(results.into_iter().map(answer).collect())
+            let to_result = |r: DeletableTopicResult| {
+                resource_result(r.topic_id, r.error_code, r.error_message)
+            };
+            Ok(results.into_iter().map(to_result).collect())
         };
-        self.each(topics.iter().copied(), |id| format!("topic id {id}"), ask).await
+        self.call_per_resource(topics.iter().copied(), |id| format!("topic id {id}"), send).await
     }
 
     /// Increases the partition counts of topics, which changes the partition of most keys. With
@@ -256,22 +257,22 @@ impl Admin {
     where
         N: Clone + Into<NewPartitions>,
     {
-        let wanted = |name: TopicName| {
+        let to_request_topic = |name: TopicName| {
             let NewPartitions { count, assignments } = topics[&name].clone().into();
             let assignment = |broker_ids| CreatePartitionsAssignment { broker_ids };
             let assignments = assignments.map(|all| all.into_iter().map(assignment).collect());
             CreatePartitionsTopic { name, count, assignments }
         };
-        let ask = |remaining: Vec<TopicName>| async move {
+        let send = |remaining: Vec<TopicName>| async move {
             let request = CreatePartitionsRequest {
-                topics: remaining.into_iter().map(wanted).collect(),
+                topics: remaining.into_iter().map(to_request_topic).collect(),
                 timeout_ms: operation_timeout_ms(),
                 validate_only,
             };
             let results = self.call(&request).await?.results.into_iter();
-            Ok(results.map(|r| answer(r.name, r.error_code, r.error_message)).collect())
+            Ok(results.map(|r| resource_result(r.name, r.error_code, r.error_message)).collect())
         };
-        let results = self.each(topics.keys().cloned(), subject, ask).await?;
+        let results = self.call_per_resource(topics.keys().cloned(), subject, send).await?;
         topics.keys().for_each(|topic| self.cluster.invalidate(topic));
         Ok(results)
     }
@@ -302,20 +303,21 @@ impl Admin {
         names: &[TopicName],
     ) -> Result<BTreeMap<TopicName, Result<Arc<Topic>, Error>>, Error> {
         names.iter().for_each(|name| self.cluster.invalidate(name));
-        let ask = |remaining: Vec<TopicName>| async move {
-            let errors = self.cluster.ask_topics(&remaining, false).await?;
-            let described = |thing: TopicName| {
-                let value = self.cluster.known_topic(&thing);
+        let send = |remaining: Vec<TopicName>| async move {
+            let errors = self.cluster.refresh_with(&remaining, false).await?;
+            let described = |resource: TopicName| {
+                let value = self.cluster.cached_topic(&resource);
                 let unknown = match value {
                     Some(_) => ErrorCode::None,
                     None => ErrorCode::LeaderNotAvailable,
                 };
-                let code = errors.get(&thing).copied().unwrap_or(unknown);
-                Answer { thing, code, message: None, value }
+                let code = errors.get(&resource).copied().unwrap_or(unknown);
+                ResourceResult { resource, code, message: None, value }
             };
             Ok(remaining.into_iter().map(described).collect())
         };
-        let results = self.each(names.iter().cloned(), subject, ask).await?.into_iter();
+        let results =
+            self.call_per_resource(names.iter().cloned(), subject, send).await?.into_iter();
         let known = |topic: Option<Arc<Topic>>| topic.expect("a topic without an error is cached");
         Ok(results.map(|(name, result)| (name, result.map(known))).collect())
     }
@@ -330,8 +332,12 @@ impl Admin {
     }
 }
 
-fn answer<K>(thing: K, code: ErrorCode, message: Option<String>) -> Answer<K, ()> {
-    Answer { thing, code, message, value: () }
+fn resource_result<K>(
+    resource: K,
+    code: ErrorCode,
+    message: Option<String>,
+) -> ResourceResult<K, ()> {
+    ResourceResult { resource, code, message, value: () }
 }
 
 fn subject(name: &TopicName) -> String {

@@ -5,7 +5,7 @@ use protocol::{Context, GenerationId, Reader, Wire};
 
 use super::{
     Assignment, Assignor, LastAssignment, Members, Topics,
-    sticky::{Claims, share_out},
+    sticky::{Claims, assign_balanced},
 };
 
 /// Assigns like [`Sticky`](super::Sticky), but members keep consuming during a rebalance (KIP-429).
@@ -35,8 +35,8 @@ impl Assignor for CooperativeSticky {
         let mut claims = Claims::new(topics);
         for (id, member) in members {
             let generation = match &member.user_data {
-                Some(told) if member.generation == GenerationId::default() => {
-                    GenerationId::decode(&mut Reader::new(told.clone()), CLASSIC)
+                Some(user_data_bytes) if member.generation == GenerationId::default() => {
+                    GenerationId::decode(&mut Reader::new(user_data_bytes.clone()), CLASSIC)
                         .unwrap_or_default()
                 }
                 _ => member.generation,
@@ -45,7 +45,7 @@ impl Assignor for CooperativeSticky {
                 claims.add(id, generation, partition.clone());
             }
         }
-        let mut assignment = share_out(topics, members, &claims);
+        let mut assignment = assign_balanced(topics, members, &claims);
         for (id, partitions) in &mut assignment {
             partitions.retain(|partition| !claims.is_held_by_another(partition, id));
         }

@@ -1,6 +1,8 @@
 //! The `range` assignor: one contiguous range of each topic per member.
 
-use super::{Assignment, Assignor, Members, Topics, in_order, nothing_for, partitions_of};
+use super::{
+    Assignment, Assignor, Members, Topics, empty_assignment, partitions_of, sorted_members,
+};
 
 /// Divides each topic into one range per subscriber. If the division is uneven, the first members
 /// get one extra partition.
@@ -17,8 +19,8 @@ impl Assignor for Range {
     }
 
     fn assign(&self, topics: &Topics, members: &Members) -> Assignment {
-        let mut assignment = nothing_for(members);
-        let members = in_order(members);
+        let mut assignment = empty_assignment(members);
+        let members = sorted_members(members);
         for (topic, count) in topics {
             let subscribers = members.iter().filter(|(_, member)| member.topics.contains(topic));
             let subscribers: Vec<_> = subscribers.map(|(id, _)| *id).collect();

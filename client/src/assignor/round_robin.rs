@@ -1,6 +1,8 @@
 //! The `roundrobin` assignor.
 
-use super::{Assignment, Assignor, Members, Topics, in_order, nothing_for, partitions_of};
+use super::{
+    Assignment, Assignor, Members, Topics, empty_assignment, partitions_of, sorted_members,
+};
 
 /// Assigns the partitions of all topics to the members in rotation. With equal subscriptions, the
 /// members' partition counts differ by at most one.
@@ -13,15 +15,15 @@ impl Assignor for RoundRobin {
     }
 
     fn assign(&self, topics: &Topics, members: &Members) -> Assignment {
-        let mut assignment = nothing_for(members);
-        let order = in_order(members);
-        let mut turns = order.iter().cycle();
+        let mut assignment = empty_assignment(members);
+        let order = sorted_members(members);
+        let mut rotation = order.iter().cycle();
         for (topic, count) in topics {
             if !order.iter().any(|(_, member)| member.topics.contains(topic)) {
                 continue;
             }
             for partition in partitions_of((topic, count)) {
-                let next = turns.find(|(_, member)| member.topics.contains(topic));
+                let next = rotation.find(|(_, member)| member.topics.contains(topic));
                 let (id, _) = next.expect("the topic has a subscriber, and the cycle is endless");
                 assignment.entry((*id).clone()).or_default().insert(partition);
             }

@@ -47,7 +47,9 @@ impl Assignor for Sticky {
     fn assign(&self, topics: &Topics, members: &Members) -> Assignment {
         let mut claims = Claims::new(topics);
         for (id, member) in members {
-            let Some(previous) = member.user_data.clone().and_then(read) else { continue };
+            let Some(previous) = member.user_data.clone().and_then(decode_user_data) else {
+                continue;
+            };
             for topic in previous.previous_assignment {
                 for partition in topic.partitions {
                     let partition = TopicPartition { topic: topic.topic.clone(), partition };
@@ -55,18 +57,22 @@ impl Assignor for Sticky {
                 }
             }
         }
-        share_out(topics, members, &claims)
+        assign_balanced(topics, members, &claims)
     }
 }
 
 /// Computes a balanced assignment that preserves as many claims as possible.
-pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>) -> Assignment {
+pub(super) fn assign_balanced(
+    topics: &Topics,
+    members: &Members,
+    claims: &Claims<'_>,
+) -> Assignment {
     let mut subscriptions = members.values().map(|member| &member.topics);
     let first = subscriptions.next();
     if subscriptions.all(|topics| Some(topics) == first) {
-        equal::share_out(topics, members, claims)
+        equal::assign_balanced(topics, members, claims)
     } else {
-        unequal::share_out(topics, members, claims)
+        unequal::assign_balanced(topics, members, claims)
     }
 }
 
@@ -91,7 +97,7 @@ const FIRST: Context = Context { version: 0, flexible: false };
 
 /// Decodes user data, which has no version field: tries version 1, then version 0. Invalid data is
 /// ignored, so that one member cannot fail the assignment.
-fn read(bytes: Bytes) -> Option<Previous> {
+fn decode_user_data(bytes: Bytes) -> Option<Previous> {
     let from = Reader::new(bytes);
     let latest = Previous::decode(&mut from.clone(), LATEST);
     latest.or_else(|_| Previous::decode(&mut from.clone(), FIRST)).ok()

@@ -27,7 +27,12 @@ fn show(assignment: &Assignment) -> Vec<String> {
 }
 
 /// Applies an assignment to the members, as input for the next rebalance.
-fn next(assignor: &dyn Assignor, members: &mut Members, assignment: &Assignment, generation: i32) {
+fn apply_assignment(
+    assignor: &dyn Assignor,
+    members: &mut Members,
+    assignment: &Assignment,
+    generation: i32,
+) {
     for (id, member) in members {
         let Some(partitions) = assignment.get(id) else { continue };
         let last = LastAssignment { partitions: partitions.clone(), generation: generation.into() };
@@ -66,7 +71,7 @@ fn sticky_keeps_partitions_when_a_member_leaves() {
     let mut members = members(&[("C0", &names), ("C1", &names), ("C2", &names)]);
     let first = Sticky.assign(&topics, &members);
     assert_eq!(show(&first), ["t0-0 t1-1 t3-0", "t0-1 t2-0 t3-1", "t1-0 t2-1"]);
-    next(&Sticky, &mut members, &first, 1);
+    apply_assignment(&Sticky, &mut members, &first, 1);
     members.remove("C1");
     let second = Sticky.assign(&topics, &members);
     assert_eq!(show(&second), ["t0-0 t0-1 t1-1 t3-0", "t1-0 t2-0 t2-1 t3-1"]);
@@ -79,7 +84,7 @@ fn sticky_balances_unequal_subscriptions() {
         members(&[("C0", &["t0"]), ("C1", &["t0", "t1"]), ("C2", &["t0", "t1", "t2"])]);
     let first = Sticky.assign(&topics, &members);
     assert_eq!(show(&first), ["t0-0", "t1-0 t1-1", "t2-0 t2-1 t2-2"]);
-    next(&Sticky, &mut members, &first, 1);
+    apply_assignment(&Sticky, &mut members, &first, 1);
     members.remove("C0");
     let second = Sticky.assign(&topics, &members);
     assert_eq!(show(&second), ["t0-0 t1-0 t1-1", "t2-0 t2-1 t2-2"]);
@@ -117,8 +122,8 @@ fn sticky_reads_version_0_user_data() {
     let topics = topics(&[("t0", 2)]);
     let mut members = members(&[("a", &["t0"]), ("b", &["t0"])]);
     // Version 0 has no generation: one topic, "t0", one partition, 1.
-    let told = [0, 0, 0, 1, 0, 2, b't', b'0', 0, 0, 0, 1, 0, 0, 0, 1];
-    members.get_mut("a").unwrap().user_data = Some(Bytes::copy_from_slice(&told));
+    let user_data = [0, 0, 0, 1, 0, 2, b't', b'0', 0, 0, 0, 1, 0, 0, 0, 1];
+    members.get_mut("a").unwrap().user_data = Some(Bytes::copy_from_slice(&user_data));
     members.get_mut("b").unwrap().user_data = Some(Bytes::from_static(b"?"));
     assert_eq!(show(&Sticky.assign(&topics, &members)), ["t0-1", "t0-0"]);
 }
@@ -196,7 +201,7 @@ proptest! {
         let topics = subscribed(&counts, &before);
         let first = Sticky.assign(&topics, &before);
         let mut members = before;
-        next(&Sticky, &mut members, &first, 1);
+        apply_assignment(&Sticky, &mut members, &first, 1);
         let newcomer = Member { topics: topics.keys().cloned().collect(), ..Default::default() };
         members.extend(joining.into_iter().map(|id| (id.into(), newcomer.clone())));
         // Keep at least one member.
@@ -229,7 +234,7 @@ proptest! {
             let assignment = Sticky.assign(&topics, &members);
             check_complete(&topics, &members, &assignment);
             check_balanced(&members, &assignment);
-            next(&Sticky, &mut members, &assignment, generation);
+            apply_assignment(&Sticky, &mut members, &assignment, generation);
             // Absent members keep their user data for when they rejoin.
             last.extend(members);
         }
@@ -255,13 +260,13 @@ proptest! {
                 let assignment = CooperativeSticky.assign(&topics, &members);
                 for (id, partitions) in &assignment {
                     let others = members.iter().filter(|(other, _)| *other != id);
-                    let mut held = others.flat_map(|(_, member)| &member.owned);
-                    prop_assert!(!held.any(|at| partitions.contains(at)));
+                    let mut owned_by_others = others.flat_map(|(_, member)| &member.owned);
+                    prop_assert!(!owned_by_others.any(|at| partitions.contains(at)));
                 }
-                let is_settled = members.iter().all(|(id, m)| m.owned.is_subset(&assignment[id]));
+                let has_converged = members.iter().all(|(id, m)| m.owned.is_subset(&assignment[id]));
                 generation += 1;
-                next(&CooperativeSticky, &mut members, &assignment, generation);
-                if is_settled {
+                apply_assignment(&CooperativeSticky, &mut members, &assignment, generation);
+                if has_converged {
                     check_complete(&topics, &members, &assignment);
                     check_balanced(&members, &assignment);
                     break;

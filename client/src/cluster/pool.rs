@@ -12,7 +12,7 @@ use futures_util::{
 };
 use protocol::BrokerId;
 
-use super::{Cluster, apart, unavailable};
+use super::{Cluster, spawn_detached, unavailable};
 use crate::{connection::Connection, endpoint::Endpoint, error::Error};
 
 /// Connections by broker id. The pool reconnects on the next call after a connection has closed or
@@ -31,7 +31,7 @@ use crate::{connection::Connection, endpoint::Endpoint, error::Error};
 /// ```
 pub struct Pool {
     cluster: Cluster,
-    attempts: Mutex<BTreeMap<BrokerId, Attempt>>,
+    last_attempts: Mutex<BTreeMap<BrokerId, Attempt>>,
 }
 
 /// The latest connection attempt to a broker, pending or finished. Concurrent callers share it.
@@ -42,7 +42,7 @@ struct Attempt {
 
 impl Attempt {
     /// Whether the attempt is pending or its connection is still open.
-    fn is_of_use(&self) -> bool {
+    fn is_usable(&self) -> bool {
         match self.result.peek() {
             None => true,
             Some(Ok(connection)) => connection.ended().is_none(),
@@ -50,7 +50,7 @@ impl Attempt {
         }
     }
 
-    fn has_worked(&self) -> bool {
+    fn has_succeeded(&self) -> bool {
         matches!(self.result.peek(), Some(Ok(_)))
     }
 }
@@ -59,7 +59,7 @@ impl Pool {
     /// Creates an empty pool.
     #[must_use]
     pub fn new(cluster: Cluster) -> Self {
-        Self { cluster, attempts: Mutex::default() }
+        Self { cluster, last_attempts: Mutex::default() }
     }
 
     /// Returns the connection to a broker, connecting if necessary.
@@ -73,18 +73,19 @@ impl Pool {
             unavailable(format!("broker {id}"))
         })?;
         let result = {
-            let mut attempts = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
-            let last = attempts.get(&id);
-            match last.filter(|last| last.endpoint == endpoint && last.is_of_use()) {
+            let mut last_attempts =
+                self.last_attempts.lock().unwrap_or_else(PoisonError::into_inner);
+            let last = last_attempts.get(&id);
+            match last.filter(|last| last.endpoint == endpoint && last.is_usable()) {
                 Some(last) => last.result.clone(),
                 None => {
-                    if last.is_some_and(|last| last.endpoint == endpoint && last.has_worked()) {
+                    if last.is_some_and(|last| last.endpoint == endpoint && last.has_succeeded()) {
                         // The broker may have closed the connection because it lost leadership:
                         // with acks=0, that is its only way to report an error.
                         self.cluster.invalidate_broker(id);
                     }
                     let result = self.open(id, endpoint.clone());
-                    attempts.insert(id, Attempt { endpoint, result: result.clone() });
+                    last_attempts.insert(id, Attempt { endpoint, result: result.clone() });
                     result
                 }
             }
@@ -98,7 +99,7 @@ impl Pool {
         endpoint: Endpoint,
     ) -> Shared<BoxFuture<'static, Result<Connection, Error>>> {
         let cluster = self.cluster.clone();
-        let opening = apart(async move {
+        let opening = spawn_detached(async move {
             let opened = cluster.open(&endpoint).await;
             let warnings =
                 || cluster.shared.warnings.lock().unwrap_or_else(PoisonError::into_inner);

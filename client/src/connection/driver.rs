@@ -14,14 +14,14 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-use super::{CLASSIC, Disconnect, Fate, Outgoing, Stream, Waiting};
+use super::{CLASSIC, ConnectionState, Disconnect, Outgoing, PendingRequest, Stream};
 use crate::frame::{FrameReader, write_frame};
 
 /// Drives the connection until it closes, then fails all pending requests.
 pub(super) async fn run(
     stream: Stream,
     mut outgoing: mpsc::UnboundedReceiver<Outgoing>,
-    fate: Arc<Fate>,
+    state: Arc<ConnectionState>,
     response_bytes_max: usize,
 ) {
     let (mut reader, mut writer) = tokio::io::split(stream);
@@ -30,19 +30,19 @@ pub(super) async fn run(
         biased;
         reason = read(&mut reader, &in_flight, response_bytes_max) => Some(reason),
         reason = write(&mut writer, &mut outgoing, &in_flight) => reason,
-        reason = watch(&in_flight) => Some(reason),
+        reason = wait_for_timeout(&in_flight) => Some(reason),
     };
     let Some(reason) = reason else { return };
-    tracing::debug!(address = %fate.address, %reason, "connection closed");
+    tracing::debug!(address = %state.address, %reason, "connection closed");
 
     // Record the reason first: a caller that finds the semaphore or the queue closed reads it.
-    let error = fate.disconnected(reason);
-    let error = fate.ended.get_or_init(|| error);
-    fate.permits.close();
+    let error = state.disconnected(reason);
+    let error = state.ended.get_or_init(|| error);
+    state.permits.close();
     outgoing.close();
-    let queued = std::iter::from_fn(|| outgoing.try_recv().ok()).map(|outgoing| outgoing.waiting);
-    for waiting in in_flight.take_all().into_iter().chain(queued) {
-        waiting.answer(Err(error.clone()));
+    let queued = std::iter::from_fn(|| outgoing.try_recv().ok()).map(|outgoing| outgoing.pending);
+    for pending in in_flight.take_all().into_iter().chain(queued) {
+        pending.complete(Err(error.clone()));
     }
 }
 
@@ -62,8 +62,8 @@ where
             Ok(received) => received,
             Err(error) => return Disconnect::Header(error),
         };
-        match in_flight.answered(received) {
-            Ok(waiting) => waiting.answer(Ok(frame)),
+        match in_flight.take_matching(received) {
+            Ok(pending) => pending.complete(Ok(frame)),
             Err(expected) => return Disconnect::OutOfOrder { expected, received },
         }
     }
@@ -79,19 +79,19 @@ async fn write<S>(
 where
     S: AsyncWrite + Unpin,
 {
-    while let Some(Outgoing { chunks, waiting }) = outgoing.recv().await {
-        let (api, after, deadline) = (waiting.api, waiting.timeout, waiting.deadline);
+    while let Some(Outgoing { chunks, pending }) = outgoing.recv().await {
+        let (api, after, deadline) = (pending.api, pending.timeout, pending.deadline);
         // Register the request first: the response may arrive before the write completes.
-        if waiting.is_answered {
-            in_flight.push(waiting);
+        if pending.expects_response {
+            in_flight.push(pending);
         } else {
-            *in_flight.oneway() = Some(waiting);
+            *in_flight.oneway() = Some(pending);
         }
         let left = deadline.saturating_duration_since(Instant::now());
         match timeout(left, write_frame(stream, &chunks)).await {
             Ok(Ok(())) => {
                 if let Some(oneway) = in_flight.oneway().take() {
-                    oneway.answer(Ok(Bytes::new()));
+                    oneway.complete(Ok(Bytes::new()));
                 }
             }
             Ok(Err(error)) => return Some(error.into()),
@@ -102,15 +102,15 @@ where
 }
 
 /// Returns when a request in flight is past its deadline.
-async fn watch(in_flight: &InFlight) -> Disconnect {
+async fn wait_for_timeout(in_flight: &InFlight) -> Disconnect {
     loop {
         let Some((deadline, expired)) = in_flight.earliest() else {
-            in_flight.earlier.notified().await;
+            in_flight.deadline_changed.notified().await;
             continue;
         };
         select! {
             biased;
-            () = in_flight.earlier.notified() => {}
+            () = in_flight.deadline_changed.notified() => {}
             () = sleep_until(deadline) => {
                 // The response may have arrived meanwhile.
                 if in_flight.earliest().is_some_and(|(earliest, _)| earliest <= deadline) {
@@ -124,20 +124,20 @@ async fn watch(in_flight: &InFlight) -> Disconnect {
 /// The requests that wait for a response, in send order.
 #[derive(Default)]
 struct InFlight {
-    waiting: Mutex<VecDeque<Waiting>>,
+    pending: Mutex<VecDeque<PendingRequest>>,
     /// The request being written, if it expects no response.
-    oneway: Mutex<Option<Waiting>>,
+    oneway: Mutex<Option<PendingRequest>>,
     /// Notified when a new request has the earliest deadline.
-    earlier: Notify,
+    deadline_changed: Notify,
 }
 
 impl InFlight {
-    fn push(&self, request: Waiting) {
-        let mut waiting = self.waiting();
-        let is_earliest = waiting.iter().all(|other| request.deadline < other.deadline);
-        waiting.push_back(request);
+    fn push(&self, request: PendingRequest) {
+        let mut pending = self.pending();
+        let is_earliest = pending.iter().all(|other| request.deadline < other.deadline);
+        pending.push_back(request);
         if is_earliest {
-            self.earlier.notify_one();
+            self.deadline_changed.notify_one();
         }
     }
 
@@ -145,34 +145,37 @@ impl InFlight {
     ///
     /// # Errors
     /// The expected correlation id, or `None` if no request is in flight.
-    fn answered(&self, received: CorrelationId) -> Result<Waiting, Option<CorrelationId>> {
-        let mut waiting = self.waiting();
-        let expected = waiting.front().map(|request| request.correlation_id);
+    fn take_matching(
+        &self,
+        received: CorrelationId,
+    ) -> Result<PendingRequest, Option<CorrelationId>> {
+        let mut pending = self.pending();
+        let expected = pending.front().map(|request| request.correlation_id);
         if expected != Some(received) {
             return Err(expected);
         }
-        waiting.pop_front().ok_or(None)
+        pending.pop_front().ok_or(None)
     }
 
     /// The earliest deadline, and the disconnect reason to report when it passes.
     fn earliest(&self) -> Option<(Instant, Disconnect)> {
-        let waiting = self.waiting();
-        let request = waiting.iter().min_by_key(|request| request.deadline)?;
+        let pending = self.pending();
+        let request = pending.iter().min_by_key(|request| request.deadline)?;
         let reason = Disconnect::TimedOut { api: request.api, after: request.timeout };
         Some((request.deadline, reason))
     }
 
-    fn take_all(&self) -> VecDeque<Waiting> {
-        let mut all = std::mem::take(&mut *self.waiting());
+    fn take_all(&self) -> VecDeque<PendingRequest> {
+        let mut all = std::mem::take(&mut *self.pending());
         all.extend(self.oneway().take());
         all
     }
 
-    fn oneway(&self) -> MutexGuard<'_, Option<Waiting>> {
+    fn oneway(&self) -> MutexGuard<'_, Option<PendingRequest>> {
         self.oneway.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn waiting(&self) -> MutexGuard<'_, VecDeque<Waiting>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pending(&self) -> MutexGuard<'_, VecDeque<PendingRequest>> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

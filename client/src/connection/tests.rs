@@ -44,7 +44,7 @@ impl Broker {
         write_frame(&mut self.stream, &out.finish()).await.unwrap();
     }
 
-    async fn agree_on_versions(&mut self) {
+    async fn negotiate_versions(&mut self) {
         let (header, request) = self.request::<ApiVersionsRequest>().await;
         assert_eq!(header.api_version, *ApiVersionsRequest::VERSIONS.end());
         assert_eq!(request.client_software_name, "ottla");
@@ -69,7 +69,7 @@ impl Broker {
     }
 
     /// Responds with the number in `throttle_time_ms`.
-    async fn answer(&mut self, (id, number): (CorrelationId, i32)) {
+    async fn respond_with_number(&mut self, (id, number): (CorrelationId, i32)) {
         let response = MetadataResponse { throttle_time_ms: number, ..Default::default() };
         self.respond(id, 8, &response).await;
     }
@@ -92,7 +92,7 @@ async fn connected(options: ConnectionOptions) -> (Connection, Broker) {
     let (stream, mut broker) = pair();
     let (connection, ()) = tokio::join!(
         Connection::handshake(stream, "fake:9092", &options),
-        broker.agree_on_versions()
+        broker.negotiate_versions()
     );
     (connection.unwrap(), broker)
 }
@@ -115,7 +115,7 @@ async fn uses_the_highest_common_version() {
     let request = numbered(7);
     let (response, ()) = tokio::join!(connection.call(&request), async {
         let request = broker.metadata().await;
-        broker.answer(request).await;
+        broker.respond_with_number(request).await;
     });
     assert_eq!(response.unwrap().throttle_time_ms, 7);
 }
@@ -136,7 +136,7 @@ async fn api_without_common_version_fails_before_sending() {
 async fn api_versions_falls_back_to_an_old_brokers_version() {
     let (stream, mut broker) = pair();
     let options = options();
-    let playing = async {
+    let broker_script = async {
         let (header, _) = broker.request::<ApiVersionsRequest>().await;
         let api_keys = vec![ApiVersion { api_key: 18, min_version: 0, max_version: 2 }];
         let mut response = ApiVersionsResponse {
@@ -151,16 +151,16 @@ async fn api_versions_falls_back_to_an_old_brokers_version() {
         broker.respond(header.correlation_id, 2, &response).await;
     };
     let (connection, ()) =
-        tokio::join!(Connection::handshake(stream, "fake:9092", &options), playing);
+        tokio::join!(Connection::handshake(stream, "fake:9092", &options), broker_script);
     assert!(connection.unwrap().version_of::<MetadataRequest>().is_err());
 }
 
 #[tokio::test(start_paused = true)]
 async fn pipelined_responses_reach_their_callers() {
     let (connection, mut broker) = connected(options()).await;
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for number in 0..5 {
-        answers.push(connection.send(&numbered(number)).await.unwrap());
+        responses.push(connection.send(&numbered(number)).await.unwrap());
     }
     let mut requests = Vec::new();
     for number in 0..5 {
@@ -168,11 +168,11 @@ async fn pipelined_responses_reach_their_callers() {
         assert_eq!(requests.last().unwrap().1, number);
     }
     for request in requests {
-        broker.answer(request).await;
+        broker.respond_with_number(request).await;
     }
     // Responses can be awaited in any order.
-    for (number, answer) in (0..5).zip(answers).rev() {
-        assert_eq!(answer.response().await.unwrap().throttle_time_ms, number);
+    for (number, response) in (0..5).zip(responses).rev() {
+        assert_eq!(response.response().await.unwrap().throttle_time_ms, number);
     }
 }
 
@@ -187,7 +187,7 @@ async fn in_flight_requests_are_limited() {
     assert!(futures_util::poll!(&mut third).is_pending());
 
     let request = broker.metadata().await;
-    broker.answer(request).await;
+    broker.respond_with_number(request).await;
     first.response().await.unwrap();
     let _third = third.await.unwrap();
     assert_eq!(broker.metadata().await.1, 1);
@@ -201,7 +201,7 @@ async fn dropped_response_future_keeps_later_responses_matched() {
     let second = connection.send(&numbered(1)).await.unwrap();
     for _ in 0..2 {
         let request = broker.metadata().await;
-        broker.answer(request).await;
+        broker.respond_with_number(request).await;
     }
     assert_eq!(second.response().await.unwrap().throttle_time_ms, 1);
 }
@@ -213,9 +213,9 @@ async fn out_of_order_response_fails_all_requests() {
     let second = connection.send(&numbered(1)).await.unwrap();
     let _ = broker.metadata().await;
     let later = broker.metadata().await;
-    broker.answer(later).await;
-    for answer in [first, second] {
-        let error = answer.response().await.unwrap_err();
+    broker.respond_with_number(later).await;
+    for response in [first, second] {
+        let error = response.response().await.unwrap_err();
         assert!(!error.is_retriable());
         assert!(matches!(reason(error), Disconnect::OutOfOrder { expected: Some(_), .. }));
     }
@@ -226,7 +226,7 @@ async fn out_of_order_response_fails_all_requests() {
 #[tokio::test(start_paused = true)]
 async fn unsolicited_response_closes_the_connection() {
     let (connection, mut broker) = connected(options()).await;
-    broker.answer((CorrelationId(1), 0)).await;
+    broker.respond_with_number((CorrelationId(1), 0)).await;
     while connection.ended().is_none() {
         tokio::task::yield_now().await;
     }
@@ -239,10 +239,10 @@ async fn one_timeout_fails_all_requests() {
     let options =
         ConnectionOptions { request_timeout: Duration::from_millis(30), ..Default::default() };
     let (connection, _broker) = connected(options).await;
-    let patient = connection.send_at(&numbered(0), 8, Duration::from_secs(60)).await.unwrap();
-    let hasty = connection.send(&numbered(1)).await.unwrap();
-    for answer in [patient, hasty] {
-        let error = answer.response().await.unwrap_err();
+    let long_timeout = connection.send_at(&numbered(0), 8, Duration::from_secs(60)).await.unwrap();
+    let short_timeout = connection.send(&numbered(1)).await.unwrap();
+    for response in [long_timeout, short_timeout] {
+        let error = response.response().await.unwrap_err();
         assert!(error.is_retriable());
         let after = Duration::from_millis(30);
         assert!(
@@ -261,7 +261,7 @@ async fn completed_request_never_times_out() {
         let request = numbered(number);
         let (response, ()) = tokio::join!(connection.call(&request), async {
             let request = broker.metadata().await;
-            broker.answer(request).await;
+            broker.respond_with_number(request).await;
         });
         response.unwrap();
     }
@@ -298,7 +298,7 @@ async fn oneway_request_consumes_no_response() {
         assert_eq!(broker.metadata().await.1, number);
     }
     let request = broker.metadata().await;
-    broker.answer(request).await;
+    broker.respond_with_number(request).await;
     assert_eq!(last.response().await.unwrap().throttle_time_ms, 20);
 }
 
@@ -306,9 +306,9 @@ async fn oneway_request_consumes_no_response() {
 async fn oversized_response_closes_the_connection() {
     let options = ConnectionOptions { response_bytes_max: 1000, ..options() };
     let (connection, mut broker) = connected(options).await;
-    let answer = connection.send(&numbered(0)).await.unwrap();
+    let response = connection.send(&numbered(0)).await.unwrap();
     broker.stream.write_all(&1001_i32.to_be_bytes()).await.unwrap();
-    let reason = reason(answer.response().await.unwrap_err());
+    let reason = reason(response.response().await.unwrap_err());
     let Disconnect::Frame(error) = reason else { panic!("{reason:?}") };
     assert!(matches!(*error, FrameError::Oversized { size: 1001, max: 1000 }));
 }
@@ -316,9 +316,9 @@ async fn oversized_response_closes_the_connection() {
 #[tokio::test(start_paused = true)]
 async fn closed_connection_fails_pending_and_later_requests() {
     let (connection, broker) = connected(options()).await;
-    let answer = connection.send(&numbered(0)).await.unwrap();
+    let response = connection.send(&numbered(0)).await.unwrap();
     drop(broker);
-    let error = answer.response().await.unwrap_err();
+    let error = response.response().await.unwrap_err();
     assert!(error.is_retriable());
     assert!(matches!(reason(error), Disconnect::ByPeer | Disconnect::Io(_)));
     assert!(connection.send(&numbered(1)).await.unwrap_err().is_retriable());
@@ -333,7 +333,7 @@ async fn malformed_response_fails_only_its_request() {
     let bytes = [&id.0.to_be_bytes()[..], &[0xff; 9]].concat();
     write_frame(&mut broker.stream, &[bytes.into()]).await.unwrap();
     let request = broker.metadata().await;
-    broker.answer(request).await;
+    broker.respond_with_number(request).await;
 
     let error = garbled.response().await.unwrap_err();
     assert!(matches!(error, Error::Malformed { message: "MetadataResponse", version: 8, .. }));
@@ -358,9 +358,9 @@ async fn non_kafka_peer_fails_the_handshake() {
 }
 
 #[derive(Debug)]
-struct Silent;
+struct UnresponsiveNet;
 
-impl Net for Silent {
+impl Net for UnresponsiveNet {
     fn listen(
         &self,
         _: &str,
@@ -381,7 +381,7 @@ impl Net for Silent {
 #[tokio::test(start_paused = true)]
 async fn open_respects_connect_timeout() {
     let options = ConnectionOptions { connect_timeout: Duration::from_millis(20), ..options() };
-    let error = Connection::open(&Silent, "nowhere", 9, &options).await.unwrap_err();
+    let error = Connection::open(&UnresponsiveNet, "nowhere", 9, &options).await.unwrap_err();
     let Error::Connect { address, source } = error else { panic!("{error:?}") };
     assert_eq!((&*address, source.kind()), ("nowhere:9", io::ErrorKind::TimedOut));
 }

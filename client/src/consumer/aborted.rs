@@ -9,16 +9,16 @@ use crate::offsets::Isolation;
 /// The aborted transactions of a Fetch response, sorted by first offset. Each lasts until its
 /// producer's next marker.
 #[derive(Debug)]
-pub(super) struct Aborted {
+pub(super) struct AbortedTransactions {
     isolation: Isolation,
-    coming: Peekable<std::vec::IntoIter<AbortedTransaction>>,
+    upcoming: Peekable<std::vec::IntoIter<AbortedTransaction>>,
     open: BTreeSet<ProducerId>,
 }
 
-impl Aborted {
+impl AbortedTransactions {
     pub(super) fn new(isolation: Isolation, mut transactions: Vec<AbortedTransaction>) -> Self {
         transactions.sort_by_key(|transaction| transaction.first_offset);
-        Self { isolation, coming: transactions.into_iter().peekable(), open: BTreeSet::new() }
+        Self { isolation, upcoming: transactions.into_iter().peekable(), open: BTreeSet::new() }
     }
 
     /// Whether a batch belongs to an aborted transaction. Must be called for every batch, in order.
@@ -27,8 +27,8 @@ impl Aborted {
             return false;
         }
         let last_offset = batch.last_offset();
-        while let Some(begun) = self.coming.next_if(|next| next.first_offset <= last_offset) {
-            self.open.insert(begun.producer_id);
+        while let Some(started) = self.upcoming.next_if(|next| next.first_offset <= last_offset) {
+            self.open.insert(started.producer_id);
         }
         if !batch.attributes.is_transactional() {
             return false;

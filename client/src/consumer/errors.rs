@@ -16,9 +16,9 @@ pub(super) enum Subject {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Errors(BTreeMap<Subject, Error>);
+pub(super) struct PendingErrors(BTreeMap<Subject, Error>);
 
-impl Errors {
+impl PendingErrors {
     /// Stores an error, replacing an earlier one for the same subject.
     pub(super) fn put(&mut self, subject: Subject, error: Error) {
         self.0.insert(subject, error);

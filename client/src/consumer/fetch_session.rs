@@ -19,7 +19,7 @@ const EPOCH_INITIAL: i32 = 0;
 
 /// The fetch parameters of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Wanted {
+pub(super) struct FetchParams {
     pub(super) offset: Offset,
     /// The current leader epoch, or -1 if unknown.
     pub(super) leader_epoch: LeaderEpoch,
@@ -30,15 +30,15 @@ pub(super) struct Wanted {
 }
 
 /// A Fetch response by partition, with the parameters that each was requested with.
-pub(super) type Answers = BTreeMap<TopicPartition, (Wanted, PartitionData)>;
+pub(super) type FetchResults = BTreeMap<TopicPartition, (FetchParams, PartitionData)>;
 
 /// The reason why a Fetch response is unusable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Refusal {
+pub(super) enum ResponseError {
     /// The session was evicted or is out of sync. A full fetch is needed.
     Session(ErrorCode),
     /// Another top-level error code.
-    Answer(ErrorCode),
+    Broker(ErrorCode),
     /// The response's partitions or session id do not match the request.
     Mismatch,
 }
@@ -53,7 +53,7 @@ pub(super) struct FetchSession {
     /// Whether requests use topic ids. A session cannot switch between ids and names (KIP-516).
     by_id: bool,
     /// The partitions in the broker's session once it has received the last request.
-    partitions: BTreeMap<TopicPartition, Wanted>,
+    partitions: BTreeMap<TopicPartition, FetchParams>,
     names: BTreeMap<TopicId, TopicName>,
 }
 
@@ -61,22 +61,23 @@ impl FetchSession {
     /// Fills in `request` so that the session contains exactly the given partitions. In a full
     /// fetch their order is their priority under the byte limit; afterwards the broker rotates
     /// them.
-    pub(super) fn ask(
+    pub(super) fn build_request(
         &mut self,
-        wanted: &[(TopicPartition, Wanted)],
+        requested: &[(TopicPartition, FetchParams)],
         by_id: bool,
         request: &mut FetchRequest,
     ) {
         if by_id != self.by_id {
-            self.lost();
+            self.reset();
         }
-        if self.is_new() {
+        if self.is_full_fetch() {
             self.names.clear();
             self.partitions.clear();
         }
         self.by_id = by_id;
-        let next: BTreeMap<_, _> = wanted.iter().cloned().collect();
-        let changed = wanted.iter().filter(|(at, wanted)| self.partitions.get(at) != Some(wanted));
+        let next: BTreeMap<_, _> = requested.iter().cloned().collect();
+        let changed =
+            requested.iter().filter(|(at, requested)| self.partitions.get(at) != Some(requested));
         request.topics = topics(changed);
         request.forgotten_topics_data = forgotten(self.partitions.iter().filter(|(at, before)| {
             // With topic ids, a re-created topic is a different one, so remove the old partition.
@@ -84,8 +85,8 @@ impl FetchSession {
         }));
         request.session_id = self.id;
         request.session_epoch = self.epoch;
-        for (at, wanted) in wanted {
-            if let Some(id) = wanted.topic_id
+        for (at, requested) in requested {
+            if let Some(id) = requested.topic_id
                 && !self.names.contains_key(&id)
             {
                 self.names.insert(id, at.topic.clone());
@@ -98,36 +99,39 @@ impl FetchSession {
     ///
     /// # Errors
     /// If the response is unusable. The next request is then a full fetch.
-    pub(super) fn answered(&mut self, response: FetchResponse) -> Result<Answers, Refusal> {
-        let answers = self.read(response);
-        if answers.is_err() {
-            self.lost();
+    pub(super) fn handle_response(
+        &mut self,
+        response: FetchResponse,
+    ) -> Result<FetchResults, ResponseError> {
+        let results = self.read(response);
+        if results.is_err() {
+            self.reset();
         }
-        answers
+        results
     }
 
-    fn read(&mut self, response: FetchResponse) -> Result<Answers, Refusal> {
+    fn read(&mut self, response: FetchResponse) -> Result<FetchResults, ResponseError> {
         match response.error_code {
             ErrorCode::None => {}
             code @ (ErrorCode::InvalidFetchSessionEpoch | ErrorCode::FetchSessionTopicIdError) => {
-                return Err(Refusal::Session(code));
+                return Err(ResponseError::Session(code));
             }
             code @ ErrorCode::FetchSessionIdNotFound => {
                 self.id = 0;
-                return Err(Refusal::Session(code));
+                return Err(ResponseError::Session(code));
             }
-            code => return Err(Refusal::Answer(code)),
+            code => return Err(ResponseError::Broker(code)),
         }
-        if self.is_new() && response.responses.is_empty() && response.throttle_time_ms > 0 {
+        if self.is_full_fetch() && response.responses.is_empty() && response.throttle_time_ms > 0 {
             // KIP-219: a throttled fetch returns at once with an empty response.
-            return Ok(Answers::new());
+            return Ok(FetchResults::new());
         }
         let session_id = response.session_id;
-        let answers = self.by_partition(response).ok_or(Refusal::Mismatch)?;
-        let is_complete = answers.len() == self.partitions.len();
+        let results = self.by_partition(response).ok_or(ResponseError::Mismatch)?;
+        let is_complete = results.len() == self.partitions.len();
         let is_same = session_id == self.id || session_id == 0;
-        if if self.is_new() { !is_complete } else { !is_same } {
-            return Err(Refusal::Mismatch);
+        if if self.is_full_fetch() { !is_complete } else { !is_same } {
+            return Err(ResponseError::Mismatch);
         }
         self.id = session_id;
         self.epoch = match session_id {
@@ -135,41 +139,41 @@ impl FetchSession {
             0 => EPOCH_INITIAL,
             _ => self.epoch.checked_add(1).unwrap_or(1),
         };
-        Ok(answers)
+        Ok(results)
     }
 
     /// Indexes the response by partition. Returns `None` if it has one that was not requested.
-    fn by_partition(&self, response: FetchResponse) -> Option<Answers> {
-        let mut answers = Answers::new();
+    fn by_partition(&self, response: FetchResponse) -> Option<FetchResults> {
+        let mut results = FetchResults::new();
         for topic in response.responses {
             let name = if self.by_id { self.names.get(&topic.topic_id)? } else { &topic.topic };
             for data in topic.partitions {
                 let partition = data.partition_index;
                 let at = TopicPartition { topic: name.clone(), partition };
-                let wanted = self.partitions.get(&at)?;
-                if self.by_id && wanted.topic_id != Some(topic.topic_id) {
+                let requested = self.partitions.get(&at)?;
+                if self.by_id && requested.topic_id != Some(topic.topic_id) {
                     return None;
                 }
-                let wanted = *wanted;
-                answers.insert(at, (wanted, data));
+                let requested = *requested;
+                results.insert(at, (requested, data));
             }
         }
-        Some(answers)
+        Some(results)
     }
 
     /// Call after a request or response was lost, which leaves the broker's state unknown. The next
     /// request closes the session and opens a new one.
-    pub(super) fn lost(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.epoch = EPOCH_INITIAL;
     }
 
     /// Whether the next request is a full fetch.
-    pub(super) fn is_new(&self) -> bool {
+    pub(super) fn is_full_fetch(&self) -> bool {
         self.epoch == EPOCH_INITIAL
     }
 
     /// The request that closes the session, if there is one.
-    pub(super) fn end(&self) -> Option<FetchRequest> {
+    pub(super) fn close_request(&self) -> Option<FetchRequest> {
         (self.id != 0).then(|| FetchRequest {
             session_id: self.id,
             session_epoch: EPOCH_FINAL,
@@ -179,20 +183,22 @@ impl FetchSession {
 }
 
 /// Groups consecutive partitions of one topic, preserving the order.
-fn topics<'a>(partitions: impl Iterator<Item = &'a (TopicPartition, Wanted)>) -> Vec<FetchTopic> {
+fn topics<'a>(
+    partitions: impl Iterator<Item = &'a (TopicPartition, FetchParams)>,
+) -> Vec<FetchTopic> {
     let mut topics: Vec<FetchTopic> = Vec::new();
-    for (TopicPartition { topic, partition }, wanted) in partitions {
+    for (TopicPartition { topic, partition }, requested) in partitions {
         if topics.last().is_none_or(|last| last.topic != *topic) {
-            let topic_id = wanted.topic_id.unwrap_or_default();
+            let topic_id = requested.topic_id.unwrap_or_default();
             topics.push(FetchTopic { topic: topic.clone(), topic_id, partitions: Vec::new() });
         }
         let group = topics.last_mut().expect("pushed above");
         group.partitions.push(FetchPartition {
             partition: *partition,
-            current_leader_epoch: wanted.leader_epoch,
-            fetch_offset: wanted.offset,
-            last_fetched_epoch: wanted.last_epoch,
-            partition_max_bytes: wanted.bytes_max,
+            current_leader_epoch: requested.leader_epoch,
+            fetch_offset: requested.offset,
+            last_fetched_epoch: requested.last_epoch,
+            partition_max_bytes: requested.bytes_max,
             ..Default::default()
         });
     }
@@ -200,11 +206,11 @@ fn topics<'a>(partitions: impl Iterator<Item = &'a (TopicPartition, Wanted)>) ->
 }
 
 fn forgotten<'a>(
-    partitions: impl Iterator<Item = (&'a TopicPartition, &'a Wanted)>,
+    partitions: impl Iterator<Item = (&'a TopicPartition, &'a FetchParams)>,
 ) -> Vec<ForgottenTopic> {
     let mut topics: BTreeMap<(&TopicName, TopicId), BTreeSet<PartitionIndex>> = BTreeMap::new();
-    for (at, wanted) in partitions {
-        let key = (&at.topic, wanted.topic_id.unwrap_or_default());
+    for (at, requested) in partitions {
+        let key = (&at.topic, requested.topic_id.unwrap_or_default());
         topics.entry(key).or_default().insert(at.partition);
     }
     let forgotten = |((topic, topic_id), partitions): ((&TopicName, _), BTreeSet<_>)| {

@@ -8,18 +8,18 @@ use protocol::{
     records::{Batch, BatchError, BatchHeader, Batches, HEADER_SIZE, RecordRef, Records, validate},
 };
 
-use super::{aborted::Aborted, read_ahead::Held, record::ConsumerRecord};
+use super::{aborted::AbortedTransactions, read_ahead::Reservation, record::ConsumerRecord};
 
 /// A position between two records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Point {
+pub(super) struct FetchPosition {
     /// The offset of the next record.
     pub(super) offset: Offset,
     /// The leader epoch of the preceding record, or -1 if unknown.
     pub(super) epoch: LeaderEpoch,
 }
 
-impl Point {
+impl FetchPosition {
     /// A position with an unknown leader epoch.
     pub(super) fn at(offset: Offset) -> Self {
         Self { offset, epoch: LeaderEpoch::default() }
@@ -28,28 +28,28 @@ impl Point {
 
 /// Fetched batches that have not been fully returned, like Kafka's `CompletedFetch`.
 #[derive(Debug)]
-pub(super) struct Fetched {
-    open: Option<Open>,
+pub(super) struct CompletedFetch {
+    open: Option<OpenBatch>,
     /// The complete batches that are not yet decoded.
     rest: Bytes,
-    aborted: Aborted,
+    aborted: AbortedTransactions,
     /// The position after the last batch, where the next fetch starts.
-    end: Point,
+    end: FetchPosition,
     /// Counts the response against the read-ahead limit until dropped.
-    _held: Arc<Held>,
+    _reservation: Arc<Reservation>,
 }
 
-impl Fetched {
+impl CompletedFetch {
     /// Wraps the batches fetched at `from`. The first may start before it, and the last may be
     /// partial. Parses only the headers and does not verify checksums.
     ///
     /// # Errors
     /// If no complete batch extends past `from`.
     pub(super) fn new(
-        from: Point,
+        from: FetchPosition,
         mut bytes: Bytes,
-        aborted: Aborted,
-        held: Arc<Held>,
+        aborted: AbortedTransactions,
+        reservation: Arc<Reservation>,
     ) -> Result<Self, BatchError> {
         let (mut end, mut whole, mut failure) = (from, 0, None);
         let mut batches = Batches::new(&bytes);
@@ -72,10 +72,10 @@ impl Fetched {
             return Err(failure.unwrap_or(missing));
         }
         bytes.truncate(whole);
-        Ok(Self { open: None, rest: bytes, aborted, end, _held: held })
+        Ok(Self { open: None, rest: bytes, aborted, end, _reservation: reservation })
     }
 
-    pub(super) fn end(&self) -> Point {
+    pub(super) fn end(&self) -> FetchPosition {
         self.end
     }
 
@@ -84,7 +84,7 @@ impl Fetched {
         self.rest.len()
     }
 
-    pub(super) fn is_used_up(&self) -> bool {
+    pub(super) fn is_exhausted(&self) -> bool {
         self.open.is_none() && self.rest.is_empty()
     }
 
@@ -96,7 +96,7 @@ impl Fetched {
     pub(super) fn take(
         &mut self,
         of: &TopicPartition,
-        next: &mut Point,
+        next: &mut FetchPosition,
         count_max: usize,
         batch_bytes_max: usize,
         records: &mut Vec<ConsumerRecord>,
@@ -118,7 +118,11 @@ impl Fetched {
     }
 
     /// Decodes the next batch. Returns `None` for a control, aborted or already consumed batch.
-    fn open_next(&mut self, next: &mut Point, limit: usize) -> Result<Option<Open>, BatchError> {
+    fn open_next(
+        &mut self,
+        next: &mut FetchPosition,
+        limit: usize,
+    ) -> Result<Option<OpenBatch>, BatchError> {
         let (header, batch) =
             Batches::new(&self.rest).next().expect("only complete batches are kept")?;
         let batch = self.rest.slice_ref(batch);
@@ -134,29 +138,29 @@ impl Fetched {
         }
         let batch = Batch::decode_validated(header, &batch, limit)?;
         let records = batch.bytes().clone();
-        Ok(Some(Open { header, records, left: header.record_count }))
+        Ok(Some(OpenBatch { header, records, left: header.record_count }))
     }
 }
 
-fn end_of(header: &BatchHeader) -> Point {
-    Point { offset: header.next_offset(), epoch: header.partition_leader_epoch }
+fn end_of(header: &BatchHeader) -> FetchPosition {
+    FetchPosition { offset: header.next_offset(), epoch: header.partition_leader_epoch }
 }
 
 /// A decoded batch whose records are being returned.
 #[derive(Debug)]
-struct Open {
+struct OpenBatch {
     header: BatchHeader,
     /// The decompressed records that remain.
     records: Bytes,
     left: i32,
 }
 
-impl Open {
+impl OpenBatch {
     /// Like [`CompletedFetch::take`]. Returns whether the batch is exhausted.
     fn take(
         &mut self,
         of: &TopicPartition,
-        next: &mut Point,
+        next: &mut FetchPosition,
         count_max: usize,
         to: &mut Vec<ConsumerRecord>,
     ) -> Result<bool, BatchError> {
@@ -175,8 +179,9 @@ impl Open {
             }
             let offset = header.base_offset.plus(i64::from(delta));
             if offset >= next.offset {
-                to.push(consumed(of, header, offset, records, &record));
-                *next = Point { offset: offset.plus(1), epoch: header.partition_leader_epoch };
+                to.push(to_consumer_record(of, header, offset, records, &record));
+                *next =
+                    FetchPosition { offset: offset.plus(1), epoch: header.partition_leader_epoch };
             }
         }
         let read = records.len() - refs.rest().len();
@@ -186,7 +191,7 @@ impl Open {
 }
 
 /// Builds a record that shares its batch's memory.
-fn consumed(
+fn to_consumer_record(
     of: &TopicPartition,
     header: &BatchHeader,
     offset: Offset,

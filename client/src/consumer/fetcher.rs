@@ -18,44 +18,44 @@ use tokio::{
 
 use super::{
     Consumer,
-    answers::Event,
-    assigned::Need,
-    fetch_session::{FetchSession, Wanted},
+    fetch_session::{FetchParams, FetchSession},
+    partition_state::NextAction,
     read_ahead::ReadAhead,
-    requests::{self, Check, Terms},
+    requests::{self, FetchLimits, PositionValidation},
+    responses::Event,
 };
 use crate::{
     cluster::Cluster,
     metadata_cache::{Leader, Topic},
-    offsets::{Place, Question},
+    offsets::{OffsetQuery, OffsetSpec},
 };
 
 /// The consumer's state for one leader.
 #[derive(Debug)]
-pub(super) struct Peer {
+pub(super) struct BrokerState {
     /// `None` while a fetch is in flight and owns the session.
     pub(super) session: Option<FetchSession>,
     /// Whether the next fetch must start a new session.
-    pub(super) asks_anew: bool,
+    pub(super) needs_new_session: bool,
     /// The request that closes the session, as of the last response.
-    pub(super) session_end: Option<FetchRequest>,
+    pub(super) close_request: Option<FetchRequest>,
     pub(super) memory: ReadAhead,
     /// Set after an empty partial fetch: the earliest time for another partial fetch.
-    pub(super) partial_from: Option<Instant>,
-    pub(super) is_locating: bool,
-    pub(super) is_checking: bool,
+    pub(super) next_partial_fetch_at: Option<Instant>,
+    pub(super) is_listing_offsets: bool,
+    pub(super) is_validating: bool,
 }
 
-impl Default for Peer {
+impl Default for BrokerState {
     fn default() -> Self {
         Self {
             session: Some(FetchSession::default()),
-            asks_anew: false,
-            session_end: None,
+            needs_new_session: false,
+            close_request: None,
             memory: ReadAhead::default(),
-            partial_from: None,
-            is_locating: false,
-            is_checking: false,
+            next_partial_fetch_at: None,
+            is_listing_offsets: false,
+            is_validating: false,
         }
     }
 }
@@ -65,8 +65,8 @@ impl Default for Peer {
 struct Plan {
     /// One entry per leader, even if it has nothing to fetch.
     fetches: BTreeMap<BrokerId, PlannedFetch>,
-    sought: BTreeMap<BrokerId, BTreeMap<TopicPartition, (Place, LeaderEpoch)>>,
-    checks: BTreeMap<BrokerId, BTreeMap<TopicPartition, Check>>,
+    lookups: BTreeMap<BrokerId, BTreeMap<TopicPartition, (OffsetSpec, LeaderEpoch)>>,
+    validations: BTreeMap<BrokerId, BTreeMap<TopicPartition, PositionValidation>>,
     unknown: BTreeSet<TopicName>,
     unset: Vec<TopicPartition>,
 }
@@ -74,45 +74,45 @@ struct Plan {
 #[derive(Default)]
 struct PlannedFetch {
     /// Each partition with its sort key: buffered bytes, then `last_fetch_number`.
-    wanted: Vec<((usize, u64), (TopicPartition, Wanted))>,
+    requested: Vec<((usize, u64), (TopicPartition, FetchParams))>,
     /// Whether partitions are omitted because their buffers are full.
     is_partial: bool,
     /// Whether an unpaused partition has buffered records.
-    is_handing_out: bool,
+    has_ready_records: bool,
 }
 
 impl Consumer {
     /// Starts all possible requests, then waits for one event or the deadline.
     pub(super) async fn step(&mut self, deadline: Instant) {
-        self.start(Instant::now());
+        self.start_requests(Instant::now());
         if !self.errors.is_empty() {
             return;
         }
         let wake_at = self.wake_at.map_or(deadline, |at| at.min(deadline));
         select! {
             biased;
-            Some(event) = self.events.next() => self.on(event),
+            Some(event) = self.events.next() => self.handle_event(event),
             () = sleep_until(wake_at) => {}
         }
     }
 
-    pub(super) fn take_in_what_is_there(&mut self) {
+    pub(super) fn handle_ready_events(&mut self) {
         while let Some(Some(event)) = self.events.next().now_or_never() {
-            self.on(event);
+            self.handle_event(event);
         }
     }
 
     /// Starts requests if any may be due, so that they proceed while the application processes
     /// records.
-    pub(super) fn start_what_is_due(&mut self) {
+    pub(super) fn maybe_start_requests(&mut self) {
         if self.has_changed || self.wake_at.is_some_and(|at| at <= Instant::now()) {
-            self.start(Instant::now());
-            self.take_in_what_is_there();
+            self.start_requests(Instant::now());
+            self.handle_ready_events();
         }
     }
 
     /// Starts requests for all partitions that have none in flight.
-    fn start(&mut self, now: Instant) {
+    fn start_requests(&mut self, now: Instant) {
         self.has_changed = false;
         self.wake_at = None;
         let mut plan = self.plan(now);
@@ -125,19 +125,19 @@ impl Consumer {
             plan = self.plan(now);
         }
         self.start_fetches(plan.fetches, now);
-        for (broker, sought) in plan.sought {
-            self.start_locating(broker, sought);
+        for (broker, lookups) in plan.lookups {
+            self.start_list_offsets(broker, lookups);
         }
-        for (broker, checks) in plan.checks {
-            self.start_checking(broker, checks);
+        for (broker, validations) in plan.validations {
+            self.start_validation(broker, validations);
         }
         if plan.unknown.is_empty() {
-            self.metadata_pace.succeeded();
+            self.metadata_throttle.succeeded();
         } else {
-            self.ask_metadata(plan.unknown, now);
+            self.maybe_refresh_metadata(plan.unknown, now);
         }
-        let pace = self.metadata_pace.wake_at(now);
-        self.wake_at = self.wake_at.into_iter().chain(pace).min();
+        let throttle = self.metadata_throttle.wake_at(now);
+        self.wake_at = self.wake_at.into_iter().chain(throttle).min();
     }
 
     fn plan(&mut self, now: Instant) -> Plan {
@@ -150,37 +150,40 @@ impl Consumer {
                 continue;
             };
             let fetch = plan.fetches.entry(leader.id).or_default();
-            fetch.is_handing_out |= assigned.is_ready();
-            if let Some(until) = assigned.rests_until.filter(|until| *until > now) {
+            fetch.has_ready_records |= assigned.is_ready();
+            if let Some(until) = assigned.retry_at.filter(|until| *until > now) {
                 self.wake_at = Some(self.wake_at.map_or(until, |at| at.min(until)));
                 continue;
             }
             // If the topic id has changed, the metadata may be stale. Skip validation and fetch
             // first: Fetch checks the topic id, whereas OffsetForLeaderEpoch uses only the name.
-            let is_another = assigned.is_of_another(topic_id);
-            let epoch_to_check = if is_another { LeaderEpoch::default() } else { leader.epoch };
-            match assigned.need(epoch_to_check, bytes_max) {
-                Need::Reset => plan.unset.push(at.clone()),
-                Need::Place(place) => {
-                    let sought = plan.sought.entry(leader.id).or_default();
-                    sought.insert(at.clone(), (place, leader.epoch));
+            let is_other_topic = assigned.is_other_topic(topic_id);
+            let epoch_to_check = if is_other_topic { LeaderEpoch::default() } else { leader.epoch };
+            match assigned.next_action(epoch_to_check, bytes_max) {
+                NextAction::Reset => plan.unset.push(at.clone()),
+                NextAction::ListOffset(spec) => {
+                    let lookups = plan.lookups.entry(leader.id).or_default();
+                    lookups.insert(at.clone(), (spec, leader.epoch));
                 }
-                Need::Check(point) => {
-                    let check = Check { point, leader_epoch: leader.epoch };
-                    plan.checks.entry(leader.id).or_default().insert(at.clone(), check);
+                NextAction::Validate(position) => {
+                    let validation = PositionValidation { position, leader_epoch: leader.epoch };
+                    plan.validations.entry(leader.id).or_default().insert(at.clone(), validation);
                 }
-                Need::Records(point) => {
-                    let wanted = Wanted {
-                        offset: point.offset,
+                NextAction::Fetch(position) => {
+                    let requested = FetchParams {
+                        offset: position.offset,
                         leader_epoch: leader.epoch,
-                        last_epoch: point.epoch,
+                        last_epoch: position.epoch,
                         topic_id,
                         bytes_max: self.options.partition_max_bytes,
                     };
-                    fetch.wanted.push(((assigned.bytes(), assigned.turn), (at.clone(), wanted)));
+                    fetch.requested.push((
+                        (assigned.bytes(), assigned.last_fetch_number),
+                        (at.clone(), requested),
+                    ));
                 }
-                Need::Room => fetch.is_partial = true,
-                Need::Nothing => {}
+                NextAction::WaitForCapacity => fetch.is_partial = true,
+                NextAction::Paused => {}
             }
         }
         plan
@@ -189,37 +192,38 @@ impl Consumer {
     fn start_fetches(&mut self, fetches: BTreeMap<BrokerId, PlannedFetch>, now: Instant) {
         // Half of each broker's share is for buffered records, half for the response in flight.
         let half = self.options.read_ahead_bytes / fetches.len().max(1) / 2;
-        for (broker, PlannedFetch { mut wanted, is_partial, is_handing_out }) in fetches {
-            if wanted.is_empty() {
+        for (broker, PlannedFetch { mut requested, is_partial, has_ready_records }) in fetches {
+            if requested.is_empty() {
                 continue;
             }
-            let peer = self.peers.entry(broker).or_default();
-            if peer.memory.bytes() > half && !is_handing_out {
+            let state = self.brokers.entry(broker).or_default();
+            if state.memory.bytes() > half && !has_ready_records {
                 // Paused partitions hold the memory, so drop their records to make progress.
                 for paused in self.assigned.values_mut().filter(|assigned| assigned.is_paused) {
                     paused.drop_read_ahead();
                 }
             }
-            if peer.memory.bytes() > half {
+            if state.memory.bytes() > half {
                 continue;
             }
-            if is_partial && let Some(from) = peer.partial_from.filter(|from| *from > now) {
+            if is_partial && let Some(from) = state.next_partial_fetch_at.filter(|from| *from > now)
+            {
                 self.wake_at = Some(self.wake_at.map_or(from, |at| at.min(from)));
                 continue;
             }
-            let Some(mut session) = peer.session.take() else { continue };
-            if std::mem::take(&mut peer.asks_anew) {
-                session.lost();
+            let Some(mut session) = state.session.take() else { continue };
+            if std::mem::take(&mut state.needs_new_session) {
+                session.reset();
             }
             // Order by fewest buffered bytes, then longest wait: only the first partition may
             // return a batch that exceeds the size limit (KIP-74).
-            wanted.sort_by_key(|(order, _)| *order);
-            let wanted = wanted.into_iter().map(|(_, wanted)| wanted).collect();
+            requested.sort_by_key(|(order, _)| *order);
+            let requested = requested.into_iter().map(|(_, requested)| requested).collect();
             let bytes_max = i32::try_from(half).unwrap_or(i32::MAX).min(self.options.max_bytes);
             // The omitted partitions will soon need a fetch, so this one must not long-poll.
             let max_wait = if is_partial { Duration::ZERO } else { self.options.max_wait };
-            let terms = Terms { max_wait, bytes_max: bytes_max.max(1) };
-            self.start_fetch(broker, session, wanted, terms, is_partial);
+            let limits = FetchLimits { max_wait, bytes_max: bytes_max.max(1) };
+            self.start_fetch(broker, session, requested, limits, is_partial);
         }
     }
 
@@ -227,69 +231,74 @@ impl Consumer {
         &mut self,
         broker: BrokerId,
         mut session: FetchSession,
-        wanted: Vec<(TopicPartition, Wanted)>,
-        terms: Terms,
+        requested: Vec<(TopicPartition, FetchParams)>,
+        limits: FetchLimits,
         is_partial: bool,
     ) {
-        let (pool, options) = (self.fetches.clone(), self.options.clone());
+        let (pool, options) = (self.fetch_pool.clone(), self.options.clone());
         let fetching = async move {
             let result =
-                requests::fetch(&pool, broker, &options, terms, &mut session, &wanted).await;
-            let partitions = wanted.into_iter().map(|(at, _)| at).collect();
+                requests::fetch(&pool, broker, &options, limits, &mut session, &requested).await;
+            let partitions = requested.into_iter().map(|(at, _)| at).collect();
             Event::Fetched { broker, session, partitions, is_partial, result }
         };
         self.events.push(fetching.boxed());
     }
 
-    fn start_locating(
+    fn start_list_offsets(
         &mut self,
         broker: BrokerId,
-        sought: BTreeMap<TopicPartition, (Place, LeaderEpoch)>,
+        lookups: BTreeMap<TopicPartition, (OffsetSpec, LeaderEpoch)>,
     ) {
-        let peer = self.peers.entry(broker).or_default();
-        if std::mem::replace(&mut peer.is_locating, true) {
+        let state = self.brokers.entry(broker).or_default();
+        if std::mem::replace(&mut state.is_listing_offsets, true) {
             return;
         }
-        let question = |(at, (place, epoch)): (&TopicPartition, &(Place, LeaderEpoch))| {
-            Some((at.clone(), Question::new(*place, *epoch)?))
+        let query = |(at, (spec, epoch)): (&TopicPartition, &(OffsetSpec, LeaderEpoch))| {
+            Some((at.clone(), OffsetQuery::new(*spec, *epoch)?))
         };
-        let questions = sought.iter().filter_map(question).collect();
-        let (pool, options) = (self.questions.clone(), self.options.clone());
-        let locating = async move {
-            let result = requests::locate(pool, broker, options, questions).await;
-            Event::Located { broker, sought, result }
+        let queries = lookups.iter().filter_map(query).collect();
+        let (pool, options) = (self.request_pool.clone(), self.options.clone());
+        let lookup = async move {
+            let result = requests::list_offsets(pool, broker, options, queries).await;
+            Event::OffsetsListed { broker, lookups, result }
         };
-        self.events.push(locating.boxed());
+        self.events.push(lookup.boxed());
     }
 
-    fn start_checking(&mut self, broker: BrokerId, checks: BTreeMap<TopicPartition, Check>) {
-        let peer = self.peers.entry(broker).or_default();
-        if std::mem::replace(&mut peer.is_checking, true) {
+    fn start_validation(
+        &mut self,
+        broker: BrokerId,
+        validations: BTreeMap<TopicPartition, PositionValidation>,
+    ) {
+        let state = self.brokers.entry(broker).or_default();
+        if std::mem::replace(&mut state.is_validating, true) {
             return;
         }
-        let pool = self.questions.clone();
-        let checking = async move {
-            let result = requests::epoch_ends(pool, broker, &checks).await;
-            Event::Checked { broker, checks, result }
+        let pool = self.request_pool.clone();
+        let validating = async move {
+            let result = requests::offsets_for_leader_epoch(pool, broker, &validations).await;
+            Event::PositionsValidated { broker, validations, result }
         };
-        self.events.push(checking.boxed());
+        self.events.push(validating.boxed());
     }
 
-    fn ask_metadata(&mut self, topics: BTreeSet<TopicName>, now: Instant) {
-        if !topics.is_subset(&self.asked) {
-            self.metadata_pace.begin_anew(now);
+    fn maybe_refresh_metadata(&mut self, topics: BTreeSet<TopicName>, now: Instant) {
+        if !topics.is_subset(&self.refreshed_topics) {
+            self.metadata_throttle.expedite(now);
         }
-        if self.metadata_pace.may_begin(now) {
-            self.asked.clone_from(&topics);
+        if self.metadata_throttle.try_start(now) {
+            self.refreshed_topics.clone_from(&topics);
             let (cluster, topics) = (self.cluster.clone(), Vec::from_iter(topics));
-            let asking = async move { Event::MetadataAsked(cluster.ask_again(&topics).await) };
-            self.events.push(asking.boxed());
+            let refresh =
+                async move { Event::MetadataRefreshed(cluster.force_refresh(&topics).await) };
+            self.events.push(refresh.boxed());
         }
     }
 
-    pub(super) fn has_room(&self, at: &TopicPartition) -> bool {
+    pub(super) fn has_capacity(&self, at: &TopicPartition) -> bool {
         let bytes_max = self.partition_bytes_max();
-        self.assigned.get(at).is_some_and(|assigned| assigned.has_room(bytes_max))
+        self.assigned.get(at).is_some_and(|assigned| assigned.has_capacity(bytes_max))
     }
 
     /// The buffered bytes at which fetching of a partition stops: one response's worth.
@@ -299,10 +308,11 @@ impl Consumer {
 
     /// Closes all fetch sessions. Uses the request pool, so that it does not wait for fetches in
     /// flight.
-    pub(super) async fn end_sessions(self) {
-        for (broker, peer) in self.peers {
-            if let Some(request) = peer.session_end
-                && let Err(error) = requests::end_session(&self.questions, broker, request).await
+    pub(super) async fn close_sessions(self) {
+        for (broker, state) in self.brokers {
+            if let Some(request) = state.close_request
+                && let Err(error) =
+                    requests::close_session(&self.request_pool, broker, request).await
             {
                 tracing::debug!(%broker, %error, "failed to close fetch session");
             }

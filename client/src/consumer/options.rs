@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use protocol::Timestamp;
 
-use crate::offsets::{Isolation, Place};
+use crate::offsets::{Isolation, OffsetSpec};
 
 /// Where to resume if there is no position or it is out of range (`auto.offset.reset`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,13 +25,13 @@ pub enum OffsetReset {
 
 impl OffsetReset {
     /// The position to reset to, given the wall-clock time.
-    pub(super) fn place(self, now: Timestamp) -> Option<Place> {
+    pub(super) fn offset_spec(self, now: Timestamp) -> Option<OffsetSpec> {
         match self {
-            Self::Earliest => Some(Place::Beginning),
-            Self::Latest => Some(Place::End),
+            Self::Earliest => Some(OffsetSpec::Beginning),
+            Self::Latest => Some(OffsetSpec::End),
             Self::ByDuration(ago) => {
                 let ago = i64::try_from(ago.as_millis()).unwrap_or(i64::MAX);
-                Some(Place::Time(Timestamp(now.0.saturating_sub(ago).max(0))))
+                Some(OffsetSpec::Time(Timestamp(now.0.saturating_sub(ago).max(0))))
             }
             Self::None => None,
         }
@@ -98,8 +98,8 @@ mod tests {
     #[test]
     fn reset_by_duration_subtracts_from_now() {
         let reset = |ago| OffsetReset::ByDuration(Duration::from_millis(ago));
-        assert_eq!(reset(30).place(Timestamp(100)), Some(Place::Time(Timestamp(70))));
-        assert_eq!(reset(300).place(Timestamp(100)), Some(Place::Time(Timestamp(0))));
-        assert_eq!(OffsetReset::None.place(Timestamp(100)), None);
+        assert_eq!(reset(30).offset_spec(Timestamp(100)), Some(OffsetSpec::Time(Timestamp(70))));
+        assert_eq!(reset(300).offset_spec(Timestamp(100)), Some(OffsetSpec::Time(Timestamp(0))));
+        assert_eq!(OffsetReset::None.offset_spec(Timestamp(100)), None);
     }
 }

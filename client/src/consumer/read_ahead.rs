@@ -11,10 +11,10 @@ pub(super) struct ReadAhead(Arc<AtomicUsize>);
 
 impl ReadAhead {
     /// Counts `bytes` until the returned guard is dropped.
-    pub(super) fn hold(&self, bytes: usize) -> Held {
+    pub(super) fn reserve(&self, bytes: usize) -> Reservation {
         // Relaxed suffices: one task does the counting, and another can only drop the last guard.
         self.0.fetch_add(bytes, Ordering::Relaxed);
-        Held { of: self.clone(), bytes }
+        Reservation { counter: self.clone(), bytes }
     }
 
     /// The reserved bytes. A response counts in full until all its partitions are consumed, because
@@ -26,14 +26,14 @@ impl ReadAhead {
 
 /// The reservation for one response.
 #[derive(Debug)]
-pub(super) struct Held {
-    of: ReadAhead,
+pub(super) struct Reservation {
+    counter: ReadAhead,
     bytes: usize,
 }
 
-impl Drop for Held {
+impl Drop for Reservation {
     fn drop(&mut self) {
-        self.of.0.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.counter.0.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -44,8 +44,8 @@ mod tests {
     #[test]
     fn reservation_counts_until_dropped() {
         let memory = ReadAhead::default();
-        let first = memory.hold(5);
-        let second = Arc::new(memory.hold(7));
+        let first = memory.reserve(5);
+        let second = Arc::new(memory.reserve(7));
         assert_eq!(memory.bytes(), 12);
         drop(first);
         let shared = Arc::clone(&second);

@@ -14,24 +14,24 @@ use protocol::{
 
 use super::{
     ConsumerOptions,
-    fetch_session::{Answers, FetchSession, Refusal, Wanted},
-    fetched::Point,
+    fetch_session::{FetchParams, FetchResults, FetchSession, ResponseError},
+    fetched::FetchPosition,
 };
 use crate::{
     cluster::Pool,
     error::Error,
-    offsets::{self, Found, Question},
+    offsets::{self, ListedOffset, OffsetQuery},
 };
 
 /// The last Fetch version with topic names. Later versions use topic ids.
 const BY_NAME_MAX: i16 = 12;
 
 /// The first OffsetForLeaderEpoch version that consumers may use.
-const EPOCH_END_FROM: i16 = 3;
+const OFFSET_FOR_LEADER_EPOCH_VERSION_MIN: i16 = 3;
 
 /// The wait and size limits of one fetch.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Terms {
+pub(super) struct FetchLimits {
     pub(super) max_wait: Duration,
     pub(super) bytes_max: i32,
 }
@@ -42,61 +42,61 @@ pub(super) async fn fetch(
     pool: &Pool,
     broker: BrokerId,
     options: &ConsumerOptions,
-    terms: Terms,
+    limits: FetchLimits,
     session: &mut FetchSession,
-    wanted: &[(TopicPartition, Wanted)],
-) -> Result<Answers, Error> {
-    let result = fetch_once_or_twice(pool, broker, options, terms, session, wanted).await;
+    requested: &[(TopicPartition, FetchParams)],
+) -> Result<FetchResults, Error> {
+    let result = fetch_with_session_retry(pool, broker, options, limits, session, requested).await;
     if result.is_err() {
-        session.lost();
+        session.reset();
     }
     result
 }
 
-async fn fetch_once_or_twice(
+async fn fetch_with_session_retry(
     pool: &Pool,
     broker: BrokerId,
     options: &ConsumerOptions,
-    terms: Terms,
+    limits: FetchLimits,
     session: &mut FetchSession,
-    wanted: &[(TopicPartition, Wanted)],
-) -> Result<Answers, Error> {
+    requested: &[(TopicPartition, FetchParams)],
+) -> Result<FetchResults, Error> {
     let connection = pool.connection(broker).await?;
-    let has_ids = wanted.iter().all(|(_, wanted)| wanted.topic_id.is_some());
+    let has_ids = requested.iter().all(|(_, requested)| requested.topic_id.is_some());
     let max = if has_ids { *FetchRequest::VERSIONS.end() } else { BY_NAME_MAX };
     let versions = *FetchRequest::VERSIONS.start()..=max;
     let version = connection.version_within::<FetchRequest>(versions)?;
     let mut request = FetchRequest {
-        max_wait_ms: i32::try_from(terms.max_wait.as_millis()).unwrap_or(i32::MAX),
+        max_wait_ms: i32::try_from(limits.max_wait.as_millis()).unwrap_or(i32::MAX),
         min_bytes: options.min_bytes,
-        max_bytes: terms.bytes_max,
+        max_bytes: limits.bytes_max,
         isolation_level: options.isolation.level(),
         ..Default::default()
     };
-    let timeout = terms.max_wait.saturating_add(connection.request_timeout());
+    let timeout = limits.max_wait.saturating_add(connection.request_timeout());
     loop {
-        session.ask(wanted, version > BY_NAME_MAX, &mut request);
-        let was_new = session.is_new();
+        session.build_request(requested, version > BY_NAME_MAX, &mut request);
+        let was_full_fetch = session.is_full_fetch();
         let response = connection.send_at(&request, version, timeout).await?.response().await?;
-        let error = match session.answered(response) {
-            Ok(answers) => return Ok(answers),
-            Err(Refusal::Session(code)) if !was_new => {
+        let error = match session.handle_response(response) {
+            Ok(results) => return Ok(results),
+            Err(ResponseError::Session(code)) if !was_full_fetch => {
                 tracing::debug!(%broker, %code, "fetch session error; starting a new session");
                 continue;
             }
-            Err(Refusal::Session(code) | Refusal::Answer(code)) => (code, None),
-            Err(Refusal::Mismatch) => {
+            Err(ResponseError::Session(code) | ResponseError::Broker(code)) => (code, None),
+            Err(ResponseError::Mismatch) => {
                 let message = "the response does not match the requested partitions";
                 (ErrorCode::UnknownServerError, Some(message))
             }
         };
         let (code, message) = error;
-        return Err(Error::answer(code, format_args!("Fetch from broker {broker}"), message));
+        return Err(Error::from_code(code, format_args!("Fetch from broker {broker}"), message));
     }
 }
 
 /// Closes a fetch session, which frees its slot on the broker.
-pub(super) async fn end_session(
+pub(super) async fn close_session(
     pool: &Pool,
     broker: BrokerId,
     request: FetchRequest,
@@ -107,23 +107,23 @@ pub(super) async fn end_session(
 }
 
 /// Resolves offset queries on one broker.
-pub(super) async fn locate(
+pub(super) async fn list_offsets(
     pool: Arc<Pool>,
     broker: BrokerId,
     options: ConsumerOptions,
-    questions: BTreeMap<TopicPartition, Question>,
-) -> Result<BTreeMap<TopicPartition, Result<Found, Error>>, Error> {
+    queries: BTreeMap<TopicPartition, OffsetQuery>,
+) -> Result<BTreeMap<TopicPartition, Result<ListedOffset, Error>>, Error> {
     let connection = pool.connection(broker).await?;
-    let ask = async |questions| offsets::list(&connection, options.isolation, questions).await;
+    let list = async |queries| offsets::list(&connection, options.isolation, queries).await;
     // A timestamp with no matching record resolves to the log end. Look up the end first, so that
     // records appended between the two requests are not skipped.
-    let by_time = questions.iter().filter(|(_, question)| question.is_by_time());
+    let by_time = queries.iter().filter(|(_, query)| query.is_by_time());
     let ends: BTreeMap<_, _> =
-        by_time.map(|(at, asked)| (at.clone(), asked.of_the_end())).collect();
-    let ends = if ends.is_empty() { BTreeMap::new() } else { ask(&ends).await? };
-    let mut found = ask(&questions).await?;
+        by_time.map(|(at, query)| (at.clone(), query.for_log_end())).collect();
+    let ends = if ends.is_empty() { BTreeMap::new() } else { list(&ends).await? };
+    let mut found = list(&queries).await?;
     for (at, end) in ends {
-        if let Some(Ok(Found { offset: None, .. })) = found.get(&at) {
+        if let Some(Ok(ListedOffset { offset: None, .. })) = found.get(&at) {
             found.insert(at, end);
         }
     }
@@ -132,8 +132,8 @@ pub(super) async fn locate(
 
 /// A position to validate, and the current leader epoch.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Check {
-    pub(super) point: Point,
+pub(super) struct PositionValidation {
+    pub(super) position: FetchPosition,
     pub(super) leader_epoch: LeaderEpoch,
 }
 
@@ -145,20 +145,21 @@ pub(super) type EpochEnd = Option<(LeaderEpoch, Offset)>;
 ///
 /// # Errors
 /// [`Error::UnsupportedVersion`] if the broker is too old to serve this API to consumers.
-pub(super) async fn epoch_ends(
+pub(super) async fn offsets_for_leader_epoch(
     pool: Arc<Pool>,
     broker: BrokerId,
-    checks: &BTreeMap<TopicPartition, Check>,
+    validations: &BTreeMap<TopicPartition, PositionValidation>,
 ) -> Result<BTreeMap<TopicPartition, Result<EpochEnd, Error>>, Error> {
     let connection = pool.connection(broker).await?;
-    let versions = EPOCH_END_FROM..=*OffsetForLeaderEpochRequest::VERSIONS.end();
+    let versions =
+        OFFSET_FOR_LEADER_EPOCH_VERSION_MIN..=*OffsetForLeaderEpochRequest::VERSIONS.end();
     let version = connection.version_within::<OffsetForLeaderEpochRequest>(versions)?;
     let mut topics: BTreeMap<&TopicName, Vec<OffsetForLeaderPartition>> = BTreeMap::new();
-    for (at, check) in checks {
+    for (at, validation) in validations {
         topics.entry(&at.topic).or_default().push(OffsetForLeaderPartition {
             partition: at.partition,
-            current_leader_epoch: check.leader_epoch,
-            leader_epoch: check.point.epoch,
+            current_leader_epoch: validation.leader_epoch,
+            leader_epoch: validation.position.epoch,
         });
     }
     let topic = |(topic, partitions): (&TopicName, _)| OffsetForLeaderTopic {
@@ -169,16 +170,16 @@ pub(super) async fn epoch_ends(
         replica_id: BrokerId(-1),
         topics: topics.into_iter().map(topic).collect(),
     };
-    let mut answers = BTreeMap::new();
+    let mut results = BTreeMap::new();
     for topic in connection.call_at(&request, version).await?.topics {
-        for answer in topic.partitions {
-            let at = TopicPartition { topic: topic.topic.clone(), partition: answer.partition };
-            let end = epoch_end(answer.leader_epoch, answer.end_offset);
-            let end = Error::check(answer.error_code, &at, None).map(|()| end);
-            answers.insert(at, end);
+        for entry in topic.partitions {
+            let at = TopicPartition { topic: topic.topic.clone(), partition: entry.partition };
+            let end = epoch_end(entry.leader_epoch, entry.end_offset);
+            let end = Error::check(entry.error_code, &at, None).map(|()| end);
+            results.insert(at, end);
         }
     }
-    Ok(answers)
+    Ok(results)
 }
 
 /// Converts a response's epoch and end offset. -1 in either means none.

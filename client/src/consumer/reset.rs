@@ -6,21 +6,21 @@ use protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
 
 use super::{
     Consumer,
-    assigned::Assigned,
     errors::Subject,
-    fetched::Point,
-    requests::{Check, EpochEnd},
+    fetched::FetchPosition,
+    partition_state::PartitionState,
+    requests::{EpochEnd, PositionValidation},
 };
 use crate::{
     error::Error,
-    offsets::{Found, Place},
+    offsets::{ListedOffset, OffsetSpec},
 };
 
 impl Consumer {
     /// Applies the reset policy to a partition without a position.
     pub(super) fn reset_unset(&mut self, at: &TopicPartition) {
-        match self.reset_place() {
-            Some(place) => self.go_to(at, place),
+        match self.reset_spec() {
+            Some(spec) => self.seek_if_assigned(at, spec),
             None => {
                 let error = Error::OffsetOutOfRange { partition: at.clone(), offset: Offset(-1) };
                 self.errors.put(Subject::Partition(at.clone()), error);
@@ -28,35 +28,35 @@ impl Consumer {
         }
     }
 
-    fn reset_place(&self) -> Option<Place> {
-        self.options.offset_reset.place(self.cluster.doors().clock.now())
+    fn reset_spec(&self) -> Option<OffsetSpec> {
+        self.options.offset_reset.offset_spec(self.cluster.env().clock.now())
     }
 
-    fn go_to(&mut self, at: &TopicPartition, place: Place) {
+    fn seek_if_assigned(&mut self, at: &TopicPartition, spec: OffsetSpec) {
         if let Some(assigned) = self.assigned.get_mut(at) {
-            assigned.seek(place);
+            assigned.seek(spec);
         }
     }
 
     /// Handles the result of an offset lookup made in `leader_epoch`.
-    pub(super) fn on_located(
+    pub(super) fn on_offset_listed(
         &mut self,
         at: &TopicPartition,
-        place: Place,
+        spec: OffsetSpec,
         leader_epoch: LeaderEpoch,
-        answer: Result<Found, Error>,
+        result: Result<ListedOffset, Error>,
     ) {
         let Some(assigned) = self.assigned.get_mut(at) else { return };
-        if assigned.sought() != Some(place) {
+        if assigned.pending_lookup() != Some(spec) {
             return;
         }
-        match answer {
-            Ok(Found { offset: Some(offset), leader_epoch: epoch, .. }) => {
-                let point = Point { offset, epoch: epoch.unwrap_or_default() };
-                assigned.go_to(point, leader_epoch);
+        match result {
+            Ok(ListedOffset { offset: Some(offset), leader_epoch: epoch, .. }) => {
+                let position = FetchPosition { offset, epoch: epoch.unwrap_or_default() };
+                assigned.set_position(position, leader_epoch);
             }
             Ok(_) => {
-                let error = Error::answer(ErrorCode::OffsetNotAvailable, at, None);
+                let error = Error::from_code(ErrorCode::OffsetNotAvailable, at, None);
                 self.on_failed(at, error);
             }
             Err(error) => self.on_failed(at, error),
@@ -64,23 +64,23 @@ impl Consumer {
     }
 
     /// Handles the result of a position validation.
-    pub(super) fn on_checked(
+    pub(super) fn on_validated(
         &mut self,
         at: &TopicPartition,
-        check: Check,
-        answer: Result<EpochEnd, Error>,
+        validation: PositionValidation,
+        result: Result<EpochEnd, Error>,
     ) {
         let Some(assigned) = self.assigned.get_mut(at) else { return };
-        if !assigned.is_fetching(check.point) {
+        if !assigned.is_fetching(validation.position) {
             return;
         }
-        match answer {
+        match result {
             // The returned epoch may be lower than the position's: ListOffsets can return the epoch
             // of a leader that never appended a record.
-            Ok(Some((epoch, end))) if end >= check.point.offset => {
-                assigned.checked(check.leader_epoch, epoch);
+            Ok(Some((epoch, end))) if end >= validation.position.offset => {
+                assigned.mark_validated(validation.leader_epoch, epoch);
             }
-            Ok(end) => self.on_truncated(at, check.point, end),
+            Ok(end) => self.on_truncated(at, validation.position, end),
             Err(error) => self.on_failed(at, error),
         }
     }
@@ -89,15 +89,15 @@ impl Consumer {
     ///
     /// With a reset policy, resumes at the divergence point, as Kafka's consumer does, or applies
     /// the policy if that point is unknown. Without one, reports the error to the application.
-    pub(super) fn on_truncated(&mut self, at: &TopicPartition, from: Point, end: EpochEnd) {
+    pub(super) fn on_truncated(&mut self, at: &TopicPartition, from: FetchPosition, end: EpochEnd) {
         let Some(assigned) = self.assigned.get_mut(at) else { return };
         if assigned.drop_read_ahead() {
             // The truncation may affect only prefetched records, so validate the consumed position
             // next.
-            return assigned.doubt();
+            return assigned.require_validation();
         }
-        let Some(place) = self.reset_place() else {
-            let Point { offset, epoch: leader_epoch } = from;
+        let Some(spec) = self.reset_spec() else {
+            let FetchPosition { offset, epoch: leader_epoch } = from;
             let partition = at.clone();
             let error = Error::LogTruncated { partition, offset, leader_epoch, diverging: end };
             return self.on_failed(at, error);
@@ -109,21 +109,24 @@ impl Consumer {
             ?end,
             "log truncation detected; resetting the position"
         );
-        let Some((epoch, end)) = end else { return self.go_to(at, place) };
+        let Some((epoch, end)) = end else { return self.seek_if_assigned(at, spec) };
         let assigned = self.assigned.get_mut(at).expect("found above");
-        assigned.go_to(Point { offset: min(end, from.offset), epoch }, LeaderEpoch::default());
+        assigned.set_position(
+            FetchPosition { offset: min(end, from.offset), epoch },
+            LeaderEpoch::default(),
+        );
     }
 
     /// Handles OFFSET_OUT_OF_RANGE, after the buffered records have been returned.
     pub(super) fn on_out_of_range(&mut self, at: &TopicPartition, offset: Offset) {
-        if self.assigned.get_mut(at).is_none_or(Assigned::hand_out_first) {
+        if self.assigned.get_mut(at).is_none_or(PartitionState::drain_first) {
             return;
         }
-        let Some(place) = self.reset_place() else {
+        let Some(spec) = self.reset_spec() else {
             let error = Error::OffsetOutOfRange { partition: at.clone(), offset };
             return self.on_failed(at, error);
         };
-        tracing::info!(partition = %at, %offset, ?place, "fetch offset out of range; resetting the position");
-        self.go_to(at, place);
+        tracing::info!(partition = %at, %offset, ?spec, "fetch offset out of range; resetting the position");
+        self.seek_if_assigned(at, spec);
     }
 }

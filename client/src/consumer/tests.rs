@@ -1,8 +1,8 @@
 //! Tests of the consumer against the fake broker.
 
-mod anything;
 mod idle;
 mod pausing;
+mod properties;
 mod sessions;
 mod truncation;
 
@@ -14,8 +14,8 @@ use tokio::time::{sleep, timeout};
 use super::*;
 use crate::fake::FakeBroker;
 
-const SOON: Duration = Duration::from_secs(5);
-const AT_ONCE: Duration = Duration::from_millis(30);
+const LONG_TIMEOUT: Duration = Duration::from_secs(5);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(30);
 
 fn at(partition: i32) -> TopicPartition {
     TopicPartition { topic: "orders".into(), partition: PartitionIndex(partition) }
@@ -49,7 +49,7 @@ async fn consumer(broker: &FakeBroker, offset_reset: OffsetReset) -> Consumer {
 async fn read(consumer: &mut Consumer) -> Vec<i64> {
     let mut values = Vec::new();
     loop {
-        let records = consumer.poll(AT_ONCE).await.unwrap();
+        let records = consumer.poll(SHORT_TIMEOUT).await.unwrap();
         if records.is_empty() {
             return values;
         }
@@ -83,9 +83,9 @@ async fn position_is_the_next_record_to_return() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..10);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 7);
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 7);
     assert_eq!(consumer.position(&at(0)).await.unwrap(), Offset(7));
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 3);
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 3);
     assert_eq!(consumer.position(&at(0)).await.unwrap(), Offset(10));
 }
 
@@ -94,18 +94,18 @@ async fn seek_supports_offsets_ends_and_timestamps() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..10);
     let mut consumer = consumer(&broker, OffsetReset::None).await;
-    for (place, expected) in [
-        (Place::At(Offset(4)), 4..10),
-        (Place::Beginning, 0..10),
-        (Place::End, 10..10),
-        (Place::Time(Timestamp(55)), 6..10),
-        (Place::Time(Timestamp(1000)), 10..10),
-        (Place::At(Offset(10)), 10..10),
+    for (spec, expected) in [
+        (OffsetSpec::At(Offset(4)), 4..10),
+        (OffsetSpec::Beginning, 0..10),
+        (OffsetSpec::End, 10..10),
+        (OffsetSpec::Time(Timestamp(55)), 6..10),
+        (OffsetSpec::Time(Timestamp(1000)), 10..10),
+        (OffsetSpec::At(Offset(10)), 10..10),
     ] {
-        consumer.seek(&at(0), place).unwrap();
-        assert_eq!(read(&mut consumer).await, Vec::from_iter(expected), "{place:?}");
+        consumer.seek(&at(0), spec).unwrap();
+        assert_eq!(read(&mut consumer).await, Vec::from_iter(expected), "{spec:?}");
     }
-    let error = consumer.seek(&at(1), Place::End).unwrap_err();
+    let error = consumer.seek(&at(1), OffsetSpec::End).unwrap_err();
     assert!(matches!(error, Error::NotAssigned { .. }));
 }
 
@@ -114,8 +114,8 @@ async fn seek_drops_buffered_records() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..20);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
-    consumer.poll(SOON).await.unwrap();
-    consumer.seek(&at(0), Place::At(Offset(18))).unwrap();
+    consumer.poll(LONG_TIMEOUT).await.unwrap();
+    consumer.seek(&at(0), OffsetSpec::At(Offset(18))).unwrap();
     assert_eq!(read(&mut consumer).await, [18, 19]);
 }
 
@@ -129,7 +129,7 @@ async fn leaderless_partition_does_not_block_others() {
     let started = Instant::now();
     for offset in 0..50 {
         fill(&broker, 0, offset..offset + 1);
-        assert_eq!(consumer.poll(SOON).await.unwrap().len(), 1);
+        assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 1);
     }
     assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
 }
@@ -141,16 +141,16 @@ async fn busy_partition_does_not_delay_anothers_error() {
     let mut consumer = Consumer::new(broker.cluster().await, options);
     fill(&broker, 0, 0..100);
     consumer.assign([at(0), at(1)]);
-    consumer.seek(&at(0), Place::At(Offset(0))).unwrap();
-    consumer.seek(&at(1), Place::At(Offset(7))).unwrap();
+    consumer.seek(&at(0), OffsetSpec::At(Offset(0))).unwrap();
+    consumer.seek(&at(1), OffsetSpec::At(Offset(7))).unwrap();
     let (mut records, mut errors) = (0, 0);
     while records < 100 {
-        match consumer.poll(SOON).await {
+        match consumer.poll(LONG_TIMEOUT).await {
             Ok(some) => records += some.len(),
             Err(Error::OffsetOutOfRange { partition, .. }) => {
                 assert_eq!(partition, at(1));
                 errors += 1;
-                consumer.seek(&at(1), Place::At(Offset(0))).unwrap();
+                consumer.seek(&at(1), OffsetSpec::At(Offset(0))).unwrap();
             }
             Err(other) => panic!("{other}"),
         }
@@ -167,7 +167,7 @@ async fn metadata_in_use_is_refreshed_before_it_expires() {
         fill(&broker, 0, round * 5..round * 5 + 5);
         let started = Instant::now();
         assert_eq!(read(&mut consumer).await.len(), 5);
-        assert!(started.elapsed() < SOON / 5, "{:?}", started.elapsed());
+        assert!(started.elapsed() < LONG_TIMEOUT / 5, "{:?}", started.elapsed());
         sleep(age_max * 2 / 3).await;
         // After the background refresh, the last round needs no Metadata response.
         broker.ignore((round == 1).then_some(ApiKey::Metadata));
@@ -182,16 +182,16 @@ async fn out_of_range_position_follows_the_reset_policy() {
     broker.delete_before(&at(0), 5);
     for (reset, expected) in [(OffsetReset::Earliest, 5..10), (OffsetReset::Latest, 10..10)] {
         let mut consumer = consumer(&broker, reset).await;
-        consumer.seek(&at(0), Place::At(Offset(2))).unwrap();
+        consumer.seek(&at(0), OffsetSpec::At(Offset(2))).unwrap();
         assert_eq!(read(&mut consumer).await, Vec::from_iter(expected));
     }
     let mut strict = consumer(&broker, OffsetReset::None).await;
-    assert!(matches!(strict.poll(SOON).await, Err(Error::OffsetOutOfRange { .. })));
-    strict.seek(&at(0), Place::At(Offset(2))).unwrap();
-    let error = strict.poll(SOON).await.unwrap_err();
+    assert!(matches!(strict.poll(LONG_TIMEOUT).await, Err(Error::OffsetOutOfRange { .. })));
+    strict.seek(&at(0), OffsetSpec::At(Offset(2))).unwrap();
+    let error = strict.poll(LONG_TIMEOUT).await.unwrap_err();
     assert!(matches!(error, Error::OffsetOutOfRange { offset: Offset(2), .. }));
-    strict.seek(&at(0), Place::Beginning).unwrap();
-    assert_eq!(strict.poll(SOON).await.unwrap()[0].offset, Offset(5));
+    strict.seek(&at(0), OffsetSpec::Beginning).unwrap();
+    assert_eq!(strict.poll(LONG_TIMEOUT).await.unwrap()[0].offset, Offset(5));
 }
 
 #[tokio::test(start_paused = true)]
@@ -204,7 +204,7 @@ async fn retriable_errors_are_retried() {
         ErrorCode::KafkaStorageError,
     ]);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 5);
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 5);
 }
 
 #[tokio::test(start_paused = true)]
@@ -214,9 +214,9 @@ async fn fatal_error_is_returned_and_polling_continues() {
     for code in [ErrorCode::TopicAuthorizationFailed, ErrorCode::CorruptMessage] {
         broker.fail_fetch([code]);
         let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
-        let error = consumer.poll(SOON).await.unwrap_err();
+        let error = consumer.poll(LONG_TIMEOUT).await.unwrap_err();
         assert_eq!(error.code(), Some(code));
-        assert_eq!(consumer.poll(SOON).await.unwrap().len(), 5);
+        assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 5);
     }
 }
 
@@ -225,12 +225,12 @@ async fn fetching_resumes_after_a_broker_outage() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..5);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 5);
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 5);
     broker.set_down(true);
     assert!(consumer.poll(Duration::from_millis(60)).await.unwrap().is_empty());
     broker.set_down(false);
     fill(&broker, 0, 5..6);
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 1);
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -243,7 +243,7 @@ async fn partitions_are_served_fairly() {
     consumer.assign((0..3).map(at));
     let mut seen = BTreeSet::new();
     for _ in 0..4 {
-        seen.extend(consumer.poll(SOON).await.unwrap().into_iter().map(|r| r.partition));
+        seen.extend(consumer.poll(LONG_TIMEOUT).await.unwrap().into_iter().map(|r| r.partition));
     }
     assert_eq!(seen.len(), 3);
 }
@@ -266,9 +266,9 @@ async fn assign_keeps_the_positions_of_retained_partitions() {
 async fn poll_respects_its_timeout() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = consumer(&broker, OffsetReset::Latest).await;
-    let begun = Instant::now();
-    assert!(consumer.poll(AT_ONCE).await.unwrap().is_empty());
-    assert!(begun.elapsed() >= AT_ONCE && begun.elapsed() < SOON);
+    let started_at = Instant::now();
+    assert!(consumer.poll(SHORT_TIMEOUT).await.unwrap().is_empty());
+    assert!(started_at.elapsed() >= SHORT_TIMEOUT && started_at.elapsed() < LONG_TIMEOUT);
 }
 
 #[tokio::test(start_paused = true)]
@@ -278,7 +278,7 @@ async fn consumer_is_usable_from_another_task() {
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
     let task = tokio::spawn(async move {
         consumer.position(&at(0)).await.unwrap();
-        consumer.poll(SOON).await.unwrap().len()
+        consumer.poll(LONG_TIMEOUT).await.unwrap().len()
     });
     assert_eq!(task.await.unwrap(), 3);
 }
@@ -286,7 +286,7 @@ async fn consumer_is_usable_from_another_task() {
 #[tokio::test(start_paused = true)]
 async fn reset_by_duration_starts_at_the_matching_timestamp() {
     let broker = FakeBroker::with_topic("orders", 1);
-    let now = broker.cluster().await.doors().clock.now();
+    let now = broker.cluster().await.env().clock.now();
     let mut builder = BatchBuilder::new();
     for hours in [5, 3, 1] {
         builder.append(Timestamp(now.0 - hours * 3_600_000), None, None, &[]);
@@ -321,7 +321,7 @@ async fn lag_counts_unreturned_records() {
     fill(&broker, 0, 0..10);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
     assert_eq!(consumer.lag(&at(0)), None);
-    consumer.poll(SOON).await.unwrap();
+    consumer.poll(LONG_TIMEOUT).await.unwrap();
     assert_eq!(consumer.lag(&at(0)), Some(3));
     read(&mut consumer).await;
     assert_eq!(consumer.lag(&at(0)), Some(0));
@@ -340,9 +340,9 @@ async fn read_ahead_is_bounded() {
     consumer.assign((0..3).map(at));
     let mut count = 0;
     while count < 1500 {
-        count += consumer.poll(SOON).await.unwrap().len();
-        let held: usize = consumer.peers.values().map(|peer| peer.memory.bytes()).sum();
-        assert!(held <= 2000, "{held} bytes");
+        count += consumer.poll(LONG_TIMEOUT).await.unwrap().len();
+        let buffered: usize = consumer.brokers.values().map(|peer| peer.memory.bytes()).sum();
+        assert!(buffered <= 2000, "{buffered} bytes");
     }
     let requests = broker.take_fetch_requests();
     assert!(requests.iter().all(|request| request.max_bytes == 1000));
@@ -361,12 +361,12 @@ async fn empty_partition_does_not_delay_a_busy_one() {
     };
     let mut consumer = Consumer::new(broker.cluster().await, options);
     consumer.assign([at(0), at(1)]);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let mut count = 0;
     while count < 500 {
-        count += consumer.poll(SOON).await.unwrap().len();
+        count += consumer.poll(LONG_TIMEOUT).await.unwrap().len();
     }
-    assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
+    assert!(started_at.elapsed() < Duration::from_secs(1), "{:?}", started_at.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
@@ -374,10 +374,10 @@ async fn buffered_records_are_returned_before_an_offset_reset() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..10);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 7);
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 7);
     fill(&broker, 0, 10..20);
     fill(&broker, 0, 20..30);
     broker.delete_before(&at(0), 20);
-    sleep(AT_ONCE).await;
+    sleep(SHORT_TIMEOUT).await;
     assert_eq!(read(&mut consumer).await, [7, 8, 9].into_iter().chain(20..30).collect::<Vec<_>>());
 }

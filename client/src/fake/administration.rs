@@ -33,7 +33,7 @@ use super::{
 };
 
 impl FakeBroker {
-    pub(super) fn administrate(
+    pub(super) fn handle_admin_request(
         &self,
         api: ApiKey,
         header: &RequestHeader,
@@ -59,8 +59,8 @@ impl FakeBroker {
         let topics = request.topics.into_iter().map(|topic| {
             let exists = self.state().topics.contains_key(&topic.name);
             if !exists && !request.validate_only {
-                let placed = i32::try_from(topic.assignments.len()).unwrap();
-                self.create(&topic.name, topic.num_partitions.max(placed).max(1));
+                let assigned = i32::try_from(topic.assignments.len()).unwrap();
+                self.create(&topic.name, topic.num_partitions.max(assigned).max(1));
                 for assignment in topic.assignments {
                     let (topic, partition) = (topic.name.clone(), assignment.partition_index);
                     let at = TopicPartition { topic, partition };
@@ -75,20 +75,20 @@ impl FakeBroker {
 
     fn create_partitions(&self, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
         let mut state = self.state();
-        let results = request.topics.into_iter().map(|wanted| {
-            let name = wanted.name;
+        let results = request.topics.into_iter().map(|requested| {
+            let name = requested.name;
             let present = state.logs.keys().filter(|at| at.topic == name).count();
             let present = i32::try_from(present).unwrap();
-            let new = wanted.count - present;
+            let new = requested.count - present;
             let fits = |all: &Vec<_>| i32::try_from(all.len()) == Ok(new);
-            let error_code = match wanted.assignments {
+            let error_code = match requested.assignments {
                 _ if present == 0 => ErrorCode::UnknownTopicOrPartition,
                 _ if new <= 0 => ErrorCode::InvalidPartitions,
                 Some(assignments) if !fits(&assignments) => ErrorCode::InvalidReplicaAssignment,
                 _ => ErrorCode::None,
             };
             if error_code.is_none() && !request.validate_only {
-                for partition in (present..wanted.count).map(PartitionIndex) {
+                for partition in (present..requested.count).map(PartitionIndex) {
                     let at = TopicPartition { topic: name.clone(), partition };
                     state.logs.insert(at, Log::default());
                 }

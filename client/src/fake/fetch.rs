@@ -10,28 +10,32 @@ use protocol::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::{FakeBroker, fetch_sessions::Begun, wire::request};
+use super::{FakeBroker, fetch_sessions::FetchContext, wire::request};
 
 impl FakeBroker {
-    pub(super) fn begin_fetch(
+    pub(super) fn start_fetch(
         &self,
         header: &RequestHeader,
         from: Reader,
-    ) -> Result<(Begun, FetchRequest), ErrorCode> {
+    ) -> Result<(FetchContext, FetchRequest), ErrorCode> {
         let mut request = request::<FetchRequest>(header, from);
         let mut state = self.state();
         state.fetch_requests.push(request.clone());
-        let has_room = state.has_fetch_sessions && header.api_version >= 7;
-        let begun = state.fetch_sessions.begin(&request, header.api_version >= 13, has_room)?;
-        request.topics.clone_from(&begun.topics);
-        Ok((begun, request))
+        let may_create_session = state.has_fetch_sessions && header.api_version >= 7;
+        let context = state.fetch_sessions.new_context(
+            &request,
+            header.api_version >= 13,
+            may_create_session,
+        )?;
+        request.topics.clone_from(&context.topics);
+        Ok((context, request))
     }
 
     /// Long poll: checks for data every millisecond until `max_wait_ms` has passed.
-    pub(super) async fn wait_for_data(&self, begun: &Begun, request: &FetchRequest) {
+    pub(super) async fn wait_for_data(&self, context: &FetchContext, request: &FetchRequest) {
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap());
         let deadline = Instant::now() + wait;
-        while Instant::now() < deadline && !begun.topics.is_empty() {
+        while Instant::now() < deadline && !context.topics.is_empty() {
             let response = self.peek(request);
             let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
             if partitions.any(|p| {
@@ -45,9 +49,12 @@ impl FakeBroker {
         }
     }
 
-    pub(super) fn fetch(&self, begun: Result<(Begun, FetchRequest), ErrorCode>) -> FetchResponse {
-        let (begun, request) = match begun {
-            Ok(begun) => begun,
+    pub(super) fn fetch(
+        &self,
+        context: Result<(FetchContext, FetchRequest), ErrorCode>,
+    ) -> FetchResponse {
+        let (context, request) = match context {
+            Ok(context) => context,
             Err(error_code) => return FetchResponse { error_code, ..Default::default() },
         };
         let mut response = self.peek(&request);
@@ -60,7 +67,7 @@ impl FakeBroker {
                 }
             }
         }
-        state.fetch_sessions.finish(&begun, response)
+        state.fetch_sessions.finish(&context, response)
     }
 
     fn peek(&self, request: &FetchRequest) -> FetchResponse {
@@ -70,16 +77,16 @@ impl FakeBroker {
             let ids = state.topics.iter();
             let name = ids.clone().find(|(_, id)| **id == topic.topic_id).map(|(name, _)| name);
             let name = name.unwrap_or(&topic.topic);
-            let partitions = topic.partitions.iter().map(|wanted| {
-                let at = TopicPartition { topic: name.clone(), partition: wanted.partition };
+            let partitions = topic.partitions.iter().map(|requested| {
+                let at = TopicPartition { topic: name.clone(), partition: requested.partition };
                 let Some(log) = state.logs.get(&at) else {
                     return PartitionData {
-                        partition_index: wanted.partition,
+                        partition_index: requested.partition,
                         error_code: ErrorCode::UnknownTopicOrPartition,
                         ..Default::default()
                     };
                 };
-                log.read(wanted, &mut left)
+                log.read(requested, &mut left)
             });
             FetchableTopicResponse {
                 topic: topic.topic.clone(),

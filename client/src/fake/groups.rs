@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use coordinator::{
-    CommittedOffsets, Effects, GroupConfig, Groups, Joiner, Now, Response, Ticket, Topic, Write,
+    ClientContext, CommittedOffsets, Effects, GroupConfig, Groups, Now, RequestId, Response, Topic,
+    Write,
 };
 use protocol::{
     ApiKey, BrokerId, GroupId, Offset, Reader, RequestHeader, Timestamp, TopicPartition, Uuid,
@@ -38,16 +39,16 @@ pub(super) struct GroupCoordinator {
     groups: Groups,
     topics: AllTopics,
     offsets: Offsets,
-    answers: BTreeMap<Ticket, Response>,
-    tickets: u64,
-    began: Instant,
+    responses: BTreeMap<RequestId, Response>,
+    request_count: u64,
+    started_at: Instant,
 }
 
 #[derive(Debug, Default)]
 struct Offsets(BTreeMap<(GroupId, TopicPartition), OffsetCommitValue>);
 
 impl CommittedOffsets for Offsets {
-    fn of_group(
+    fn group_offsets(
         &self,
         group_id: &GroupId,
     ) -> impl Iterator<Item = (TopicPartition, OffsetCommitValue)> {
@@ -63,14 +64,14 @@ impl CommittedOffsets for Offsets {
 impl Default for GroupCoordinator {
     fn default() -> Self {
         let mut groups = Groups::new(config());
-        groups.loaded(Now::default());
+        groups.on_loaded(Now::default());
         Self {
             groups,
             topics: AllTopics::default(),
             offsets: Offsets::default(),
-            answers: BTreeMap::new(),
-            tickets: 0,
-            began: Instant::now(),
+            responses: BTreeMap::new(),
+            request_count: 0,
+            started_at: Instant::now(),
         }
     }
 }
@@ -88,29 +89,30 @@ fn config() -> GroupConfig {
 
 impl GroupCoordinator {
     fn now(&self) -> Now {
-        let elapsed = self.began.elapsed();
+        let elapsed = self.started_at.elapsed();
         Now { elapsed, timestamp: Timestamp(elapsed.as_millis().try_into().unwrap()) }
     }
 
-    fn ask(&mut self, ask: impl FnOnce(&mut Self, Ticket, Now) -> Effects) -> Ticket {
-        self.pass_time();
-        self.tickets += 1;
-        let (ticket, now) = (Ticket(self.tickets), self.now());
-        let effects = ask(self, ticket, now);
-        self.carry_out(effects);
-        ticket
+    fn submit(&mut self, send: impl FnOnce(&mut Self, RequestId, Now) -> Effects) -> RequestId {
+        self.expire_timers();
+        self.request_count += 1;
+        let (request_id, now) = (RequestId(self.request_count), self.now());
+        let effects = send(self, request_id, now);
+        self.apply_effects(effects);
+        request_id
     }
 
-    fn pass_time(&mut self) {
+    fn expire_timers(&mut self) {
         while self.groups.deadline() <= self.now().elapsed {
-            let effects = self.groups.time_passed(&self.offsets, self.now());
-            self.carry_out(effects);
+            let effects = self.groups.process_timeouts(&self.offsets, self.now());
+            self.apply_effects(effects);
         }
     }
 
-    fn carry_out(&mut self, mut effects: Effects) {
+    fn apply_effects(&mut self, mut effects: Effects) {
         loop {
-            self.answers.extend(effects.answers.drain(..).map(|it| (it.ticket, it.response)));
+            self.responses
+                .extend(effects.responses.drain(..).map(|it| (it.request_id, it.response)));
             let Some(write) = effects.write else { return };
             effects = self.append(write);
         }
@@ -136,23 +138,23 @@ impl GroupCoordinator {
     }
 
     /// Restarts the coordinator, keeping only the committed offsets.
-    fn forget_members(&mut self) {
+    fn drop_members(&mut self) {
         let groups = std::mem::replace(&mut self.groups, Groups::new(config()));
-        self.answers.extend(groups.resign([]).into_iter().map(|it| (it.ticket, it.response)));
+        self.responses.extend(groups.resign([]).into_iter().map(|it| (it.request_id, it.response)));
         for ((group, at), value) in &self.offsets.0 {
             let TopicPartition { topic, partition } = at.clone();
             let key = OffsetCommitKey { group: group.clone(), topic, partition };
             self.groups.replay(&GroupRecord::OffsetCommit(key, Some(value.clone())));
         }
         self.groups.topics_changed(Arc::new(self.topics.clone()));
-        self.groups.loaded(self.now());
+        self.groups.on_loaded(self.now());
     }
 
     fn fetch_offsets(&self, request: &OffsetFetchRequest) -> OffsetFetchResponse {
-        let asked = &request.groups[0];
-        let group_id = asked.group_id.clone();
-        let partitions: Vec<_> = match &asked.topics {
-            None => self.offsets.of_group(&group_id).map(|(at, _)| at).collect(),
+        let requested = &request.groups[0];
+        let group_id = requested.group_id.clone();
+        let partitions: Vec<_> = match &requested.topics {
+            None => self.offsets.group_offsets(&group_id).map(|(at, _)| at).collect(),
             Some(topics) => {
                 let of_topic = topics.iter().flat_map(|topic| {
                     let at = |partition: &_| TopicPartition {
@@ -182,14 +184,14 @@ impl GroupCoordinator {
 
 impl FakeBroker {
     /// Drops all members of all groups.
-    pub(crate) fn forget_members(&self) {
-        self.state().coordinator.forget_members();
+    pub(crate) fn drop_members(&self) {
+        self.state().coordinator.drop_members();
     }
 
     /// The number of members in a group.
     pub(crate) fn members(&self, group: &str) -> usize {
         let coordinator = &mut self.state().coordinator;
-        coordinator.pass_time();
+        coordinator.expire_timers();
         let group = group.into();
         let classic = coordinator.groups.describe_group(6, &group).members.len();
         classic + coordinator.groups.describe_consumer_group(&group).members.len()
@@ -200,7 +202,7 @@ impl FakeBroker {
         Some(state.coordinator.offsets.0.get(&(group.into(), at.clone()))?.offset.0)
     }
 
-    pub(super) async fn coordinate(
+    pub(super) async fn handle_group_request(
         &self,
         api: ApiKey,
         header: &RequestHeader,
@@ -211,7 +213,7 @@ impl FakeBroker {
             ApiKey::FindCoordinator => respond(header, from, find_coordinator),
             ApiKey::Heartbeat => respond(header, from, |request: HeartbeatRequest| {
                 let coordinator = &mut self.state().coordinator;
-                coordinator.pass_time();
+                coordinator.expire_timers();
                 let now = coordinator.now();
                 coordinator.groups.heartbeat(&request, now)
             }),
@@ -241,56 +243,64 @@ impl FakeBroker {
                     }
                 })
             }
-            _ => self.answer_in_time(api, header, from).await,
+            _ => self.handle_delayed_request(api, header, from).await,
         }
     }
 
     /// Handles the APIs whose response may wait for other members or for a commit.
-    async fn answer_in_time(
+    async fn handle_delayed_request(
         &self,
         api: ApiKey,
         header: &RequestHeader,
         from: Reader,
     ) -> Vec<Bytes> {
         let version = header.api_version;
-        let asked = from.clone();
-        let joiner = |ticket: Ticket| Joiner {
+        let body = from.clone();
+        let client_context = |request_id: RequestId| ClientContext {
             api_version: version,
             client_id: header.client_id.clone().unwrap_or_default(),
             client_host: "fake".to_owned(),
-            random: Uuid(u128::from(ticket.0).to_be_bytes()),
+            random: Uuid(u128::from(request_id.0).to_be_bytes()),
         };
-        let ticket = self.state().coordinator.ask(|it, ticket, now| match api {
-            ApiKey::JoinGroup => {
-                it.groups.join_group(ticket, &joiner(ticket), request(header, asked), now)
-            }
+        let request_id = self.state().coordinator.submit(|it, request_id, now| match api {
+            ApiKey::JoinGroup => it.groups.join_group(
+                request_id,
+                &client_context(request_id),
+                request(header, body),
+                now,
+            ),
             ApiKey::ConsumerGroupHeartbeat => {
-                let request = request(header, asked);
-                it.groups.consumer_group_heartbeat(ticket, &joiner(ticket), &request, now)
+                let request = request(header, body);
+                it.groups.consumer_group_heartbeat(
+                    request_id,
+                    &client_context(request_id),
+                    &request,
+                    now,
+                )
             }
-            ApiKey::SyncGroup => it.groups.sync_group(ticket, request(header, asked), now),
+            ApiKey::SyncGroup => it.groups.sync_group(request_id, request(header, body), now),
             ApiKey::LeaveGroup => {
-                it.groups.leave_group(ticket, version, request(header, asked), now)
+                it.groups.leave_group(request_id, version, request(header, body), now)
             }
             ApiKey::OffsetCommit => {
-                let mut request: OffsetCommitRequest = request(header, asked);
+                let mut request: OffsetCommitRequest = request(header, body);
                 for named in &it.topics.0 {
                     let by_id =
                         request.topics.iter_mut().filter(|topic| topic.topic_id == named.id);
                     by_id.for_each(|topic| topic.name = named.name.clone());
                 }
-                it.groups.offset_commit(ticket, version, request, now)
+                it.groups.offset_commit(request_id, version, request, now)
             }
             ApiKey::OffsetDelete => {
-                it.groups.offset_delete(ticket, request(header, asked), &it.offsets, now)
+                it.groups.offset_delete(request_id, request(header, body), &it.offsets, now)
             }
             ApiKey::DeleteGroups => {
-                let groups = request::<DeleteGroupsRequest>(header, asked).groups_names;
-                it.groups.delete_groups(ticket, groups, &it.offsets, now)
+                let groups = request::<DeleteGroupsRequest>(header, body).groups_names;
+                it.groups.delete_groups(request_id, groups, &it.offsets, now)
             }
             other => unreachable!("{other:?} is not a group coordinator API"),
         });
-        match self.answer(ticket).await {
+        match self.wait_for_response(request_id).await {
             Response::JoinGroup(it) => respond(header, from, |_: JoinGroupRequest| it),
             Response::SyncGroup(it) => respond(header, from, |_: SyncGroupRequest| it),
             Response::LeaveGroup(it) => respond(header, from, |_: LeaveGroupRequest| it),
@@ -303,12 +313,12 @@ impl FakeBroker {
         }
     }
 
-    async fn answer(&self, ticket: Ticket) -> Response {
+    async fn wait_for_response(&self, request_id: RequestId) -> Response {
         loop {
             {
                 let coordinator = &mut self.state().coordinator;
-                coordinator.pass_time();
-                if let Some(response) = coordinator.answers.remove(&ticket) {
+                coordinator.expire_timers();
+                if let Some(response) = coordinator.responses.remove(&request_id) {
                     return response;
                 }
             }

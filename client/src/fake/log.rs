@@ -20,28 +20,32 @@ pub(super) struct Log {
     pub(super) end: i64,
     pub(super) batches: Vec<(i64, Bytes)>,
     /// The last five batches of each producer and epoch.
-    seen: BTreeMap<(ProducerId, ProducerEpoch), VecDeque<Seen>>,
+    recent_batches: BTreeMap<(ProducerId, ProducerEpoch), VecDeque<BatchMetadata>>,
 }
 
 /// A batch's base sequence, record count and base offset.
-type Seen = (Sequence, i32, i64);
+type BatchMetadata = (Sequence, i32, i64);
 
 impl Log {
     pub(super) fn append(&mut self, batch: Bytes) -> Result<i64, ErrorCode> {
         let header = validate_produced(&batch).map_err(|error| error.error_code())?;
         if header.has_producer_id() {
-            let seen = self.seen.entry((header.producer_id, header.producer_epoch)).or_default();
+            let recent_batches =
+                self.recent_batches.entry((header.producer_id, header.producer_epoch)).or_default();
             let (first, count) = (header.base_sequence, header.record_count);
-            if let Some((.., offset)) = seen.iter().find(|(s, c, _)| (*s, *c) == (first, count)) {
+            if let Some((.., offset)) =
+                recent_batches.iter().find(|(s, c, _)| (*s, *c) == (first, count))
+            {
                 return Ok(*offset);
             }
-            let next = seen.back().map_or(Sequence(0), |(base, count, _)| base.plus(*count));
+            let next =
+                recent_batches.back().map_or(Sequence(0), |(base, count, _)| base.plus(*count));
             if first != next {
                 return Err(ErrorCode::OutOfOrderSequenceNumber);
             }
-            seen.push_back((first, count, self.end));
-            if seen.len() > 5 {
-                seen.pop_front();
+            recent_batches.push_back((first, count, self.end));
+            if recent_batches.len() > 5 {
+                recent_batches.pop_front();
             }
         }
         let base = self.end;
@@ -54,20 +58,20 @@ impl Log {
     }
 
     /// Reads whole batches within the byte limits, but at least one.
-    pub(super) fn read(&self, wanted: &FetchPartition, left: &mut usize) -> PartitionData {
-        let offset = wanted.fetch_offset.0;
+    pub(super) fn read(&self, requested: &FetchPartition, left: &mut usize) -> PartitionData {
+        let offset = requested.fetch_offset.0;
         let mut data = PartitionData {
-            partition_index: wanted.partition,
+            partition_index: requested.partition,
             high_watermark: Offset(self.end),
             ..Default::default()
         };
-        if let Err(error_code) = self.check_epoch(wanted.current_leader_epoch) {
+        if let Err(error_code) = self.check_epoch(requested.current_leader_epoch) {
             data.error_code = error_code;
             return data;
         }
-        if wanted.last_fetched_epoch.0 >= 0 {
-            let (epoch, end_offset) = self.epoch_end(wanted.last_fetched_epoch);
-            if epoch < wanted.last_fetched_epoch || end_offset < wanted.fetch_offset {
+        if requested.last_fetched_epoch.0 >= 0 {
+            let (epoch, end_offset) = self.epoch_end(requested.last_fetched_epoch);
+            if epoch < requested.last_fetched_epoch || end_offset < requested.fetch_offset {
                 data.diverging_epoch = EpochEndOffset { epoch, end_offset };
                 return data;
             }
@@ -80,7 +84,7 @@ impl Log {
             return data;
         }
         let from = self.batches.partition_point(|(base, _)| *base <= offset).saturating_sub(1);
-        let bytes_max = usize::try_from(wanted.partition_max_bytes).unwrap();
+        let bytes_max = usize::try_from(requested.partition_max_bytes).unwrap();
         let mut bytes = BytesMut::new();
         for (_, batch) in &self.batches[from..] {
             if bytes.len() + batch.len() > bytes_max.min(*left) && !bytes.is_empty() {
@@ -97,8 +101,8 @@ impl Log {
         LeaderEpoch(3 + self.elections)
     }
 
-    pub(super) fn check_epoch(&self, believed: LeaderEpoch) -> Result<(), ErrorCode> {
-        match believed {
+    pub(super) fn check_epoch(&self, requested: LeaderEpoch) -> Result<(), ErrorCode> {
+        match requested {
             LeaderEpoch(-1) => Ok(()),
             epoch if epoch < self.leader_epoch() => Err(ErrorCode::FencedLeaderEpoch),
             epoch if epoch > self.leader_epoch() => Err(ErrorCode::UnknownLeaderEpoch),
@@ -132,7 +136,7 @@ impl Log {
         }
     }
 
-    pub(super) fn first_at(&self, time: i64) -> Option<i64> {
+    pub(super) fn offset_for_timestamp(&self, time: i64) -> Option<i64> {
         let records = self.batches.iter().flat_map(|(_, bytes)| {
             let batch = Batch::decode(bytes, 1 << 30).unwrap();
             batch.owned_records().map(Result::unwrap).collect::<Vec<_>>()

@@ -51,7 +51,7 @@ impl FakeBroker {
                 ..Default::default()
             };
             let partitions = of_topic.map(partition).collect();
-            let topic_id = if state.tells_of_old_topics { Uuid([0xff; 16]) } else { *id };
+            let topic_id = if state.reports_stale_topic_ids { Uuid([0xff; 16]) } else { *id };
             MetadataResponseTopic { name: Some(name), topic_id, partitions, ..Default::default() }
         };
         let broker = MetadataResponseBroker {

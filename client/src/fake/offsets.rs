@@ -20,12 +20,12 @@ impl FakeBroker {
     pub(super) fn list_offsets(&self, request: ListOffsetsRequest) -> ListOffsetsResponse {
         let state = self.state();
         let topics = request.topics.into_iter().map(|topic| {
-            let partitions = topic.partitions.into_iter().map(|wanted| {
-                let partition = wanted.partition_index;
+            let partitions = topic.partitions.into_iter().map(|requested| {
+                let partition = requested.partition_index;
                 let log = &state.logs[&TopicPartition { topic: topic.name.clone(), partition }];
-                let offset = match wanted.timestamp {
+                let offset = match requested.timestamp {
                     EARLIEST => log.start,
-                    time if time.0 >= 0 => log.first_at(time.0).unwrap_or(-1),
+                    time if time.0 >= 0 => log.offset_for_timestamp(time.0).unwrap_or(-1),
                     _ => log.end,
                 };
                 ListOffsetsPartitionResponse {
@@ -41,19 +41,19 @@ impl FakeBroker {
         ListOffsetsResponse { topics: topics.collect(), ..Default::default() }
     }
 
-    pub(super) fn epoch_ends(
+    pub(super) fn offset_for_leader_epoch(
         &self,
         request: OffsetForLeaderEpochRequest,
     ) -> OffsetForLeaderEpochResponse {
         let mut state = self.state();
         state.epoch_requests += 1;
         let topics = request.topics.into_iter().map(|topic| {
-            let partitions = topic.partitions.into_iter().map(|wanted| {
-                let partition = wanted.partition;
+            let partitions = topic.partitions.into_iter().map(|requested| {
+                let partition = requested.partition;
                 let log = &state.logs[&TopicPartition { topic: topic.topic.clone(), partition }];
-                match log.check_epoch(wanted.current_leader_epoch) {
+                match log.check_epoch(requested.current_leader_epoch) {
                     Ok(()) => {
-                        let (leader_epoch, end_offset) = log.epoch_end(wanted.leader_epoch);
+                        let (leader_epoch, end_offset) = log.epoch_end(requested.leader_epoch);
                         EpochEndOffset { partition, leader_epoch, end_offset, ..Default::default() }
                     }
                     Err(error_code) => {

@@ -47,11 +47,11 @@ impl FakeBroker {
                 let at = TopicPartition { topic: name.clone(), partition: data.index };
                 let fault = state.produce_faults.pop_front().unwrap_or(Fault::None);
                 let result = match fault {
-                    Fault::Refuse(code) => Err(code),
+                    Fault::Reject(code) => Err(code),
                     Fault::LoseRequest => Err(ErrorCode::NetworkException),
-                    Fault::None | Fault::LoseAnswer => state.append(&at, data.records.unwrap()),
+                    Fault::None | Fault::LoseResponse => state.append(&at, data.records.unwrap()),
                 };
-                *is_lost |= matches!(fault, Fault::LoseRequest | Fault::LoseAnswer);
+                *is_lost |= matches!(fault, Fault::LoseRequest | Fault::LoseResponse);
                 partition_responses.push(PartitionProduceResponse {
                     index: data.index,
                     error_code: result.err().unwrap_or_default(),

@@ -45,31 +45,33 @@ impl FakeBroker {
             if self.state().is_down {
                 return;
             }
-            let answer = match ApiKey::try_from(header.api_key).unwrap() {
+            let response = match ApiKey::try_from(header.api_key).unwrap() {
                 api if self.state().ignored == Some(api) => continue,
                 ApiKey::ApiVersions => respond(&header, from, |r| self.versions(r)),
                 ApiKey::Metadata => respond(&header, from, |r| self.metadata(r)),
                 ApiKey::InitProducerId => respond(&header, from, |r| self.init_producer_id(r)),
                 ApiKey::ListOffsets => respond(&header, from, |r| self.list_offsets(r)),
                 ApiKey::Fetch => {
-                    let begun = self.begin_fetch(&header, from.clone());
-                    if let Ok((begun, request)) = &begun {
-                        self.wait_for_data(begun, request).await;
+                    let context = self.start_fetch(&header, from.clone());
+                    if let Ok((context, request)) = &context {
+                        self.wait_for_data(context, request).await;
                     }
-                    respond(&header, from, |_: FetchRequest| self.fetch(begun))
+                    respond(&header, from, |_: FetchRequest| self.fetch(context))
                 }
-                ApiKey::OffsetForLeaderEpoch => respond(&header, from, |r| self.epoch_ends(r)),
+                ApiKey::OffsetForLeaderEpoch => {
+                    respond(&header, from, |r| self.offset_for_leader_epoch(r))
+                }
                 ApiKey::Produce => {
                     let acks = request::<ProduceRequest>(&header, from.clone()).acks;
                     let mut is_lost = false;
-                    let answer = respond(&header, from, |r| self.produce(r, &mut is_lost));
+                    let response = respond(&header, from, |r| self.produce(r, &mut is_lost));
                     if is_lost {
                         return;
                     }
                     if acks == 0 {
                         continue;
                     }
-                    answer
+                    response
                 }
                 api @ (ApiKey::FindCoordinator
                 | ApiKey::ConsumerGroupDescribe
@@ -83,10 +85,10 @@ impl FakeBroker {
                 | ApiKey::ListGroups
                 | ApiKey::DescribeGroups
                 | ApiKey::DeleteGroups
-                | ApiKey::OffsetDelete) => self.coordinate(api, &header, from).await,
-                other => self.administrate(other, &header, from),
+                | ApiKey::OffsetDelete) => self.handle_group_request(api, &header, from).await,
+                other => self.handle_admin_request(other, &header, from),
             };
-            if write_frame(&mut stream, &answer).await.is_err() {
+            if write_frame(&mut stream, &response).await.is_err() {
                 return;
             }
         }
@@ -101,9 +103,9 @@ pub(super) fn request<R: Request>(header: &RequestHeader, mut from: Reader) -> R
 pub(super) fn respond<R: Request>(
     header: &RequestHeader,
     from: Reader,
-    answer: impl FnOnce(R) -> R::Response,
+    handle: impl FnOnce(R) -> R::Response,
 ) -> Vec<Bytes> {
-    let response = answer(request::<R>(header, from));
+    let response = handle(request::<R>(header, from));
     let correlation_id: CorrelationId = header.correlation_id;
     let mut out = Chunks::default();
     ResponseHeader { correlation_id }.write::<R::Response>(header.api_version, &mut out);

@@ -11,12 +11,12 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     GroupConsumer, OffsetAndMetadata, Offsets, Shared,
-    offsets::{commit, fetch, is_gone},
+    offsets::{commit, fetch, is_unknown_topic},
 };
 use crate::{consumer::Consumer, deadline::after, error::Error};
 
 /// How long to retry unknown-topic errors, because the coordinator's metadata may lag.
-const NEWS_TIME_MAX: Duration = Duration::from_millis(500);
+const UNKNOWN_TOPIC_RETRY_MAX: Duration = Duration::from_millis(500);
 
 impl GroupConsumer {
     /// Commits the current positions, which marks all returned records as processed. Waits for the
@@ -59,8 +59,8 @@ impl GroupConsumer {
     /// As [`GroupConsumer::commit`], for errors that are known without a request.
     pub fn commit_async(&self) -> Result<(), Error> {
         let positions = self.positions();
-        self.shared.membership().commit_later(positions)?;
-        self.shared.work.notify_one();
+        self.shared.membership().commit_async(positions)?;
+        self.shared.wake_task.notify_one();
         Ok(())
     }
 
@@ -76,18 +76,19 @@ impl GroupConsumer {
         let partitions: BTreeSet<_> = partitions.into_iter().collect();
         let Shared { cluster, coordinator, options, .. } = &*self.shared;
         let (group_id, partitions) = (&options.group_id, &partitions);
-        let fetch = |to| async move { fetch(&to, group_id, Some(partitions)).await };
-        cluster.retry(|| coordinator.ask(fetch)).await
+        let fetch =
+            |connection| async move { fetch(&connection, group_id, Some(partitions)).await };
+        cluster.retry(|| coordinator.call(fetch)).await
     }
 
     /// Auto-commits if the interval has passed. A new poll implies that earlier records are
     /// processed.
-    pub(super) fn commit_if_due(&mut self) {
+    pub(super) fn maybe_auto_commit(&mut self) {
         let now = Instant::now();
         if let Some(interval) = self.shared.options.auto_commit
-            && self.commits_at <= now
+            && self.next_auto_commit_at <= now
         {
-            self.commits_at = after(now, interval);
+            self.next_auto_commit_at = after(now, interval);
             // If the member was removed from the group, this poll reports it anyway.
             if let Err(error) = self.commit_async() {
                 tracing::debug!(%error, "auto-commit skipped");
@@ -100,11 +101,14 @@ impl GroupConsumer {
     /// # Errors
     /// As [`GroupConsumer::commit`], or a timeout at `deadline`. After a timeout, the next call
     /// continues to wait for the same commit.
-    pub(super) async fn commit_last(&mut self, deadline: Instant) -> Result<(), Error> {
+    pub(super) async fn commit_before_revocation(
+        &mut self,
+        deadline: Instant,
+    ) -> Result<(), Error> {
         if self.shared.options.auto_commit.is_none() {
             return Ok(());
         }
-        let committing = self.last_commit.get_or_insert_with(|| {
+        let committing = self.revocation_commit.get_or_insert_with(|| {
             let (shared, offsets) = (self.shared.clone(), positions(&self.consumer));
             async move { shared.commit(&offsets).await }.boxed()
         });
@@ -112,7 +116,7 @@ impl GroupConsumer {
         let Ok(result) = timeout(left, committing).await else {
             return Err(self.timed_out());
         };
-        self.last_commit = None;
+        self.revocation_commit = None;
         result
     }
 
@@ -121,14 +125,14 @@ impl GroupConsumer {
     fn positions(&self) -> Offsets {
         let mut positions = positions(&self.consumer);
         let membership = self.shared.membership();
-        positions.retain(|partition, _| membership.read().contains(partition));
+        positions.retain(|partition, _| membership.consuming().contains(partition));
         positions
     }
 
     /// The error for a commit that timed out and may still succeed.
     pub(super) fn timed_out(&self) -> Error {
         let group = format_args!("group {}", self.shared.options.group_id);
-        Error::answer(ErrorCode::RequestTimedOut, group, None)
+        Error::from_code(ErrorCode::RequestTimedOut, group, None)
     }
 }
 
@@ -143,24 +147,28 @@ pub(super) fn positions(consumer: &Consumer) -> Offsets {
 impl Shared {
     /// Commits offsets as this member, with retries.
     pub(super) async fn commit(&self, offsets: &Offsets) -> Result<(), Error> {
-        let mut attempts = self.cluster.attempts(self.cluster.options().retry_for);
-        let began = Instant::now();
+        let mut retries = self.cluster.retries(self.cluster.options().retry_for);
+        let started_at = Instant::now();
         while !offsets.is_empty() {
             let request = &self.membership().commit(offsets)?;
-            let committing = self.coordinator.ask(|to| async move { commit(&to, request).await });
+            let committing = self
+                .coordinator
+                .call(|connection| async move { commit(&connection, request).await });
             let Err(error) = committing.await else { break };
             let generation_id = request.generation_id_or_member_epoch.into();
-            let is_passing = self.membership().commit_refused(generation_id, &error);
-            self.news.notify_one();
+            let is_rebalancing = self.membership().on_commit_error(generation_id, &error);
+            self.state_changed.notify_one();
             match error.code() {
                 // The rebalance completes in the background, and the member keeps its partitions.
-                _ if is_passing => attempts.again(error).await?,
+                _ if is_rebalancing => retries.back_off(error).await?,
                 // The topic was probably deleted; the other topics are committed. Retry only
                 // briefly, in case it is new and the coordinator has not seen it yet.
-                Some(code) if is_gone(code) && began.elapsed() > NEWS_TIME_MAX => {
+                Some(code)
+                    if is_unknown_topic(code) && started_at.elapsed() > UNKNOWN_TOPIC_RETRY_MAX =>
+                {
                     return Err(error);
                 }
-                _ => attempts.after(error).await?,
+                _ => retries.back_off_if_retriable(error).await?,
             }
         }
         Ok(())

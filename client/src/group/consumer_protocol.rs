@@ -17,7 +17,7 @@ use crate::assignor::Member;
 pub(crate) const PROTOCOL_TYPE: &str = "consumer";
 
 /// Encodes a member's subscription for JoinGroup.
-pub(super) fn subscription(member: &Member) -> Bytes {
+pub(super) fn encode_subscription(member: &Member) -> Bytes {
     let subscription = ConsumerProtocolSubscription {
         topics: member.topics.iter().cloned().collect(),
         user_data: member.user_data.clone(),
@@ -29,7 +29,7 @@ pub(super) fn subscription(member: &Member) -> Bytes {
 }
 
 /// Decodes a member's subscription.
-pub(super) fn member(bytes: Bytes) -> Result<Member, DecodeError> {
+pub(super) fn decode_subscription(bytes: Bytes) -> Result<Member, DecodeError> {
     let subscription = ConsumerProtocolSubscription::from_bytes(bytes)?;
     Ok(Member {
         topics: subscription.topics.into_iter().collect(),
@@ -41,14 +41,14 @@ pub(super) fn member(bytes: Bytes) -> Result<Member, DecodeError> {
 }
 
 /// Encodes a member's assignment for SyncGroup.
-pub(super) fn assignment(partitions: &BTreeSet<TopicPartition>) -> Bytes {
+pub(super) fn encode_assignment(partitions: &BTreeSet<TopicPartition>) -> Bytes {
     let assigned_partitions = by_topic(partitions);
     let assignment = ConsumerProtocolAssignment { assigned_partitions, user_data: None };
     assignment.to_bytes(*ConsumerProtocolAssignment::VERSIONS.end())
 }
 
 /// Decodes an assignment. Empty bytes mean no partitions.
-pub(crate) fn partitions(bytes: Bytes) -> Result<BTreeSet<TopicPartition>, DecodeError> {
+pub(crate) fn decode_assignment(bytes: Bytes) -> Result<BTreeSet<TopicPartition>, DecodeError> {
     if bytes.is_empty() {
         return Ok(BTreeSet::new());
     }

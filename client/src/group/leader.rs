@@ -15,7 +15,7 @@ use crate::{
 
 /// The union of the members' subscriptions.
 pub(super) fn topics(members: &[JoinGroupResponseMember]) -> BTreeSet<TopicName> {
-    read(members).into_values().flat_map(|member| member.topics).collect()
+    decode_members(members).into_values().flat_map(|member| member.topics).collect()
 }
 
 /// Runs the group's selected assignor and encodes each member's assignment.
@@ -29,28 +29,33 @@ pub(super) fn assign(
     members: &[JoinGroupResponseMember],
     topics: &Topics,
 ) -> Result<Vec<SyncGroupRequestAssignment>, Error> {
-    let refuse = |message: &str| {
+    let assignor_error = |message: &str| {
         let subject = format!("assignor {name}");
-        Error::answer(ErrorCode::InconsistentGroupProtocol, subject, Some(message))
+        Error::from_code(ErrorCode::InconsistentGroupProtocol, subject, Some(message))
     };
     let assignor = assignors.iter().find(|assignor| assignor.name() == name);
-    let assignor = assignor.ok_or_else(|| refuse("not configured on this member"))?;
-    let members = read(members);
+    let assignor = assignor.ok_or_else(|| assignor_error("not configured on this member"))?;
+    let members = decode_members(members);
     let assignment = assignor.assign(topics, &members);
     if assignor.is_cooperative()
-        && let Some(partition) = taken_away(&members, &assignment)
+        && let Some(partition) = find_unrevoked_move(&members, &assignment)
     {
-        return Err(refuse(&format!("reassigned {partition}, which another member still owns")));
+        return Err(assignor_error(&format!(
+            "reassigned {partition}, which another member still owns"
+        )));
     }
     let part = |(member_id, partitions)| SyncGroupRequestAssignment {
         member_id,
-        assignment: consumer_protocol::assignment(&partitions),
+        assignment: consumer_protocol::encode_assignment(&partitions),
     };
     Ok(assignment.into_iter().map(part).collect())
 }
 
 /// Finds a partition that moves between members without being revoked first.
-fn taken_away<'a>(members: &Members, assignment: &'a Assignment) -> Option<&'a TopicPartition> {
+fn find_unrevoked_move<'a>(
+    members: &Members,
+    assignment: &'a Assignment,
+) -> Option<&'a TopicPartition> {
     let lost: BTreeSet<_> = members
         .iter()
         .flat_map(|(id, member)| {
@@ -67,11 +72,12 @@ fn taken_away<'a>(members: &Members, assignment: &'a Assignment) -> Option<&'a T
 
 /// Decodes the subscriptions. An invalid one counts as empty, so that it does not affect the other
 /// members.
-fn read(members: &[JoinGroupResponseMember]) -> Members {
+fn decode_members(members: &[JoinGroupResponseMember]) -> Members {
     let member = |member: &JoinGroupResponseMember| {
-        let read = consumer_protocol::member(member.metadata.clone()).unwrap_or_default();
+        let decoded =
+            consumer_protocol::decode_subscription(member.metadata.clone()).unwrap_or_default();
         let instance_id = member.group_instance_id.clone();
-        (member.member_id.clone(), Member { instance_id, ..read })
+        (member.member_id.clone(), Member { instance_id, ..decoded })
     };
     members.iter().map(member).collect()
 }

@@ -11,7 +11,7 @@
 
 mod classic;
 mod consumer;
-mod place;
+mod state;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,7 +32,7 @@ use protocol::{
 };
 use tokio::time::Instant;
 
-use self::{classic::Classic, consumer::ByCoordinator, place::Place};
+use self::{classic::Classic, consumer::ConsumerProtocol, state::MemberState};
 use super::{
     offsets::{OffsetAndMetadata, Offsets},
     options::{GroupOptions, GroupProtocol},
@@ -59,43 +59,43 @@ pub struct GroupMetadata {
 pub(super) enum Step {
     Join(JoinGroupRequest),
     /// Fetch metadata for these topics, or for all topics if `None`.
-    LookUp(Option<BTreeSet<TopicName>>),
+    FetchMetadata(Option<BTreeSet<TopicName>>),
     Sync(SyncGroupRequest),
     Heartbeat(HeartbeatRequest),
     /// Send a heartbeat in the consumer protocol.
-    Report(ConsumerGroupHeartbeatRequest),
+    ConsumerHeartbeat(ConsumerGroupHeartbeatRequest),
     /// Send the commit from [`Membership::pending_commit_request`].
     Commit,
     /// Fetch the committed offsets of these partitions.
     FetchOffsets(BTreeSet<TopicPartition>),
-    Leave(Farewell),
+    Leave(LeaveRequest),
     /// Wait until this time, or until woken.
     Wait(Option<Instant>),
 }
 
 /// The request that leaves the group, in either protocol.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Farewell {
+pub(super) enum LeaveRequest {
     Classic(LeaveGroupRequest),
     Consumer(ConsumerGroupHeartbeatRequest),
 }
 
 /// An assignment change for the application to apply.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Order {
+pub(super) enum AssignmentUpdate {
     /// Stop consuming these partitions.
-    GiveUp {
+    Revoke {
         partitions: BTreeSet<TopicPartition>,
         /// Whether another member may already own them, so that it is too late to commit.
         are_lost: bool,
     },
     /// Start consuming these partitions at the committed offset, or by the reset policy.
-    Take(BTreeMap<TopicPartition, Option<OffsetAndMetadata>>),
+    Assign(BTreeMap<TopicPartition, Option<OffsetAndMetadata>>),
 }
 
 #[derive(Debug)]
 pub(super) struct Membership {
-    place: Place,
+    state: MemberState,
     protocol: Protocol,
 }
 
@@ -103,7 +103,7 @@ pub(super) struct Membership {
 #[derive(Debug)]
 enum Protocol {
     Classic(Classic),
-    Consumer(ByCoordinator),
+    Consumer(ConsumerProtocol),
 }
 
 impl Membership {
@@ -112,24 +112,24 @@ impl Membership {
         let protocol = match &options.protocol {
             GroupProtocol::Classic => Protocol::Classic(Classic::default()),
             GroupProtocol::Consumer { assignor } => {
-                Protocol::Consumer(ByCoordinator::new(id, assignor.clone()))
+                Protocol::Consumer(ConsumerProtocol::new(id, assignor.clone()))
             }
         };
-        Self { place: Place::new(options, now), protocol }
+        Self { state: MemberState::new(options, now), protocol }
     }
 
     pub(super) fn metadata(&self) -> &GroupMetadata {
-        &self.place.metadata
+        &self.state.metadata
     }
 
     /// # Panics
     /// If given a pattern in the classic protocol, where the coordinator does not match patterns.
     pub(super) fn subscribe(&mut self, subscription: Subscription) {
-        self.place.subscribe(subscription);
+        self.state.subscribe(subscription);
         if let Protocol::Classic(classic) = &mut self.protocol {
-            let is_pattern = matches!(self.place.subscription, Subscription::Pattern(_));
+            let is_pattern = matches!(self.state.subscription, Subscription::Pattern(_));
             assert!(!is_pattern, "pattern subscriptions require the consumer group protocol");
-            classic.joins_because = Some("the subscription changed");
+            classic.rejoin_reason = Some("the subscription changed");
         }
     }
 
@@ -137,36 +137,36 @@ impl Membership {
     ///
     /// # Errors
     /// The error that made the member inactive. The next call reactivates it.
-    pub(super) fn polled(&mut self, now: Instant) -> Result<bool, Error> {
-        self.place.polled(now)
+    pub(super) fn on_poll(&mut self, now: Instant) -> Result<bool, Error> {
+        self.state.on_poll(now)
     }
 
     pub(super) fn is_member(&self) -> bool {
-        self.place.is_member()
+        self.state.is_member()
     }
 
     /// The next step. Call it after the previous one has finished.
     pub(super) fn next(&mut self, now: Instant) -> Step {
-        let place = &mut self.place;
-        place.committing.clear();
-        if place.is_away {
+        let state = &mut self.state;
+        state.committing.clear();
+        if state.is_inactive {
             return Step::Wait(None);
         }
-        if place.polls_by() <= now {
-            place.is_away = true;
+        if state.poll_deadline() <= now {
+            state.is_inactive = true;
             return self.leave("consumer poll timeout has expired");
         }
         match &mut self.protocol {
-            Protocol::Classic(classic) => classic.next(place, now),
-            Protocol::Consumer(consumer) => consumer.next(place, now),
+            Protocol::Classic(classic) => classic.next(state, now),
+            Protocol::Consumer(consumer) => consumer.next(state, now),
         }
     }
 
     /// Gives up the membership. Returns the step that notifies the coordinator, if one is needed.
     pub(super) fn leave(&mut self, reason: &str) -> Step {
         match &mut self.protocol {
-            Protocol::Classic(classic) => classic.leave(&mut self.place, reason),
-            Protocol::Consumer(consumer) => consumer.leave(&mut self.place),
+            Protocol::Classic(classic) => classic.leave(&mut self.state, reason),
+            Protocol::Consumer(consumer) => consumer.leave(&mut self.state),
         }
     }
 }
@@ -174,26 +174,26 @@ impl Membership {
 /// Methods for the application's `poll` and commits.
 impl Membership {
     /// The next change needed to align the consumed partitions with the assignment.
-    pub(super) fn order(&self) -> Option<Order> {
-        let may_begin = match &self.protocol {
-            Protocol::Classic(classic) => classic.has_its_part(&self.place),
+    pub(super) fn next_update(&self) -> Option<AssignmentUpdate> {
+        let may_assign = match &self.protocol {
+            Protocol::Classic(classic) => classic.is_synced(&self.state),
             Protocol::Consumer(_) => true,
         };
-        let may_read = |partition: &TopicPartition| match &self.protocol {
-            Protocol::Classic(classic) => classic.may_read(&self.place, partition),
-            Protocol::Consumer(_) => consumer::may_read(&self.place, partition),
+        let may_consume = |partition: &TopicPartition| match &self.protocol {
+            Protocol::Classic(classic) => classic.may_consume(&self.state, partition),
+            Protocol::Consumer(_) => consumer::may_consume(&self.state, partition),
         };
-        self.place.order(may_read, may_begin)
+        self.state.next_update(may_consume, may_assign)
     }
 
     /// The partitions whose assignment the application has fully applied.
-    pub(super) fn read(&self) -> &BTreeSet<TopicPartition> {
-        &self.place.read
+    pub(super) fn consuming(&self) -> &BTreeSet<TopicPartition> {
+        &self.state.consuming
     }
 
     /// Records that the application has applied an update.
-    pub(super) fn obeyed(&mut self, order: Order) {
-        self.place.obeyed(order);
+    pub(super) fn on_update_applied(&mut self, update: AssignmentUpdate) {
+        self.state.on_update_applied(update);
     }
 
     /// Builds a commit request. Drops the queued commits of the same partitions, which are older.
@@ -201,41 +201,41 @@ impl Membership {
     /// # Errors
     /// If the member does not consume one of the partitions, as its new owner may be further ahead.
     pub(super) fn commit(&mut self, offsets: &Offsets) -> Result<OffsetCommitRequest, Error> {
-        self.place.commit(offsets)
+        self.state.commit(offsets)
     }
 
     /// Builds the request for a [`Step::Commit`], or `None` if nothing is left. It omits partitions
     /// that the application has committed since, so that it cannot overwrite newer offsets.
-    pub(super) fn commit_waiting(&self) -> Option<OffsetCommitRequest> {
-        self.place.commit_waiting()
+    pub(super) fn pending_commit_request(&self) -> Option<OffsetCommitRequest> {
+        self.state.pending_commit_request()
     }
 
     /// Queues an asynchronous commit.
     ///
     /// # Errors
     /// As [`Membership::commit`].
-    pub(super) fn commit_later(&mut self, offsets: Offsets) -> Result<(), Error> {
-        self.place.commit_later(offsets)
+    pub(super) fn commit_async(&mut self, offsets: Offsets) -> Result<(), Error> {
+        self.state.commit_async(offsets)
     }
 
     /// Takes the asynchronous commits that are queued or in flight, for use when closing.
     pub(super) fn unfinished_commits(&mut self) -> Offsets {
-        self.place.unfinished_commits()
+        self.state.unfinished_commits()
     }
 
     /// Handles the failure of a commit sent in `generation_id`. Returns whether the cause is only a
     /// rebalance in progress, so that the commit can be retried.
-    pub(super) fn commit_refused(&mut self, generation_id: GenerationId, error: &Error) -> bool {
+    pub(super) fn on_commit_error(&mut self, generation_id: GenerationId, error: &Error) -> bool {
         use ErrorCode::{
             FencedInstanceId, GroupIdNotFound, IllegalGeneration, RebalanceInProgress,
             StaleMemberEpoch, UnknownMemberId,
         };
-        let is_current = generation_id == self.place.metadata.generation_id;
+        let is_current = generation_id == self.state.metadata.generation_id;
         match error.code() {
             Some(RebalanceInProgress) => true,
             // The next heartbeat returns the new member epoch.
             Some(StaleMemberEpoch) => {
-                self.place.beats_at = None;
+                self.state.heartbeat_due_at = None;
                 true
             }
             // The group has a new generation, which the member is about to receive.
@@ -243,7 +243,7 @@ impl Membership {
             Some(FencedInstanceId | GroupIdNotFound | IllegalGeneration | UnknownMemberId)
                 if is_current =>
             {
-                self.refused(error.clone());
+                self.on_error(error.clone());
                 false
             }
             _ => false,
@@ -258,36 +258,41 @@ impl Membership {
 /// Response handlers. Each returns the broker's error, if any, which the caller passes to
 /// [`Membership::on_error`].
 impl Membership {
-    pub(super) fn joined(
+    pub(super) fn on_join_response(
         &mut self,
         response: JoinGroupResponse,
         now: Instant,
     ) -> Result<(), Error> {
-        let (classic, place) = self.classic();
-        classic.joined(place, response, now)
+        let (classic, state) = self.classic();
+        classic.on_join_response(state, response, now)
     }
 
-    pub(super) fn synced(
+    pub(super) fn on_sync_response(
         &mut self,
         response: SyncGroupResponse,
         now: Instant,
     ) -> Result<(), Error> {
-        let (classic, place) = self.classic();
-        classic.synced(place, response, now)
+        let (classic, state) = self.classic();
+        classic.on_sync_response(state, response, now)
     }
 
-    pub(super) fn beaten(&mut self, response: &HeartbeatResponse) -> Result<(), Error> {
-        self.place.check(response.error_code, None)
+    pub(super) fn on_heartbeat_response(
+        &mut self,
+        response: &HeartbeatResponse,
+    ) -> Result<(), Error> {
+        self.state.check(response.error_code, None)
     }
 
     /// Handles a ConsumerGroupHeartbeat response.
-    pub(super) fn heard(
+    pub(super) fn on_consumer_heartbeat_response(
         &mut self,
         response: ConsumerGroupHeartbeatResponse,
         now: Instant,
     ) -> Result<(), Error> {
         match &mut self.protocol {
-            Protocol::Consumer(consumer) => consumer.heard(&mut self.place, response, now),
+            Protocol::Consumer(consumer) => {
+                consumer.on_heartbeat_response(&mut self.state, response, now)
+            }
             Protocol::Classic(_) => {
                 unreachable!("a classic member does not send ConsumerGroupHeartbeat")
             }
@@ -295,45 +300,50 @@ impl Membership {
     }
 
     /// Whether the names of all assigned topic ids are known.
-    pub(super) fn knows_its_topics(&self) -> bool {
+    pub(super) fn has_all_topic_names(&self) -> bool {
         match &self.protocol {
             Protocol::Classic(_) => true,
-            Protocol::Consumer(consumer) => consumer.knows_names(),
+            Protocol::Consumer(consumer) => consumer.has_all_topic_names(),
         }
     }
 
     /// Handles the metadata fetched by a [`Step::FetchMetadata`].
-    pub(super) fn looked(
+    pub(super) fn on_metadata(
         &mut self,
         existing: &[Arc<Topic>],
         age_max: Duration,
         now: Instant,
     ) -> Result<(), Error> {
         match &mut self.protocol {
-            Protocol::Classic(classic) => classic.looked(&mut self.place, existing, age_max, now),
+            Protocol::Classic(classic) => {
+                classic.on_metadata(&mut self.state, existing, age_max, now)
+            }
             Protocol::Consumer(consumer) => {
-                consumer.looked(&mut self.place, existing, age_max, now);
+                consumer.on_metadata(&mut self.state, existing, age_max, now);
                 Ok(())
             }
         }
     }
 
     /// Handles the fetched committed offsets.
-    pub(super) fn fetched(&mut self, offsets: BTreeMap<TopicPartition, Option<OffsetAndMetadata>>) {
-        self.place.fetched(offsets);
+    pub(super) fn on_committed_offsets(
+        &mut self,
+        offsets: BTreeMap<TopicPartition, Option<OffsetAndMetadata>>,
+    ) {
+        self.state.on_committed_offsets(offsets);
     }
 
     /// Handles a failed request. Returns whether to back off before the next one.
-    pub(super) fn refused(&mut self, error: Error) -> bool {
+    pub(super) fn on_error(&mut self, error: Error) -> bool {
         match &mut self.protocol {
-            Protocol::Classic(classic) => classic.refused(&mut self.place, error),
-            Protocol::Consumer(consumer) => consumer.refused(&mut self.place, error),
+            Protocol::Classic(classic) => classic.on_error(&mut self.state, error),
+            Protocol::Consumer(consumer) => consumer.on_error(&mut self.state, error),
         }
     }
 
-    fn classic(&mut self) -> (&mut Classic, &mut Place) {
+    fn classic(&mut self) -> (&mut Classic, &mut MemberState) {
         match &mut self.protocol {
-            Protocol::Classic(classic) => (classic, &mut self.place),
+            Protocol::Classic(classic) => (classic, &mut self.state),
             Protocol::Consumer(_) => {
                 unreachable!("a consumer protocol member does not send JoinGroup or SyncGroup")
             }

@@ -88,21 +88,22 @@ pub(crate) async fn commit(
     let mut response = connection.call_at(request, version).await?;
     if version > COMMIT_BY_NAME_MAX {
         for topic in &mut response.topics {
-            let asked = request.topics.iter().find(|asked| asked.topic_id == topic.topic_id);
-            topic.name = asked.map(|asked| asked.name.clone()).unwrap_or_default();
+            let requested =
+                request.topics.iter().find(|requested| requested.topic_id == topic.topic_id);
+            topic.name = requested.map(|requested| requested.name.clone()).unwrap_or_default();
         }
     }
-    committed(response)
+    check_commit_response(response)
 }
 
-fn committed(response: OffsetCommitResponse) -> Result<(), Error> {
+fn check_commit_response(response: OffsetCommitResponse) -> Result<(), Error> {
     let mut outcome = Ok(());
     for topic in response.topics {
-        for answer in topic.partitions {
-            let partition = answer.partition_index;
+        for entry in topic.partitions {
+            let partition = entry.partition_index;
             let subject = TopicPartition { topic: topic.name.clone(), partition };
-            match Error::check(answer.error_code, subject, None) {
-                Err(gone) if gone.code().is_some_and(is_gone) => outcome = Err(gone),
+            match Error::check(entry.error_code, subject, None) {
+                Err(gone) if gone.code().is_some_and(is_unknown_topic) => outcome = Err(gone),
                 checked => checked?,
             }
         }
@@ -111,7 +112,7 @@ fn committed(response: OffsetCommitResponse) -> Result<(), Error> {
 }
 
 /// Whether the code means that the coordinator does not know the topic.
-pub(super) fn is_gone(code: ErrorCode) -> bool {
+pub(super) fn is_unknown_topic(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
 }
 
@@ -138,20 +139,20 @@ pub(crate) async fn fetch(
     };
     let mut response = connection.call_at(&request, version).await?;
     let (code, topics) = match response.groups.pop() {
-        Some(answer) => (answer.error_code, answer.topics),
+        Some(entry) => (entry.error_code, entry.topics),
         None => (response.error_code, response.topics),
     };
     Error::check(code, format_args!("group {group_id}"), None)?;
     let mut offsets = BTreeMap::new();
     for topic in topics {
-        for answer in topic.partitions {
-            let partition = answer.partition_index;
+        for entry in topic.partitions {
+            let partition = entry.partition_index;
             let at = TopicPartition { topic: topic.name.clone(), partition };
-            Error::check(answer.error_code, &at, None)?;
+            Error::check(entry.error_code, &at, None)?;
             let committed = OffsetAndMetadata {
-                offset: answer.committed_offset,
-                leader_epoch: answer.committed_leader_epoch,
-                metadata: answer.metadata.unwrap_or_default(),
+                offset: entry.committed_offset,
+                leader_epoch: entry.committed_leader_epoch,
+                metadata: entry.metadata.unwrap_or_default(),
             };
             offsets.insert(at, Some(committed).filter(|committed| committed.offset.0 >= 0));
         }
@@ -159,7 +160,7 @@ pub(crate) async fn fetch(
     match partitions.into_iter().flatten().find(|at| !offsets.contains_key(*at)) {
         Some(at) => {
             let message = "the partition is missing from the response";
-            Err(Error::answer(ErrorCode::UnknownServerError, at, Some(message)))
+            Err(Error::from_code(ErrorCode::UnknownServerError, at, Some(message)))
         }
         None => Ok(offsets),
     }
@@ -186,15 +187,15 @@ mod tests {
 
     #[test]
     fn unknown_topic_error_does_not_hide_other_errors() {
-        let answer = |(name, error_code): (&str, ErrorCode)| OffsetCommitResponseTopic {
+        let entry = |(name, error_code): (&str, ErrorCode)| OffsetCommitResponseTopic {
             name: name.into(),
             partitions: vec![OffsetCommitResponsePartition { error_code, ..Default::default() }],
             ..Default::default()
         };
-        let code = |answers: &[(&str, ErrorCode)]| {
-            let topics = answers.iter().copied().map(answer).collect();
+        let code = |entries: &[(&str, ErrorCode)]| {
+            let topics = entries.iter().copied().map(entry).collect();
             let response = OffsetCommitResponse { topics, ..Default::default() };
-            committed(response).err().and_then(|error| error.code())
+            check_commit_response(response).err().and_then(|error| error.code())
         };
         let gone = ("audit", ErrorCode::UnknownTopicOrPartition);
         assert_eq!(code(&[gone, ("orders", ErrorCode::None)]), Some(gone.1));

@@ -3,7 +3,7 @@
 use protocol::{Offset, TopicPartition};
 
 use super::GroupConsumer;
-use crate::{error::Error, offsets::Place};
+use crate::{error::Error, offsets::OffsetSpec};
 
 impl GroupConsumer {
     /// The assigned partitions, including paused ones.
@@ -15,8 +15,8 @@ impl GroupConsumer {
     ///
     /// # Errors
     /// [`Error::NotAssigned`].
-    pub fn seek(&mut self, partition: &TopicPartition, place: Place) -> Result<(), Error> {
-        self.consumer.seek(partition, place)
+    pub fn seek(&mut self, partition: &TopicPartition, spec: OffsetSpec) -> Result<(), Error> {
+        self.consumer.seek(partition, spec)
     }
 
     /// Stops returning records of these partitions until they are resumed, or revoked and assigned

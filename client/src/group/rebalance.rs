@@ -6,11 +6,11 @@ use futures_util::future::BoxFuture;
 use protocol::{Offset, TopicPartition};
 
 use super::{GroupMetadata, Shared, commits::positions};
-use crate::{consumer::Consumer, error::Error, offsets::Place};
+use crate::{consumer::Consumer, error::Error, offsets::OffsetSpec};
 
 /// The future that a listener returns. The calling poll returns its error, but the rebalance
 /// continues.
-pub type Told<'a> = BoxFuture<'a, Result<(), Error>>;
+pub type ListenerFuture<'a> = BoxFuture<'a, Result<(), Error>>;
 
 /// Callbacks for assignment changes, like Kafka's `ConsumerRebalanceListener`.
 ///
@@ -40,21 +40,21 @@ pub type Told<'a> = BoxFuture<'a, Result<(), Error>>;
 pub trait RebalanceListener: Send + Sync + fmt::Debug + 'static {
     /// Called after partitions are assigned and before any of their records are returned. Seek here
     /// to start somewhere other than the committed offset.
-    fn assigned<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
+    fn assigned<'a>(&'a self, rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
         let _ = rebalance;
         Box::pin(ready(Ok(())))
     }
 
     /// Called before partitions are revoked: the last chance to commit their offsets. With
     /// auto-commit, they have already been committed.
-    fn revoked<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
+    fn revoked<'a>(&'a self, rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
         let _ = rebalance;
         Box::pin(ready(Ok(())))
     }
 
     /// Called when the member was removed from the group, so another member may already own these
     /// partitions. Uncommitted records will be consumed again.
-    fn lost<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
+    fn lost<'a>(&'a self, rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
         let _ = rebalance;
         Box::pin(ready(Ok(())))
     }
@@ -69,11 +69,11 @@ pub(super) enum Change {
 }
 
 impl Change {
-    pub(super) fn tell<'a>(
+    pub(super) fn invoke<'a>(
         self,
         listener: &'a dyn RebalanceListener,
         rebalance: Rebalance<'a>,
-    ) -> Told<'a> {
+    ) -> ListenerFuture<'a> {
         match self {
             Self::Assigned => listener.assigned(rebalance),
             Self::Revoked => listener.revoked(rebalance),
@@ -107,8 +107,8 @@ impl Rebalance<'_> {
     ///
     /// # Errors
     /// [`Error::NotAssigned`].
-    pub fn seek(&mut self, partition: &TopicPartition, place: Place) -> Result<(), Error> {
-        self.consumer.seek(partition, place)
+    pub fn seek(&mut self, partition: &TopicPartition, spec: OffsetSpec) -> Result<(), Error> {
+        self.consumer.seek(partition, spec)
     }
 
     /// As [`GroupConsumer::position`](super::GroupConsumer::position).

@@ -16,7 +16,7 @@ pub(super) enum Subscription {
 
 impl Subscription {
     /// Whether the subscription is empty, which makes the member leave the group.
-    pub(super) fn is_nothing(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         matches!(self, Self::Names(names) if names.is_empty())
     }
 
@@ -27,8 +27,8 @@ impl Subscription {
             Self::Names(names) => names.clone(),
             Self::Pattern(_) => BTreeSet::new(),
             Self::Matching(matches) => {
-                let theirs = existing.iter().filter(|topic| !topic.is_internal);
-                theirs.map(|topic| &topic.name).filter(|name| matches(name)).cloned().collect()
+                let external = existing.iter().filter(|topic| !topic.is_internal);
+                external.map(|topic| &topic.name).filter(|name| matches(name)).cloned().collect()
             }
         }
     }

@@ -11,7 +11,7 @@ use tokio::{
 
 use super::{
     Shared,
-    membership::{Farewell, Step},
+    membership::{LeaveRequest, Step},
     offsets::{commit, fetch},
 };
 use crate::{connection::Connection, error::Error, metadata_cache::Topic};
@@ -26,18 +26,18 @@ pub(super) async fn run(shared: Arc<Shared>) {
             wait(&shared, until).await;
             continue;
         }
-        let Err(error) = take(&shared, step).await else {
+        let Err(error) = perform(&shared, step).await else {
             failures = 0;
-            shared.news.notify_one();
+            shared.state_changed.notify_one();
             continue;
         };
-        shared.coordinator.learn_from(&error);
+        shared.coordinator.handle_error(&error);
         tracing::debug!(group = %shared.options.group_id, %error, "group request failed");
-        let is_to_rest = shared.membership().refused(error);
-        shared.news.notify_one();
-        if is_to_rest {
+        let must_back_off = shared.membership().on_error(error);
+        shared.state_changed.notify_one();
+        if must_back_off {
             failures += 1;
-            sleep(options.backoff.after(failures, &*shared.cluster.doors().entropy)).await;
+            sleep(options.backoff.after(failures, &*shared.cluster.env().entropy)).await;
         }
     }
 }
@@ -51,65 +51,72 @@ async fn wait(shared: &Shared, until: Option<Instant>) {
     };
     select! {
         biased;
-        () = shared.work.notified() => {}
+        () = shared.wake_task.notified() => {}
         () = timer => {}
     }
 }
 
-async fn take(shared: &Shared, step: Step) -> Result<(), Error> {
+async fn perform(shared: &Shared, step: Step) -> Result<(), Error> {
     let Shared { options, coordinator, .. } = shared;
     match step {
         Step::Join(request) => {
-            let joined = coordinator.wait_for(&request, options.max_poll_interval).await?;
-            shared.membership().joined(joined, Instant::now())
+            let response = coordinator.call_delayed(&request, options.max_poll_interval).await?;
+            shared.membership().on_join_response(response, Instant::now())
         }
-        Step::LookUp(topics) => {
+        Step::FetchMetadata(topics) => {
             let age_max = shared.cluster.options().metadata_age_max;
-            if !shared.membership().knows_its_topics() {
+            if !shared.membership().has_all_topic_names() {
                 // The cache may hold the old id of a re-created topic.
                 topics.iter().flatten().for_each(|topic| shared.cluster.invalidate(topic));
             }
-            let existing = look_up(shared, topics).await?;
-            shared.membership().looked(&existing, age_max, Instant::now())
+            let existing = fetch_metadata(shared, topics).await?;
+            shared.membership().on_metadata(&existing, age_max, Instant::now())
         }
         Step::Sync(request) => {
-            let synced = coordinator.wait_for(&request, options.max_poll_interval).await?;
-            shared.membership().synced(synced, Instant::now())
+            let response = coordinator.call_delayed(&request, options.max_poll_interval).await?;
+            shared.membership().on_sync_response(response, Instant::now())
         }
         Step::Heartbeat(request) => {
-            let beaten = coordinator.ask(async |to| to.call(&request).await).await?;
-            shared.membership().beaten(&beaten)
+            let response =
+                coordinator.call(async |connection| connection.call(&request).await).await?;
+            shared.membership().on_heartbeat_response(&response)
         }
         Step::Commit => {
             let mut generation_id = None;
-            let committing = coordinator.ask(async |to| {
+            let committing = coordinator.call(async |connection| {
                 // Build the request late: a synchronous commit may supersede it during the lookup.
-                let Some(request) = shared.membership().commit_waiting() else { return Ok(()) };
+                let Some(request) = shared.membership().pending_commit_request() else {
+                    return Ok(());
+                };
                 generation_id = Some(request.generation_id_or_member_epoch.into());
-                commit(&to, &request).await
+                commit(&connection, &request).await
             });
             if let Err(error) = committing.await {
                 tracing::warn!(group = %options.group_id, %error, "asynchronous offset commit failed");
                 if let Some(generation_id) = generation_id {
-                    shared.membership().commit_refused(generation_id, &error);
+                    shared.membership().on_commit_error(generation_id, &error);
                 }
             }
             Ok(())
         }
         Step::FetchOffsets(partitions) => {
-            let fetching =
-                coordinator.ask(async |to| fetch(&to, &options.group_id, Some(&partitions)).await);
+            let fetching = coordinator.call(async |connection| {
+                fetch(&connection, &options.group_id, Some(&partitions)).await
+            });
             let offsets = fetching.await?;
-            shared.membership().fetched(offsets);
+            shared.membership().on_committed_offsets(offsets);
             Ok(())
         }
-        Step::Report(request) => {
-            let heard = coordinator.ask(async |to| to.call(&request).await).await?;
-            shared.membership().heard(heard, Instant::now())
+        Step::ConsumerHeartbeat(request) => {
+            let response =
+                coordinator.call(async |connection| connection.call(&request).await).await?;
+            shared.membership().on_consumer_heartbeat_response(response, Instant::now())
         }
-        Step::Leave(farewell) => {
+        Step::Leave(request) => {
             // If this fails, the session timeout removes the member.
-            if let Err(error) = coordinator.ask(async |to| farewell.say(&to).await).await {
+            if let Err(error) =
+                coordinator.call(async |connection| request.send(&connection).await).await
+            {
                 tracing::debug!(group = %options.group_id, %error, "failed to leave the group");
             }
             Ok(())
@@ -118,18 +125,18 @@ async fn take(shared: &Shared, step: Step) -> Result<(), Error> {
     }
 }
 
-impl Farewell {
+impl LeaveRequest {
     /// Sends the request and ignores error codes in the response.
-    pub(super) async fn say(&self, to: &Connection) -> Result<(), Error> {
+    pub(super) async fn send(&self, connection: &Connection) -> Result<(), Error> {
         match self {
-            Self::Classic(request) => to.call(request).await.map(drop),
-            Self::Consumer(request) => to.call(request).await.map(drop),
+            Self::Classic(request) => connection.call(request).await.map(drop),
+            Self::Consumer(request) => connection.call(request).await.map(drop),
         }
     }
 }
 
 /// The metadata of those of `topics` that exist, or of all topics for `None`.
-async fn look_up(
+async fn fetch_metadata(
     shared: &Shared,
     topics: Option<BTreeSet<TopicName>>,
 ) -> Result<Vec<Arc<Topic>>, Error> {
@@ -138,7 +145,7 @@ async fn look_up(
     for (topic, code) in shared.cluster.refresh(&topics).await? {
         // A missing topic may be created later; an authorization error is fatal.
         if !code.is_retriable() {
-            return Err(Error::answer(code, format_args!("topic {topic}"), None));
+            return Err(Error::from_code(code, format_args!("topic {topic}"), None));
         }
     }
     Ok(topics.iter().filter_map(|topic| shared.cluster.latest_topic(topic)).collect())

@@ -1,6 +1,6 @@
 //! Tests of the group consumer against the fake broker.
 
-mod anything;
+mod properties;
 
 use std::{
     collections::BTreeMap,
@@ -17,11 +17,11 @@ use crate::{
     assignor::CooperativeSticky,
     consumer::{ConsumerOptions, OffsetReset},
     fake::FakeBroker,
-    offsets::Place,
+    offsets::OffsetSpec,
 };
 
-const SOON: Duration = Duration::from_secs(5);
-const AT_ONCE: Duration = Duration::from_millis(30);
+const LONG_TIMEOUT: Duration = Duration::from_secs(5);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(30);
 
 fn at(partition: i32) -> TopicPartition {
     TopicPartition { topic: "orders".into(), partition: PartitionIndex(partition) }
@@ -52,7 +52,7 @@ fn cooperative() -> GroupOptions {
 }
 
 /// Options for the consumer protocol (KIP-848).
-fn assigned() -> GroupOptions {
+fn consumer_protocol_options() -> GroupOptions {
     GroupOptions { protocol: GroupProtocol::Consumer { assignor: None }, ..options() }
 }
 
@@ -63,15 +63,18 @@ async fn member(broker: &FakeBroker, options: GroupOptions) -> GroupConsumer {
 }
 
 /// Polls the members in turn until each has its share of partitions. Returns the record count.
-async fn settle<const N: usize>(mut members: [&mut GroupConsumer; N], shares: [usize; N]) -> usize {
+async fn poll_until_assigned<const N: usize>(
+    mut members: [&mut GroupConsumer; N],
+    shares: [usize; N],
+) -> usize {
     let mut count = 0;
     for _ in 0..200 {
-        let mut is_settled = true;
+        let mut is_stable = true;
         for (member, share) in members.iter_mut().zip(shares) {
             count += member.poll(Duration::from_millis(5)).await.unwrap().len();
-            is_settled &= member.assignment().count() == share;
+            is_stable &= member.assignment().count() == share;
         }
-        if is_settled {
+        if is_stable {
             return count;
         }
     }
@@ -80,10 +83,14 @@ async fn settle<const N: usize>(mut members: [&mut GroupConsumer; N], shares: [u
 
 /// A listener that records each change and partition.
 #[derive(Debug, Default)]
-struct Ear(Mutex<Vec<(&'static str, i32)>>);
+struct RecordingListener(Mutex<Vec<(&'static str, i32)>>);
 
-impl Ear {
-    fn hear<'a>(&'a self, change: &'static str, rebalance: &Rebalance<'a>) -> Told<'a> {
+impl RecordingListener {
+    fn record_change<'a>(
+        &'a self,
+        change: &'static str,
+        rebalance: &Rebalance<'a>,
+    ) -> ListenerFuture<'a> {
         let partitions = rebalance.partitions().iter().map(|at| (change, at.partition.0));
         self.0.lock().unwrap().extend(partitions);
         Box::pin(std::future::ready(Ok(())))
@@ -94,17 +101,17 @@ impl Ear {
     }
 }
 
-impl RebalanceListener for Ear {
-    fn assigned<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
-        self.hear("assigned", &rebalance)
+impl RebalanceListener for RecordingListener {
+    fn assigned<'a>(&'a self, rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
+        self.record_change("assigned", &rebalance)
     }
 
-    fn revoked<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
-        self.hear("revoked", &rebalance)
+    fn revoked<'a>(&'a self, rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
+        self.record_change("revoked", &rebalance)
     }
 
-    fn lost<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
-        self.hear("lost", &rebalance)
+    fn lost<'a>(&'a self, rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
+        self.record_change("lost", &rebalance)
     }
 }
 
@@ -113,15 +120,20 @@ async fn member_resumes_from_the_committed_offset() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 5);
     let mut first = member(&broker, options()).await;
-    assert_eq!(first.poll(SOON).await.unwrap().len(), 5);
+    assert_eq!(first.poll(LONG_TIMEOUT).await.unwrap().len(), 5);
     assert_eq!(first.lag(&at(0)), Some(0));
     first.close().await.unwrap();
     assert_eq!((broker.members("billing"), broker.committed("billing", &at(0))), (0, Some(5)));
 
     fill(&broker, 0, 3);
     let mut second = member(&broker, options()).await;
-    let offsets: Vec<_> =
-        second.poll(SOON).await.unwrap().into_iter().map(|record| record.offset.0).collect();
+    let offsets: Vec<_> = second
+        .poll(LONG_TIMEOUT)
+        .await
+        .unwrap()
+        .into_iter()
+        .map(|record| record.offset.0)
+        .collect();
     assert_eq!(offsets, [5, 6, 7]);
 }
 
@@ -131,7 +143,7 @@ async fn member_is_usable_from_another_task() {
     fill(&broker, 0, 5);
     let mut consumer = member(&broker, GroupOptions { auto_commit: None, ..options() }).await;
     let task = tokio::spawn(async move {
-        assert_eq!(consumer.poll(SOON).await.unwrap().len(), 5);
+        assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 5);
         consumer.commit().await.unwrap();
         let committed = consumer.committed([at(0)]).await.unwrap();
         consumer.close().await.unwrap();
@@ -145,29 +157,29 @@ async fn auto_commit_happens_in_a_later_poll() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 5);
     let mut consumer = member(&broker, options()).await;
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 5);
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 5);
     sleep(Duration::from_secs(6)).await;
     assert_eq!(broker.committed("billing", &at(0)), None);
-    consumer.poll(AT_ONCE).await.unwrap();
+    consumer.poll(SHORT_TIMEOUT).await.unwrap();
     assert_eq!(broker.committed("billing", &at(0)), Some(5));
 }
 
 #[tokio::test(start_paused = true)]
 async fn members_share_partitions_and_take_over_after_a_leave() {
-    for options in [options(), cooperative(), assigned()] {
+    for options in [options(), cooperative(), consumer_protocol_options()] {
         let broker = FakeBroker::with_topic("orders", 4);
         (0..4).for_each(|partition| fill(&broker, partition, 10));
         let mut first = member(&broker, options.clone()).await;
-        let mut count = settle([&mut first], [4]).await;
+        let mut count = poll_until_assigned([&mut first], [4]).await;
         let mut second = member(&broker, options).await;
-        count += settle([&mut first, &mut second], [2, 2]).await;
+        count += poll_until_assigned([&mut first, &mut second], [2, 2]).await;
         let (one, other): (BTreeSet<_>, BTreeSet<_>) =
             (first.assignment().collect(), second.assignment().collect());
         assert!(one.is_disjoint(&other));
         first.close().await.unwrap();
-        count += settle([&mut second], [4]).await;
+        count += poll_until_assigned([&mut second], [4]).await;
         while count < 40 {
-            let records = second.poll(SOON).await.unwrap();
+            let records = second.poll(LONG_TIMEOUT).await.unwrap();
             assert!(!records.is_empty(), "{count} of 40");
             count += records.len();
         }
@@ -179,47 +191,49 @@ async fn members_share_partitions_and_take_over_after_a_leave() {
 #[tokio::test(start_paused = true)]
 async fn cooperative_rebalance_revokes_only_moved_partitions() {
     let broker = FakeBroker::with_topic("orders", 4);
-    let (ear, other) = (Arc::new(Ear::default()), Arc::new(Ear::default()));
-    let listening = GroupOptions { listener: Some(ear.clone()), ..cooperative() };
+    let (recorder, other) =
+        (Arc::new(RecordingListener::default()), Arc::new(RecordingListener::default()));
+    let listening = GroupOptions { listener: Some(recorder.clone()), ..cooperative() };
     let mut first = member(&broker, listening).await;
-    settle([&mut first], [4]).await;
-    assert_eq!(ear.take(), [0, 1, 2, 3].map(|partition| ("assigned", partition)));
+    poll_until_assigned([&mut first], [4]).await;
+    assert_eq!(recorder.take(), [0, 1, 2, 3].map(|partition| ("assigned", partition)));
     let mut second =
         member(&broker, GroupOptions { listener: Some(other.clone()), ..cooperative() }).await;
-    settle([&mut first, &mut second], [2, 2]).await;
-    assert_eq!(ear.take(), [("revoked", 2), ("revoked", 3)]);
+    poll_until_assigned([&mut first, &mut second], [2, 2]).await;
+    assert_eq!(recorder.take(), [("revoked", 2), ("revoked", 3)]);
     assert_eq!(other.take(), [("assigned", 2), ("assigned", 3)]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn eager_rebalance_revokes_all_partitions() {
     let broker = FakeBroker::with_topic("orders", 2);
-    let ear = Arc::new(Ear::default());
-    let listening = GroupOptions { listener: Some(ear.clone()), ..options() };
+    let recorder = Arc::new(RecordingListener::default());
+    let listening = GroupOptions { listener: Some(recorder.clone()), ..options() };
     let mut first = member(&broker, listening).await;
-    settle([&mut first], [2]).await;
+    poll_until_assigned([&mut first], [2]).await;
     let mut second = member(&broker, options()).await;
-    settle([&mut first, &mut second], [1, 1]).await;
-    let heard = ear.take();
-    assert_eq!(heard[..4], [("assigned", 0), ("assigned", 1), ("revoked", 0), ("revoked", 1)]);
-    assert_eq!(heard.len(), 5);
+    poll_until_assigned([&mut first, &mut second], [1, 1]).await;
+    let changes = recorder.take();
+    assert_eq!(changes[..4], [("assigned", 0), ("assigned", 1), ("revoked", 0), ("revoked", 1)]);
+    assert_eq!(changes.len(), 5);
 }
 
 #[tokio::test(start_paused = true)]
 async fn removed_member_loses_its_partitions_and_rejoins() {
-    for options in [options(), assigned()] {
+    for options in [options(), consumer_protocol_options()] {
         let broker = FakeBroker::with_topic("orders", 1);
         fill(&broker, 0, 5);
-        let ear = Arc::new(Ear::default());
-        let listening = GroupOptions { listener: Some(ear.clone()), auto_commit: None, ..options };
+        let recorder = Arc::new(RecordingListener::default());
+        let listening =
+            GroupOptions { listener: Some(recorder.clone()), auto_commit: None, ..options };
         let mut consumer = member(&broker, listening).await;
-        assert_eq!(consumer.poll(SOON).await.unwrap().len(), 5);
-        broker.forget_members();
+        assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 5);
+        broker.drop_members();
         let error = consumer.commit().await.unwrap_err();
         assert_eq!(error.code(), Some(ErrorCode::GroupIdNotFound));
         // Nothing was committed, so the records are consumed again.
-        assert_eq!(consumer.poll(SOON).await.unwrap().len(), 5);
-        assert_eq!(ear.take(), [("assigned", 0), ("lost", 0), ("assigned", 0)]);
+        assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 5);
+        assert_eq!(recorder.take(), [("assigned", 0), ("lost", 0), ("assigned", 0)]);
         consumer.commit().await.unwrap();
         assert_eq!(broker.committed("billing", &at(0)), Some(5));
     }
@@ -227,37 +241,45 @@ async fn removed_member_loses_its_partitions_and_rejoins() {
 
 #[tokio::test(start_paused = true)]
 async fn static_member_restarts_without_a_rebalance() {
-    for options in [cooperative(), assigned()] {
+    for options in [cooperative(), consumer_protocol_options()] {
         let broker = FakeBroker::with_topic("orders", 2);
-        let till = || GroupOptions { instance_id: Some("till-1".into()), ..options.clone() };
-        let ear = Arc::new(Ear::default());
-        let mut first = member(&broker, till()).await;
-        let listening = GroupOptions { listener: Some(ear.clone()), ..options.clone() };
+        let static_options =
+            || GroupOptions { instance_id: Some("till-1".into()), ..options.clone() };
+        let recorder = Arc::new(RecordingListener::default());
+        let mut first = member(&broker, static_options()).await;
+        let listening = GroupOptions { listener: Some(recorder.clone()), ..options.clone() };
         let mut other = member(&broker, listening).await;
-        settle([&mut first, &mut other], [1, 1]).await;
+        poll_until_assigned([&mut first, &mut other], [1, 1]).await;
         let had: Vec<_> = first.assignment().cloned().collect();
-        ear.take();
+        recorder.take();
         first.close().await.unwrap();
         assert_eq!(broker.members("billing"), 2);
-        let mut again = member(&broker, till()).await;
-        settle([&mut again, &mut other], [1, 1]).await;
+        let mut again = member(&broker, static_options()).await;
+        poll_until_assigned([&mut again, &mut other], [1, 1]).await;
         assert!(again.assignment().eq(&had));
-        assert_eq!(ear.take(), []);
+        assert_eq!(recorder.take(), []);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn consumer_protocol_revokes_only_moved_partitions() {
     let broker = FakeBroker::with_topic("orders", 4);
-    let (ear, other) = (Arc::new(Ear::default()), Arc::new(Ear::default()));
-    let mut first =
-        member(&broker, GroupOptions { listener: Some(ear.clone()), ..assigned() }).await;
-    settle([&mut first], [4]).await;
-    ear.take();
-    let mut second =
-        member(&broker, GroupOptions { listener: Some(other.clone()), ..assigned() }).await;
-    settle([&mut first, &mut second], [2, 2]).await;
-    let revoked: Vec<_> = ear.take();
+    let (recorder, other) =
+        (Arc::new(RecordingListener::default()), Arc::new(RecordingListener::default()));
+    let mut first = member(
+        &broker,
+        GroupOptions { listener: Some(recorder.clone()), ..consumer_protocol_options() },
+    )
+    .await;
+    poll_until_assigned([&mut first], [4]).await;
+    recorder.take();
+    let mut second = member(
+        &broker,
+        GroupOptions { listener: Some(other.clone()), ..consumer_protocol_options() },
+    )
+    .await;
+    poll_until_assigned([&mut first, &mut second], [2, 2]).await;
+    let revoked: Vec<_> = recorder.take();
     assert!(revoked.len() == 2 && revoked.iter().all(|(change, _)| *change == "revoked"));
     let taken: Vec<_> = other.take().into_iter().map(|(_, partition)| partition).collect();
     assert!(revoked.iter().map(|(_, partition)| *partition).eq(taken));
@@ -269,12 +291,12 @@ async fn group_migrates_between_protocols() {
     (0..4).for_each(|partition| fill(&broker, partition, 10));
     let mut first = member(&broker, cooperative()).await;
     let mut second = member(&broker, cooperative()).await;
-    let mut count = settle([&mut first, &mut second], [2, 2]).await;
-    for options in [assigned(), cooperative()] {
+    let mut count = poll_until_assigned([&mut first, &mut second], [2, 2]).await;
+    for options in [consumer_protocol_options(), cooperative()] {
         for _ in 0..2 {
             first.close().await.unwrap();
             (first, second) = (second, member(&broker, options.clone()).await);
-            count += settle([&mut first, &mut second], [2, 2]).await;
+            count += poll_until_assigned([&mut first, &mut second], [2, 2]).await;
         }
     }
     assert_eq!(count, 40, "each record once");
@@ -283,30 +305,30 @@ async fn group_migrates_between_protocols() {
 #[tokio::test(start_paused = true)]
 async fn invalid_pattern_fails_the_poll() {
     let broker = FakeBroker::with_topic("orders", 1);
-    let mut consumer = GroupConsumer::new(broker.cluster().await, assigned());
+    let mut consumer = GroupConsumer::new(broker.cluster().await, consumer_protocol_options());
     consumer.subscribe_pattern("(orders");
-    let mut told = consumer.poll(AT_ONCE).await;
-    while told.is_ok() {
-        told = consumer.poll(AT_ONCE).await;
+    let mut result = consumer.poll(SHORT_TIMEOUT).await;
+    while result.is_ok() {
+        result = consumer.poll(SHORT_TIMEOUT).await;
     }
-    assert_eq!(told.unwrap_err().code(), Some(ErrorCode::InvalidRegularExpression));
+    assert_eq!(result.unwrap_err().code(), Some(ErrorCode::InvalidRegularExpression));
 }
 
 #[tokio::test(start_paused = true)]
 async fn member_leaves_after_max_poll_interval() {
-    for options in [options(), assigned()] {
+    for options in [options(), consumer_protocol_options()] {
         let broker = FakeBroker::with_topic("orders", 2);
         let max_poll_interval = Duration::from_secs(2);
         let mut stuck =
             member(&broker, GroupOptions { max_poll_interval, ..options.clone() }).await;
-        settle([&mut stuck], [2]).await;
+        poll_until_assigned([&mut stuck], [2]).await;
         sleep(Duration::from_secs(1)).await;
         assert_eq!(broker.members("billing"), 1);
         sleep(Duration::from_secs(2)).await;
         assert_eq!(broker.members("billing"), 0);
         let mut other = member(&broker, options).await;
-        settle([&mut other], [2]).await;
-        settle([&mut stuck, &mut other], [1, 1]).await;
+        poll_until_assigned([&mut other], [2]).await;
+        poll_until_assigned([&mut stuck, &mut other], [1, 1]).await;
     }
 }
 
@@ -314,7 +336,7 @@ async fn member_leaves_after_max_poll_interval() {
 async fn only_assigned_partitions_can_be_committed() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = member(&broker, GroupOptions { auto_commit: None, ..options() }).await;
-    settle([&mut consumer], [1]).await;
+    poll_until_assigned([&mut consumer], [1]).await;
     let offsets = |partition| Offsets::from([(at(partition), Offset(3).into())]);
     consumer.commit_offsets(&offsets(0)).await.unwrap();
     let error = consumer.commit_offsets(&offsets(1)).await.unwrap_err();
@@ -329,21 +351,24 @@ async fn matching_topics_are_consumed_once_created() {
     let matching: Subscribe =
         |consumer| consumer.subscribe_matching(|topic| topic.as_str().starts_with("order"));
     let by_pattern: Subscribe = |consumer| consumer.subscribe_pattern("order.*");
-    for (options, subscribe) in
-        [(options(), matching), (assigned(), matching), (assigned(), by_pattern)]
-    {
+    for (options, subscribe) in [
+        (options(), matching),
+        (consumer_protocol_options(), matching),
+        (consumer_protocol_options(), by_pattern),
+    ] {
         let broker = FakeBroker::with_topic("orders", 1);
-        let patient = GroupOptions { max_poll_interval: Duration::from_secs(3600), ..options };
-        let mut consumer = GroupConsumer::new(broker.cluster().await, patient);
+        let long_interval =
+            GroupOptions { max_poll_interval: Duration::from_secs(3600), ..options };
+        let mut consumer = GroupConsumer::new(broker.cluster().await, long_interval);
         subscribe(&mut consumer);
-        settle([&mut consumer], [1]).await;
+        poll_until_assigned([&mut consumer], [1]).await;
         broker.create(&"ordered".into(), 2);
         broker.create(&"else".into(), 2);
         sleep(Duration::from_secs(5 * 60)).await;
-        settle([&mut consumer], [3]).await;
+        poll_until_assigned([&mut consumer], [3]).await;
         consumer.unsubscribe();
-        settle([&mut consumer], [0]).await;
-        sleep(AT_ONCE).await;
+        poll_until_assigned([&mut consumer], [0]).await;
+        sleep(SHORT_TIMEOUT).await;
         assert_eq!(broker.members("billing"), 0);
     }
 }
@@ -354,7 +379,7 @@ async fn panic_in_the_topic_matcher_reaches_poll() {
     let broker = FakeBroker::with_topic("orders", 1);
     let mut consumer = GroupConsumer::new(broker.cluster().await, options());
     consumer.subscribe_matching(|_| panic!("panic in application code"));
-    consumer.poll(SOON).await.unwrap();
+    consumer.poll(LONG_TIMEOUT).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -364,22 +389,22 @@ async fn poll_does_not_panic_after_runtime_shutdown() {
     // Abort the task, as a runtime shutdown does.
     consumer.task.handle.abort();
     for _ in 0..2 {
-        assert!(consumer.poll(AT_ONCE).await.unwrap().is_empty());
+        assert!(consumer.poll(SHORT_TIMEOUT).await.unwrap().is_empty());
     }
 }
 
 /// A listener that hangs on its first call, and seeks to offset 4 on later calls.
 #[derive(Debug, Default)]
-struct Seeker(AtomicBool);
+struct SeekingListener(AtomicBool);
 
-impl RebalanceListener for Seeker {
-    fn assigned<'a>(&'a self, mut rebalance: Rebalance<'a>) -> Told<'a> {
+impl RebalanceListener for SeekingListener {
+    fn assigned<'a>(&'a self, mut rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
         Box::pin(async move {
             if !self.0.swap(true, Ordering::Relaxed) {
                 pending::<()>().await;
             }
             for partition in rebalance.partitions().clone() {
-                rebalance.seek(&partition, Place::At(Offset(4)))?;
+                rebalance.seek(&partition, OffsetSpec::At(Offset(4)))?;
             }
             Ok(())
         })
@@ -390,24 +415,25 @@ impl RebalanceListener for Seeker {
 async fn listener_is_called_again_after_a_cancelled_poll() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 5);
-    let listening = GroupOptions { listener: Some(Arc::new(Seeker::default())), ..options() };
+    let listening =
+        GroupOptions { listener: Some(Arc::new(SeekingListener::default())), ..options() };
     let mut consumer = member(&broker, listening).await;
-    assert!(timeout(SOON, consumer.poll(AT_ONCE)).await.is_err());
-    assert_eq!(consumer.poll(SOON).await.unwrap()[0].offset, Offset(4));
+    assert!(timeout(LONG_TIMEOUT, consumer.poll(SHORT_TIMEOUT)).await.is_err());
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap()[0].offset, Offset(4));
 }
 
 #[tokio::test(start_paused = true)]
 async fn partition_moved_during_a_cancelled_listener_is_not_consumed() {
-    for options in [cooperative(), assigned()] {
+    for options in [cooperative(), consumer_protocol_options()] {
         let broker = FakeBroker::with_topic("orders", 2);
-        let listener = Some(Arc::new(Seeker::default()) as _);
+        let listener = Some(Arc::new(SeekingListener::default()) as _);
         let mut first = member(&broker, GroupOptions { listener, ..options.clone() }).await;
-        assert!(timeout(SOON, first.poll(AT_ONCE)).await.is_err());
+        assert!(timeout(LONG_TIMEOUT, first.poll(SHORT_TIMEOUT)).await.is_err());
         let mut second = member(&broker, options).await;
         for _ in 0..20 {
             second.poll(Duration::from_millis(5)).await.unwrap();
         }
-        settle([&mut first, &mut second], [1, 1]).await;
+        poll_until_assigned([&mut first, &mut second], [1, 1]).await;
         first.close().await.unwrap();
     }
 }
@@ -416,12 +442,12 @@ async fn partition_moved_during_a_cancelled_listener_is_not_consumed() {
 async fn static_member_with_a_new_subscription_is_reassigned() {
     let broker = FakeBroker::with_topic("orders", 2);
     broker.create(&"payments".into(), 3);
-    let till = || GroupOptions { instance_id: Some("till-1".into()), ..options() };
-    let mut first = member(&broker, till()).await;
-    settle([&mut first], [2]).await;
+    let static_options = || GroupOptions { instance_id: Some("till-1".into()), ..options() };
+    let mut first = member(&broker, static_options()).await;
+    poll_until_assigned([&mut first], [2]).await;
     first.close().await.unwrap();
-    let mut again = GroupConsumer::new(broker.cluster().await, till());
+    let mut again = GroupConsumer::new(broker.cluster().await, static_options());
     again.subscribe(["payments"]);
-    settle([&mut again], [3]).await;
+    poll_until_assigned([&mut again], [3]).await;
     assert!(again.assignment().all(|at| at.topic.as_str() == "payments"));
 }

@@ -77,8 +77,8 @@ async fn partition_count_shrinks_only_on_recreation() {
     let added =
         MetadataResponsePartition { partition_index: PartitionIndex(1), ..Default::default() };
     grown.topics[0].partitions.push(added);
-    for (told, partitions) in [(grown, 2), (response(7, 1, 5), 2), (response(8, 1, 0), 1)] {
-        cache.update(&told, now);
+    for (update, partitions) in [(grown, 2), (response(7, 1, 5), 2), (response(8, 1, 0), 1)] {
+        cache.update(&update, now);
         let topic = cache.topic(&"orders".into(), now, MINUTE).unwrap();
         assert_eq!(topic.partitions.len(), partitions);
     }
@@ -91,8 +91,8 @@ async fn expired_or_invalidated_metadata_is_not_used() {
     cache.update(&response(7, 1, 5), now);
     assert!(leader(&cache, now + MINUTE).is_some());
     assert!(leader(&cache, now + 2 * MINUTE).is_none());
-    assert_eq!(cache.old(now + MINUTE, MINUTE), []);
-    assert_eq!(cache.old(now + 2 * MINUTE, MINUTE), ["orders".into()]);
+    assert_eq!(cache.topics_older_than(now + MINUTE, MINUTE), []);
+    assert_eq!(cache.topics_older_than(now + 2 * MINUTE, MINUTE), ["orders".into()]);
     cache.invalidate_broker(BrokerId(2));
     assert!(leader(&cache, now).is_some());
     cache.invalidate_broker(BrokerId(1));
@@ -133,9 +133,9 @@ async fn leader_hint_needs_a_newer_epoch_and_a_known_broker() {
     let mut cache = MetadataCache::default();
     let hint = |id, epoch| Leader { id: BrokerId(id), epoch: LeaderEpoch(epoch) };
     cache.update(&response(7, 1, 5), now);
-    assert!(!cache.learn_leader(&orders(), hint(2, 5)));
-    assert!(!cache.learn_leader(&orders(), hint(9, 6)));
-    assert!(cache.learn_leader(&orders(), hint(2, 6)));
+    assert!(!cache.update_leader(&orders(), hint(2, 5)));
+    assert!(!cache.update_leader(&orders(), hint(9, 6)));
+    assert!(cache.update_leader(&orders(), hint(2, 6)));
     assert_eq!(leader(&cache, now), Some((2, 6)));
 }
 

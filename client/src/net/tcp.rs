@@ -32,7 +32,7 @@ impl Net for Tcp {
                 listen_at_any(lookup_host((host.as_str(), port)).await?)?
             };
             let local_addr = listener.local_addr()?;
-            Ok(Box::new(Accepting { listener, local_addr }) as Box<dyn Listener>)
+            Ok(Box::new(TcpAcceptor { listener, local_addr }) as Box<dyn Listener>)
         }
         .boxed()
     }
@@ -49,18 +49,18 @@ impl Net for Tcp {
 }
 
 /// How long a connection attempt runs before the next address is tried in parallel (RFC 8305).
-const HEAD_START: Duration = Duration::from_millis(250);
+const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// Connects to the first address that accepts. Attempts overlap, because an unresponsive address
 /// takes minutes to time out.
 async fn connect_to_any(addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
-    let (mut addresses, mut attempts) = (addresses.fuse(), FuturesUnordered::new());
+    let (mut addresses, mut pending) = (addresses.fuse(), FuturesUnordered::new());
     let mut failure = no_address();
     loop {
         let next = addresses.next();
-        let head_start = next.map_or(Duration::MAX, |_| HEAD_START);
-        attempts.extend(next.map(TcpStream::connect));
-        match timeout(head_start, attempts.next()).await {
+        let delay = next.map_or(Duration::MAX, |_| CONNECTION_ATTEMPT_DELAY);
+        pending.extend(next.map(TcpStream::connect));
+        match timeout(delay, pending.next()).await {
             Ok(Some(Ok(stream))) => return Ok(stream),
             Ok(Some(Err(error))) => failure = error,
             Ok(None) => return Err(failure),
@@ -116,12 +116,12 @@ fn listen_dual_stack(port: u16) -> io::Result<TcpListener> {
 }
 
 #[derive(Debug)]
-struct Accepting {
+struct TcpAcceptor {
     listener: TcpListener,
     local_addr: SocketAddr,
 }
 
-impl Listener for Accepting {
+impl Listener for TcpAcceptor {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
         async move {
             let (stream, from) = self.listener.accept().await?;
@@ -179,14 +179,17 @@ mod tests {
         let full = TcpSocket::new_v4().unwrap();
         full.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let full = full.listen(1).unwrap();
-        let silent = full.local_addr().unwrap();
+        let unresponsive = full.local_addr().unwrap();
         let mut waiting = Vec::new();
-        while let Ok(connected) = timeout(HEAD_START, TcpStream::connect(silent)).await {
+        while let Ok(connected) =
+            timeout(CONNECTION_ATTEMPT_DELAY, TcpStream::connect(unresponsive)).await
+        {
             waiting.push(connected.unwrap());
         }
         let mut listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
-        let addresses = [silent, listener.local_addr()];
-        let connected = timeout(HEAD_START * 10, connect_to_any(addresses.into_iter())).await;
+        let addresses = [unresponsive, listener.local_addr()];
+        let connected =
+            timeout(CONNECTION_ATTEMPT_DELAY * 10, connect_to_any(addresses.into_iter())).await;
         connected.expect("connects before the timeout").unwrap();
         listener.accept().await.unwrap();
         assert!(connect_to_any(std::iter::empty()).await.is_err());
@@ -201,7 +204,7 @@ mod tests {
         for _ in 0..200 {
             let connecting = TcpStream::connect(listener.local_addr());
             waiting.push(
-                timeout(HEAD_START * 40, connecting)
+                timeout(CONNECTION_ATTEMPT_DELAY * 40, connecting)
                     .await
                     .expect("the backlog is not full")
                     .unwrap(),

@@ -7,7 +7,7 @@ use std::{
 
 use protocol::{PartitionIndex, TopicName};
 
-use super::{Choice, Partitioner, murmur2};
+use super::{PartitionContext, Partitioner, murmur2};
 
 /// The partition of `key` in a topic with `partition_count` partitions.
 ///
@@ -36,43 +36,44 @@ pub fn partition_of(key: &[u8], partition_count: usize) -> PartitionIndex {
 /// Keyless records avoid leaderless partitions unless no partition has a leader.
 #[derive(Debug, Default)]
 pub struct ByKey {
-    stays: Mutex<BTreeMap<TopicName, Stay>>,
+    sticky_partitions: Mutex<BTreeMap<TopicName, StickyPartition>>,
 }
 
 /// A topic's current partition for keyless records, and the bytes sent to it so far.
 #[derive(Clone, Copy, Debug)]
-struct Stay {
+struct StickyPartition {
     partition: PartitionIndex,
     bytes: usize,
 }
 
 impl Partitioner for ByKey {
-    fn partition(&self, choice: &Choice<'_>) -> Option<PartitionIndex> {
-        let Choice { record, topic, batch_bytes, .. } = *choice;
+    fn partition(&self, context: &PartitionContext<'_>) -> Option<PartitionIndex> {
+        let PartitionContext { record, topic, batch_bytes, .. } = *context;
         if let (Some(key), 1..) = (&record.key, topic.partitions.len()) {
             return Some(partition_of(key, topic.partitions.len()));
         }
         let bytes = record.size_in_bytes_max();
-        let mut stays = self.stays.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(stay) = stays.get_mut(&topic.name)
-            && stay.bytes < batch_bytes
-            && topic.leader(stay.partition).is_some()
+        let mut sticky_partitions =
+            self.sticky_partitions.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(sticky) = sticky_partitions.get_mut(&topic.name)
+            && sticky.bytes < batch_bytes
+            && topic.leader(sticky.partition).is_some()
         {
-            stay.bytes += bytes;
-            return Some(stay.partition);
+            sticky.bytes += bytes;
+            return Some(sticky.partition);
         }
-        let partition = choice.any()?;
-        stays.insert(topic.name.clone(), Stay { partition, bytes });
+        let partition = context.random_partition()?;
+        sticky_partitions.insert(topic.name.clone(), StickyPartition { partition, bytes });
         Some(partition)
     }
 }
 
-impl Choice<'_> {
+impl PartitionContext<'_> {
     /// A random partition, preferring those with a leader.
-    fn any(&self) -> Option<PartitionIndex> {
+    fn random_partition(&self) -> Option<PartitionIndex> {
         let partitions = &self.topic.partitions;
-        let led = partitions.iter().filter(|(_, partition)| partition.leader.is_some());
-        let mut choices: Vec<_> = led.map(|(index, _)| *index).collect();
+        let with_leader = partitions.iter().filter(|(_, partition)| partition.leader.is_some());
+        let mut choices: Vec<_> = with_leader.map(|(index, _)| *index).collect();
         if choices.is_empty() {
             choices = partitions.keys().copied().collect();
         }

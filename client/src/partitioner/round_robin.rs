@@ -8,7 +8,7 @@ use std::{
 
 use protocol::{PartitionIndex, TopicName};
 
-use super::{Choice, Partitioner};
+use super::{PartitionContext, Partitioner};
 
 /// Sends each record to the next partition, ignoring its key. Skips leaderless partitions unless no
 /// partition has a leader.
@@ -20,13 +20,16 @@ pub struct RoundRobin {
 }
 
 impl Partitioner for RoundRobin {
-    fn partition(&self, Choice { topic, .. }: &Choice<'_>) -> Option<PartitionIndex> {
+    fn partition(
+        &self,
+        PartitionContext { topic, .. }: &PartitionContext<'_>,
+    ) -> Option<PartitionIndex> {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let before = last.get(&topic.name).copied().unwrap_or(PartitionIndex(-1));
-        let behind = topic.partitions.range((Bound::Excluded(before), Bound::Unbounded));
-        let in_turn = || behind.clone().chain(&topic.partitions);
-        let led = in_turn().find(|(_, partition)| partition.leader.is_some());
-        let next = *led.or_else(|| in_turn().next())?.0;
+        let following = topic.partitions.range((Bound::Excluded(before), Bound::Unbounded));
+        let rotation = || following.clone().chain(&topic.partitions);
+        let with_leader = rotation().find(|(_, partition)| partition.leader.is_some());
+        let next = *with_leader.or_else(|| rotation().next())?.0;
         last.insert(topic.name.clone(), next);
         Some(next)
     }

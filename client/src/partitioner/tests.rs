@@ -6,7 +6,7 @@ use protocol::{BrokerId, LeaderEpoch};
 
 use super::*;
 use crate::{
-    door::SystemEntropy,
+    env::SystemEntropy,
     metadata_cache::{Partition, Topic},
 };
 
@@ -34,7 +34,7 @@ fn choose(
 ) -> Option<PartitionIndex> {
     let record = ProducerRecord::new("orders", vec![0; value_bytes]);
     let entropy = &SystemEntropy;
-    partitioner.partition(&Choice { record: &record, topic, batch_bytes: 1000, entropy })
+    partitioner.partition(&PartitionContext { record: &record, topic, batch_bytes: 1000, entropy })
 }
 
 // The expected hashes come from Kafka's UtilsTest.testMurmur2.
@@ -67,8 +67,9 @@ fn key_always_maps_to_the_same_partition() {
         for key in ["21", "foobar", "abc"] {
             let record = ProducerRecord::new("orders", vec![0; 600]).with_key(key);
             let (record, topic) = (&record, &topic);
-            let choice = Choice { record, topic, batch_bytes: 1000, entropy: &SystemEntropy };
-            assert_eq!(by_key.partition(&choice), Some(partition_of(key.as_bytes(), 3)));
+            let context =
+                PartitionContext { record, topic, batch_bytes: 1000, entropy: &SystemEntropy };
+            assert_eq!(by_key.partition(&context), Some(partition_of(key.as_bytes(), 3)));
         }
     }
 }

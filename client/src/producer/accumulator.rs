@@ -16,10 +16,10 @@ use tokio::time::Instant;
 
 use super::{
     ProducerRecord,
-    batch::{Batch, Codec, Identity, Receipt},
-    lane::{Ended, Lane, Next},
+    batch::{Batch, Codec, Completion, ProducerIdAndEpoch},
+    partition_queue::{CompletedBatches, Next, PartitionQueue},
 };
-use crate::{backoff::Backoff, deadline::after, door::Entropy, error::Error};
+use crate::{backoff::Backoff, deadline::after, env::Entropy, error::Error};
 
 /// The accumulator's settings, derived from the producer options.
 #[derive(Clone, Debug)]
@@ -46,7 +46,7 @@ pub(super) struct BatchId {
 
 impl BatchId {
     /// The id of the part that starts after the first `record_count` records.
-    pub(super) fn behind(self, record_count: i32) -> Self {
+    pub(super) fn split_at(self, record_count: i32) -> Self {
         Self { first_record: self.first_record + record_count, ..self }
     }
 }
@@ -65,7 +65,7 @@ pub(super) struct Appended {
 
 /// The result of appending a record: its batch's token and its index in that batch.
 #[derive(Debug)]
-pub(super) struct Added<T> {
+pub(super) struct AppendResult<T> {
     pub(super) token: Arc<T>,
     pub(super) index: i32,
     /// Whether the append moved [`Accumulator::wake_at`] earlier.
@@ -74,15 +74,15 @@ pub(super) struct Added<T> {
 
 /// A completed batch whose result must be reported.
 #[derive(Debug)]
-pub(super) struct Settled<T> {
+pub(super) struct CompletedBatch<T> {
     /// `None` if the result was already reported, because the batch expired in flight.
-    pub(super) receipt: Option<Receipt<T>>,
+    pub(super) receipt: Option<Completion<T>>,
     pub(super) result: Outcome,
 }
 
 /// A batch to send.
 #[derive(Debug)]
-pub(super) struct Sending {
+pub(super) struct ReadyBatch {
     pub(super) to: TopicPartition,
     pub(super) id: BatchId,
     pub(super) bytes: Bytes,
@@ -92,50 +92,50 @@ pub(super) struct Sending {
 #[derive(Debug)]
 pub(super) struct Accumulator<T> {
     settings: Settings,
-    identity: Option<Identity>,
-    lanes: BTreeMap<TopicPartition, Entry<T>>,
+    producer_id: Option<ProducerIdAndEpoch>,
+    queues: BTreeMap<TopicPartition, Entry<T>>,
     /// Partitions ordered by the time at which they become ready.
-    agenda: BTreeSet<(Instant, TopicPartition)>,
+    due_times: BTreeSet<(Instant, TopicPartition)>,
     /// Partitions that wait for a producer id. They are not in `due_times` meanwhile.
-    unidentified: BTreeSet<TopicPartition>,
+    awaiting_producer_id: BTreeSet<TopicPartition>,
     /// The batches whose result is not yet reported, with their delivery deadlines.
-    open: BTreeMap<BatchId, (Instant, TopicPartition)>,
+    incomplete: BTreeMap<BatchId, (Instant, TopicPartition)>,
     /// Results that wait to be reported.
-    settled: Vec<Settled<T>>,
+    completed: Vec<CompletedBatch<T>>,
     next_number: u64,
     /// Batches with a lower id do not linger.
-    flush: BatchId,
+    flush_before: BatchId,
 }
 
 #[derive(Debug)]
 struct Entry<T> {
-    lane: Lane<T>,
-    place: Place,
+    queue: PartitionQueue<T>,
+    state: ScheduleState,
 }
 
 /// The scheduling state of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum ScheduleState {
     /// Nothing can be sent until another event occurs.
     Idle,
     /// In `due_times`, at this time.
-    Agenda(Instant),
+    DueAt(Instant),
     /// Returned by [`Accumulator::ready`] and not yet taken from, or waiting for a producer id.
-    Out,
+    Ready,
 }
 
 impl<T> Accumulator<T> {
     pub(super) fn new(settings: Settings) -> Self {
         Self {
             settings,
-            identity: None,
-            lanes: BTreeMap::new(),
-            agenda: BTreeSet::new(),
-            unidentified: BTreeSet::new(),
-            open: BTreeMap::new(),
-            settled: Vec::new(),
+            producer_id: None,
+            queues: BTreeMap::new(),
+            due_times: BTreeSet::new(),
+            awaiting_producer_id: BTreeSet::new(),
+            incomplete: BTreeMap::new(),
+            completed: Vec::new(),
             next_number: 0,
-            flush: BatchId { number: 0, first_record: 0 },
+            flush_before: BatchId { number: 0, first_record: 0 },
         }
     }
 
@@ -146,54 +146,54 @@ impl<T> Accumulator<T> {
         to: &TopicPartition,
         record: &ProducerRecord,
         timestamp: Timestamp,
-        begin: impl FnOnce() -> (Instant, T),
-    ) -> Added<T> {
+        new_batch: impl FnOnce() -> (Instant, T),
+    ) -> AppendResult<T> {
         let batch_bytes = self.settings.batch_bytes;
-        let Entry { lane, .. } = match self.lanes.get_mut(to) {
+        let Entry { queue, .. } = match self.queues.get_mut(to) {
             Some(entry) => entry,
             None => {
-                let entry = Entry { lane: Lane::new(), place: Place::Idle };
-                self.lanes.entry(to.clone()).or_insert(entry)
+                let entry = Entry { queue: PartitionQueue::new(), state: ScheduleState::Idle };
+                self.queues.entry(to.clone()).or_insert(entry)
             }
         };
         let size = record.size_in_bytes_max();
-        if lane.filling.as_ref().is_some_and(|(_, b)| b.size_in_bytes() + size > batch_bytes) {
-            lane.close();
+        if queue.filling.as_ref().is_some_and(|(_, b)| b.size_in_bytes() + size > batch_bytes) {
+            queue.close();
         }
         let mut opened = None;
-        let capacity = lane.capacity(batch_bytes);
-        let (_, batch) = lane.filling.get_or_insert_with(|| {
+        let capacity = queue.capacity(batch_bytes);
+        let (_, batch) = queue.filling.get_or_insert_with(|| {
             let id = BatchId { number: self.next_number, first_record: 0 };
             self.next_number += 1;
-            let (now, token) = begin();
+            let (now, token) = new_batch();
             opened = Some((id, after(now, self.settings.delivery_timeout)));
             (id, Batch::new(now, token, capacity))
         });
         let (index, token) = batch.append(record, timestamp);
         let is_full = batch.size_in_bytes() >= batch_bytes;
         if is_full {
-            lane.close();
+            queue.close();
         }
         if opened.is_none() && !is_full {
-            return Added { token, index, is_due_earlier: false };
+            return AppendResult { token, index, is_due_earlier: false };
         }
         let before = self.wake_at();
         if let Some((id, deadline)) = opened {
-            self.open.insert(id, (deadline, to.clone()));
+            self.incomplete.insert(id, (deadline, to.clone()));
         }
         self.schedule(to);
         let after = self.wake_at();
         let is_due_earlier = before.is_none_or(|before| after.is_some_and(|at| at < before));
-        Added { token, index, is_due_earlier }
+        AppendResult { token, index, is_due_earlier }
     }
 
     /// The partitions that have a batch ready, longest-waiting first. A partition is not returned
     /// again until it is [taken from](Accumulator::take) or put back.
     pub(super) fn ready(&mut self, now: Instant) -> Vec<TopicPartition> {
         let mut ready = Vec::new();
-        while self.agenda.first().is_some_and(|(at, _)| *at <= now) {
-            let (_, partition) = self.agenda.pop_first().expect("checked by the loop condition");
-            self.entry(&partition).place = Place::Out;
+        while self.due_times.first().is_some_and(|(at, _)| *at <= now) {
+            let (_, partition) = self.due_times.pop_first().expect("checked by the loop condition");
+            self.entry(&partition).state = ScheduleState::Ready;
             ready.push(partition);
         }
         ready
@@ -201,59 +201,59 @@ impl<T> Accumulator<T> {
 
     /// The size of a partition's next batch, before compression, in bytes.
     pub(super) fn next_bytes(&self, of: &TopicPartition) -> usize {
-        self.lanes.get(of).map_or(0, |entry| entry.lane.next_bytes())
+        self.queues.get(of).map_or(0, |entry| entry.queue.next_bytes())
     }
 
     /// Takes the next batch of a partition returned by [`Accumulator::ready`]. Returns `None` if it
     /// is no longer ready or needs a producer id.
-    pub(super) fn take(&mut self, from: &TopicPartition, now: Instant) -> Option<Sending> {
-        let (settings, flush, identity) = (&self.settings, self.flush, self.identity);
-        let Entry { lane, place } =
-            self.lanes.get_mut(from).expect("a ready partition has a queue");
-        assert_eq!(*place, Place::Out, "{from} was not returned as ready");
-        let mut ended = Ended::new();
-        let next = match lane.due_at(settings, flush) {
-            Some(at) if at <= now => lane.take(settings, identity, &mut ended),
+    pub(super) fn take(&mut self, from: &TopicPartition, now: Instant) -> Option<ReadyBatch> {
+        let (settings, flush, producer_id) = (&self.settings, self.flush_before, self.producer_id);
+        let Entry { queue, state } =
+            self.queues.get_mut(from).expect("a ready partition has a queue");
+        assert_eq!(*state, ScheduleState::Ready, "{from} was not returned as ready");
+        let mut completed = CompletedBatches::new();
+        let next = match queue.due_at(settings, flush) {
+            Some(at) if at <= now => queue.take(settings, producer_id, &mut completed),
             _ => Next::Nothing,
         };
-        self.end(ended);
-        if matches!(next, Next::NeedsIdentity) {
-            self.unidentified.insert(from.clone());
+        self.complete(completed);
+        if matches!(next, Next::NeedsProducerId) {
+            self.awaiting_producer_id.insert(from.clone());
             return None;
         }
-        self.entry(from).place = Place::Idle;
+        self.entry(from).state = ScheduleState::Idle;
         self.schedule(from);
         let Next::Batch(id, bytes) = next else { return None };
-        Some(Sending { to: from.clone(), id, bytes })
+        Some(ReadyBatch { to: from.clone(), id, bytes })
     }
 
     /// Reschedules a partition returned by [`Accumulator::ready`] without taking a batch.
     pub(super) fn put_back(&mut self, partition: &TopicPartition) {
-        self.entry(partition).place = Place::Idle;
+        self.entry(partition).state = ScheduleState::Idle;
         self.schedule(partition);
     }
 
     /// Whether batches are waiting for a new producer id or epoch.
-    pub(super) fn needs_identity(&self) -> bool {
-        !self.unidentified.is_empty()
+    pub(super) fn needs_producer_id(&self) -> bool {
+        !self.awaiting_producer_id.is_empty()
     }
 
     /// The current producer id and epoch.
-    pub(super) fn identity(&self) -> Option<Identity> {
-        self.identity
+    pub(super) fn producer_id(&self) -> Option<ProducerIdAndEpoch> {
+        self.producer_id
     }
 
     /// Sets the producer id and epoch, or clears them if the brokers no longer accept them.
-    pub(super) fn set_identity(&mut self, identity: Option<Identity>) {
-        self.identity = identity;
-        for partition in std::mem::take(&mut self.unidentified) {
-            self.entry(&partition).place = Place::Idle;
+    pub(super) fn set_producer_id(&mut self, producer_id: Option<ProducerIdAndEpoch>) {
+        self.producer_id = producer_id;
+        for partition in std::mem::take(&mut self.awaiting_producer_id) {
+            self.entry(&partition).state = ScheduleState::Idle;
             self.schedule(&partition);
         }
     }
 
     /// Handles the result of sending a batch: completes, retries or splits it.
-    pub(super) fn settle(
+    pub(super) fn handle_result(
         &mut self,
         of: &TopicPartition,
         id: BatchId,
@@ -261,12 +261,15 @@ impl<T> Accumulator<T> {
         now: Instant,
         entropy: &dyn Entropy,
     ) {
-        let lane = &mut self.lanes.get_mut(of).expect("a sent batch has a queue").lane;
-        if let Some(second) = lane.split(id, &outcome) {
-            let deadline = self.open.get(&id).expect("a batch that is split is incomplete").clone();
-            self.open.insert(second, deadline);
-        } else if let Some(settled) = lane.settle(&self.settings, id, outcome, now, entropy) {
-            self.end(vec![(id, settled)]);
+        let queue = &mut self.queues.get_mut(of).expect("a sent batch has a queue").queue;
+        if let Some(second) = queue.split(id, &outcome) {
+            let deadline =
+                self.incomplete.get(&id).expect("a batch that is split is incomplete").clone();
+            self.incomplete.insert(second, deadline);
+        } else if let Some(completed) =
+            queue.handle_result(&self.settings, id, outcome, now, entropy)
+        {
+            self.complete(vec![(id, completed)]);
         }
         self.schedule(of);
     }
@@ -274,13 +277,13 @@ impl<T> Accumulator<T> {
     /// Fails the batches whose delivery timeout has passed.
     pub(super) fn expire(&mut self, now: Instant) {
         let after = self.settings.delivery_timeout;
-        while let Some(first) = self.open.first_entry().filter(|first| first.get().0 <= now) {
+        while let Some(first) = self.incomplete.first_entry().filter(|first| first.get().0 <= now) {
             let (id, (_, partition)) = first.remove_entry();
-            let settled = self.entry(&partition).lane.expire(id, |last| {
+            let completed = self.entry(&partition).queue.expire(id, |last| {
                 let partition = partition.clone();
                 Error::DeliveryTimedOut { partition, after, last: last.map(Box::new) }
             });
-            self.end(vec![(id, settled)]);
+            self.complete(vec![(id, completed)]);
             self.schedule(&partition);
         }
     }
@@ -288,67 +291,67 @@ impl<T> Accumulator<T> {
     /// Fails every batch that is not in flight.
     pub(super) fn fail_all(&mut self, error: &Error) {
         let failed: Vec<_> = self
-            .lanes
+            .queues
             .iter_mut()
-            .map(|(partition, entry)| (partition.clone(), entry.lane.fail_all(error)))
+            .map(|(partition, entry)| (partition.clone(), entry.queue.fail_all(error)))
             .collect();
-        for (partition, ended) in failed {
-            self.end(ended);
+        for (partition, completed) in failed {
+            self.complete(completed);
             self.schedule(&partition);
         }
     }
 
     /// Takes the results that have accumulated since the last call.
-    pub(super) fn settled(&mut self) -> Vec<Settled<T>> {
-        std::mem::take(&mut self.settled)
+    pub(super) fn take_completed(&mut self) -> Vec<CompletedBatch<T>> {
+        std::mem::take(&mut self.completed)
     }
 
     /// Ends the linger of all current batches. Returns the id to pass to
     /// [`Accumulator::is_complete`].
     pub(super) fn flush(&mut self) -> BatchId {
-        self.flush = BatchId { number: self.next_number, first_record: 0 };
-        let partitions: Vec<_> = self.lanes.keys().cloned().collect();
+        self.flush_before = BatchId { number: self.next_number, first_record: 0 };
+        let partitions: Vec<_> = self.queues.keys().cloned().collect();
         partitions.iter().for_each(|partition| self.schedule(partition));
-        self.flush
+        self.flush_before
     }
 
     /// Whether every batch with an id below `before` has completed.
-    pub(super) fn is_settled(&self, before: BatchId) -> bool {
-        self.open.first_key_value().is_none_or(|(oldest, _)| *oldest >= before)
+    pub(super) fn is_complete(&self, before: BatchId) -> bool {
+        self.incomplete.first_key_value().is_none_or(|(oldest, _)| *oldest >= before)
     }
 
     /// The next time at which a partition becomes ready or a batch expires.
     pub(super) fn wake_at(&self) -> Option<Instant> {
-        let due = self.agenda.first().map(|(at, _)| *at);
-        let late = self.open.first_key_value().map(|(_, (deadline, _))| *deadline);
-        due.into_iter().chain(late).min()
+        let due = self.due_times.first().map(|(at, _)| *at);
+        let expiry = self.incomplete.first_key_value().map(|(_, (deadline, _))| *deadline);
+        due.into_iter().chain(expiry).min()
     }
 
     fn entry(&mut self, of: &TopicPartition) -> &mut Entry<T> {
-        self.lanes.get_mut(of).expect("partition queues are never removed")
+        self.queues.get_mut(of).expect("partition queues are never removed")
     }
 
-    fn end(&mut self, ended: Ended<T>) {
-        for (id, settled) in ended {
-            self.open.remove(&id);
-            self.settled.push(settled);
+    fn complete(&mut self, completed: CompletedBatches<T>) {
+        for (id, settled) in completed {
+            self.incomplete.remove(&id);
+            self.completed.push(settled);
         }
     }
 
     /// Updates a partition's entry in `due_times` after its queue has changed.
     fn schedule(&mut self, partition: &TopicPartition) {
-        let (settings, flush) = (&self.settings, self.flush);
-        let Entry { lane, place } =
-            self.lanes.get_mut(partition).expect("partition queues are never removed");
-        let due = lane.due_at(settings, flush).map_or(Place::Idle, Place::Agenda);
-        if *place == Place::Out || *place == due {
+        let (settings, flush) = (&self.settings, self.flush_before);
+        let Entry { queue, state } =
+            self.queues.get_mut(partition).expect("partition queues are never removed");
+        let due = queue.due_at(settings, flush).map_or(ScheduleState::Idle, ScheduleState::DueAt);
+        if *state == ScheduleState::Ready || *state == due {
             return;
         }
-        if let Place::Agenda(at) = std::mem::replace(place, due) {
-            self.agenda.remove(&(at, partition.clone()));
+        if let ScheduleState::DueAt(at) = std::mem::replace(state, due) {
+            self.due_times.remove(&(at, partition.clone()));
         }
-        if let Place::Agenda(at) = due {
-            self.agenda.insert((at, partition.clone()));
+        if let ScheduleState::DueAt(at) = due {
+            self.due_times.insert((at, partition.clone()));
         }
     }
 }

@@ -14,15 +14,15 @@ use crate::error::Error;
 
 /// The id and epoch of an idempotent producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Identity {
+pub(super) struct ProducerIdAndEpoch {
     pub(super) id: ProducerId,
     pub(super) epoch: ProducerEpoch,
 }
 
 /// The producer id, epoch and base sequence by which a broker detects a duplicate batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stamp {
-    pub(super) identity: Identity,
+pub(super) struct BatchSequence {
+    pub(super) producer: ProducerIdAndEpoch,
     pub(super) base_sequence: Sequence,
     /// The number of earlier batches sent to this partition in this epoch.
     pub(super) batches_before: u64,
@@ -33,7 +33,7 @@ pub(super) struct Stamp {
 pub(super) struct Batch<T> {
     pub(super) created_at: Instant,
     /// Set on the first send. From then on, the broker may have the batch.
-    pub(super) stamp: Option<Stamp>,
+    pub(super) sequence: Option<BatchSequence>,
     /// The number of failed attempts.
     pub(super) failures: u32,
     /// Whether the batch was sent before, so that later batches may have overtaken it.
@@ -43,19 +43,19 @@ pub(super) struct Batch<T> {
     /// Set by an error after which the broker may or may not have the batch.
     pub(super) in_doubt: Option<Error>,
     /// `None` once the result has been reported.
-    pub(super) receipt: Option<Receipt<T>>,
+    pub(super) completion: Option<Completion<T>>,
     content: Content,
 }
 
 /// The handle for reporting the result of a range of records.
 #[derive(Debug)]
-pub(super) struct Receipt<T> {
+pub(super) struct Completion<T> {
     pub(super) token: Arc<T>,
     /// The records' indexes in the batch that they were originally appended to.
     pub(super) records: Range<i32>,
 }
 
-impl<T> Receipt<T> {
+impl<T> Completion<T> {
     /// Splits off the records after the first `record_count`.
     fn split_off(&mut self, record_count: i32) -> Self {
         let end = self.records.end;
@@ -67,7 +67,7 @@ impl<T> Receipt<T> {
 #[derive(Debug)]
 enum Content {
     Filling(BatchBuilder),
-    Sealed { bytes: Bytes, stamp: Option<Stamp>, uncompressed_bytes: usize },
+    Sealed { bytes: Bytes, sequence: Option<BatchSequence>, uncompressed_bytes: usize },
 }
 
 /// The compression codec and level.
@@ -82,12 +82,12 @@ impl<T> Batch<T> {
     pub(super) fn new(created_at: Instant, token: T, bytes: usize) -> Self {
         Self {
             created_at,
-            stamp: None,
+            sequence: None,
             failures: 0,
             is_retry: false,
             last_error: None,
             in_doubt: None,
-            receipt: Some(Receipt { token: Arc::new(token), records: 0..0 }),
+            completion: Some(Completion { token: Arc::new(token), records: 0..0 }),
             content: Content::Filling(BatchBuilder::with_capacity(bytes)),
         }
     }
@@ -102,7 +102,7 @@ impl<T> Batch<T> {
 
     /// The number of records whose result is not yet reported.
     pub(super) fn record_count(&self) -> i32 {
-        self.receipt.as_ref().map_or(0, |Receipt { records, .. }| records.end - records.start)
+        self.completion.as_ref().map_or(0, |Completion { records, .. }| records.end - records.start)
     }
 
     /// Appends a record. Returns its index and the batch's token.
@@ -114,15 +114,16 @@ impl<T> Batch<T> {
         record: &ProducerRecord,
         timestamp: Timestamp,
     ) -> (i32, Arc<T>) {
-        let (Content::Filling(builder), Some(receipt)) = (&mut self.content, &mut self.receipt)
+        let (Content::Filling(builder), Some(completion)) =
+            (&mut self.content, &mut self.completion)
         else {
             panic!("cannot append to a sealed batch")
         };
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         builder.append(timestamp, key, value, &record.headers);
-        let index = receipt.records.end;
-        receipt.records.end += 1;
-        (index, receipt.token.clone())
+        let index = completion.records.end;
+        completion.records.end += 1;
+        (index, completion.token.clone())
     }
 
     /// Encodes the batch with its current producer id, epoch and sequence.
@@ -130,7 +131,9 @@ impl<T> Batch<T> {
         let uncompressed_bytes = self.size_in_bytes();
         let builder = match &mut self.content {
             Content::Filling(builder) => std::mem::take(builder),
-            Content::Sealed { bytes, stamp, .. } if *stamp == self.stamp => return bytes.clone(),
+            Content::Sealed { bytes, sequence, .. } if *sequence == self.sequence => {
+                return bytes.clone();
+            }
             // Rare: the batch is resent with a new epoch and sequence, so encode it again.
             Content::Sealed { bytes, .. } => builder(&records(bytes, uncompressed_bytes)),
         };
@@ -139,14 +142,14 @@ impl<T> Batch<T> {
             compression_level: codec.level,
             ..Default::default()
         };
-        if let Some(Stamp { identity, base_sequence, .. }) = self.stamp {
-            options.producer_id = identity.id;
-            options.producer_epoch = identity.epoch;
+        if let Some(BatchSequence { producer, base_sequence, .. }) = self.sequence {
+            options.producer_id = producer.id;
+            options.producer_epoch = producer.epoch;
             options.base_sequence = base_sequence;
         }
         let bytes = builder.finish(&options);
-        let stamp = self.stamp;
-        self.content = Content::Sealed { bytes: bytes.clone(), stamp, uncompressed_bytes };
+        let sequence = self.sequence;
+        self.content = Content::Sealed { bytes: bytes.clone(), sequence, uncompressed_bytes };
         bytes
     }
 
@@ -163,17 +166,21 @@ impl<T> Batch<T> {
         assert!(record_count > 0, "cannot split a batch of one record");
         let records = records(bytes, *uncompressed_bytes);
         let (first, second) = records.split_at(records.len() / 2);
-        let receipt = self.receipt.as_mut().map(|receipt| receipt.split_off(record_count));
+        let completion =
+            self.completion.as_mut().map(|completion| completion.split_off(record_count));
         self.content = Content::Filling(builder(first));
-        let base_sequence = |stamp: Stamp| stamp.base_sequence.plus(record_count);
+        let base_sequence = |sequence: BatchSequence| sequence.base_sequence.plus(record_count);
         Self {
             created_at: self.created_at,
-            stamp: self.stamp.map(|stamp| Stamp { base_sequence: base_sequence(stamp), ..stamp }),
+            sequence: self.sequence.map(|sequence| BatchSequence {
+                base_sequence: base_sequence(sequence),
+                ..sequence
+            }),
             failures: self.failures,
             is_retry: self.is_retry,
             last_error: self.last_error.clone(),
             in_doubt: self.in_doubt.clone(),
-            receipt,
+            completion,
             content: Content::Filling(builder(second)),
         }
     }

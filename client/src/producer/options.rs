@@ -100,14 +100,14 @@ impl Default for ProducerOptions {
 }
 
 /// The number of batches per producer that a partition retains to detect duplicates.
-const BATCHES_REMEMBERED: usize = 5;
+const BATCHES_RETAINED: usize = 5;
 
 impl ProducerOptions {
     pub(super) fn settings(&self, backoff: Backoff) -> Settings {
         let is_idempotent = self.idempotence && self.acks == Acks::All;
         // Without sequence numbers, a retry would be appended after later batches.
         let in_flight_max =
-            if is_idempotent { self.in_flight_max.clamp(1, BATCHES_REMEMBERED) } else { 1 };
+            if is_idempotent { self.in_flight_max.clamp(1, BATCHES_RETAINED) } else { 1 };
         Settings {
             batch_bytes: self.batch_bytes,
             linger: self.linger,

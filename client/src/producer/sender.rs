@@ -25,23 +25,23 @@ use tokio::{
 
 use super::{
     Acks, Shared,
-    accumulator::{Appended, BatchId, Outcome, Sending, Settled},
-    batch::{Identity, Receipt},
+    accumulator::{Appended, BatchId, CompletedBatch, Outcome, ReadyBatch},
+    batch::{Completion, ProducerIdAndEpoch},
 };
 use crate::{
-    backoff::Pace,
+    backoff::Throttle,
     cluster::{Cluster, Pool},
     error::Error,
 };
 
 /// Added to the Produce timeout on the client side, to allow for the round trip.
-const ANSWER_MARGIN: Duration = Duration::from_secs(5);
+const RESPONSE_MARGIN: Duration = Duration::from_secs(5);
 
 /// The last Produce version with topic names. Later versions use topic ids.
 const BY_NAME_MAX: i16 = 12;
 
 /// How long the task sleeps when it has no deadline.
-const IDLE: Duration = Duration::from_secs(60);
+const IDLE_SLEEP: Duration = Duration::from_secs(60);
 
 /// Runs until the task is aborted.
 pub(super) async fn run(shared: Arc<Shared>, pool: Pool) {
@@ -49,18 +49,18 @@ pub(super) async fn run(shared: Arc<Shared>, pool: Pool) {
         shared,
         pool: Arc::new(pool),
         events: FuturesUnordered::new(),
-        lines: BTreeMap::new(),
-        homeless: BTreeSet::new(),
-        identity_pace: Pace::default(),
-        metadata_pace: Pace::default(),
-        asked: BTreeSet::new(),
+        broker_queues: BTreeMap::new(),
+        leaderless: BTreeSet::new(),
+        producer_id_throttle: Throttle::default(),
+        metadata_throttle: Throttle::default(),
+        refreshed_topics: BTreeSet::new(),
     };
     loop {
-        let wake_at = sender.work();
+        let wake_at = sender.run_once();
         select! {
             biased;
-            Some(event) = sender.events.next() => sender.on(event),
-            () = sender.shared.work.notified() => {}
+            Some(event) = sender.events.next() => sender.handle_event(event),
+            () = sender.shared.wake_sender.notified() => {}
             () = sleep_until(wake_at) => {}
         }
     }
@@ -70,18 +70,18 @@ struct Sender {
     shared: Arc<Shared>,
     pool: Arc<Pool>,
     events: FuturesUnordered<BoxFuture<'static, Event>>,
-    lines: BTreeMap<BrokerId, Line>,
+    broker_queues: BTreeMap<BrokerId, BrokerQueue>,
     /// Ready partitions whose leader is unknown.
-    homeless: BTreeSet<TopicPartition>,
-    identity_pace: Pace,
-    metadata_pace: Pace,
+    leaderless: BTreeSet<TopicPartition>,
+    producer_id_throttle: Throttle,
+    metadata_throttle: Throttle,
     /// The topics of the last metadata refresh.
-    asked: BTreeSet<TopicName>,
+    refreshed_topics: BTreeSet<TopicName>,
 }
 
 /// The send state for one broker.
 #[derive(Default)]
-struct Line {
+struct BrokerQueue {
     requests_in_flight: usize,
     /// Ready partitions in FIFO order, so that none starves.
     waiting: VecDeque<TopicPartition>,
@@ -91,43 +91,44 @@ enum Event {
     Produced {
         broker: BrokerId,
         sent: Vec<(TopicPartition, BatchId)>,
-        result: Result<Answers, Error>,
+        result: Result<PartitionResponses, Error>,
     },
-    Identified(Result<Identity, Error>),
-    MetadataAsked(Result<(), Error>),
+    ProducerIdReceived(Result<ProducerIdAndEpoch, Error>),
+    MetadataRefreshed(Result<(), Error>),
 }
 
 /// A Produce response by partition. Empty with acks=0.
-type Answers = BTreeMap<TopicPartition, PartitionProduceResponse>;
+type PartitionResponses = BTreeMap<TopicPartition, PartitionProduceResponse>;
 
 /// The batches of one request, each with its topic id.
-type Load = Vec<(Sending, Option<TopicId>)>;
+type RequestBatches = Vec<(ReadyBatch, Option<TopicId>)>;
 
 impl Sender {
     /// Expires batches, starts all possible requests and reports results. Returns the next wake-up
     /// time.
-    fn work(&mut self) -> Instant {
+    fn run_once(&mut self) -> Instant {
         let now = Instant::now();
         self.shared.accumulator().expire(now);
         loop {
             let ready = self.shared.accumulator().ready(now);
-            ready.into_iter().for_each(|partition| self.join_line(partition));
+            ready.into_iter().for_each(|partition| self.enqueue(partition));
             if !self.start_requests(now) {
                 break;
             }
         }
-        self.tell();
-        if self.shared.accumulator().needs_identity() {
-            self.ask_identity(now);
+        self.report_results();
+        if self.shared.accumulator().needs_producer_id() {
+            self.maybe_init_producer_id(now);
         }
-        if self.homeless.is_empty() {
-            self.metadata_pace.succeeded();
+        if self.leaderless.is_empty() {
+            self.metadata_throttle.succeeded();
         } else {
-            self.ask_metadata(now);
+            self.maybe_refresh_metadata(now);
         }
         let due = self.shared.accumulator().wake_at();
-        let pace = [self.identity_pace.wake_at(now), self.metadata_pace.wake_at(now)];
-        pace.into_iter().chain([due]).flatten().min().unwrap_or(now + IDLE)
+        let throttle =
+            [self.producer_id_throttle.wake_at(now), self.metadata_throttle.wake_at(now)];
+        throttle.into_iter().chain([due]).flatten().min().unwrap_or(now + IDLE_SLEEP)
     }
 
     /// A partition's leader and topic id, or `None` if the leader is unknown.
@@ -137,17 +138,17 @@ impl Sender {
         Some((leader?.id, topic?.id))
     }
 
-    fn line(&mut self, to: BrokerId) -> &mut Line {
-        self.lines.entry(to).or_default()
+    fn broker_queue(&mut self, to: BrokerId) -> &mut BrokerQueue {
+        self.broker_queues.entry(to).or_default()
     }
 
-    fn join_line(&mut self, partition: TopicPartition) {
+    fn enqueue(&mut self, partition: TopicPartition) {
         match self.leader(&partition) {
             Some((leader, _)) => {
-                self.line(leader).waiting.push_back(partition);
+                self.broker_queue(leader).waiting.push_back(partition);
             }
             None => {
-                self.homeless.insert(partition);
+                self.leaderless.insert(partition);
             }
         }
     }
@@ -156,119 +157,124 @@ impl Sender {
     /// example because a partition moved to its new leader's queue.
     fn start_requests(&mut self, now: Instant) -> bool {
         let limit = self.shared.options.in_flight_max.max(1);
-        let is_served = |line: &Line| line.requests_in_flight < limit && !line.waiting.is_empty();
-        let served = self.lines.iter().filter(|(_, line)| is_served(line));
-        let served: Vec<_> = served.map(|(broker, _)| *broker).collect();
-        for broker in &served {
-            let load = self.load(*broker, now);
-            if !load.is_empty() {
-                self.start(*broker, load);
+        let can_send = |broker_queue: &BrokerQueue| {
+            broker_queue.requests_in_flight < limit && !broker_queue.waiting.is_empty()
+        };
+        let sendable = self.broker_queues.iter().filter(|(_, broker_queue)| can_send(broker_queue));
+        let sendable: Vec<_> = sendable.map(|(broker, _)| *broker).collect();
+        for broker in &sendable {
+            let batches = self.drain(*broker, now);
+            if !batches.is_empty() {
+                self.start_produce(*broker, batches);
             }
         }
-        !served.is_empty()
+        !sendable.is_empty()
     }
 
     /// Takes as many batches as fit in one request. A partition is queued only once, so it appears
     /// at most once in the request, as the protocol requires.
-    fn load(&mut self, broker: BrokerId, now: Instant) -> Load {
-        let mut load = Load::new();
-        let mut room = self.shared.options.request_bytes_max;
-        while let Some(partition) = self.line(broker).waiting.pop_front() {
+    fn drain(&mut self, broker: BrokerId, now: Instant) -> RequestBatches {
+        let mut batches = RequestBatches::new();
+        let mut bytes_left = self.shared.options.request_bytes_max;
+        while let Some(partition) = self.broker_queue(broker).waiting.pop_front() {
             match self.leader(&partition) {
                 Some((leader, topic_id)) if leader == broker => {
                     let mut accumulator = self.shared.accumulator();
-                    if !load.is_empty() && accumulator.next_bytes(&partition) > room {
+                    if !batches.is_empty() && accumulator.next_bytes(&partition) > bytes_left {
                         drop(accumulator);
-                        self.line(broker).waiting.push_front(partition);
+                        self.broker_queue(broker).waiting.push_front(partition);
                         break;
                     }
-                    let Some(sending) = accumulator.take(&partition, now) else { continue };
-                    room = room.saturating_sub(sending.bytes.len());
-                    load.push((sending, topic_id));
+                    let Some(ready_batch) = accumulator.take(&partition, now) else { continue };
+                    bytes_left = bytes_left.saturating_sub(ready_batch.bytes.len());
+                    batches.push((ready_batch, topic_id));
                 }
-                _ => self.join_line(partition),
+                _ => self.enqueue(partition),
             }
         }
-        load
+        batches
     }
 
-    fn start(&mut self, broker: BrokerId, load: Load) {
-        self.line(broker).requests_in_flight += 1;
-        let sent = load.iter().map(|(batch, _)| (batch.to.clone(), batch.id)).collect();
+    fn start_produce(&mut self, broker: BrokerId, batches: RequestBatches) {
+        self.broker_queue(broker).requests_in_flight += 1;
+        let sent = batches.iter().map(|(batch, _)| (batch.to.clone(), batch.id)).collect();
         let (shared, pool) = (self.shared.clone(), self.pool.clone());
         let producing = async move {
-            let result = produce(&shared, &pool, broker, load).await;
+            let result = produce(&shared, &pool, broker, batches).await;
             Event::Produced { broker, sent, result }
         };
         self.events.push(producing.boxed());
     }
 
-    fn ask_identity(&mut self, now: Instant) {
-        if self.identity_pace.may_begin(now) {
-            let lost = self.shared.accumulator().identity();
+    fn maybe_init_producer_id(&mut self, now: Instant) {
+        if self.producer_id_throttle.try_start(now) {
+            let current = self.shared.accumulator().producer_id();
             let cluster = self.shared.cluster.clone();
-            let asking = async move { Event::Identified(identify(&cluster, lost).await) };
-            self.events.push(asking.boxed());
+            let request =
+                async move { Event::ProducerIdReceived(init_producer_id(&cluster, current).await) };
+            self.events.push(request.boxed());
         }
     }
 
-    fn ask_metadata(&mut self, now: Instant) {
-        let topics: BTreeSet<_> = self.homeless.iter().map(|at| at.topic.clone()).collect();
-        if !topics.is_subset(&self.asked) {
-            self.metadata_pace.begin_anew(now);
+    fn maybe_refresh_metadata(&mut self, now: Instant) {
+        let topics: BTreeSet<_> = self.leaderless.iter().map(|at| at.topic.clone()).collect();
+        if !topics.is_subset(&self.refreshed_topics) {
+            self.metadata_throttle.expedite(now);
         }
-        if self.metadata_pace.may_begin(now) {
+        if self.metadata_throttle.try_start(now) {
             let cluster = self.shared.cluster.clone();
-            self.asked.clone_from(&topics);
+            self.refreshed_topics.clone_from(&topics);
             let topics: Vec<_> = topics.into_iter().collect();
-            let asking =
-                async move { Event::MetadataAsked(cluster.ask_again(&topics).await.map(|_| ())) };
-            self.events.push(asking.boxed());
+            let request = async move {
+                Event::MetadataRefreshed(cluster.force_refresh(&topics).await.map(|_| ()))
+            };
+            self.events.push(request.boxed());
         }
     }
 
-    fn on(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         let cluster = &self.shared.cluster;
-        let not_before = |pace: &Pace| {
-            let wait = cluster.options().backoff.after(pace.failures(), &*cluster.doors().entropy);
+        let not_before = |throttle: &Throttle| {
+            let wait =
+                cluster.options().backoff.after(throttle.failures(), &*cluster.env().entropy);
             Instant::now() + wait
         };
         match event {
             Event::Produced { broker, sent, result } => self.on_produced(broker, sent, result),
-            Event::Identified(result) => {
-                self.identity_pace.end(not_before(&self.identity_pace));
-                self.on_identified(result);
+            Event::ProducerIdReceived(result) => {
+                self.producer_id_throttle.finish(not_before(&self.producer_id_throttle));
+                self.on_producer_id(result);
             }
-            Event::MetadataAsked(result) => {
-                self.metadata_pace.end(not_before(&self.metadata_pace));
+            Event::MetadataRefreshed(result) => {
+                self.metadata_throttle.finish(not_before(&self.metadata_throttle));
                 if let Err(error) = result {
                     tracing::debug!(%error, "metadata refresh failed");
                 }
                 let mut accumulator = self.shared.accumulator();
-                for partition in std::mem::take(&mut self.homeless) {
+                for partition in std::mem::take(&mut self.leaderless) {
                     accumulator.put_back(&partition);
                 }
             }
         }
     }
 
-    fn on_identified(&self, result: Result<Identity, Error>) {
+    fn on_producer_id(&self, result: Result<ProducerIdAndEpoch, Error>) {
         let mut accumulator = self.shared.accumulator();
         match result {
-            Ok(identity) => accumulator.set_identity(Some(identity)),
+            Ok(identity) => accumulator.set_producer_id(Some(identity)),
             Err(error) if error.is_retriable() => {
                 tracing::debug!(%error, "InitProducerId failed; retrying");
                 // A broker that cannot reach the controller has no producer ids to allocate.
-                self.shared.cluster.doubt();
+                self.shared.cluster.maybe_switch_broker();
             }
             // KIP-360: if the epoch cannot be bumped, request a new producer id.
-            Err(error) if accumulator.identity().is_some() => {
+            Err(error) if accumulator.producer_id().is_some() => {
                 tracing::debug!(%error, "epoch bump failed; requesting a new producer id");
-                accumulator.set_identity(None);
+                accumulator.set_producer_id(None);
             }
             Err(error) => {
                 accumulator.fail_all(&error);
-                accumulator.set_identity(None);
+                accumulator.set_producer_id(None);
             }
         }
     }
@@ -277,9 +283,9 @@ impl Sender {
         &mut self,
         broker: BrokerId,
         sent: Vec<(TopicPartition, BatchId)>,
-        mut result: Result<Answers, Error>,
+        mut result: Result<PartitionResponses, Error>,
     ) {
-        self.line(broker).requests_in_flight -= 1;
+        self.broker_queue(broker).requests_in_flight -= 1;
         let cluster = &self.shared.cluster;
         if result.is_err() {
             cluster.invalidate_broker(broker);
@@ -287,14 +293,14 @@ impl Sender {
         let now = Instant::now();
         for (partition, id) in sent {
             let outcome = match &mut result {
-                Ok(answers) => self.outcome(broker, &partition, answers.remove(&partition)),
+                Ok(responses) => self.outcome(broker, &partition, responses.remove(&partition)),
                 Err(error) => Err(error.clone()),
             };
             if let Err(error) = &outcome {
                 tracing::debug!(%partition, %error, "produce attempt failed");
             }
-            let entropy = &*cluster.doors().entropy;
-            self.shared.accumulator().settle(&partition, id, outcome, now, entropy);
+            let entropy = &*cluster.env().entropy;
+            self.shared.accumulator().handle_result(&partition, id, outcome, now, entropy);
         }
     }
 
@@ -303,32 +309,32 @@ impl Sender {
         &self,
         broker: BrokerId,
         of: &TopicPartition,
-        answer: Option<PartitionProduceResponse>,
+        response: Option<PartitionProduceResponse>,
     ) -> Outcome {
         let cluster = &self.shared.cluster;
-        let Some(answer) = answer else {
+        let Some(response) = response else {
             if self.shared.options.acks == Acks::None {
                 return Ok(Appended { base_offset: None, log_append_time: None });
             }
             let message = "the partition is missing from the response";
-            return Err(Error::answer(ErrorCode::UnknownServerError, of, Some(message)));
+            return Err(Error::from_code(ErrorCode::UnknownServerError, of, Some(message)));
         };
-        match answer.error_code {
+        match response.error_code {
             // DUPLICATE_SEQUENCE_NUMBER: the broker has the batch but no longer knows its offset.
             ErrorCode::None | ErrorCode::DuplicateSequenceNumber => Ok(Appended {
-                base_offset: Some(answer.base_offset).filter(|offset| *offset >= Offset(0)),
-                log_append_time: Some(answer.log_append_time_ms).filter(|time| time.0 >= 0),
+                base_offset: Some(response.base_offset).filter(|offset| *offset >= Offset(0)),
+                log_append_time: Some(response.log_append_time_ms).filter(|time| time.0 >= 0),
             }),
             code => {
-                let first = answer.record_errors.first();
+                let first = response.record_errors.first();
                 let detail = first.and_then(|error| error.batch_index_error_message.as_deref());
-                let message = answer.error_message.as_deref().or(detail);
-                let error = Error::answer(code, of, message);
+                let message = response.error_message.as_deref().or(detail);
+                let error = Error::from_code(code, of, message);
                 // KIP-951: the response may name the new leader, which saves a Metadata request.
-                let leader = &answer.current_leader;
-                if error.is_of_stale_metadata() || may_come_from_a_deposed_leader(code) {
+                let leader = &response.current_leader;
+                if error.indicates_stale_metadata() || may_come_from_a_deposed_leader(code) {
                     cluster.forget_leader(of, broker);
-                    cluster.learn_leader(of, leader.leader_id, leader.leader_epoch);
+                    cluster.update_leader(of, leader.leader_id, leader.leader_epoch);
                 }
                 Err(error)
             }
@@ -336,17 +342,17 @@ impl Sender {
     }
 
     /// Reports the results of completed batches.
-    fn tell(&self) {
-        let settled = self.shared.accumulator().settled();
-        if settled.is_empty() {
+    fn report_results(&self) {
+        let completed = self.shared.accumulator().take_completed();
+        if completed.is_empty() {
             return;
         }
-        for Settled { receipt, result } in settled {
-            if let Some(Receipt { token, records }) = receipt {
-                token.tell(records, result);
+        for CompletedBatch { receipt, result } in completed {
+            if let Some(Completion { token, records }) = receipt {
+                token.complete(records, result);
             }
         }
-        self.shared.settled.notify_waiters();
+        self.shared.batch_completed.notify_waiters();
     }
 }
 
@@ -362,10 +368,10 @@ async fn produce(
     shared: &Shared,
     pool: &Pool,
     broker: BrokerId,
-    load: Load,
-) -> Result<Answers, Error> {
+    batches: RequestBatches,
+) -> Result<PartitionResponses, Error> {
     let connection = pool.connection(broker).await?;
-    let has_ids = load.iter().all(|(_, id)| id.is_some());
+    let has_ids = batches.iter().all(|(_, id)| id.is_some());
     let max = if has_ids { *ProduceRequest::VERSIONS.end() } else { BY_NAME_MAX };
     let versions = *ProduceRequest::VERSIONS.start()..=max;
     let version = connection.version_within::<ProduceRequest>(versions)?;
@@ -376,25 +382,25 @@ async fn produce(
         Acks::All => -1,
     };
     let names: BTreeMap<TopicId, TopicName> =
-        load.iter().filter_map(|(batch, id)| Some(((*id)?, batch.to.topic.clone()))).collect();
+        batches.iter().filter_map(|(batch, id)| Some(((*id)?, batch.to.topic.clone()))).collect();
     let request = ProduceRequest {
         transactional_id: None,
         acks,
         timeout_ms: i32::try_from(options.ack_timeout.as_millis()).unwrap_or(i32::MAX),
-        topic_data: by_topic(load),
+        topic_data: by_topic(batches),
     };
     if options.acks == Acks::None {
         connection.send_oneway(&request, version).await?;
-        return Ok(Answers::new());
+        return Ok(PartitionResponses::new());
     }
-    let timeout = options.ack_timeout.saturating_add(ANSWER_MARGIN);
+    let timeout = options.ack_timeout.saturating_add(RESPONSE_MARGIN);
     let response = connection.send_at(&request, version, timeout).await?.response().await?;
-    Ok(answers(response, version, &names))
+    Ok(by_partition(response, version, &names))
 }
 
-fn by_topic(load: Load) -> Vec<TopicProduceData> {
+fn by_topic(batches: RequestBatches) -> Vec<TopicProduceData> {
     let mut topics: BTreeMap<TopicName, TopicProduceData> = BTreeMap::new();
-    for (Sending { to, bytes, .. }, id) in load {
+    for (ReadyBatch { to, bytes, .. }, id) in batches {
         let topic = topics.entry(to.topic.clone()).or_insert_with(|| TopicProduceData {
             name: to.topic,
             topic_id: id.unwrap_or_default(),
@@ -406,34 +412,38 @@ fn by_topic(load: Load) -> Vec<TopicProduceData> {
     topics.into_values().collect()
 }
 
-fn answers(
+fn by_partition(
     response: ProduceResponse,
     version: i16,
     names: &BTreeMap<TopicId, TopicName>,
-) -> Answers {
-    let mut answers = Answers::new();
+) -> PartitionResponses {
+    let mut responses = PartitionResponses::new();
     for topic in response.responses {
         let name =
             if version > BY_NAME_MAX { names.get(&topic.topic_id) } else { Some(&topic.name) };
         let Some(name) = name else { continue };
-        for answer in topic.partition_responses {
-            let partition = TopicPartition { topic: name.clone(), partition: answer.index };
-            answers.insert(partition, answer);
+        for partition_response in topic.partition_responses {
+            let partition =
+                TopicPartition { topic: name.clone(), partition: partition_response.index };
+            responses.insert(partition, partition_response);
         }
     }
-    answers
+    responses
 }
 
 /// Sends InitProducerId. With a `current` id, requests an epoch bump (KIP-360); the broker may
 /// return a new id instead.
-async fn identify(cluster: &Cluster, lost: Option<Identity>) -> Result<Identity, Error> {
+async fn init_producer_id(
+    cluster: &Cluster,
+    current: Option<ProducerIdAndEpoch>,
+) -> Result<ProducerIdAndEpoch, Error> {
     let mut request =
         InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..Default::default() };
-    if let Some(Identity { id, epoch }) = lost {
+    if let Some(ProducerIdAndEpoch { id, epoch }) = current {
         request.producer_id = id;
         request.producer_epoch = epoch;
     }
     let response = cluster.any().await?.call(&request).await?;
     Error::check(response.error_code, "InitProducerId", None)?;
-    Ok(Identity { id: response.producer_id, epoch: response.producer_epoch })
+    Ok(ProducerIdAndEpoch { id: response.producer_id, epoch: response.producer_epoch })
 }

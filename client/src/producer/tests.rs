@@ -77,13 +77,13 @@ async fn records_are_appended_once_and_in_order_under_faults() {
     let producer = producer(&broker, options).await;
     let faults = [
         Fault::None,
-        Fault::LoseAnswer,
-        Fault::Refuse(ErrorCode::NotLeaderOrFollower),
+        Fault::LoseResponse,
+        Fault::Reject(ErrorCode::NotLeaderOrFollower),
         Fault::None,
         Fault::LoseRequest,
         Fault::None,
-        Fault::Refuse(ErrorCode::NotEnoughReplicasAfterAppend),
-        Fault::LoseAnswer,
+        Fault::Reject(ErrorCode::NotEnoughReplicasAfterAppend),
+        Fault::LoseResponse,
     ];
     broker.fail_produce(faults.into_iter().cycle().take(80));
     let mut sent = Vec::new();
@@ -103,7 +103,7 @@ async fn rejected_record_does_not_fail_later_ones() {
     let options = ProducerOptions { batch_bytes: 1, linger: Duration::ZERO, ..options() };
     let producer = producer(&broker, options).await;
     producer.send(numbered(0)).await.unwrap();
-    broker.fail_produce([Fault::Refuse(ErrorCode::MessageTooLarge)]);
+    broker.fail_produce([Fault::Reject(ErrorCode::MessageTooLarge)]);
     let mut sent = Vec::new();
     for number in 1..20 {
         sent.push(producer.queue(numbered(number)).await.unwrap());
@@ -209,22 +209,22 @@ async fn metadata_timeouts_do_not_accumulate() {
     let broker = FakeBroker::with_topic("orders", 1);
     let producer = producer(&broker, options()).await;
     broker.ignore(Some(ApiKey::Metadata));
-    let patience = producer.shared.cluster.options().connection.connect_timeout;
-    let asked_at = Instant::now();
+    let connect_timeout = producer.shared.cluster.options().connection.connect_timeout;
+    let started_at = Instant::now();
     let topics = (0..20).map(|i| TopicName::from(format!("new-{i}")));
-    let asking = topics.map(|topic| {
+    let lookups = topics.map(|topic| {
         let cluster = producer.shared.cluster.clone();
         async move { cluster.topic(&topic).await.unwrap_err() }
     });
-    join_all(asking).await;
-    assert!(asked_at.elapsed() < 2 * patience, "{:?}", asked_at.elapsed());
+    join_all(lookups).await;
+    assert!(started_at.elapsed() < 2 * connect_timeout, "{:?}", started_at.elapsed());
 
-    let block_max = patience / 2;
+    let block_max = connect_timeout / 2;
     let options = ProducerOptions { block_max, ..options() };
     let producer = Producer::new(producer.shared.cluster.clone(), options);
-    let asked_at = Instant::now();
+    let started_at = Instant::now();
     producer.queue(ProducerRecord::new("new", "x")).await.unwrap_err();
-    assert_eq!(asked_at.elapsed(), block_max);
+    assert_eq!(started_at.elapsed(), block_max);
 }
 
 #[tokio::test(start_paused = true)]
@@ -265,7 +265,7 @@ async fn delivery_timeout_holds_with_an_unresponsive_broker() {
 async fn without_retries_the_first_error_is_final() {
     let broker = FakeBroker::with_topic("orders", 1);
     let producer = producer(&broker, ProducerOptions { retries: 0, ..options() }).await;
-    broker.fail_produce([Fault::Refuse(ErrorCode::NotEnoughReplicas)]);
+    broker.fail_produce([Fault::Reject(ErrorCode::NotEnoughReplicas)]);
     let error = producer.send(numbered(0)).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::NotEnoughReplicas));
     producer.send(numbered(1)).await.unwrap();
@@ -280,7 +280,7 @@ async fn replication_errors_refresh_the_leader_before_retrying() {
         let producer = producer(&broker, options()).await;
         producer.send(numbered(0)).await.unwrap();
         broker.set_leaderless(&at(0), true);
-        broker.fail_produce([Fault::Refuse(code)]);
+        broker.fail_produce([Fault::Reject(code)]);
         let sent = producer.queue(numbered(1)).await.unwrap();
         tokio::time::sleep(Duration::from_secs(10)).await;
         assert_eq!(broker.produce_requests(), 2, "{code:?}");
@@ -314,10 +314,10 @@ async fn oversized_batches_are_split() {
 }
 
 #[derive(Debug)]
-struct Always(i32);
+struct FixedPartitioner(i32);
 
-impl Partitioner for Always {
-    fn partition(&self, _: &Choice<'_>) -> Option<PartitionIndex> {
+impl Partitioner for FixedPartitioner {
+    fn partition(&self, _: &PartitionContext<'_>) -> Option<PartitionIndex> {
         Some(PartitionIndex(self.0))
     }
 }
@@ -325,8 +325,10 @@ impl Partitioner for Always {
 #[tokio::test(start_paused = true)]
 async fn partitioner_applies_only_without_an_explicit_partition() {
     let broker = FakeBroker::with_topic("orders", 3);
-    let options_with =
-        |partition| ProducerOptions { partitioner: Arc::new(Always(partition)), ..options() };
+    let options_with = |partition| ProducerOptions {
+        partitioner: Arc::new(FixedPartitioner(partition)),
+        ..options()
+    };
     let chosen = producer(&broker, options_with(2)).await;
     let record = ProducerRecord::new("orders", "value").with_key("21");
     let delivery = chosen.send(record.clone()).await.unwrap();
@@ -374,8 +376,8 @@ async fn dropped_future_does_not_affect_others_in_its_batch() {
         let sent = producer.queue(numbered(number)).await.unwrap();
         waiting.push(tokio::spawn(sent.delivery()));
     }
-    let given_up = producer.queue(numbered(4)).await.unwrap().delivery();
-    assert!(timeout(Duration::ZERO, given_up).await.is_err());
+    let cancelled = producer.queue(numbered(4)).await.unwrap().delivery();
+    assert!(timeout(Duration::ZERO, cancelled).await.is_err());
     drop(dropped);
     for (number, waiting) in (1..).zip(waiting) {
         assert_eq!(waiting.await.unwrap().unwrap().offset, Some(Offset(number)));
@@ -388,13 +390,13 @@ async fn buffer_space_is_released_without_awaiting_deliveries() {
     let broker = FakeBroker::with_topic("orders", 1);
     let options = ProducerOptions { buffer_bytes: 500, batch_bytes: 200, ..options() };
     let producer = producer(&broker, options).await;
-    let mut unasked = Vec::new();
+    let mut unawaited = Vec::new();
     for number in 0..100 {
-        unasked.push(producer.queue(numbered(number)).await.unwrap());
+        unawaited.push(producer.queue(numbered(number)).await.unwrap());
     }
     producer.flush().await;
-    assert_eq!(producer.shared.room.available_permits(), 500);
-    for (number, sent) in (0..).zip(unasked) {
+    assert_eq!(producer.shared.buffer_space.available_permits(), 500);
+    for (number, sent) in (0..).zip(unawaited) {
         assert_eq!(sent.delivery().await.unwrap().offset, Some(Offset(number)));
     }
 }

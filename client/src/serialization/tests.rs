@@ -8,7 +8,7 @@ fn topic() -> TopicName {
 }
 
 /// Serializes a value and deserializes it again.
-fn back<T, C: Serialize<T> + Deserialize<T>>(codec: &C, value: &T) -> T {
+fn round_trip<T, C: Serialize<T> + Deserialize<T>>(codec: &C, value: &T) -> T {
     let bytes = codec.serialize(&topic(), value).unwrap();
     codec.deserialize(&topic(), bytes.as_ref()).unwrap()
 }
@@ -16,13 +16,13 @@ fn back<T, C: Serialize<T> + Deserialize<T>>(codec: &C, value: &T) -> T {
 #[test]
 fn codecs_round_trip() {
     for bytes in [&b""[..], b"\xff\x00"] {
-        assert_eq!(back(&Raw, &Bytes::from_static(bytes)), bytes);
-        assert_eq!(back(&Raw, &bytes.to_vec()), bytes);
+        assert_eq!(round_trip(&Raw, &Bytes::from_static(bytes)), bytes);
+        assert_eq!(round_trip(&Raw, &bytes.to_vec()), bytes);
     }
-    assert_eq!(back(&Text, &"Gänse".to_owned()), "Gänse");
-    assert_eq!(back(&Json, &(1, "two".to_owned())), (1, "two".to_owned()));
-    assert_eq!(back(&Nullable(Text), &Some("there".to_owned())), Some("there".to_owned()));
-    assert_eq!(back(&Nullable(Json), &None::<i32>), None);
+    assert_eq!(round_trip(&Text, &"Gänse".to_owned()), "Gänse");
+    assert_eq!(round_trip(&Json, &(1, "two".to_owned())), (1, "two".to_owned()));
+    assert_eq!(round_trip(&Nullable(Text), &Some("there".to_owned())), Some("there".to_owned()));
+    assert_eq!(round_trip(&Nullable(Json), &None::<i32>), None);
 }
 
 #[test]
@@ -39,19 +39,19 @@ fn only_nullable_accepts_null() {
 
 #[test]
 fn error_names_topic_part_and_cause() {
-    struct Moody;
-    impl Serialize<str> for Moody {
-        fn serialize(&self, _: &TopicName, _: &str) -> Result<Option<Bytes>, Reason> {
+    struct FailingCodec;
+    impl Serialize<str> for FailingCodec {
+        fn serialize(&self, _: &TopicName, _: &str) -> Result<Option<Bytes>, CodecError> {
             Err("not today".into())
         }
     }
-    let error = ProducerRecord::to("orders").value_as(&Moody, "x").unwrap_err();
+    let error = ProducerRecord::to("orders").value_as(&FailingCodec, "x").unwrap_err();
     assert_eq!(
         error.to_string(),
         "topic orders: cannot serialize or deserialize the value: not today"
     );
     assert!(!error.is_retriable());
-    let error = ProducerRecord::to("orders").key_as(&Moody, "x").unwrap_err();
+    let error = ProducerRecord::to("orders").key_as(&FailingCodec, "x").unwrap_err();
     assert!(matches!(error, Error::Serialization { part: Part::Key, .. }));
     let bad = Bytes::from_static(b"\xff");
     assert!(Deserialize::<String>::deserialize(&Text, &topic(), Some(&bad)).is_err());

@@ -6,21 +6,24 @@
 use std::sync::Arc;
 
 use client::{Admin, metadata_cache::Topic};
-use metadata::config::{ConfigDef, ConfigType, Effect, TOPIC_KEYS, Update, Valid, topic_key};
+use metadata::{
+    config::{ConfigDef, ConfigType, Effect, TOPIC_KEYS, Update, Valid, topic_key},
+    near_miss::nearest,
+};
 use protocol::{ErrorCode, TopicName};
 
-use crate::{Error, near_miss::nearest};
+use crate::Error;
 
 /// Describes a topic. If it does not exist, the error has a tip.
 pub(crate) async fn describe_topic(admin: &Admin, name: &TopicName) -> Result<Arc<Topic>, Error> {
     match admin.describe_topic(name).await {
         Ok(topic) => Ok(topic),
-        Err(error) => Err(on_unknown_topic(admin, name, error).await),
+        Err(error) => Err(explain_unknown_topic(admin, name, error).await),
     }
 }
 
 /// Turns `UNKNOWN_TOPIC_OR_PARTITION` into a not-found error with a tip. Other errors pass through.
-pub(crate) async fn on_unknown_topic(
+pub(crate) async fn explain_unknown_topic(
     admin: &Admin,
     name: &TopicName,
     error: client::Error,
@@ -32,7 +35,7 @@ pub(crate) async fn on_unknown_topic(
     // The tip is best effort: if listing the topics fails, the error goes without it.
     let Ok(topics) = admin.list_topics().await else { return missing };
     missing.with_tip(match nearest(name.as_str(), topics.iter().map(|topic| topic.name.as_str())) {
-        Some(meant) => format!("did you mean {meant}?"),
+        Some(suggestion) => format!("did you mean {suggestion}?"),
         None if topics.is_empty() => {
             format!("there are no topics yet: `ottla topic create {name}` creates this one")
         }
@@ -43,20 +46,20 @@ pub(crate) async fn on_unknown_topic(
 /// The table of configuration keys to look a name up in.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Keys<'k> {
-    OfTopics,
-    OfBrokers(&'k [&'k ConfigDef]),
+    Topic,
+    Broker(&'k [&'k ConfigDef]),
 }
 
 impl<'k> Keys<'k> {
     fn find(self, name: &str) -> Option<&'k ConfigDef> {
         match self {
-            Self::OfTopics => topic_key(name),
-            Self::OfBrokers(keys) => keys.iter().copied().find(|def| def.name == name),
+            Self::Topic => topic_key(name),
+            Self::Broker(keys) => keys.iter().copied().find(|def| def.name == name),
         }
     }
 
     /// A warning for each setting that the broker accepts but ignores.
-    pub(crate) fn without_effect<'a>(
+    pub(crate) fn no_effect_warnings<'a>(
         self,
         settings: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
     ) -> Vec<String> {
@@ -64,7 +67,7 @@ impl<'k> Keys<'k> {
             let value = value?;
             let Some(def) = self.find(key) else {
                 // A broker stores any key, so a misspelt one is only noticed here.
-                let tip = self.instead_of(key).filter(|_| matches!(self, Self::OfBrokers(_)))?;
+                let tip = self.unknown_key_tip(key).filter(|_| matches!(self, Self::Broker(_)))?;
                 return Some(format!("{key} is stored, but ottla brokers don't use it: {tip}"));
             };
             let Effect::Ignored(reason) = def.effect else { return None };
@@ -75,39 +78,43 @@ impl<'k> Keys<'k> {
     }
 
     /// A tip for an unknown key. `None` if the key is known.
-    pub(crate) fn instead_of(self, name: &str) -> Option<String> {
+    pub(crate) fn unknown_key_tip(self, name: &str) -> Option<String> {
         if self.find(name).is_some() {
             return None;
         }
         Some(match self {
-            Self::OfTopics => match topic_key_of(name) {
-                Some(meant) => format!("{name} is a broker key; the topic key is {meant}"),
-                None => meant(nearest(name, TOPIC_KEYS.iter().map(|def| def.name))),
+            Self::Topic => match topic_key_of(name) {
+                Some(suggestion) => {
+                    format!("{name} is a broker key; the topic key is {suggestion}")
+                }
+                None => suggestion_tip(nearest(name, TOPIC_KEYS.iter().map(|def| def.name))),
             },
-            Self::OfBrokers(keys) => match topic_key(name).and_then(|def| def.synonyms.first()) {
-                Some(meant) => format!("{name} is a topic key; the broker key is {}", meant.0),
-                None => meant(nearest(name, keys.iter().map(|def| def.name))),
+            Self::Broker(keys) => match topic_key(name).and_then(|def| def.synonyms.first()) {
+                Some(suggestion) => {
+                    format!("{name} is a topic key; the broker key is {}", suggestion.0)
+                }
+                None => suggestion_tip(nearest(name, keys.iter().map(|def| def.name))),
             },
         })
     }
 
     /// A tip for a rejected request, about the first setting that explains the rejection.
-    pub(crate) fn on_refusal<'a>(
+    pub(crate) fn rejection_tip<'a>(
         self,
         settings: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
     ) -> Option<String> {
         settings.into_iter().find_map(|(name, value)| {
-            let Some(def) = self.find(name) else { return self.instead_of(name) };
+            let Some(def) = self.find(name) else { return self.unknown_key_tip(name) };
             if def.parse(value?).is_err() {
-                return Some(takes(def));
+                return Some(describe_valid_values(def));
             }
             match (self, def.update) {
-                (Self::OfTopics, _) | (Self::OfBrokers(_), Update::ClusterWide) => None,
-                (Self::OfBrokers(_), Update::ReadOnly) => Some(format!(
+                (Self::Topic, _) | (Self::Broker(_), Update::ClusterWide) => None,
+                (Self::Broker(_), Update::ReadOnly) => Some(format!(
                     "{name} requires a restart: set it in the node's configuration file, or \
                      start the node with --set {name}=.."
                 )),
-                (Self::OfBrokers(_), Update::PerBroker) => Some(format!(
+                (Self::Broker(_), Update::PerBroker) => Some(format!(
                     "{name} is a per-broker key: `ottla config set broker ID {name}=..`"
                 )),
             }
@@ -116,13 +123,13 @@ impl<'k> Keys<'k> {
 }
 
 /// Adds a tip to an `INVALID_CONFIG` or `INVALID_REQUEST` error.
-pub(crate) fn on_refused_configs<'a>(
+pub(crate) fn explain_config_error<'a>(
     keys: Keys<'_>,
     settings: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
     error: client::Error,
 ) -> Error {
     let advice = match error.code() {
-        Some(ErrorCode::InvalidConfig | ErrorCode::InvalidRequest) => keys.on_refusal(settings),
+        Some(ErrorCode::InvalidConfig | ErrorCode::InvalidRequest) => keys.rejection_tip(settings),
         _ => None,
     };
     match advice {
@@ -133,11 +140,12 @@ pub(crate) fn on_refused_configs<'a>(
 
 /// The topic key that takes its default from this broker key.
 fn topic_key_of(broker_key: &str) -> Option<&'static str> {
-    let gives_default = |def: &&ConfigDef| def.synonyms.iter().any(|own| own.0 == broker_key);
+    let gives_default =
+        |def: &&ConfigDef| def.synonyms.iter().any(|synonym| synonym.0 == broker_key);
     TOPIC_KEYS.iter().find(gives_default).map(|def| def.name)
 }
 
-fn meant(nearest: Option<&str>) -> String {
+fn suggestion_tip(nearest: Option<&str>) -> String {
     match nearest {
         Some(name) => format!("did you mean {name}?"),
         None => "`ottla config describe .. --all` lists the keys".to_owned(),
@@ -145,7 +153,7 @@ fn meant(nearest: Option<&str>) -> String {
 }
 
 /// Describes a key's valid values in one sentence.
-fn takes(def: &ConfigDef) -> String {
+fn describe_valid_values(def: &ConfigDef) -> String {
     let kind = match (def.kind, def.valid) {
         (_, Valid::AtLeast(min)) => format!("a number of at least {min}"),
         (_, Valid::Between(min, max)) => format!("a number from {min} to {max}"),
@@ -189,29 +197,29 @@ mod tests {
         num_partitions.name = "num.partitions";
         let broker_keys = [&num_partitions];
         let table = [
-            (Keys::OfTopics, "retention.ms", None),
-            (Keys::OfTopics, "retntion.ms", Some("did you mean retention.ms?")),
+            (Keys::Topic, "retention.ms", None),
+            (Keys::Topic, "retntion.ms", Some("did you mean retention.ms?")),
             (
-                Keys::OfTopics,
+                Keys::Topic,
                 "log.retention.ms",
                 Some("log.retention.ms is a broker key; the topic key is retention.ms"),
             ),
             (
-                Keys::OfBrokers(&broker_keys),
+                Keys::Broker(&broker_keys),
                 "retention.ms",
                 Some("retention.ms is a topic key; the broker key is log.retention.ms"),
             ),
-            (Keys::OfBrokers(&broker_keys), "num.partition", Some("did you mean num.partitions?")),
-            (Keys::OfTopics, "colour", Some("`ottla config describe .. --all` lists the keys")),
+            (Keys::Broker(&broker_keys), "num.partition", Some("did you mean num.partitions?")),
+            (Keys::Topic, "colour", Some("`ottla config describe .. --all` lists the keys")),
         ];
         for (keys, name, advice) in table {
-            assert_eq!(keys.instead_of(name).as_deref(), advice, "{name}");
+            assert_eq!(keys.unknown_key_tip(name).as_deref(), advice, "{name}");
         }
     }
 
     #[test]
     fn invalid_value_tip_lists_valid_values() {
-        let advice = |name, value| Keys::OfTopics.on_refusal([(name, Some(value))]);
+        let advice = |name, value| Keys::Topic.rejection_tip([(name, Some(value))]);
         assert_eq!(advice("retention.ms", "60000"), None);
         let takes = advice("retention.ms", "1h").unwrap();
         assert_eq!(takes, "retention.ms takes a number of at least -1; its default is 604800000");

@@ -21,7 +21,7 @@ use serde::Serialize;
 use crate::{
     Context, Error,
     connect::Connect,
-    output::{Format, Output, Table, optional_cell, unless_closed},
+    output::{Format, Output, Table, ignore_broken_pipe, optional_cell},
 };
 
 const EXAMPLES: &str = "\
@@ -36,7 +36,7 @@ Examples:
 #[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true)]
 pub struct Cluster {
     #[command(subcommand)]
-    part: Option<Part>,
+    part: Option<Action>,
     #[command(flatten)]
     connect: Connect,
     #[command(flatten)]
@@ -44,7 +44,7 @@ pub struct Cluster {
 }
 
 #[derive(Debug, Subcommand)]
-enum Part {
+enum Action {
     /// Show the cluster's health: brokers, quorum and degraded partitions.
     Status(status::Status),
     /// Show recent events: broker fencing and unfencing, and leader changes, with their causes.
@@ -56,17 +56,17 @@ enum Part {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct ClusterView {
     cluster_id: String,
     /// The broker that clients send controller requests to.
     controller: Option<i32>,
-    brokers: Vec<ShownBroker>,
+    brokers: Vec<BrokerView>,
     /// The finalized features.
-    features: Vec<ShownFeature>,
+    features: Vec<FeatureView>,
 }
 
 #[derive(Serialize)]
-struct ShownBroker {
+struct BrokerView {
     id: i32,
     host: String,
     port: i32,
@@ -75,7 +75,7 @@ struct ShownBroker {
 }
 
 #[derive(Serialize)]
-struct ShownFeature {
+struct FeatureView {
     name: String,
     level: i16,
 }
@@ -83,17 +83,21 @@ struct ShownFeature {
 impl Cluster {
     /// Whether the command runs until it is interrupted.
     pub(crate) fn is_endless(&self) -> bool {
-        matches!(&self.part, Some(Part::Events(events)) if events.is_endless())
+        matches!(&self.part, Some(Action::Events(events)) if events.is_endless())
     }
 
     pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
         match self.part {
-            Some(Part::Quorum(quorum)) => quorum.connect.clone().within(quorum.run(context)).await,
-            Some(Part::Status(status)) => status.connect.clone().within(status.run(context)).await,
-            Some(Part::Unregister(unregister)) => {
+            Some(Action::Quorum(quorum)) => {
+                quorum.connect.clone().within(quorum.run(context)).await
+            }
+            Some(Action::Status(status)) => {
+                status.connect.clone().within(status.run(context)).await
+            }
+            Some(Action::Unregister(unregister)) => {
                 unregister.connect.clone().within(unregister.run(context)).await
             }
-            Some(Part::Events(events)) => unless_closed(events.run(context).await),
+            Some(Action::Events(events)) => ignore_broken_pipe(events.run(context).await),
             None => self.connect.within(self.describe(context)).await,
         }
     }
@@ -101,16 +105,16 @@ impl Cluster {
     async fn describe(&self, mut context: Context) -> Result<(), Error> {
         let cluster = self.connect.cluster(false).await?;
         let described = Admin::new(cluster.clone()).describe_cluster().await?;
-        let versions = versions(&cluster).await?;
-        let shown = Shown::of(described, versions);
+        let api_versions = api_versions(&cluster).await?;
+        let view = ClusterView::of(described, api_versions);
         if self.output.format == Format::Table {
-            unless_closed(shown.print_heading(&mut *context.output))?;
+            ignore_broken_pipe(view.print_heading(&mut *context.output))?;
         }
-        unless_closed(self.output.print(&mut *context.output, &shown, Shown::table))
+        ignore_broken_pipe(self.output.print(&mut *context.output, &view, ClusterView::table))
     }
 }
 
-async fn versions(cluster: &Connected) -> Result<ApiVersionsResponse, client::Error> {
+async fn api_versions(cluster: &Connected) -> Result<ApiVersionsResponse, client::Error> {
     let request = ApiVersionsRequest {
         client_software_name: "ottla".to_owned(),
         client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -118,18 +122,18 @@ async fn versions(cluster: &Connected) -> Result<ApiVersionsResponse, client::Er
     cluster.any().await?.call(&request).await
 }
 
-fn features(versions: ApiVersionsResponse) -> Vec<ShownFeature> {
-    let features = versions.finalized_features.into_iter();
+fn features(api_versions: ApiVersionsResponse) -> Vec<FeatureView> {
+    let features = api_versions.finalized_features.into_iter();
     features
-        .map(|feature| ShownFeature { name: feature.name, level: feature.max_version_level })
+        .map(|feature| FeatureView { name: feature.name, level: feature.max_version_level })
         .collect()
 }
 
-impl Shown {
-    fn of(cluster: DescribeClusterResponse, versions: ApiVersionsResponse) -> Self {
+impl ClusterView {
+    fn of(cluster: DescribeClusterResponse, api_versions: ApiVersionsResponse) -> Self {
         let controller = Some(cluster.controller_id).filter(|id| id.0 >= 0);
         let is_controller = |id: BrokerId| controller == Some(id);
-        let brokers = cluster.brokers.into_iter().map(|broker| ShownBroker {
+        let brokers = cluster.brokers.into_iter().map(|broker| BrokerView {
             id: broker.broker_id.0,
             host: broker.host,
             port: broker.port,
@@ -140,13 +144,13 @@ impl Shown {
             cluster_id: cluster.cluster_id,
             controller: controller.map(|id| id.0),
             brokers: brokers.collect(),
-            features: features(versions),
+            features: features(api_versions),
         }
     }
 
     fn print_heading(&self, out: &mut dyn std::io::Write) -> Result<(), Error> {
         writeln!(out, "cluster {}", self.cluster_id)?;
-        for ShownFeature { name, level } in &self.features {
+        for FeatureView { name, level } in &self.features {
             writeln!(out, "{name} {level}")?;
         }
         Ok(writeln!(out)?)

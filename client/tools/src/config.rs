@@ -7,7 +7,7 @@ mod set;
 
 use clap::{Args, Subcommand};
 
-use crate::{Context, Error, output::unless_closed};
+use crate::{Context, Error, output::ignore_broken_pipe};
 
 #[derive(Debug, Args)]
 pub struct Config {
@@ -40,6 +40,6 @@ impl Config {
                 Action::Unset(unset) => unset.run(context).await,
             }
         };
-        unless_closed(connect.within(command).await)
+        ignore_broken_pipe(connect.within(command).await)
     }
 }

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use clap::Args;
-use client::{Cluster, ClusterOptions, Doors, Endpoint};
+use client::{Cluster, ClusterOptions, Endpoint, Env};
 use protocol::TopicName;
 use tokio::time::sleep;
 
 use crate::{Error, diagnosis::is_dns_failure, progress::Progress, timeout::Timeout};
 
 /// A spinner is shown once connecting has taken this long.
-const SILENCE_MAX: Duration = Duration::from_secs(1);
+const SPINNER_DELAY: Duration = Duration::from_secs(1);
 
 /// The minimum connect timeout for each of several bootstrap addresses.
 const CONNECT_TIMEOUT_MIN: Duration = Duration::from_millis(500);
@@ -47,10 +47,10 @@ impl Connect {
             let share = (self.timeout.limit() / count).max(CONNECT_TIMEOUT_MIN);
             options.connection.connect_timeout = options.connection.connect_timeout.min(share);
         }
-        let connecting = Cluster::connect(Doors::system(), bootstrap, options);
+        let connecting = Cluster::connect(Env::system(), bootstrap, options);
         let waiting = async {
-            sleep(SILENCE_MAX).await;
-            let _shown = Progress::spinner(format!("waiting for a broker at {}", self.bootstrap));
+            sleep(SPINNER_DELAY).await;
+            let _spinner = Progress::spinner(format!("waiting for a broker at {}", self.bootstrap));
             std::future::pending().await
         };
         tokio::select! {

@@ -24,12 +24,12 @@ use crate::{
     Context, Error,
     advice::describe_topic,
     connect::{Connect, TopicArguments},
-    output::{Output, unless_closed},
-    places::Places,
+    offset_lookup::OffsetLookup,
+    output::{Output, ignore_broken_pipe},
 };
 
 /// The timeout of one poll. The value is arbitrary.
-const POLL: Duration = Duration::from_secs(1);
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum number of records per poll. The output is flushed after each poll.
 const POLL_RECORDS_MAX: usize = 2000;
@@ -123,42 +123,43 @@ impl Consume {
             }
         };
         // Flush first, so that the records are printed before any error.
-        unless_closed(out.flush().map_err(Error::from).and(result))
+        ignore_broken_pipe(out.flush().map_err(Error::from).and(result))
     }
 
     async fn print_records(&self, out: &mut impl io::Write) -> Result<(), Error> {
         let printer = self.layout.printer(&self.output)?;
         let isolation = self.isolation();
         let idle_max = self.timeout_ms.map(Duration::from_millis);
-        let mut left = self.count.unwrap_or(u64::MAX);
+        let mut remaining = self.count.unwrap_or(u64::MAX);
 
         let setup = async {
             let cluster = self.connect.cluster(false).await?;
-            let places = Places { admin: Admin::new(cluster.clone()), isolation };
-            let partitions = self.partitions(&places.admin).await?;
+            let lookup = OffsetLookup { admin: Admin::new(cluster.clone()), isolation };
+            let partitions = self.partitions(&lookup.admin).await?;
             let mut consumer = consumer(cluster.clone(), isolation);
             consumer.assign(partitions.iter().cloned());
-            for (partition, place) in self.range.begins(&places, &partitions).await? {
-                consumer.seek(&partition, place)?;
+            for (partition, spec) in self.range.start_positions(&lookup, &partitions).await? {
+                consumer.seek(&partition, spec)?;
             }
-            let ends = self.range.ends(&places, &partitions).await?;
-            Ok((cluster, places, consumer, ends))
+            let ends = self.range.ends(&lookup, &partitions).await?;
+            Ok((cluster, lookup, consumer, ends))
         };
-        let (cluster, places, mut consumer, mut ends) = self.connect.within(setup).await?;
+        let (cluster, lookup, mut consumer, mut ends) = self.connect.within(setup).await?;
 
         let print = async {
-            let mut last = Instant::now();
-            while left > 0 && !ends.are_reached(&mut consumer, &places).await? {
-                let records = consumer.poll(idle_max.unwrap_or(POLL).min(POLL)).await?;
+            let mut last_record_at = Instant::now();
+            while remaining > 0 && !ends.are_reached(&mut consumer, &lookup).await? {
+                let records =
+                    consumer.poll(idle_max.unwrap_or(POLL_TIMEOUT).min(POLL_TIMEOUT)).await?;
                 if !records.is_empty() {
-                    last = Instant::now();
-                } else if idle_max.is_some_and(|max| last.elapsed() >= max) {
+                    last_record_at = Instant::now();
+                } else if idle_max.is_some_and(|max| last_record_at.elapsed() >= max) {
                     break;
                 }
                 for record in records {
-                    if left > 0 && ends.holds(&record) {
+                    if remaining > 0 && ends.includes(&record) {
                         printer.print(&record, out)?;
-                        left -= 1;
+                        remaining -= 1;
                     }
                 }
                 out.flush()?;

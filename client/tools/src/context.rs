@@ -46,7 +46,7 @@ impl Context {
     }
 
     /// Returns the first failure, if any, and prints the others as warnings.
-    pub(crate) fn conclude(&mut self, failures: Vec<Error>) -> Result<(), Error> {
+    pub(crate) fn report_failures(&mut self, failures: Vec<Error>) -> Result<(), Error> {
         let mut failures = failures.into_iter();
         let Some(first) = failures.next() else { return Ok(()) };
         for other in failures {

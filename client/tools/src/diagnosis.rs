@@ -5,7 +5,7 @@
 
 use std::{net::ToSocketAddrs as _, time::Duration};
 
-use client::{Admin, Cluster, ClusterOptions, Doors, Endpoint};
+use client::{Admin, Cluster, ClusterOptions, Endpoint, Env};
 use controller::blocking;
 use futures_util::{
     FutureExt as _,
@@ -72,7 +72,7 @@ pub(crate) async fn connect_to(endpoint: &Endpoint, limit: Duration) -> Result<C
         allow_auto_topic_creation: false,
         ..ClusterOptions::default()
     };
-    match timeout(limit, Cluster::connect(Doors::system(), vec![endpoint.clone()], options)).await {
+    match timeout(limit, Cluster::connect(Env::system(), vec![endpoint.clone()], options)).await {
         Ok(Ok(cluster)) => Ok(cluster),
         Ok(Err(error)) if is_dns_failure(&error) => Err(format!("DNS error: {error}")),
         Ok(Err(error)) => Err(error.to_string()),

@@ -6,14 +6,14 @@ use std::{fmt, ops::Range};
 
 /// A syntax error and its position in the text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) struct Mistake {
+pub(crate) struct SyntaxError {
     text: String,
     /// A byte range on character boundaries.
     at: Range<usize>,
     message: String,
 }
 
-impl Mistake {
+impl SyntaxError {
     /// Creates an error for a range of `text`. The range is clamped to the text.
     pub(crate) fn new(text: &str, at: Range<usize>, message: impl Into<String>) -> Self {
         let (start, end) = (at.start.min(text.len()), at.end.min(text.len()));
@@ -21,10 +21,10 @@ impl Mistake {
     }
 }
 
-impl fmt::Display for Mistake {
+impl fmt::Display for SyntaxError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let columns = |range: Range<usize>| self.text.get(range).unwrap_or("").chars().count();
-        let (before, under) = (columns(0..self.at.start), columns(self.at.clone()).max(1));
+        let (before, width) = (columns(0..self.at.start), columns(self.at.clone()).max(1));
         // A line break in the text would misalign the marker below it.
         let text = self.text.replace(char::is_control, " ");
         write!(f, "{}", self.message)?;
@@ -32,17 +32,17 @@ impl fmt::Display for Mistake {
             return Ok(());
         }
         writeln!(f, "\n  {text}")?;
-        write!(f, "  {:before$}{:^<under$}", "", "")
+        write!(f, "  {:before$}{:^<width$}", "", "")
     }
 }
 
 /// Replaces the escapes in a text with their bytes.
-pub(crate) fn unescape(text: &str) -> Result<Vec<u8>, Mistake> {
+pub(crate) fn unescape(text: &str) -> Result<Vec<u8>, SyntaxError> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut at = 0;
     while at < text.len() {
         if text.as_bytes()[at] == b'\\' {
-            let (byte, length) = escape(text, at)?;
+            let (byte, length) = parse_escape(text, at)?;
             bytes.push(byte);
             at += length;
         } else {
@@ -54,11 +54,11 @@ pub(crate) fn unescape(text: &str) -> Result<Vec<u8>, Mistake> {
 }
 
 /// Parses the escape whose backslash is at `at`. Returns its byte and its length in the text.
-pub(crate) fn escape(text: &str, at: usize) -> Result<(u8, usize), Mistake> {
+pub(crate) fn parse_escape(text: &str, at: usize) -> Result<(u8, usize), SyntaxError> {
     let rest = &text[at..];
-    let mistake = |length: usize, message: String| Mistake::new(text, at..at + length, message);
+    let error = |length: usize, message: String| SyntaxError::new(text, at..at + length, message);
     let Some(letter) = rest.chars().nth(1) else {
-        return Err(mistake(1, r"incomplete escape; use \\ for a backslash".to_owned()));
+        return Err(error(1, r"incomplete escape; use \\ for a backslash".to_owned()));
     };
     let byte = match letter {
         'n' => b'\n',
@@ -70,12 +70,13 @@ pub(crate) fn escape(text: &str, at: usize) -> Result<(u8, usize), Mistake> {
             let digits =
                 rest.get(2..4).filter(|digits| digits.bytes().all(|b| b.is_ascii_hexdigit()));
             let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-            let none = || mistake(2, r"\x needs two hexadecimal digits, as in \x1f".to_owned());
-            return Ok((byte.ok_or_else(none)?, 4));
+            let invalid_hex =
+                || error(2, r"\x needs two hexadecimal digits, as in \x1f".to_owned());
+            return Ok((byte.ok_or_else(invalid_hex)?, 4));
         }
         other => {
             let message = format!(r"unknown escape \{other}; supported: \n \r \t \0 \xNN \\");
-            return Err(mistake(1 + other.len_utf8(), message));
+            return Err(error(1 + other.len_utf8(), message));
         }
     };
     Ok((byte, 2))
@@ -107,8 +108,8 @@ mod tests {
     proptest! {
         #[test]
         fn unescape_never_panics(text in r"[\\nxtü0-9]*|.*") {
-            if let Err(mistake) = unescape(&text) {
-                prop_assert!(mistake.to_string().ends_with('^'));
+            if let Err(error) = unescape(&text) {
+                prop_assert!(error.to_string().ends_with('^'));
             }
         }
 

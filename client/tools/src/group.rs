@@ -9,7 +9,8 @@ use clap::{Args, Subcommand};
 use client::Admin;
 use protocol::{ErrorCode, GroupId};
 
-use crate::{Context, Error, near_miss::nearest, output::unless_closed};
+use crate::{Context, Error, output::ignore_broken_pipe};
+use metadata::near_miss::nearest;
 
 #[derive(Debug, Args)]
 pub struct Group {
@@ -45,7 +46,7 @@ impl Group {
                 Action::Delete(delete) => delete.run(context).await,
             }
         };
-        unless_closed(connect.within(command).await)
+        ignore_broken_pipe(connect.within(command).await)
     }
 }
 
@@ -58,7 +59,7 @@ async fn explain(admin: &Admin, group: &GroupId, error: client::Error) -> Error 
             let Ok(groups) = admin.list_groups().await else { return missing };
             let names = groups.iter().map(|group| group.group_id.as_str());
             missing.with_tip(match nearest(group.as_str(), names) {
-                Some(meant) => format!("did you mean {meant}?"),
+                Some(suggestion) => format!("did you mean {suggestion}?"),
                 None => "`ottla group list` lists the groups".to_owned(),
             })
         }
@@ -66,12 +67,12 @@ async fn explain(admin: &Admin, group: &GroupId, error: client::Error) -> Error 
         // `UNKNOWN_MEMBER_ID`.
         Some(ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup) => {
             let tip = format!("stop its members first: `ottla group describe {group}` shows them");
-            let refusal = client::Error::Answer {
+            let non_empty = client::Error::Answer {
                 subject: format!("group {group}").into(),
                 code: ErrorCode::NonEmptyGroup,
                 message: None,
             };
-            Error::from(refusal).with_tip(tip)
+            Error::from(non_empty).with_tip(tip)
         }
         _ => error.into(),
     }

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::{
     Context, Error,
-    output::{Output, unless_closed},
+    output::{Output, ignore_broken_pipe},
 };
 
 /// The results of one command for several resources of one kind.
@@ -30,19 +30,24 @@ struct Outcome {
 }
 
 impl Outcomes {
-    pub(crate) fn of(kind: &'static str) -> Self {
+    pub(crate) fn new(kind: &'static str) -> Self {
         Self { kind, lines: String::new(), outcomes: Vec::new(), failures: Vec::new() }
     }
 
     /// Records a success: `line` for text output, and `outcome` for JSON.
-    pub(crate) fn good(&mut self, name: &impl fmt::Display, line: String, outcome: &'static str) {
+    pub(crate) fn success(
+        &mut self,
+        name: &impl fmt::Display,
+        line: String,
+        outcome: &'static str,
+    ) {
         self.lines.push_str(&line);
         self.lines.push('\n');
         self.push(name, outcome, None);
     }
 
     /// Records a failure.
-    pub(crate) fn bad(&mut self, name: &impl fmt::Display, error: Error) {
+    pub(crate) fn failure(&mut self, name: &impl fmt::Display, error: Error) {
         self.push(name, "failed", Some(error.to_string()));
         self.failures.push(error);
     }
@@ -53,9 +58,9 @@ impl Outcomes {
     }
 
     /// Prints all results, and returns the first failure.
-    pub(crate) fn conclude(self, mut context: Context, output: &Output) -> Result<(), Error> {
+    pub(crate) fn finish(self, mut context: Context, output: &Output) -> Result<(), Error> {
         let printed = output.print_text(&mut *context.output, &self.outcomes, |_| self.lines);
-        unless_closed(printed)?;
-        context.conclude(self.failures)
+        ignore_broken_pipe(printed)?;
+        context.report_failures(self.failures)
     }
 }

@@ -100,7 +100,7 @@ pub(crate) fn ids_cell(ids: &[i32]) -> String {
 }
 
 /// Treats a closed output pipe as success, because a reader such as `head` may stop early.
-pub(crate) fn unless_closed(result: Result<(), Error>) -> Result<(), Error> {
+pub(crate) fn ignore_broken_pipe(result: Result<(), Error>) -> Result<(), Error> {
     match result {
         Err(Error::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         other => other,
@@ -123,8 +123,8 @@ mod tests {
     #[test]
     fn broken_pipe_is_not_a_failure() {
         let closed = io::Error::from(io::ErrorKind::BrokenPipe);
-        assert!(unless_closed(Err(Error::Output(closed))).is_ok());
+        assert!(ignore_broken_pipe(Err(Error::Output(closed))).is_ok());
         let full = io::Error::from(io::ErrorKind::StorageFull);
-        assert!(unless_closed(Err(Error::Output(full))).is_err());
+        assert!(ignore_broken_pipe(Err(Error::Output(full))).is_err());
     }
 }

@@ -11,19 +11,19 @@ mod e2e;
 mod files;
 mod generator;
 mod latencies;
-mod measured;
 mod options;
+mod pacer;
 mod payload;
 mod produce;
+mod produce_stats;
 mod report;
 mod schedule;
 mod tally;
-mod turns;
 mod watch;
 
 use clap::{Args, Subcommand};
 
-use crate::{Context, Error, output::unless_closed};
+use crate::{Context, Error, output::ignore_broken_pipe};
 
 #[derive(Debug, Args)]
 pub struct Perf {
@@ -45,7 +45,7 @@ enum Load {
 
 impl Perf {
     pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
-        unless_closed(match self.load {
+        ignore_broken_pipe(match self.load {
             Load::Produce(produce) => Box::pin(produce.run(context)).await,
             Load::Consume(consume) => Box::pin(consume.run(context)).await,
             Load::E2e(e2e) => Box::pin(e2e.run(context)).await,

@@ -2,13 +2,13 @@
 
 mod input;
 mod pace;
-mod recipe;
+mod record_builder;
 mod report;
 
 use std::{future, mem, path::PathBuf};
 
 use clap::Args;
-use client::{Admin, Cluster, Producer, producer::Sent};
+use client::{Admin, Cluster, Producer, producer::DeliveryFuture};
 use futures_util::future::{BoxFuture, try_join};
 use protocol::{PartitionIndex, TopicName};
 use tokio::{
@@ -20,12 +20,12 @@ use tokio::{
 use self::{
     input::{Block, Framing, Input},
     pace::{Pace, Rate},
-    recipe::{Recipe, RecipeOptions, some_bytes},
+    record_builder::{RecordBuilder, RecordOptions, parse_separator},
     report::Report,
 };
 use crate::{
-    Context, Error, advice::on_unknown_topic, connect::Connect, consume::no_such_partition,
-    output::Output, progress::Progress, sending::Sending,
+    Context, Error, advice::explain_unknown_topic, connect::Connect, consume::no_such_partition,
+    output::Output, producer_flags::ProducerFlags, progress::Progress,
 };
 
 /// Sending pauses while this many records await their acknowledgement.
@@ -51,7 +51,7 @@ pub struct Produce {
     #[arg(long, conflicts_with = "delimiter")]
     whole_file: bool,
     /// Record delimiter, instead of a newline: text, \t, \0, \xNN.
-    #[arg(long, short = 'D', value_parser = some_bytes)]
+    #[arg(long, short = 'D', value_parser = parse_separator)]
     delimiter: Option<bytes::Bytes>,
     /// Maximum records per second (500 or 500/s), minute (30/m) or hour (6/h).
     #[arg(long, value_name = "N/s")]
@@ -64,9 +64,9 @@ pub struct Produce {
     #[arg(long, short)]
     verbose: bool,
     #[command(flatten)]
-    recipe: RecipeOptions,
+    recipe: RecordOptions,
     #[command(flatten)]
-    sending: Sending,
+    sending: ProducerFlags,
 }
 
 const EXAMPLES: &str = r"Examples:
@@ -82,11 +82,11 @@ impl Produce {
         let (topic, files) = self.topic_and_files();
         let input = Input::new(&files, self.framing(), options.request_bytes_max);
         let size = input.size_in_bytes()?;
-        let recipe = self.recipe.recipe(topic.clone());
+        let builder = self.recipe.builder(topic.clone());
         let stop = mem::replace(&mut context.stop, Box::pin(future::pending()));
         let mut report = Report::new(&mut context, &self.output, self.verbose);
         // No progress bar for input of unknown size, which may be typed at the terminal.
-        let progress = size.filter(|_| report.leaves_terminal_alone());
+        let progress = size.filter(|_| report.allows_progress_bar());
         let progress = progress.map(|size| Progress::of_bytes(Some(size), "sending"));
 
         let (sent, unacknowledged) = mpsc::channel(UNACKNOWLEDGED_MAX);
@@ -100,16 +100,16 @@ impl Produce {
             let cluster = self.connect.within(start).await?;
             let producer = producer.insert(Producer::new(cluster, options));
             let pace = Pace::new(self.rate, Instant::now());
-            send_all(producer, input.read(), &recipe, pace, sent, progress).await
+            send_all(producer, input.read(), &builder, pace, sent, progress).await
         };
         // Records that were read before an error are still sent and awaited.
         let sending = async { Ok(unless_stopped(stop, sending).await) };
-        let settling = settle(unacknowledged, &mut report);
-        let (is_whole, ()) = Box::pin(try_join(sending, settling)).await?;
-        if is_whole.is_ok() || !report.is_empty() {
+        let awaiting = await_deliveries(unacknowledged, &mut report);
+        let (is_complete, ()) = Box::pin(try_join(sending, awaiting)).await?;
+        if is_complete.is_ok() || !report.is_empty() {
             report.finish(&topic)?;
         }
-        if is_whole? { Ok(()) } else { Err(Error::Interrupted) }
+        if is_complete? { Ok(()) } else { Err(Error::Interrupted) }
     }
 
     fn topic_and_files(&self) -> (TopicName, Vec<PathBuf>) {
@@ -139,7 +139,7 @@ impl Produce {
             Ok(topic) => topic,
             Err(error) => {
                 let admin = Admin::new(cluster.clone());
-                return Err(on_unknown_topic(&admin, name, error).await);
+                return Err(explain_unknown_topic(&admin, name, error).await);
             }
         };
         let partition = self.recipe.partition.map(PartitionIndex);
@@ -153,21 +153,21 @@ impl Produce {
 /// Runs a future until the stop signal. Returns whether it completed.
 async fn unless_stopped(
     mut stop: BoxFuture<'static, ()>,
-    doing: impl Future<Output = Result<(), Error>>,
+    work: impl Future<Output = Result<(), Error>>,
 ) -> Result<bool, Error> {
     select! {
         biased;
         () = &mut stop => Ok(false),
-        done = doing => done.map(|()| true),
+        result = work => result.map(|()| true),
     }
 }
 
 async fn send_all(
     producer: &Producer,
     mut input: Receiver<Result<Block, Error>>,
-    recipe: &Recipe,
+    builder: &RecordBuilder,
     mut pace: Pace,
-    sent: Sender<Sent>,
+    sent: Sender<DeliveryFuture>,
     progress: Option<Progress>,
 ) -> Result<(), Error> {
     loop {
@@ -179,8 +179,8 @@ async fn send_all(
             pace.next().await;
             // Reserve the slot first, so that every queued record is awaited. The channel is closed
             // only if an earlier delivery failed, and the caller reports that error.
-            let Ok(room) = sent.reserve().await else { return Ok(()) };
-            room.send(producer.queue(recipe.record(record)).await?);
+            let Ok(permit) = sent.reserve().await else { return Ok(()) };
+            permit.send(producer.queue(builder.record(record)).await?);
         }
         if let Some(progress) = &progress {
             progress.advance(bytes);
@@ -189,7 +189,10 @@ async fn send_all(
 }
 
 /// Waits for the acknowledgements in record order.
-async fn settle(mut unacknowledged: Receiver<Sent>, report: &mut Report<'_>) -> Result<(), Error> {
+async fn await_deliveries(
+    mut unacknowledged: Receiver<DeliveryFuture>,
+    report: &mut Report<'_>,
+) -> Result<(), Error> {
     while let Some(sent) = report.wait(unacknowledged.recv()).await? {
         let delivery = report.wait(sent.delivery()).await??;
         report.delivered(&delivery)?;

@@ -8,7 +8,7 @@ use std::{borrow::Cow, time::Duration};
 use indicatif::{ProgressBar, ProgressStyle};
 
 /// The spinner's redraw interval.
-const TURN: Duration = Duration::from_millis(120);
+const TICK_INTERVAL: Duration = Duration::from_millis(120);
 
 /// A progress indicator, cleared on drop.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ impl Progress {
     /// A spinner, for work of unknown length.
     pub(crate) fn spinner(message: impl Into<Cow<'static, str>>) -> Self {
         let bar = ProgressBar::new_spinner().with_message(message);
-        bar.enable_steady_tick(TURN);
+        bar.enable_steady_tick(TICK_INTERVAL);
         Self { bar }
     }
 
@@ -34,7 +34,7 @@ impl Progress {
         let bar = total.map_or_else(ProgressBar::no_length, ProgressBar::new);
         let bar = bar.with_style(style.progress_chars("=> ")).with_message(message);
         if total.is_none() {
-            bar.enable_steady_tick(TURN);
+            bar.enable_steady_tick(TICK_INTERVAL);
         }
         Self { bar }
     }
@@ -45,7 +45,7 @@ impl Progress {
     }
 
     /// Replaces the message.
-    pub(crate) fn say(&self, message: impl Into<Cow<'static, str>>) {
+    pub(crate) fn set_message(&self, message: impl Into<Cow<'static, str>>) {
         self.bar.set_message(message);
     }
 }
@@ -66,6 +66,6 @@ mod tests {
             Progress::of_bytes(total, "reading").advance(1);
         }
         let progress = Progress::spinner("waiting");
-        progress.say("still waiting");
+        progress.set_message("still waiting");
     }
 }

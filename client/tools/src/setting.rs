@@ -65,11 +65,11 @@ mod tests {
 
     #[test]
     fn brackets_keep_a_list_together() {
-        let own = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-        assert_eq!(pairs("a=1,b=2"), [own("a", "1"), own("b", "2")]);
+        let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
+        assert_eq!(pairs("a=1,b=2"), [pair("a", "1"), pair("b", "2")]);
         assert_eq!(
             pairs("cleanup.policy=[compact,delete],a="),
-            [own("cleanup.policy", "compact,delete"), own("a", "")]
+            [pair("cleanup.policy", "compact,delete"), pair("a", "")]
         );
         assert!(settings("a=1,b").is_err());
     }

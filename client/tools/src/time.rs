@@ -98,7 +98,7 @@ fn date_and_time(text: &str) -> Option<i64> {
         Some(at) => (&text[..at], &text[at + 1..]),
         None => (text, "00:00"),
     };
-    let (time, offset_minutes) = without_zone(time)?;
+    let (time, offset_minutes) = split_utc_offset(time)?;
     let local = parse_date(date)?.to_datetime(parse_time(time)?);
     let millis = i64::try_from(local.duration_since(EPOCH).as_millis()).ok()?;
     Some(millis - offset_minutes * 60 * 1000)
@@ -122,7 +122,7 @@ pub(crate) fn rfc3339(millis: i64) -> String {
 }
 
 /// Splits off the UTC offset, and returns it in minutes.
-fn without_zone(time: &str) -> Option<(&str, i64)> {
+fn split_utc_offset(time: &str) -> Option<(&str, i64)> {
     if let Some(time) = time.strip_suffix(['Z', 'z']) {
         return Some((time, 0));
     }

@@ -8,7 +8,7 @@ mod list;
 
 use clap::{Args, Subcommand};
 
-use crate::{Context, Error, output::unless_closed};
+use crate::{Context, Error, output::ignore_broken_pipe};
 
 #[derive(Debug, Args)]
 pub struct Topic {
@@ -48,6 +48,6 @@ impl Topic {
                 Action::Delete(delete) => delete.run(context).await,
             }
         };
-        unless_closed(connect.within(command).await)
+        ignore_broken_pipe(connect.within(command).await)
     }
 }

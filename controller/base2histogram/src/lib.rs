@@ -57,7 +57,7 @@ impl<T> Histogram<T> {
         for (bucket, count) in self.counts.iter().enumerate() {
             seen += count;
             if seen >= rank {
-                return least(bucket);
+                return lower_bound(bucket);
             }
         }
         0
@@ -74,7 +74,7 @@ fn bucket(value: u64) -> usize {
     (u64::BITS - value.leading_zeros()) as usize
 }
 
-fn least(bucket: usize) -> u64 {
+fn lower_bound(bucket: usize) -> u64 {
     bucket.checked_sub(1).map_or(0, |exponent| 1 << exponent)
 }
 

@@ -30,7 +30,7 @@ mod new_partitions;
 mod producer_ids;
 mod registration;
 
-pub use elect_leaders::BALANCED_AT_ONCE_MAX;
+pub use elect_leaders::ELECTIONS_PER_ROUND_MAX;
 pub use features::{FeatureUpdate, UpgradeType};
 pub use full_log_dirs::FullLogDirs;
 
@@ -132,7 +132,7 @@ impl From<InvalidConfig> for Refusal {
 impl ClusterImage {
     /// Returns `reason` if the finalised `metadata.version` can encode it, and the default
     /// otherwise.
-    fn expressible(&self, reason: FenceReason) -> FenceReason {
+    fn encodable_fence_reason(&self, reason: FenceReason) -> FenceReason {
         if self.metadata_version() >= MetadataVersion::FENCE_REASONS {
             reason
         } else {
@@ -145,7 +145,7 @@ impl ClusterImage {
     /// # Errors
     /// `STALE_BROKER_EPOCH` if the broker is unregistered or has another epoch, which means that
     /// the sender has been replaced.
-    fn registration(
+    fn check_broker_epoch(
         &self,
         id: BrokerId,
         epoch: BrokerEpoch,

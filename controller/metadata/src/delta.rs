@@ -122,11 +122,11 @@ fn changed_partitions(
     newer: &Topic,
 ) -> BTreeMap<PartitionIndex, PartitionDelta> {
     let older = older.map(|older| older.shared()).unwrap_or_default();
-    let pair = |(place, newer): (usize, &Arc<Partition>)| {
-        let older = older.get(place);
+    let pair = |(position, newer): (usize, &Arc<Partition>)| {
+        let older = older.get(position);
         let is_same = older.is_some_and(|older| Arc::ptr_eq(older, newer) || older == newer);
         (!is_same).then(|| {
-            let index = i32::try_from(place).expect("partition indexes fit in an i32");
+            let index = i32::try_from(position).expect("partition indexes fit in an i32");
             let change = PartitionDelta { older: older.cloned(), newer: Arc::clone(newer) };
             (PartitionIndex(index), change)
         })

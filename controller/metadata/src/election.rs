@@ -23,32 +23,34 @@ use crate::{
 
 /// An event that can change the leader, ISR or ELR of partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Turn {
+pub(crate) enum ElectionTrigger {
     /// The broker was fenced, is in controlled shutdown, or restarted cleanly. Its log is assumed
     /// to have all acknowledged records; its next registration reveals an unclean shutdown.
-    Out(BrokerId),
+    BrokerInactive(BrokerId),
     /// The broker shut down uncleanly or was unregistered, so its log may lack acknowledged
     /// records.
-    OutUncleanly(BrokerId),
+    UncleanShutdown(BrokerId),
     /// The broker was unfenced.
-    In(BrokerId),
+    BrokerUnfenced(BrokerId),
     /// The broker lost these log directories and the replicas in them.
-    LoseDirectories(BrokerId, BTreeSet<DirectoryId>),
+    DirectoriesLost(BrokerId, BTreeSet<DirectoryId>),
     /// No broker changed state, but the configuration or a replica's directory may have changed.
-    Rules,
+    Reevaluate,
 }
 
-impl Turn {
+impl ElectionTrigger {
     /// Whether this trigger can change the partition.
-    fn concerns(&self, partition: &Partition) -> bool {
+    fn affects(&self, partition: &Partition) -> bool {
         match self {
-            Self::Out(id) => partition.isr.contains(id),
-            Self::In(id) => partition.leader.is_none() && partition.replicas.contains(id),
-            Self::OutUncleanly(id) => partition.isr.contains(id) || partition.elr.contains(id),
-            Self::LoseDirectories(id, lost) => {
+            Self::BrokerInactive(id) => partition.isr.contains(id),
+            Self::BrokerUnfenced(id) => {
+                partition.leader.is_none() && partition.replicas.contains(id)
+            }
+            Self::UncleanShutdown(id) => partition.isr.contains(id) || partition.elr.contains(id),
+            Self::DirectoriesLost(id, lost) => {
                 partition.directory(*id).is_some_and(|directory| lost.contains(&directory))
             }
-            Self::Rules => partition.leader.is_none() || !partition.elr.is_empty(),
+            Self::Reevaluate => partition.leader.is_none() || !partition.elr.is_empty(),
         }
     }
 
@@ -57,30 +59,34 @@ impl Turn {
         let Some(broker) = brokers.get(id) else { return false };
         let directory = partition.directory(id).unwrap_or_default();
         let is_active = match self {
-            Self::Out(out) | Self::OutUncleanly(out) | Self::LoseDirectories(out, _)
+            Self::BrokerInactive(out)
+            | Self::UncleanShutdown(out)
+            | Self::DirectoriesLost(out, _)
                 if *out == id =>
             {
                 false
             }
-            Self::In(back) if *back == id => true,
+            Self::BrokerUnfenced(back) if *back == id => true,
             _ => broker.is_active(),
         };
         is_active && broker.has_online(directory)
     }
 
     /// The broker that leaves the ISR.
-    fn leaver(&self) -> Option<BrokerId> {
+    fn removed_from_isr(&self) -> Option<BrokerId> {
         match self {
-            Self::Out(id) | Self::OutUncleanly(id) | Self::LoseDirectories(id, _) => Some(*id),
-            Self::In(_) | Self::Rules => None,
+            Self::BrokerInactive(id) | Self::UncleanShutdown(id) | Self::DirectoriesLost(id, _) => {
+                Some(*id)
+            }
+            Self::BrokerUnfenced(_) | Self::Reevaluate => None,
         }
     }
 
     /// The broker that is also excluded from the ELR.
-    fn loser(&self) -> Option<BrokerId> {
+    fn excluded_from_elr(&self) -> Option<BrokerId> {
         match self {
-            Self::OutUncleanly(id) | Self::LoseDirectories(id, _) => Some(*id),
-            Self::Out(_) | Self::In(_) | Self::Rules => None,
+            Self::UncleanShutdown(id) | Self::DirectoriesLost(id, _) => Some(*id),
+            Self::BrokerInactive(_) | Self::BrokerUnfenced(_) | Self::Reevaluate => None,
         }
     }
 }
@@ -89,23 +95,26 @@ impl ClusterImage {
     /// The partition change records that a trigger causes.
     pub(crate) fn partition_changes(
         &self,
-        turn: &Turn,
+        trigger: &ElectionTrigger,
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
-        self.topics().iter().flat_map(|topic| self.topic_changes(topic, turn, settings)).collect()
+        self.topics()
+            .iter()
+            .flat_map(|topic| self.topic_changes(topic, trigger, settings))
+            .collect()
     }
 
     /// The partition change records of several triggers. Each trigger sees the changes of the
     /// earlier ones.
-    pub(crate) fn partition_changes_in_turn(
+    pub(crate) fn partition_changes_in_order(
         &self,
-        turns: &[Turn],
+        triggers: &[ElectionTrigger],
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
         let mut image = self.clone();
         let mut records = Vec::new();
-        for turn in turns {
-            let changes = image.partition_changes(turn, settings);
+        for trigger in triggers {
+            let changes = image.partition_changes(trigger, settings);
             changes.iter().for_each(|change| image.replay(change));
             records.extend(changes);
         }
@@ -115,22 +124,24 @@ impl ClusterImage {
     fn topic_changes(
         &self,
         topic: &Topic,
-        turn: &Turn,
+        trigger: &ElectionTrigger,
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
-        let mut concerned =
-            topic.partitions().filter(|(_, partition)| turn.concerns(partition)).peekable();
-        if concerned.peek().is_none() {
+        let mut affected =
+            topic.partitions().filter(|(_, partition)| trigger.affects(partition)).peekable();
+        if affected.peek().is_none() {
             return Vec::new();
         }
         let config = self.topic_config(topic, settings);
-        concerned
+        affected
             .flat_map(|(index, partition)| {
                 let elect = |partition: &Partition| {
-                    let may_lead = |id| turn.may_lead(self.brokers(), partition, id);
-                    let isr = without(&partition.isr, turn.leaver());
+                    let may_lead = |id| trigger.may_lead(self.brokers(), partition, id);
+                    let isr = without(&partition.isr, trigger.removed_from_isr());
                     let election = Election::new(partition, &config, &may_lead);
-                    election.hold(isr, turn.loser()).into_record(topic.id, index, partition)
+                    election
+                        .elect_leader(isr, trigger.excluded_from_elr())
+                        .into_record(topic.id, index, partition)
                 };
                 let first = elect(partition);
                 // If that change emptied the ISR and ELR, a second election can now pick the last
@@ -165,7 +176,7 @@ pub(crate) struct Election<'a> {
 
 /// The partition state that an election produces.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Outcome {
+pub(crate) struct ElectionResult {
     isr: Vec<BrokerId>,
     elr: Vec<BrokerId>,
     last_known_elr: Vec<BrokerId>,
@@ -189,11 +200,11 @@ impl<'a> Election<'a> {
     }
 
     /// Elects the preferred (first) replica, if it is in the ISR and may lead.
-    pub(crate) fn prefer(&self) -> Option<Outcome> {
+    pub(crate) fn elect_preferred(&self) -> Option<ElectionResult> {
         let partition = self.partition;
         let preferred = *partition.replicas.first()?;
         let may_lead = partition.isr.contains(&preferred) && (self.may_lead)(preferred);
-        may_lead.then(|| Outcome {
+        may_lead.then(|| ElectionResult {
             isr: partition.isr.clone(),
             elr: partition.elr.clone(),
             last_known_elr: partition.last_known_elr.clone(),
@@ -203,37 +214,41 @@ impl<'a> Election<'a> {
     }
 
     /// Elects a leader, given the new ISR and the broker to exclude from the ELR, if any.
-    pub(crate) fn hold(&self, isr: Vec<BrokerId>, loser: Option<BrokerId>) -> Outcome {
+    pub(crate) fn elect_leader(
+        &self,
+        isr: Vec<BrokerId>,
+        excluded_from_elr: Option<BrokerId>,
+    ) -> ElectionResult {
         let partition = self.partition;
-        let mut outcome = Outcome {
-            elr: self.eligible(&isr, loser),
+        let mut outcome = ElectionResult {
+            elr: self.compute_elr(&isr, excluded_from_elr),
             isr,
             last_known_elr: partition.last_known_elr.clone(),
             leader: None,
             leader_recovery_state: partition.leader_recovery_state,
         };
-        if let Some(leader) = self.among(&outcome.isr) {
+        if let Some(leader) = self.pick_leader(&outcome.isr) {
             outcome.leader = Some(leader);
-        } else if let Some(leader) = self.among(&outcome.elr) {
+        } else if let Some(leader) = self.pick_leader(&outcome.elr) {
             // An ELR member has all committed records, but may lack the uncommitted ones of the ISR
             // members, so they move to the ELR.
             outcome.elr.append(&mut outcome.isr);
             outcome.elr.retain(|replica| *replica != leader);
             outcome.isr = vec![leader];
             outcome.leader = Some(leader);
-        } else if let Some(leader) = self.last_resort(&outcome) {
+        } else if let Some(leader) = self.pick_unclean_leader(&outcome) {
             outcome.isr = vec![leader];
             outcome.elr.clear();
             outcome.leader = Some(leader);
             outcome.leader_recovery_state = LeaderRecoveryState::Recovering;
         }
-        self.settle(&mut outcome);
+        self.finish(&mut outcome);
         outcome
     }
 
     /// Picks the current leader if it is a candidate and may lead, and otherwise the first such
     /// replica in preference order.
-    fn among(&self, candidates: &[BrokerId]) -> Option<BrokerId> {
+    fn pick_leader(&self, candidates: &[BrokerId]) -> Option<BrokerId> {
         let may_lead = |id: &BrokerId| candidates.contains(id) && (self.may_lead)(*id);
         let leader = self.partition.leader.filter(may_lead);
         leader.or_else(|| self.partition.replicas.iter().copied().find(may_lead))
@@ -241,35 +256,37 @@ impl<'a> Election<'a> {
 
     /// Picks a leader that may lack acknowledged records: the last known leader if ISR and ELR are
     /// empty, or any available replica if unclean election is allowed.
-    fn last_resort(&self, outcome: &Outcome) -> Option<BrokerId> {
+    fn pick_unclean_leader(&self, outcome: &ElectionResult) -> Option<BrokerId> {
         // Use the state before this change. A single record that both elects a leader and clears
         // the ELR would be classified as an unclean election by `ElectionKind`.
         let Partition { leader, isr, elr, .. } = self.partition;
-        let nobody_has_more = leader.is_none() && isr.is_empty() && elr.is_empty();
+        let no_clean_candidate = leader.is_none() && isr.is_empty() && elr.is_empty();
         let last_known = outcome.last_known_elr.first().copied();
-        let last_known = last_known.filter(|id| nobody_has_more && (self.may_lead)(*id));
+        let last_known = last_known.filter(|id| no_clean_candidate && (self.may_lead)(*id));
         // `last_known_elr` comes first, because it ranks a replica with an empty log last.
-        let anybody = || {
+        let any_replica = || {
             let candidates = outcome.last_known_elr.iter().chain(&self.partition.replicas);
             candidates.copied().find(|id| (self.may_lead)(*id))
         };
         last_known.or_else(|| {
-            if self.unclean || bug!(UncleanElectionWhileDisabled) { anybody() } else { None }
+            if self.unclean || bug!(UncleanElectionWhileDisabled) { any_replica() } else { None }
         })
     }
 
     /// Computes the new ELR: the former ISR and ELR members outside the new ISR. They have all
     /// committed records as long as the ISR is below the minimum, because nothing is committed
     /// then.
-    fn eligible(&self, isr: &[BrokerId], loser: Option<BrokerId>) -> Vec<BrokerId> {
+    fn compute_elr(&self, isr: &[BrokerId], excluded_from_elr: Option<BrokerId>) -> Vec<BrokerId> {
         if isr.len() >= self.min_insync_replicas
             || (bug!(LastReplicaCommitsAlone) && !isr.is_empty())
         {
             return Vec::new();
         }
         let candidates = self.partition.elr.iter().chain(&self.partition.isr);
-        let mut eligible: Vec<_> =
-            candidates.filter(|id| !isr.contains(id) && Some(**id) != loser).copied().collect();
+        let mut eligible: Vec<_> = candidates
+            .filter(|id| !isr.contains(id) && Some(**id) != excluded_from_elr)
+            .copied()
+            .collect();
         eligible.sort();
         eligible.dedup();
         eligible
@@ -277,7 +294,7 @@ impl<'a> Election<'a> {
 
     /// Clears the ELR and `last_known_elr` if the ISR meets the minimum, and records the last known
     /// leader if the ISR is empty.
-    fn settle(&self, outcome: &mut Outcome) {
+    fn finish(&self, outcome: &mut ElectionResult) {
         if outcome.isr.len() >= self.min_insync_replicas {
             outcome.elr.clear();
             outcome.last_known_elr.clear();
@@ -288,16 +305,16 @@ impl<'a> Election<'a> {
         // records until now.
         if outcome.isr.is_empty() {
             let Partition { leader, isr, elr, .. } = self.partition;
-            let was_last = || isr.first().or_else(|| elr.first()).copied();
+            let last_member = || isr.first().or_else(|| elr.first()).copied();
             let is_known = !outcome.last_known_elr.is_empty();
-            if let Some(last) = leader.or_else(|| if is_known { None } else { was_last() }) {
+            if let Some(last) = leader.or_else(|| if is_known { None } else { last_member() }) {
                 outcome.last_known_elr = vec![last];
             }
         }
     }
 }
 
-impl Outcome {
+impl ElectionResult {
     /// Converts the result to a change record, or `None` if nothing changes.
     pub(crate) fn into_record(
         self,
@@ -321,8 +338,8 @@ impl Outcome {
     }
 }
 
-fn without(ids: &[BrokerId], leaver: Option<BrokerId>) -> Vec<BrokerId> {
-    ids.iter().copied().filter(|id| Some(*id) != leaver).collect()
+fn without(ids: &[BrokerId], removed: Option<BrokerId>) -> Vec<BrokerId> {
+    ids.iter().copied().filter(|id| Some(*id) != removed).collect()
 }
 
 #[cfg(test)]

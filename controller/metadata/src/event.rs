@@ -21,7 +21,7 @@ pub enum Event {
     /// A broker was fenced for this reason.
     Fenced(BrokerId, FenceReason),
     /// A broker started a controlled shutdown, and its leaderships move to other brokers.
-    Leaving(BrokerId),
+    ControlledShutdown(BrokerId),
     /// A broker lost this number of log directories, and the replicas in them.
     LostDirectories(BrokerId, usize),
     /// A broker was permanently removed.
@@ -63,7 +63,7 @@ impl ClusterImage {
             });
         }
         if record.in_controlled_shutdown == Some(true) && !before.in_controlled_shutdown {
-            return Some(Event::Leaving(id));
+            return Some(Event::ControlledShutdown(id));
         }
         let online = record.log_dirs.as_ref()?;
         let lost = before.log_dirs.iter().filter(|dir| !online.contains(dir)).count();
@@ -74,10 +74,10 @@ impl ClusterImage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Candidacy, record::RegisterBrokerRecord, test_cluster::TestCluster};
+    use crate::{ElectionKind, record::RegisterBrokerRecord, test_cluster::TestCluster};
 
     /// Commits the records in order, and returns their events.
-    fn told(cluster: &mut TestCluster, records: &[MetadataRecord]) -> Vec<Event> {
+    fn commit_and_collect(cluster: &mut TestCluster, records: &[MetadataRecord]) -> Vec<Event> {
         let mut image = cluster.image.clone();
         let mut events = Vec::new();
         for record in records {
@@ -91,12 +91,12 @@ mod tests {
     fn fence(cluster: &mut TestCluster, id: i32, reason: FenceReason) -> Vec<Event> {
         let (id, epoch) = (BrokerId(id), cluster.epoch(id));
         let records = cluster.image.fence_broker(id, epoch, reason, &cluster.settings).records;
-        told(cluster, &records)
+        commit_and_collect(cluster, &records)
     }
 
     #[test]
     fn fencing_emits_fenced_and_leader_changed_events() {
-        let mut cluster = TestCluster::of(3);
+        let mut cluster = TestCluster::with_brokers(3);
         cluster.create_on("t", &[&[1, 2, 3], &[2, 3, 1]]);
         let events = fence(&mut cluster, 1, FenceReason::Gone);
         let [Event::Fenced(BrokerId(1), FenceReason::Gone), Event::LeaderChanged(change)] =
@@ -105,13 +105,13 @@ mod tests {
             panic!("{events:?}")
         };
         assert_eq!((change.partition.0, change.from), (0, Some(BrokerId(1))));
-        assert_eq!(change.to, Some((BrokerId(2), Candidacy::InSync)));
+        assert_eq!(change.to, Some((BrokerId(2), ElectionKind::InSync)));
         assert_eq!(fence(&mut cluster, 1, FenceReason::Gone), []);
     }
 
     #[test]
     fn restart_emits_registered_and_unfenced_events() {
-        let mut cluster = TestCluster::of(2);
+        let mut cluster = TestCluster::with_brokers(2);
         fence(&mut cluster, 2, FenceReason::Silent);
         let request = cluster.registration(2);
         let mut registered = Vec::new();
@@ -135,12 +135,12 @@ mod tests {
             ..Default::default()
         };
         let records = cluster.image.heartbeat(&heartbeat, &cluster.settings).records;
-        assert_eq!(told(&mut cluster, &records), [Event::Unfenced(BrokerId(2))]);
+        assert_eq!(commit_and_collect(&mut cluster, &records), [Event::Unfenced(BrokerId(2))]);
     }
 
     #[test]
     fn controlled_shutdown_and_directory_failure_emit_events() {
-        let mut cluster = TestCluster::of(2);
+        let mut cluster = TestCluster::with_brokers(2);
         cluster.create_on("t", &[&[1, 2]]);
         let mut heartbeat = protocol::api::broker_heartbeat::BrokerHeartbeatRequest {
             broker_id: BrokerId(1),
@@ -150,8 +150,8 @@ mod tests {
             ..Default::default()
         };
         let records = cluster.image.heartbeat(&heartbeat, &cluster.settings).records;
-        let events = told(&mut cluster, &records);
-        assert_eq!(events[0], Event::Leaving(BrokerId(1)));
+        let events = commit_and_collect(&mut cluster, &records);
+        assert_eq!(events[0], Event::ControlledShutdown(BrokerId(1)));
         assert!(matches!(events[1], Event::LeaderChanged(_)), "{events:?}");
 
         heartbeat.broker_id = BrokerId(2);
@@ -160,6 +160,9 @@ mod tests {
         let dirs = &cluster.image.brokers().get(BrokerId(2)).unwrap().log_dirs;
         heartbeat.offline_log_dirs = dirs[..1].to_vec();
         let records = cluster.image.heartbeat(&heartbeat, &cluster.settings).records;
-        assert_eq!(told(&mut cluster, &records)[0], Event::LostDirectories(BrokerId(2), 1));
+        assert_eq!(
+            commit_and_collect(&mut cluster, &records)[0],
+            Event::LostDirectories(BrokerId(2), 1)
+        );
     }
 }

@@ -99,8 +99,8 @@ impl ClusterImage {
                 }
             }
             MetadataRecord::Config(record) => Arc::make_mut(&mut self.configs).set(record),
-            MetadataRecord::FeatureLevel(record) => self.finalise(record),
-            MetadataRecord::ProducerIds(record) => self.take_producer_ids(record),
+            MetadataRecord::FeatureLevel(record) => self.replay_feature_level(record),
+            MetadataRecord::ProducerIds(record) => self.replay_producer_ids(record),
             MetadataRecord::NoOp(_) => {}
         }
     }
@@ -137,10 +137,10 @@ impl ClusterImage {
 
     /// Applies a feature level. A downgrade drops the fields that the lower level cannot encode, so
     /// that a snapshot at that level rebuilds the same image as the log.
-    fn finalise(&mut self, record: &FeatureLevelRecord) {
+    fn replay_feature_level(&mut self, record: &FeatureLevelRecord) {
         Arc::make_mut(&mut self.features).set(record);
         if self.metadata_version() < MetadataVersion::FENCE_REASONS {
-            self.brokers_mut().forget_fence_reasons();
+            self.brokers_mut().clear_fence_reasons();
         }
     }
 
@@ -152,7 +152,7 @@ impl ClusterImage {
         Arc::make_mut(&mut self.topics)
     }
 
-    fn take_producer_ids(&mut self, record: &ProducerIdsRecord) {
+    fn replay_producer_ids(&mut self, record: &ProducerIdsRecord) {
         let (next, taken) = (self.next_producer_id, record.next_producer_id.0);
         // An id that is allocated twice would make two producers indistinguishable.
         assert!(

@@ -19,7 +19,7 @@ pub struct LeaderChange {
     /// The previous leader.
     pub from: Option<BrokerId>,
     /// The new leader and the kind of its election.
-    pub to: Option<(BrokerId, Candidacy)>,
+    pub to: Option<(BrokerId, ElectionKind)>,
     /// The new leader epoch.
     pub leader_epoch: LeaderEpoch,
     /// The new partition epoch.
@@ -28,7 +28,7 @@ pub struct LeaderChange {
 
 /// The set that a new leader was elected from (KIP-966), ordered from safest to least safe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Candidacy {
+pub enum ElectionKind {
     /// Elected from the ISR.
     InSync,
     /// Elected from the ELR, so it has all committed records.
@@ -41,14 +41,14 @@ pub enum Candidacy {
     Unclean,
 }
 
-impl Candidacy {
+impl ElectionKind {
     /// Whether this kind of election can lose acknowledged records.
     #[must_use]
     pub fn may_lose_records(self) -> bool {
         self >= Self::LastKnownLeader
     }
 
-    fn of(candidate: BrokerId, before: &Partition) -> Self {
+    fn classify(candidate: BrokerId, before: &Partition) -> Self {
         if before.isr.contains(&candidate) {
             Self::InSync
         } else if before.elr.contains(&candidate) {
@@ -64,7 +64,7 @@ impl Candidacy {
     }
 }
 
-impl fmt::Display for Candidacy {
+impl fmt::Display for ElectionKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::InSync => "in sync",
@@ -89,7 +89,7 @@ impl ClusterImage {
             topic: topic.name.clone(),
             partition: record.partition,
             from: before.leader,
-            to: after.leader.map(|leader| (leader, Candidacy::of(leader, before))),
+            to: after.leader.map(|leader| (leader, ElectionKind::classify(leader, before))),
             leader_epoch: after.leader_epoch,
             partition_epoch: after.partition_epoch,
         })
@@ -101,7 +101,7 @@ mod tests {
     use protocol::BrokerEpoch;
 
     use super::*;
-    use crate::{election::Turn, test_cluster::TestCluster};
+    use crate::{election::ElectionTrigger, test_cluster::TestCluster};
 
     /// Commits the records, and returns the leader change of the only partition.
     fn change(cluster: &mut TestCluster, records: &[MetadataRecord]) -> Option<LeaderChange> {
@@ -129,53 +129,55 @@ mod tests {
         change(cluster, &decision.records)
     }
 
-    fn to(change: Option<LeaderChange>) -> Option<(i32, Candidacy)> {
-        change.expect("expected a leader change").to.map(|(id, right)| (id.0, right))
+    fn new_leader(change: Option<LeaderChange>) -> Option<(i32, ElectionKind)> {
+        change.expect("expected a leader change").to.map(|(id, kind)| (id.0, kind))
     }
 
     #[test]
     fn reports_the_kind_of_each_election() {
-        let mut cluster = TestCluster::of(3);
+        let mut cluster = TestCluster::with_brokers(3);
         cluster.create_with("t", &[&[1, 2, 3]], &[("min.insync.replicas", "2")]);
         assert_eq!(fence(&mut cluster, 3), None);
-        assert_eq!(to(fence(&mut cluster, 1)), Some((2, Candidacy::InSync)));
+        assert_eq!(new_leader(fence(&mut cluster, 1)), Some((2, ElectionKind::InSync)));
         let offline = fence(&mut cluster, 2).unwrap();
         assert_eq!((offline.from, offline.to), (Some(BrokerId(2)), None));
-        assert_eq!(to(unfence(&mut cluster, 1)), Some((1, Candidacy::Eligible)));
+        assert_eq!(new_leader(unfence(&mut cluster, 1)), Some((1, ElectionKind::Eligible)));
         // Broker 2 stays in the ELR until its unclean restart.
         fence(&mut cluster, 1);
         cluster.register(1, BrokerEpoch(-1)).unwrap();
         cluster.register(2, BrokerEpoch(-1)).unwrap();
         assert_eq!(unfence(&mut cluster, 2), None);
-        assert_eq!(to(unfence(&mut cluster, 1)), Some((1, Candidacy::LastKnownLeader)));
+        assert_eq!(new_leader(unfence(&mut cluster, 1)), Some((1, ElectionKind::LastKnownLeader)));
     }
 
     #[test]
     fn last_known_leader_is_reported_when_the_elr_empties_after_its_return() {
-        let mut cluster = TestCluster::of(2);
+        let mut cluster = TestCluster::with_brokers(2);
         cluster.create_with("t", &[&[1, 2]], &[("min.insync.replicas", "2")]);
         fence(&mut cluster, 2);
         fence(&mut cluster, 1);
         cluster.register(1, BrokerEpoch(-1)).unwrap();
         assert_eq!(unfence(&mut cluster, 1), None);
-        let turn = Turn::OutUncleanly(BrokerId(2));
+        let trigger = ElectionTrigger::UncleanShutdown(BrokerId(2));
         let mut elected = Vec::new();
-        for record in cluster.image.partition_changes(&turn, &cluster.settings) {
+        for record in cluster.image.partition_changes(&trigger, &cluster.settings) {
             elected.extend(cluster.image.leader_change(&record).map(|change| change.to));
             cluster.image.replay(&record);
         }
-        assert_eq!(elected, [Some((BrokerId(1), Candidacy::LastKnownLeader))]);
+        assert_eq!(elected, [Some((BrokerId(1), ElectionKind::LastKnownLeader))]);
     }
 
     #[test]
     fn reports_unclean_election() {
-        let mut cluster = TestCluster::of(2);
+        let mut cluster = TestCluster::with_brokers(2);
         cluster.create_with("t", &[&[1, 2]], &[("unclean.leader.election.enable", "true")]);
         fence(&mut cluster, 2);
         fence(&mut cluster, 1);
         let change = unfence(&mut cluster, 2).unwrap();
-        assert_eq!(change.to, Some((BrokerId(2), Candidacy::Unclean)));
+        assert_eq!(change.to, Some((BrokerId(2), ElectionKind::Unclean)));
         assert_eq!((change.leader_epoch.0, change.partition_epoch.0), (2, 3));
-        assert!(Candidacy::Unclean.may_lose_records() && !Candidacy::Eligible.may_lose_records());
+        assert!(
+            ElectionKind::Unclean.may_lose_records() && !ElectionKind::Eligible.may_lose_records()
+        );
     }
 }

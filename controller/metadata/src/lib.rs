@@ -8,6 +8,7 @@ mod event;
 mod feature;
 mod image;
 mod leader_change;
+pub mod near_miss;
 pub mod placement;
 pub mod record;
 mod summary;
@@ -20,8 +21,8 @@ mod properties;
 mod test_cluster;
 
 pub use decide::{
-    BALANCED_AT_ONCE_MAX, DecideContext, Decision, FeatureUpdate, FullLogDirs, Refusal, Settings,
-    UpgradeType,
+    DecideContext, Decision, ELECTIONS_PER_ROUND_MAX, FeatureUpdate, FullLogDirs, Refusal,
+    Settings, UpgradeType,
 };
 pub use delta::{Change, Delta, PartitionDelta, TopicDelta};
 pub use event::Event;
@@ -30,7 +31,7 @@ pub use image::{
     BrokerRegistration, Brokers, ClusterImage, ConfigResource, Configs, Features, Partition,
     ResourceType, Topic, Topics,
 };
-pub use leader_change::{Candidacy, LeaderChange};
+pub use leader_change::{ElectionKind, LeaderChange};
 pub use record::{LeaderRecoveryState, MetadataRecord, RecordBatch};
 pub use summary::PartitionSummary;
 pub use topic_name::{InvalidTopicName, TOPIC_NAME_LENGTH_MAX, validate_topic_name};

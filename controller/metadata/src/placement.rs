@@ -21,48 +21,56 @@ use crate::{Brokers, Refusal, Topics};
 
 /// Places replicas on the registered brokers. Within each list, racks alternate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Row {
-    active: Vec<Place>,
+pub struct ReplicaPlacer {
+    active: Vec<Candidate>,
     /// Brokers that are either fenced or in controlled shutdown.
-    away: Vec<Place>,
+    unavailable: Vec<Candidate>,
     /// Brokers that completed a controlled shutdown.
-    left: Vec<Place>,
+    shut_down: Vec<Candidate>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Place {
+struct Candidate {
     broker: BrokerId,
     rack: Option<String>,
     /// The number of partitions that have this broker as their preferred leader.
-    preferred_by: usize,
+    preferred_leader_count: usize,
 }
 
-impl Row {
+impl ReplicaPlacer {
     /// Creates a placer for these brokers, counting the preferred leaders of the existing topics.
     #[must_use]
-    pub fn of(brokers: &Brokers, topics: &Topics) -> Self {
+    pub fn new(brokers: &Brokers, topics: &Topics) -> Self {
         let mut preferred: BTreeMap<BrokerId, usize> = BTreeMap::new();
         let partitions = topics.iter().flat_map(|topic| topic.partitions());
         for first in partitions.filter_map(|(_, partition)| partition.replicas.first()) {
             *preferred.entry(*first).or_default() += 1;
         }
-        let (mut active, mut away, mut left) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut active, mut unavailable, mut shut_down) = (Vec::new(), Vec::new(), Vec::new());
         for broker in brokers.iter() {
-            let side = match (broker.fenced, broker.in_controlled_shutdown) {
+            let list = match (broker.fenced, broker.in_controlled_shutdown) {
                 (false, false) => &mut active,
-                (true, true) => &mut left,
-                _ => &mut away,
+                (true, true) => &mut shut_down,
+                _ => &mut unavailable,
             };
-            let preferred_by = preferred.get(&broker.id).copied().unwrap_or(0);
-            side.push(Place { broker: broker.id, rack: broker.rack.clone(), preferred_by });
+            let preferred_leader_count = preferred.get(&broker.id).copied().unwrap_or(0);
+            list.push(Candidate {
+                broker: broker.id,
+                rack: broker.rack.clone(),
+                preferred_leader_count,
+            });
         }
-        Self { active: alternate(active), away: alternate(away), left: alternate(left) }
+        Self {
+            active: interleave_racks(active),
+            unavailable: interleave_racks(unavailable),
+            shut_down: interleave_racks(shut_down),
+        }
     }
 
     /// The position of an active broker in the ring.
     #[must_use]
     pub fn position(&self, broker: BrokerId) -> Option<usize> {
-        self.active.iter().position(|place| place.broker == broker)
+        self.active.iter().position(|candidate| candidate.broker == broker)
     }
 
     /// The starting position for a new topic: the broker that is the preferred leader of the fewest
@@ -70,16 +78,19 @@ impl Row {
     /// to topic.
     #[must_use]
     pub fn start(&self) -> usize {
-        let places = self.active.iter().enumerate();
-        let least = places.min_by_key(|(_, place)| place.preferred_by);
-        least.map_or(0, |(index, place)| index + place.preferred_by * self.active.len())
+        let entries = self.active.iter().enumerate();
+        let least = entries.min_by_key(|(_, candidate)| candidate.preferred_leader_count);
+        least.map_or(0, |(index, candidate)| {
+            index + candidate.preferred_leader_count * self.active.len()
+        })
     }
 
     /// Counts a newly placed partition, so that later placements take it into account.
-    pub fn note(&mut self, replicas: &[BrokerId]) {
-        let place = self.active.iter_mut().find(|place| Some(&place.broker) == replicas.first());
-        if let Some(place) = place {
-            place.preferred_by += 1;
+    pub fn record_placement(&mut self, replicas: &[BrokerId]) {
+        let candidate =
+            self.active.iter_mut().find(|candidate| Some(&candidate.broker) == replicas.first());
+        if let Some(candidate) = candidate {
+            candidate.preferred_leader_count += 1;
         }
     }
 
@@ -88,7 +99,7 @@ impl Row {
     /// # Errors
     /// `INVALID_REPLICATION_FACTOR` if too few brokers are registered, or none is active.
     pub fn check(&self, replication_factor: usize) -> Result<(), Refusal> {
-        let brokers = self.active.len() + self.away.len() + self.left.len();
+        let brokers = self.active.len() + self.unavailable.len() + self.shut_down.len();
         let reason = if self.active.is_empty() {
             "All brokers are currently fenced.".to_owned()
         } else if replication_factor > brokers {
@@ -118,41 +129,43 @@ impl Row {
         let others = length - 1;
         let active =
             (0..others).map(|step| &self.active[(leader + 1 + (round + step) % others) % length]);
-        let (away, left) = (rotated(&self.away, position), rotated(&self.left, position));
+        let (unavailable, shut_down) =
+            (rotated(&self.unavailable, position), rotated(&self.shut_down, position));
 
         let mut chosen = vec![&self.active[leader]];
-        let mut candidates: Vec<_> = active.chain(away).chain(left).collect();
+        let mut candidates: Vec<_> = active.chain(unavailable).chain(shut_down).collect();
         while chosen.len() < replication_factor {
-            let in_rack =
-                |place: &&Place| chosen.iter().filter(|other| other.rack == place.rack).count();
+            let in_rack = |candidate: &&Candidate| {
+                chosen.iter().filter(|other| other.rack == candidate.rack).count()
+            };
             // On a tie, `min_by_key` picks the first candidate.
             let (best, _) = candidates
                 .iter()
                 .enumerate()
-                .min_by_key(|(_, place)| in_rack(place))
+                .min_by_key(|(_, candidate)| in_rack(candidate))
                 .expect("there are enough brokers");
             chosen.push(candidates.remove(best));
         }
-        chosen.into_iter().map(|place| place.broker).collect()
+        chosen.into_iter().map(|candidate| candidate.broker).collect()
     }
 }
 
 /// The candidates, rotated left by `position`.
-fn rotated(places: &[Place], position: usize) -> Vec<&Place> {
-    let (before, from) = places.split_at(position % places.len().max(1));
+fn rotated(entries: &[Candidate], position: usize) -> Vec<&Candidate> {
+    let (before, from) = entries.split_at(position % entries.len().max(1));
     from.iter().chain(before).collect()
 }
 
 /// Interleaves the brokers by rack, in ascending order of rack and id.
-fn alternate(places: Vec<Place>) -> Vec<Place> {
-    let mut turns: BTreeMap<(usize, Option<String>), Place> = BTreeMap::new();
+fn interleave_racks(entries: Vec<Candidate>) -> Vec<Candidate> {
+    let mut by_rank: BTreeMap<(usize, Option<String>), Candidate> = BTreeMap::new();
     let mut seen: BTreeMap<Option<String>, usize> = BTreeMap::new();
-    for place in places {
-        let turn = seen.entry(place.rack.clone()).or_default();
-        turns.insert((*turn, place.rack.clone()), place);
-        *turn += 1;
+    for candidate in entries {
+        let rank = seen.entry(candidate.rack.clone()).or_default();
+        by_rank.insert((*rank, candidate.rack.clone()), candidate);
+        *rank += 1;
     }
-    turns.into_values().collect()
+    by_rank.into_values().collect()
 }
 
 #[cfg(test)]

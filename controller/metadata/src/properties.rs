@@ -27,7 +27,7 @@ use crate::{
     BrokerRegistration, Change, ClusterImage, ConfigResource, Delta, FeatureUpdate,
     LeaderRecoveryState, MetadataVersion, Partition, Topic, UpgradeType,
     config::Overrides,
-    test_cluster::{TestCluster, directory, room_everywhere, topic},
+    test_cluster::{TestCluster, directory, no_full_dirs, topic},
 };
 
 const BROKERS: i32 = 4;
@@ -145,13 +145,13 @@ fn event() -> impl Strategy<Value = Event> {
 
 /// The broker epochs, deleted topic ids and producer ids observed during a run.
 #[derive(Default)]
-struct Seen {
+struct History {
     epochs: BTreeSet<BrokerEpoch>,
-    dead_topics: BTreeSet<TopicId>,
+    deleted_topics: BTreeSet<TopicId>,
     blocks: BTreeSet<i64>,
 }
 
-impl Seen {
+impl History {
     fn apply(&mut self, cluster: &mut TestCluster, event: Event) {
         match event {
             Event::Restart { broker, clean, directories } => {
@@ -215,7 +215,7 @@ impl Seen {
                 cluster.decide(|image, _| image.create_partitions(&request));
             }
             Event::Delete(topic) => {
-                self.dead_topics
+                self.deleted_topics
                     .extend(cluster.image.topics().get(TOPICS[topic]).map(|topic| topic.id));
                 let topic_names = vec![TOPICS[topic].into()];
                 let request = DeleteTopicsRequest { topic_names, ..Default::default() };
@@ -242,7 +242,7 @@ impl Seen {
             }
             Event::Balance => {
                 cluster.decide(|image, context| {
-                    image.balance_leaders(context.settings, &room_everywhere(BROKERS))
+                    image.balance_leaders(context.settings, &no_full_dirs(BROKERS))
                 });
             }
             Event::Level(level) => {
@@ -271,7 +271,7 @@ impl Seen {
             }
         }
         let topics = cluster.image.topics();
-        for id in &self.dead_topics {
+        for id in &self.deleted_topics {
             assert_eq!(topics.by_id(*id), None, "topic id reused");
         }
     }
@@ -280,11 +280,12 @@ impl Seen {
 /// Assigns the broker's replica of partition 0 to a directory.
 fn assign(cluster: &mut TestCluster, broker: i32, name: &str, directory: DirectoryId) {
     let Some(topic) = cluster.image.topics().get(name) else { return };
-    let places = BTreeMap::from([((topic.id, FIRST), directory)]);
+    let assignments = BTreeMap::from([((topic.id, FIRST), directory)]);
     let (id, epoch) = (BrokerId(broker), cluster.epoch(broker));
-    let answers = cluster
-        .decide(|image, context| image.assign_directories(id, epoch, &places, context.settings));
-    if answers == Ok(vec![ErrorCode::None]) {
+    let responses = cluster.decide(|image, context| {
+        image.assign_directories(id, epoch, &assignments, context.settings)
+    });
+    if responses == Ok(vec![ErrorCode::None]) {
         assert_eq!(cluster.partition(name, FIRST.0).directory(id), Some(directory));
     }
 }
@@ -359,17 +360,17 @@ fn check_elections(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
             else {
                 continue;
             };
-            let is_whole = before.isr.contains(&leader) || before.elr.contains(&leader);
-            let nobody_has_more = before.isr.is_empty() && before.elr.is_empty();
+            let is_clean = before.isr.contains(&leader) || before.elr.contains(&leader);
+            let no_clean_candidate = before.isr.is_empty() && before.elr.is_empty();
             // When a replica restarts with an empty log, the other replicas take its place as last
             // known leader.
             let led_last =
                 before.last_known_elr.contains(&leader) || matches!(event, Event::Assign { .. });
             assert!(
-                is_whole || is_allowed || (nobody_has_more && led_last),
+                is_clean || is_allowed || (no_clean_candidate && led_last),
                 "{event:?} elects {leader}: {before:?} {after:?}"
             );
-            if !is_whole {
+            if !is_clean {
                 let recovering = LeaderRecoveryState::Recovering;
                 assert_eq!(after.leader_recovery_state, recovering, "{before:?} {after:?}");
                 assert_eq!(after.isr, [leader], "{before:?} {after:?}");
@@ -396,7 +397,7 @@ fn check_directories(image: &ClusterImage) {
 /// epoch. An election that follows a directory assignment is a separate change.
 fn check_epochs(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
     // A rejected AlterPartition may bump the partition epoch, to make its duplicates stale.
-    let refusals = i32::from(matches!(event, Event::Alter { .. }));
+    let rejections = i32::from(matches!(event, Event::Alter { .. }));
     for topic in newer.topics().iter() {
         for (index, after) in topic.partitions() {
             let Some(before) = older.topics().partition(topic.id, index) else { continue };
@@ -407,7 +408,7 @@ fn check_epochs(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
             // The ELR changes for a replica that restarts empty are part of the record that assigns
             // its directory.
             assert!(
-                (moves.max(others)..=refusals.max(moves + others)).contains(&changes),
+                (moves.max(others)..=rejections.max(moves + others)).contains(&changes),
                 "unexpected number of partition epoch bumps"
             );
             assert_eq!(elections, i32::from(before.leader != after.leader), "{before:?} {after:?}");
@@ -426,13 +427,13 @@ fn after_without_moves(before: &Partition, after: &Partition) -> Partition {
 
 /// A flat model of an image, to which deltas are applied.
 #[derive(Debug, PartialEq)]
-struct Plain {
+struct ImageModel {
     brokers: BTreeMap<BrokerId, BrokerRegistration>,
     topics: BTreeMap<TopicId, (TopicName, BTreeMap<PartitionIndex, Partition>)>,
     configs: BTreeMap<ConfigResource, Overrides>,
 }
 
-impl Plain {
+impl ImageModel {
     fn of(image: &ClusterImage) -> Self {
         let topics = image.topics().iter().map(|topic| {
             let partitions = topic.partitions().map(|(index, p)| (index, p.clone())).collect();
@@ -483,15 +484,15 @@ proptest! {
         events in proptest::collection::vec(event(), 1..80),
         checkpoint in 0_usize..80,
     ) {
-        let mut cluster = TestCluster::of(BROKERS - 1);
-        let mut seen = Seen::default();
+        let mut cluster = TestCluster::with_brokers(BROKERS - 1);
+        let mut history = History::default();
         let mut checkpointed = cluster.image.clone();
-        for (place, event) in events.into_iter().enumerate() {
+        for (step, event) in events.into_iter().enumerate() {
             let before = cluster.image.clone();
-            if place == checkpoint {
+            if step == checkpoint {
                 checkpointed = before.clone();
             }
-            seen.apply(&mut cluster, event.clone());
+            history.apply(&mut cluster, event.clone());
             cluster.check();
             check_directories(&cluster.image);
             check_epochs(&before, &cluster.image, &event);
@@ -507,8 +508,8 @@ proptest! {
         // same delta.
         let delta = checkpointed.delta(&cluster.image);
         prop_assert_eq!(&delta, &checkpointed.delta(&rebuilt));
-        let mut plain = Plain::of(&checkpointed);
-        plain.apply(delta);
-        prop_assert_eq!(plain, Plain::of(&cluster.image));
+        let mut model = ImageModel::of(&checkpointed);
+        model.apply(delta);
+        prop_assert_eq!(model, ImageModel::of(&cluster.image));
     }
 }

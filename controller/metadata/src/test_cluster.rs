@@ -34,7 +34,7 @@ pub(crate) struct TestCluster {
 
 impl TestCluster {
     /// Brokers 1 to `brokers`, registered and unfenced.
-    pub(crate) fn of(brokers: i32) -> Self {
+    pub(crate) fn with_brokers(brokers: i32) -> Self {
         let mut cluster = Self::empty();
         for id in 1..=brokers {
             cluster.join(id);
@@ -261,7 +261,7 @@ pub(crate) fn brokers(ids: &[i32]) -> Vec<BrokerId> {
 }
 
 /// The reports of brokers 1 to `count` when none of their log directories is full.
-pub(crate) fn room_everywhere(count: i32) -> FullLogDirs {
+pub(crate) fn no_full_dirs(count: i32) -> FullLogDirs {
     (1..=count).map(|id| (BrokerId(id), Vec::new())).collect()
 }
 

@@ -111,10 +111,10 @@ impl Controller {
         request: UnregisterBrokerRequest,
     ) -> Result<UnregisterBrokerResponse, ErrorCode> {
         let id = request.broker_id;
-        let forgotten = self
+        let result = self
             .decide(move |image, context| image.unregister_broker(id, context.settings))
             .await?;
-        Ok(match forgotten {
+        Ok(match result {
             Ok(()) => UnregisterBrokerResponse::default(),
             Err(refusal) => UnregisterBrokerResponse {
                 error_code: refusal.error,
@@ -133,17 +133,17 @@ impl Controller {
         request: UpdateFeaturesRequest,
         version: i16,
     ) -> Result<UpdateFeaturesResponse, ErrorCode> {
-        self.quorum.leads().ok_or(ErrorCode::NotController)?;
-        let wanted = request.feature_updates.iter();
-        let mut levels = wanted.filter(|update| update.feature == MetadataVersion::FEATURE);
+        self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
+        let updates = request.feature_updates.iter();
+        let mut levels = updates.filter(|update| update.feature == MetadataVersion::FEATURE);
         let level = levels.next().map(|update| update.max_version_level);
         let level = level.and_then(MetadataVersion::from_level);
         if let Some(level) = level.filter(|level| *level > self.image().metadata_version())
-            && let Some(obstacle) = self.quorum.obstacle_to(level).await
+            && let Some(reason) = self.quorum.find_upgrade_blocker(level).await
         {
             return Ok(UpdateFeaturesResponse {
                 error_code: ErrorCode::InvalidUpdateVersion,
-                error_message: Some(obstacle),
+                error_message: Some(reason),
                 ..UpdateFeaturesResponse::default()
             });
         }
@@ -161,14 +161,14 @@ impl Controller {
     ) -> Result<DescribeQuorumResponse, ErrorCode> {
         let info = self.quorum.info();
         // Check the lease after reading `info`, so that the values read are known to be current.
-        let term = self.quorum.active().ok_or(ErrorCode::NotController)?;
+        let term = self.quorum.lease_term().ok_or(ErrorCode::NotController)?;
         // As in Kafka, the request must name only partition 0 of the metadata topic.
         let is_about_metadata = matches!(&request.topics[..], [topic]
             if topic.topic_name.as_str() == METADATA_TOPIC
                 && matches!(&topic.partitions[..], [partition] if partition.partition_index.0 == 0));
         let topics = request.topics.iter().map(|topic| {
-            let partition = |asked: &DescribeQuorumPartition| {
-                let partition_index = asked.partition_index;
+            let partition = |requested: &DescribeQuorumPartition| {
+                let partition_index = requested.partition_index;
                 if is_about_metadata {
                     let observers = self.observers(&info, term, now);
                     return DescribeQuorumPartitionResult { observers, ..describe(&info, now) };
@@ -191,17 +191,20 @@ impl Controller {
     /// The non-voting brokers, with their progress at their last heartbeat.
     fn observers(&self, info: &QuorumInfo, term: u64, now: Timestamp) -> Vec<QuorumReplica> {
         let instant_now = Instant::now();
-        let then = |instant: Instant| before(now, instant_now - instant);
-        let votes = |id| info.voters.keys().any(|voter| voter.node_id == id);
+        let to_timestamp = |instant: Instant| before(now, instant_now - instant);
+        let is_voter = |id| info.voters.keys().any(|voter| voter.node_id == id);
         let mut sessions = locked(&self.sessions);
-        sessions.follow(Some(term), &self.image(), instant_now);
-        let observers = sessions.heard().filter(|(id, ..)| !votes(*id));
+        sessions.update_term(Some(term), &self.image(), instant_now);
+        let observers = sessions.heartbeats().filter(|(id, ..)| !is_voter(*id));
         observers
-            .map(|(id, heard_at, progress)| QuorumReplica {
+            .map(|(id, last_heartbeat, progress)| QuorumReplica {
                 replica_id: id,
                 log_end_offset: Offset(progress.applied_index + 1),
-                last_fetch_timestamp: then(heard_at),
-                last_caught_up_timestamp: progress.caught_up_at.map(then).unwrap_or_default(),
+                last_fetch_timestamp: to_timestamp(last_heartbeat),
+                last_caught_up_timestamp: progress
+                    .caught_up_at
+                    .map(to_timestamp)
+                    .unwrap_or_default(),
                 ..QuorumReplica::default()
             })
             .collect()

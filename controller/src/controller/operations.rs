@@ -18,13 +18,13 @@ impl Controller {
         &self,
         request: &ClusterEventsRequest,
     ) -> Result<ClusterEventsResponse, ErrorCode> {
-        self.quorum.active().ok_or(ErrorCode::NotController)?;
-        Ok(self.events.answer(request))
+        self.quorum.lease_term().ok_or(ErrorCode::NotController)?;
+        Ok(self.events.respond(request))
     }
 
     /// The elections and fencings that this node has decided as the active controller.
     #[must_use]
     pub fn decision_counts(&self) -> DecisionCounts {
-        self.decided.read()
+        self.decision_counter.read()
     }
 }

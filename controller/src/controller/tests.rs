@@ -1,7 +1,7 @@
 use std::path::Path;
 
 use client::{
-    door::{SystemClock, SystemEntropy},
+    env::{SystemClock, SystemEntropy},
     net::Tcp,
 };
 use metadata::{MetadataVersion, RecordBatch};
@@ -22,13 +22,13 @@ use crate::{
 const NODE: BrokerId = BrokerId(1);
 const CLUSTER: &str = "test-cluster";
 
-fn doors(stores: impl Stores) -> ControllerDoors {
-    ControllerDoors {
+fn test_env(stores: impl Stores) -> ControllerEnv {
+    ControllerEnv {
         stores: Arc::new(stores),
         net: Arc::new(Tcp),
         clock: Arc::new(SystemClock),
         entropy: Arc::new(SystemEntropy),
-        witness: Arc::new(crate::Nobody),
+        observer: Arc::new(crate::NoopObserver),
     }
 }
 
@@ -56,7 +56,7 @@ impl OnDisk {
     }
 
     async fn start(&self) -> Controller {
-        Controller::start(config(self.dir.path()), doors(RocksStores::default())).await.unwrap()
+        Controller::start(config(self.dir.path()), test_env(RocksStores::default())).await.unwrap()
     }
 }
 
@@ -66,7 +66,7 @@ async fn in_memory(change: impl FnOnce(&mut ControllerConfig)) -> Controller {
     let mut config = config(Path::new("metadata"));
     format_alone(&stores, &config.store_dir);
     change(&mut config);
-    Controller::start(config, doors(stores)).await.unwrap()
+    Controller::start(config, test_env(stores)).await.unwrap()
 }
 
 /// Registers and unfences a broker.
@@ -129,7 +129,7 @@ fn topics(controller: &Controller) -> Vec<String> {
 }
 
 mod administration;
-mod founding;
+mod quorum_bootstrap;
 mod three_voters;
 
 #[tokio::test]
@@ -183,13 +183,13 @@ async fn snapshot_replaces_purged_entries() {
 #[tokio::test]
 async fn single_voter_is_active_without_an_election_timeout() {
     let disk = OnDisk::formatted();
-    let patient = ControllerConfig {
+    let long_timeouts = ControllerConfig {
         quorum_heartbeat_interval: Duration::from_secs(5),
         quorum_election_timeout: Duration::from_secs(60),
         ..config(disk.dir.path())
     };
     for _ in 0..2 {
-        let starting = Controller::start(patient.clone(), doors(RocksStores::default()));
+        let starting = Controller::start(long_timeouts.clone(), test_env(RocksStores::default()));
         let controller = timeout(Duration::from_secs(20), starting).await.unwrap().unwrap();
         assert!(controller.is_active());
         controller.shut_down().await;
@@ -218,15 +218,15 @@ async fn batched_requests_see_earlier_decisions() {
     let controller = Arc::new(in_memory(|_| {}).await);
     join(&controller).await;
     let before = controller.applied_index();
-    let asked: Vec<_> = (0..50)
+    let tasks: Vec<_> = (0..50)
         .map(|_| {
             let controller = controller.clone();
             tokio::spawn(async move { create(&controller, "orders").await })
         })
         .collect();
     let mut created = 0;
-    for answer in asked {
-        match answer.await.unwrap() {
+    for task in tasks {
+        match task.await.unwrap() {
             ErrorCode::None => created += 1,
             other => assert_eq!(other, ErrorCode::TopicAlreadyExists),
         }
@@ -402,7 +402,7 @@ async fn unformatted_or_foreign_store_is_rejected() {
     let stores = MemoryStores::default();
     let dir = Path::new("metadata");
     let refused = async |config: ControllerConfig| {
-        Controller::start(config, doors(stores.clone())).await.unwrap_err().to_string()
+        Controller::start(config, test_env(stores.clone())).await.unwrap_err().to_string()
     };
     assert_eq!(
         refused(config(dir)).await,
@@ -419,7 +419,7 @@ async fn unformatted_or_foreign_store_is_rejected() {
 async fn store_in_use_is_rejected() {
     let disk = OnDisk::formatted();
     let controller = disk.start().await;
-    let second = Controller::start(config(disk.dir.path()), doors(RocksStores::default())).await;
+    let second = Controller::start(config(disk.dir.path()), test_env(RocksStores::default())).await;
     let error = second.unwrap_err().to_string();
     assert!(error.ends_with("is in use by another process"), "{error}");
     controller.shut_down().await;

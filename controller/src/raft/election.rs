@@ -28,13 +28,13 @@ use crate::controller::locked;
 impl Quorum {
     /// Campaigns whenever the election timer expires, until the quorum stops.
     pub(crate) async fn run_elections(&self) {
-        let _needed = self.needs("the election timer");
+        let _panic_guard = self.panic_guard("the election timer");
         loop {
             let jitter = Runtime::thread_rng().random();
-            self.until_campaign_is_due(jitter).await;
+            self.wait_for_election_timeout(jitter).await;
             tokio::select! {
                 biased;
-                () = self.until_campaign_is_off(jitter) => continue,
+                () = self.wait_for_timer_reset(jitter) => continue,
                 () = self.win_pre_vote() => {}
             }
             let _exclusive = self.ballot_lock.write().await;
@@ -47,7 +47,7 @@ impl Quorum {
         }
     }
 
-    async fn until_campaign_is_due(&self, jitter: f64) {
+    async fn wait_for_election_timeout(&self, jitter: f64) {
         loop {
             let left = self.time_to_campaign(jitter);
             if !left.is_zero() {
@@ -64,7 +64,7 @@ impl Quorum {
         }
     }
 
-    async fn until_campaign_is_off(&self, jitter: f64) {
+    async fn wait_for_timer_reset(&self, jitter: f64) {
         while self.time_to_campaign(jitter).is_zero() {
             sleep(self.config.heartbeat_interval).await;
         }
@@ -74,8 +74,9 @@ impl Quorum {
         let is_leader = self.raft.metrics().borrow_watched().state == ServerState::Leader;
         let voters = self.voter_endpoints();
         // A sole voter is elected when it starts.
-        let has_a_vote = voters.len() > 1 && voters.iter().any(|(key, _)| *key == self.config.key);
-        if is_leader || !has_a_vote || self.is_waiting() {
+        let can_campaign =
+            voters.len() > 1 && voters.iter().any(|(key, _)| *key == self.config.key);
+        if is_leader || !can_campaign || self.is_catching_up() {
             return self.config.election_timeout;
         }
         let step = self.step_latency();
@@ -138,11 +139,11 @@ impl Quorum {
         let own_vote = || self.raft.metrics().borrow_watched().vote;
         let respond = |granted| Ok(VoteResponse::new(own_vote(), self.log.last_log_id(), granted));
         // Also checked before locking, because a leader has no lease while the lock is held.
-        if !self.is_free_to_vote(is_pre_vote) {
+        if !self.may_grant_vote(is_pre_vote) {
             return respond(false);
         }
         let _exclusive = self.ballot_lock.write().await;
-        if !self.is_free_to_vote(is_pre_vote) {
+        if !self.may_grant_vote(is_pre_vote) {
             return respond(false);
         }
         if is_pre_vote {
@@ -157,8 +158,8 @@ impl Quorum {
         Ok(response)
     }
 
-    fn is_free_to_vote(&self, is_pre_vote: bool) -> bool {
-        if self.is_waiting() || self.term_in_office().is_some() {
+    fn may_grant_vote(&self, is_pre_vote: bool) -> bool {
+        if self.is_catching_up() || self.term_with_quorum().is_some() {
             return false;
         }
         let (step, now) = (self.step_latency(), Instant::now());

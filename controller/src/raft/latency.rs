@@ -21,8 +21,8 @@ struct Peak {
 }
 
 impl Peak {
-    fn updated(peak: Option<Self>, began: Instant, now: Instant) -> Self {
-        let latency = (now - began).min(LATENCY_MAX);
+    fn updated(peak: Option<Self>, started_at: Instant, now: Instant) -> Self {
+        let latency = (now - started_at).min(LATENCY_MAX);
         let expires = now + SAMPLE_LIFETIME_MIN.max(SAMPLE_LIFETIMES * latency);
         peak.filter(|peak| peak.at(now) > Some(latency)).unwrap_or(Self { latency, expires })
     }
@@ -36,18 +36,18 @@ impl Peak {
 #[derive(Debug, Default)]
 pub(crate) struct Latencies {
     store: Option<Peak>,
-    write_began: Option<Instant>,
+    write_started: Option<Instant>,
     peers: BTreeMap<VoterKey, Peak>,
 }
 
 impl Latencies {
-    pub(super) fn write_began(&mut self, now: Instant) {
-        self.write_began = Some(now);
+    pub(super) fn write_started(&mut self, now: Instant) {
+        self.write_started = Some(now);
     }
 
     pub(super) fn write_ended(&mut self, now: Instant) {
-        if let Some(began) = self.write_began.take() {
-            self.store = Some(Peak::updated(self.store, began, now));
+        if let Some(started_at) = self.write_started.take() {
+            self.store = Some(Peak::updated(self.store, started_at, now));
         }
     }
 
@@ -58,11 +58,11 @@ impl Latencies {
 
     /// How long the store's current write has been running.
     pub(super) fn pending_write(&self, now: Instant) -> Duration {
-        self.write_began.map_or(Duration::ZERO, |began| now - began)
+        self.write_started.map_or(Duration::ZERO, |started_at| now - started_at)
     }
 
     /// The latency of the slowest voter in the fastest quorum. A slow minority has no effect.
-    pub(super) fn of_quorum(&self, voters: usize, now: Instant) -> Duration {
+    pub(super) fn quorum_latency(&self, voters: usize, now: Instant) -> Duration {
         let mut known: Vec<_> = self.peers.values().filter_map(|peak| peak.at(now)).collect();
         known.sort_unstable();
         known.into_iter().take(voters / 2).next_back().unwrap_or_default()
@@ -70,9 +70,9 @@ impl Latencies {
 
     /// The latency of one step of an election or a commit: the longer of a local sync and a quorum
     /// round trip.
-    pub(super) fn of_step(&self, voters: usize, now: Instant) -> Duration {
+    pub(super) fn step_latency(&self, voters: usize, now: Instant) -> Duration {
         let synced = self.store.and_then(|peak| peak.at(now)).unwrap_or_default();
-        synced.max(self.pending_write(now)).max(self.of_quorum(voters, now)).min(LATENCY_MAX)
+        synced.max(self.pending_write(now)).max(self.quorum_latency(voters, now)).min(LATENCY_MAX)
     }
 }
 
@@ -85,13 +85,13 @@ mod tests {
     #[test]
     fn write_latency_counts_while_pending_and_until_it_expires() {
         let (mut latencies, start) = (Latencies::default(), Instant::now());
-        latencies.write_began(start);
-        assert_eq!(latencies.of_step(3, start + SECOND), SECOND);
+        latencies.write_started(start);
+        assert_eq!(latencies.step_latency(3, start + SECOND), SECOND);
         latencies.write_ended(start + 2 * SECOND);
-        latencies.write_began(start + 3 * SECOND);
+        latencies.write_started(start + 3 * SECOND);
         latencies.write_ended(start + 3 * SECOND);
-        assert_eq!(latencies.of_step(3, start + 9 * SECOND), 2 * SECOND);
-        assert_eq!(latencies.of_step(3, start + 10 * SECOND), Duration::ZERO);
+        assert_eq!(latencies.step_latency(3, start + 9 * SECOND), 2 * SECOND);
+        assert_eq!(latencies.step_latency(3, start + 10 * SECOND), Duration::ZERO);
     }
 
     #[test]
@@ -99,9 +99,9 @@ mod tests {
         let (mut latencies, start) = (Latencies::default(), Instant::now());
         let now = start + 3 * SECOND;
         latencies.responded(VoterKey::from(2), start, now);
-        assert_eq!(latencies.of_quorum(3, now), 3 * SECOND);
+        assert_eq!(latencies.quorum_latency(3, now), 3 * SECOND);
         latencies.responded(VoterKey::from(3), now - SECOND, now);
-        assert_eq!(latencies.of_quorum(3, now), SECOND);
-        assert_eq!(latencies.of_quorum(5, now), 3 * SECOND);
+        assert_eq!(latencies.quorum_latency(3, now), SECOND);
+        assert_eq!(latencies.quorum_latency(5, now), 3 * SECOND);
     }
 }

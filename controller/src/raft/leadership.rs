@@ -20,7 +20,7 @@ use crate::{Error, controller::locked};
 const PROPOSAL_WAIT_TIMEOUTS: u32 = 3;
 /// How many election timeouts a resigning leader stays silent: enough for the followers' no-vote
 /// period, the longest election delay, and the votes.
-const GIVEN_WAY_TIMEOUTS: u32 = 5;
+const RESIGN_TIMEOUTS: u32 = 5;
 
 /// The state of this node as the elected leader, whether or not it still has a quorum.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +31,7 @@ struct Elected {
     /// `None` while the leader has a quorum.
     without_quorum_for: Option<Duration>,
     /// Whether the leader is resigning in favour of another voter.
-    resigns: bool,
+    is_resigning: bool,
 }
 
 impl Quorum {
@@ -55,55 +55,58 @@ impl Quorum {
         let (latencies, mut timer) = (locked(&self.latencies), locked(&self.timer));
         let ago = acknowledged.map(|at| at.elapsed());
         let without_quorum_for = timer.without_quorum_for(term, ago, step, now);
-        let is_hung = timer.is_hung(latencies.pending_write(now), latencies.of_quorum(voters, now));
-        let resigns = is_hung && voters >= 3 || self.gives_way.load(Ordering::Acquire);
-        Some(Elected { term, acknowledged, without_quorum_for, resigns })
+        let is_hung =
+            timer.is_hung(latencies.pending_write(now), latencies.quorum_latency(voters, now));
+        let is_resigning = is_hung && voters >= 3 || self.is_resigning.load(Ordering::Acquire);
+        Some(Elected { term, acknowledged, without_quorum_for, is_resigning })
     }
 
-    fn in_office(&self) -> Option<Elected> {
-        self.elected().filter(|elected| elected.without_quorum_for.is_none() && !elected.resigns)
+    fn elected_with_quorum(&self) -> Option<Elected> {
+        self.elected()
+            .filter(|elected| elected.without_quorum_for.is_none() && !elected.is_resigning)
     }
 
     /// The term in which this node is the leader with a quorum. It grants no votes during that
     /// time.
-    pub(super) fn term_in_office(&self) -> Option<u64> {
-        self.in_office().map(|elected| elected.term)
+    pub(super) fn term_with_quorum(&self) -> Option<u64> {
+        self.elected_with_quorum().map(|elected| elected.term)
     }
 
     /// The leader's state if it has a quorum and has applied an entry of its own term, so that its
     /// image has everything committed earlier.
     fn leadership(&self) -> Option<Elected> {
         let applied_term = self.published.current().last?.term;
-        self.in_office().filter(|own| own.term == applied_term && self.alarm.reason().is_none())
+        self.elected_with_quorum()
+            .filter(|own| own.term == applied_term && self.fault_handler.reason().is_none())
     }
 
     /// The term in which this node is leading, and so may propose and track broker sessions.
-    pub(crate) fn leads(&self) -> Option<u64> {
+    pub(crate) fn leading_term(&self) -> Option<u64> {
         self.leadership().map(|leadership| leadership.term)
     }
 
     /// The term in which this node is leading, if it also holds the lease, so that no other leader
     /// can exist.
-    pub(crate) fn active(&self) -> Option<u64> {
+    pub(crate) fn lease_term(&self) -> Option<u64> {
         let _not_voting = self.ballot_lock.try_read().ok()?;
         let Elected { term, acknowledged, .. } = self.leadership()?;
         if acknowledged?.elapsed() >= self.config.election_timeout {
             return None;
         }
-        self.witness.active(self.config.key.node_id, term);
+        self.observer.active(self.config.key.node_id, term);
         Some(term)
     }
 
     /// Proves that no other leader existed at the time of the call, and returns the term. Returns
     /// immediately under the lease. Otherwise waits for a heartbeat to be acknowledged, as long as
     /// this node is leading.
-    pub(crate) async fn confirm(&self) -> Option<u64> {
-        let (term, called) = (self.leads()?, RuntimeInstant::now());
+    pub(crate) async fn confirm_leadership(&self) -> Option<u64> {
+        let (term, called) = (self.leading_term()?, RuntimeInstant::now());
         let mut metrics = self.raft.metrics();
         loop {
             drop(metrics.borrow_and_update());
             let leadership = self.leadership().filter(|leadership| leadership.term == term)?;
-            if self.active().is_some() || leadership.acknowledged > Some(called) {
+            if self.lease_term().is_some() || leadership.acknowledged > Some(called) {
                 return Some(term);
             }
             if let Ok(Err(_)) = timeout(self.config.heartbeat_interval, metrics.changed()).await {
@@ -114,26 +117,27 @@ impl Quorum {
 
     /// Sends heartbeats whenever this node is the leader, until the quorum stops.
     pub(crate) async fn run_heartbeats(&self) {
-        let _needed = self.needs("the Raft heartbeat task");
+        let _panic_guard = self.panic_guard("the Raft heartbeat task");
         loop {
             let step = self.step_latency();
-            let is_due =
-                self.elected().is_some_and(|Elected { without_quorum_for, resigns, .. }| {
+            let is_due = self.elected().is_some_and(
+                |Elected { without_quorum_for, is_resigning, .. }| {
                     let probes = |time| locked(&self.timer).probes(time, step);
-                    !resigns && without_quorum_for.is_none_or(probes)
-                });
+                    !is_resigning && without_quorum_for.is_none_or(probes)
+                },
+            );
             if is_due && self.raft.trigger().heartbeat().await.is_err() {
                 return;
             }
             // Report the lease to the observer even if no request needs it.
-            self.active();
+            self.lease_term();
             sleep(self.config.heartbeat_interval).await;
         }
     }
 
     /// The recent latency of one local sync or one quorum round trip.
     pub(super) fn step_latency(&self) -> Duration {
-        locked(&self.latencies).of_step(self.voter_count(), Instant::now())
+        locked(&self.latencies).step_latency(self.voter_count(), Instant::now())
     }
 
     fn voter_count(&self) -> usize {
@@ -147,16 +151,16 @@ impl Quorum {
 
     /// Suspends heartbeats long enough for the other voters to elect a new leader. Resumes leading
     /// if they do not.
-    pub(crate) async fn give_way(&self) {
-        self.gives_way.store(true, Ordering::Release);
-        sleep(GIVEN_WAY_TIMEOUTS * (self.config.election_timeout + self.step_latency())).await;
-        self.gives_way.store(false, Ordering::Release);
+    pub(crate) async fn resign(&self) {
+        self.is_resigning.store(true, Ordering::Release);
+        sleep(RESIGN_TIMEOUTS * (self.config.election_timeout + self.step_latency())).await;
+        self.is_resigning.store(false, Ordering::Release);
     }
 
     /// Waits until this node is leading.
-    pub(crate) async fn activated(&self) -> Result<(), Error> {
+    pub(crate) async fn wait_for_leadership(&self) -> Result<(), Error> {
         let mut metrics = self.raft.metrics();
-        while self.leads().is_none() {
+        while self.leading_term().is_none() {
             if metrics.changed().await.is_err() {
                 return Err(self.stop_reason());
             }
@@ -165,23 +169,23 @@ impl Quorum {
     }
 
     /// Waits until this node is no longer leading.
-    pub(crate) async fn deposed(&self) {
+    pub(crate) async fn wait_for_leadership_loss(&self) {
         // Losing the quorum raises no event, so poll.
-        while self.leads().is_some() {
+        while self.leading_term().is_some() {
             sleep(self.config.heartbeat_interval).await;
         }
     }
 
     /// Waits until another node is, or probably is, the leader. A brief loss of the quorum, as when
     /// followers slow down, does not count.
-    pub(crate) async fn replaced(&self) {
+    pub(crate) async fn wait_for_replacement(&self) {
         let interval = self.config.heartbeat_interval;
         let mut waited = Duration::ZERO;
         while self.elected().is_some()
             && waited < PROPOSAL_WAIT_TIMEOUTS * self.config.election_timeout
         {
             sleep(interval).await;
-            waited = if self.leads().is_some() { Duration::ZERO } else { waited + interval };
+            waited = if self.leading_term().is_some() { Duration::ZERO } else { waited + interval };
         }
     }
 }

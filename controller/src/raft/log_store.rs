@@ -27,13 +27,13 @@ use store::{Batch, Durability, Order, Store};
 use tokio::sync::Notify;
 
 use super::{
-    alarm::Alarm,
+    fault_handler::FaultHandler,
     latency::Latencies,
     stored::{Ballot, Position, StoredPosition, StoredVote, decode_entry, encode_entry},
     type_config::{Entry, LogId, Payload, TypeConfig, Vote},
     writer::{Write, Writer},
 };
-use crate::{Error, Milestone, Vow, Witness, blocking, controller::locked, keys};
+use crate::{Error, HardState, Milestone, Observer, blocking, controller::locked, keys};
 
 /// The limits on the number and the approximate size of entries in one message to a follower.
 const ENTRIES_PER_MESSAGE_MAX: u64 = 256;
@@ -78,12 +78,12 @@ impl State {
 
     /// Reports the last entry that is both committed and locally durable. The commit index may be
     /// ahead of this node's disk.
-    fn report_committed(&mut self, witness: &dyn Witness, node: BrokerId) {
+    fn report_committed(&mut self, observer: &dyn Observer, node: BrokerId) {
         let end = index_after(self.committed).min(self.durable_end);
         if let Some(index) = end.checked_sub(1).filter(|last| Some(*last) > self.reported_committed)
         {
             self.reported_committed = Some(index);
-            witness.reached(node, Milestone::Committed, index);
+            observer.reached(node, Milestone::Committed, index);
         }
     }
 }
@@ -102,7 +102,7 @@ impl LogEnd {
     }
 
     /// Waits until an entry of the log is durable.
-    pub(crate) async fn until_durable(&self, index: u64) {
+    pub(crate) async fn wait_for_durable(&self, index: u64) {
         let durable = Arc::clone(&locked(&self.0).durable);
         loop {
             let moved = durable.notified();
@@ -122,7 +122,7 @@ pub(crate) struct LogStore {
     writer: Arc<Writer>,
     state: Arc<Mutex<State>>,
     node: BrokerId,
-    witness: Arc<dyn Witness>,
+    observer: Arc<dyn Observer>,
 }
 
 impl LogStore {
@@ -133,12 +133,12 @@ impl LogStore {
     pub(crate) fn open(
         store: Arc<dyn Store>,
         node: BrokerId,
-        witness: Arc<dyn Witness>,
+        observer: Arc<dyn Observer>,
         latencies: Arc<Mutex<Latencies>>,
-        alarm: Arc<Alarm>,
+        fault_handler: Arc<FaultHandler>,
     ) -> Result<Self, Error> {
-        let writer = Writer::new(store.clone(), latencies, alarm);
-        let this = Self { store, writer, state: Arc::default(), node, witness };
+        let writer = Writer::new(store.clone(), latencies, fault_handler);
+        let this = Self { store, writer, state: Arc::default(), node, observer };
         let vote: Option<StoredVote> = this.value(keys::VOTE, "vote")?;
         let vote = vote.map(|stored| Vote::from(stored.ballot));
         let (committed, purged) = (this.position(keys::COMMITTED)?, this.position(keys::PURGED)?);
@@ -151,9 +151,9 @@ impl LogStore {
             durable_end: index_after(last),
             ..State::default()
         };
-        let vows = [vote.as_ref().map(vote_of), last.map(end_at)];
-        let vows: Vec<Vow> = vows.into_iter().flatten().collect();
-        this.witness.remembered(node, &vows);
+        let hard_states = [vote.as_ref().map(vote_state), last.map(log_end_state)];
+        let hard_states: Vec<HardState> = hard_states.into_iter().flatten().collect();
+        this.observer.remembered(node, &hard_states);
         Ok(this)
     }
 
@@ -231,9 +231,11 @@ impl LogStore {
     }
 
     /// Builds a write that reports `hard_state` to the observer once it has succeeded.
-    fn write(&self, batch: Batch, durability: Durability, vow: Option<Vow>) -> Write {
-        let (witness, node) = (Arc::clone(&self.witness), self.node);
-        let on_written = Box::new(move || vow.into_iter().for_each(|vow| witness.vowed(node, vow)));
+    fn write(&self, batch: Batch, durability: Durability, hard_state: Option<HardState>) -> Write {
+        let (observer, node) = (Arc::clone(&self.observer), self.node);
+        let on_written = Box::new(move || {
+            hard_state.into_iter().for_each(|hard_state| observer.vowed(node, hard_state))
+        });
         Write { batch, durability, on_written }
     }
 }
@@ -256,14 +258,14 @@ fn decode(index: u64, value: Vec<u8>) -> Result<Entry, Error> {
     Ok(entry)
 }
 
-fn vote_of(vote: &Vote) -> Vow {
+fn vote_state(vote: &Vote) -> HardState {
     let Ballot { term, voter, committed } = vote.into();
-    Vow::Vote { term, candidate: voter.node_id, is_elected: committed }
+    HardState::Vote { term, candidate: voter.node_id, is_elected: committed }
 }
 
-fn end_at(id: LogId) -> Vow {
+fn log_end_state(id: LogId) -> HardState {
     let Position { term, index } = id.into();
-    Vow::LogEnd { term, end: index + 1 }
+    HardState::LogEnd { term, end: index + 1 }
 }
 
 fn position(id: LogId) -> Bytes {
@@ -331,7 +333,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         batch.put(keys::VOTE, StoredVote { ballot: vote.into() }.to_bytes());
         let durability =
             if bug!(VoteBeforeSync) { Durability::Buffered } else { Durability::Synced };
-        self.writer.write(self.write(batch, durability, Some(vote_of(vote)))).await?;
+        self.writer.write(self.write(batch, durability, Some(vote_state(vote)))).await?;
         locked(&self.state).vote = Some(*vote);
         Ok(())
     }
@@ -345,7 +347,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.writer.submit(self.write(batch, Durability::Buffered, None), drop).await;
         let mut state = locked(&self.state);
         state.committed = committed;
-        state.report_committed(&*self.witness, self.node);
+        state.report_committed(&*self.observer, self.node);
         Ok(())
     }
 
@@ -374,25 +376,25 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         let durability =
             if bug!(AppendAckBeforeSync) { Durability::Buffered } else { Durability::Synced };
-        let (state, witness, node) = (self.state.clone(), self.witness.clone(), self.node);
+        let (state, observer, node) = (self.state.clone(), self.observer.clone(), self.node);
         let done = move |written: Result<(), Error>| {
             if let (Ok(()), Some(last)) = (&written, last) {
                 let mut state = locked(&state);
                 state.written_up_to(last.index);
-                state.report_committed(&*witness, node);
+                state.report_committed(&*observer, node);
             }
             flushed.io_completed(written.map_err(Into::into));
         };
-        self.writer.submit(self.write(batch, durability, last.map(end_at)), done).await;
+        self.writer.submit(self.write(batch, durability, last.map(log_end_state)), done).await;
         Ok(())
     }
 
     /// Synced, because a truncated entry that reappeared after a crash would be mistaken for one of
     /// the current leader's.
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
-        let gone = keys::log_from(index_after(last));
+        let removed = keys::log_from(index_after(last));
         let mut batch = Batch::new();
-        batch.delete_range(gone.start, gone.end);
+        batch.delete_range(removed.start, removed.end);
         {
             let mut state = locked(&self.state);
             state.tail.retain(|entry| entry.log_id.index < index_after(last));
@@ -401,7 +403,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             state.truncations += 1;
         }
-        let end = last.map_or(Vow::LogEnd { term: 0, end: 0 }, end_at);
+        let end = last.map_or(HardState::LogEnd { term: 0, end: 0 }, log_end_state);
         self.writer.write(self.write(batch, Durability::Synced, Some(end))).await?;
         let mut state = locked(&self.state);
         state.durable_end = index_after(state.last);
@@ -410,10 +412,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     /// Uses one batch, so that the purge marker and the start of the log always agree.
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
-        let gone = keys::log_range(0..upto.index + 1);
+        let removed = keys::log_range(0..upto.index + 1);
         let mut batch = Batch::new();
         batch.put(keys::PURGED, position(upto));
-        batch.delete_range(gone.start, gone.end);
+        batch.delete_range(removed.start, removed.end);
         {
             let mut state = locked(&self.state);
             state.tail.retain(|entry| entry.log_id.index > upto.index);
@@ -425,7 +427,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
         }
         self.writer.submit(self.write(batch, Durability::Buffered, None), drop).await;
-        self.witness.reached(self.node, Milestone::Purged, upto.index);
+        self.observer.reached(self.node, Milestone::Purged, upto.index);
         Ok(())
     }
 }

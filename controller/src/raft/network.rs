@@ -35,7 +35,7 @@ use super::{
 };
 
 /// The size of a snapshot chunk.
-const SNAPSHOT_PART_BYTES: usize = 1 << 20;
+const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
 /// The delay before a snapshot chunk is hedged. It is long, because a duplicate restarts the
 /// transfer.
 const SNAPSHOT_HEDGE_AFTER: Duration = Duration::from_secs(20);
@@ -63,7 +63,7 @@ impl Network {
     }
 
     /// Whether this node has moved past the vote's term, or has stopped.
-    fn has_left(&self, vote: &Vote) -> bool {
+    fn is_term_over(&self, vote: &Vote) -> bool {
         self.metrics.get().map(WatchReceiver::borrow_watched).is_some_and(|metrics| {
             metrics.current_term > vote.leader_id().term || metrics.running_state.is_err()
         })
@@ -115,7 +115,7 @@ impl Peer {
         R::Response: Send,
     {
         let (target, endpoint) = (self.target, &self.endpoint);
-        let is_obsolete = &|| self.network.has_left(vote);
+        let is_obsolete = &|| self.network.is_term_over(vote);
         self.network.links.call(Call { target, endpoint, request, hedge_after, is_obsolete }).await
     }
 
@@ -144,7 +144,7 @@ impl Peer {
         let bytes = &snapshot.snapshot;
         let mut position = 0;
         loop {
-            let end = bytes.len().min(position + SNAPSHOT_PART_BYTES);
+            let end = bytes.len().min(position + SNAPSHOT_CHUNK_BYTES);
             let message = |_: &Link| RaftSnapshotRequest {
                 cluster_id: self.network.cluster_id.to_string(),
                 target: self.target,

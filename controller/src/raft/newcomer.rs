@@ -24,14 +24,14 @@ use crate::{Error, blocking, keys};
 /// For how many election timeouts a newcomer rejects all leaders after starting. A vote that it
 /// cast earlier may still be in flight; by then, the other voters have shown which leader they
 /// follow.
-const DEAF_TIMEOUTS: u32 = 5;
+const REJECT_LEADERS_TIMEOUTS: u32 = 5;
 
 /// The restrictions on this node until it has caught up.
 #[derive(Debug)]
 pub(super) struct Newcomer {
-    is_waiting: AtomicBool,
-    hears_from: Instant,
-    has_heard: AtomicBool,
+    is_catching_up: AtomicBool,
+    accepts_from: Instant,
+    has_leader: AtomicBool,
 }
 
 impl Newcomer {
@@ -44,43 +44,45 @@ impl Newcomer {
         has_voted: bool,
         election_timeout: Duration,
     ) -> Result<Option<Self>, Error> {
-        if store.get(keys::UNFILLED)?.is_none() {
+        if store.get(keys::CATCHING_UP)?.is_none() {
             return Ok(None);
         }
         Ok(Some(Self {
-            is_waiting: AtomicBool::new(true),
-            hears_from: Instant::now() + DEAF_TIMEOUTS * election_timeout,
-            has_heard: AtomicBool::new(has_voted),
+            is_catching_up: AtomicBool::new(true),
+            accepts_from: Instant::now() + REJECT_LEADERS_TIMEOUTS * election_timeout,
+            has_leader: AtomicBool::new(has_voted),
         }))
     }
 
     /// Whether to accept a leader's request. `is_followed` is whether a quorum follows that leader
     /// without this node.
-    pub(super) fn hears(&self, is_followed: bool) -> bool {
-        let has_heard = self.has_heard.load(Ordering::Acquire);
-        has_heard || is_followed && Instant::now() >= self.hears_from
+    pub(super) fn accepts_leader(&self, is_followed: bool) -> bool {
+        let has_leader = self.has_leader.load(Ordering::Acquire);
+        has_leader || is_followed && Instant::now() >= self.accepts_from
     }
 
     /// Records that this node has accepted a leader. Its vote is now stored, so the normal Raft
     /// rules apply.
-    pub(super) fn has_heard(&self) {
-        self.has_heard.store(true, Ordering::Release);
+    pub(super) fn record_leader(&self) {
+        self.has_leader.store(true, Ordering::Release);
     }
 }
 
 impl Quorum {
     /// Whether this node is a newcomer that may not vote yet.
-    pub(crate) fn is_waiting(&self) -> bool {
-        self.newcomer.as_ref().is_some_and(|newcomer| newcomer.is_waiting.load(Ordering::Acquire))
+    pub(crate) fn is_catching_up(&self) -> bool {
+        self.newcomer
+            .as_ref()
+            .is_some_and(|newcomer| newcomer.is_catching_up.load(Ordering::Acquire))
     }
 
     /// Waits until this newcomer has applied the committed log, and then lets it vote and campaign.
-    pub(crate) async fn take_part_once_filled(&self, store: Arc<dyn Store>) {
+    pub(crate) async fn enable_voting_when_caught_up(&self, store: Arc<dyn Store>) {
         let Some(newcomer) = &self.newcomer else { return };
         tracing::info!("controller is catching up with the quorum and does not vote yet");
         let mut metrics = self.raft.metrics();
         loop {
-            let is_filled = {
+            let is_caught_up = {
                 let metrics = metrics.borrow_and_update();
                 // A committed entry of the current term proves that no earlier entry is missing.
                 // The term is checked because a deposed leader's commit index is recorded too.
@@ -89,7 +91,7 @@ impl Quorum {
                     .filter(|end| end.committed_leader_id().term == metrics.current_term);
                 committed.is_some() && metrics.last_applied >= committed
             };
-            if is_filled {
+            if is_caught_up {
                 break;
             }
             if metrics.changed().await.is_err() {
@@ -97,11 +99,11 @@ impl Quorum {
             }
         }
         let mut batch = Batch::new();
-        batch.delete(keys::UNFILLED);
+        batch.delete(keys::CATCHING_UP);
         if let Err(error) = blocking::run(move || store.write(batch, Durability::Synced)).await {
-            return self.give_up(error.into());
+            return self.fail(error.into());
         }
-        newcomer.is_waiting.store(false, Ordering::Release);
+        newcomer.is_catching_up.store(false, Ordering::Release);
         tracing::info!("controller has caught up and votes from now on");
     }
 }

@@ -68,7 +68,7 @@ pub(super) struct Call<'a, R> {
     pub is_obsolete: &'a (dyn Fn() -> bool + Sync),
 }
 
-type Responded<R> = Result<(Arc<Link>, <R as Request>::Response), CallError>;
+type CallResult<R> = Result<(Arc<Link>, <R as Request>::Response), CallError>;
 
 impl Links {
     pub(super) fn new(net: Arc<dyn Net>, latencies: Arc<Mutex<Latencies>>) -> Self {
@@ -76,16 +76,16 @@ impl Links {
     }
 
     /// Sends a request, and returns the response with the link that carried it.
-    pub(super) async fn call<R>(&self, call: Call<'_, R>) -> Responded<R>
+    pub(super) async fn call<R>(&self, call: Call<'_, R>) -> CallResult<R>
     where
         R: Request + Send + Sync,
         R::Response: Send,
     {
-        let began = Instant::now();
-        let kept = locked(&self.open).get(&call.target).cloned();
-        let kept = kept.filter(|link| link.connection.ended().is_none());
-        let mut attempts: VecDeque<BoxFuture<'_, Responded<R>>> = VecDeque::new();
-        attempts.push_back(self.attempt(&call, kept).boxed());
+        let started_at = Instant::now();
+        let cached = locked(&self.open).get(&call.target).cloned();
+        let cached = cached.filter(|link| link.connection.ended().is_none());
+        let mut attempts: VecDeque<BoxFuture<'_, CallResult<R>>> = VecDeque::new();
+        attempts.push_back(self.attempt(&call, cached).boxed());
         let mut backoff = 1;
         let result = loop {
             let first_response = poll_fn(|context| {
@@ -97,11 +97,11 @@ impl Links {
                 result = first_response => break result,
                 () = sleep(call.hedge_after * backoff) => {}
             }
-            if began.elapsed() >= CALL_TIME_MAX || (call.is_obsolete)() {
-                break Err(CallError::TimedOut(began.elapsed()));
+            if started_at.elapsed() >= CALL_TIME_MAX || (call.is_obsolete)() {
+                break Err(CallError::TimedOut(started_at.elapsed()));
             }
             if attempts.len() > HEDGES_MAX {
-                self.log_reachability(&call, Some(&CallError::TimedOut(began.elapsed())));
+                self.log_reachability(&call, Some(&CallError::TimedOut(started_at.elapsed())));
                 // Keep the first attempt, because a slow voter responds to it first.
                 attempts.remove(1);
             }
@@ -119,10 +119,10 @@ impl Links {
     async fn attempt<R: Request>(
         &self,
         call: &Call<'_, R>,
-        kept: Option<Arc<Link>>,
-    ) -> Responded<R> {
-        let began = Instant::now();
-        let link = match kept {
+        cached: Option<Arc<Link>>,
+    ) -> CallResult<R> {
+        let started_at = Instant::now();
+        let link = match cached {
             Some(link) => link,
             None => {
                 let connection = connect(&*self.net, call.endpoint, CALL_TIME_MAX).await?;
@@ -130,7 +130,7 @@ impl Links {
             }
         };
         let response = link.connection.call(&(call.request)(&link)).await?;
-        locked(&self.latencies).responded(call.target, began, Instant::now());
+        locked(&self.latencies).responded(call.target, started_at, Instant::now());
         Ok((link, response))
     }
 

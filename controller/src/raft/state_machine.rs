@@ -16,7 +16,7 @@ use openraft::{
 use protocol::{BrokerId, bug};
 
 use super::{
-    alarm::Alarm,
+    fault_handler::FaultHandler,
     log_store::{LogEnd, LogStore},
     snapshots::{self, Snapshots},
     stored::Position,
@@ -25,7 +25,7 @@ use super::{
     },
 };
 use crate::{
-    Error, Milestone, Witness, blocking,
+    Error, Milestone, Observer, blocking,
     events::EventLog,
     published::{AppliedImage, Change, Published, signed},
 };
@@ -35,55 +35,55 @@ use crate::{
 pub(crate) struct StateMachine {
     log: LogEnd,
     snapshots: Arc<Snapshots>,
-    shown: Shown,
-    alarm: Arc<Alarm>,
+    publisher: Publisher,
+    fault_handler: Arc<FaultHandler>,
     applied: AppliedImage,
     membership: StoredMembership,
 }
 
 /// Passes applied state to the published image, the event log and the observer.
 #[derive(Clone, Debug)]
-pub(crate) struct Shown {
+pub(crate) struct Publisher {
     /// This node.
     pub node: BrokerId,
     pub published: Arc<Published>,
     pub events: Arc<EventLog>,
-    pub witness: Arc<dyn Witness>,
+    pub observer: Arc<dyn Observer>,
 }
 
-impl Shown {
-    fn applied(&self, entry: &Entry, records: &[MetadataRecord], applied: &AppliedImage) {
+impl Publisher {
+    fn report_applied(&self, entry: &Entry, records: &[MetadataRecord], applied: &AppliedImage) {
         let Position { term, index } = entry.log_id.into();
-        self.witness.applied(self.node, term, index, records, &applied.image);
+        self.observer.applied(self.node, term, index, records, &applied.image);
     }
 
     /// Publishes newly applied entries. After a `metadata.version` downgrade, pollers get a
     /// snapshot instead, because a broker of an older build could not decode the earlier changes.
-    fn advanced(&self, applied: &AppliedImage, changes: Vec<Change>, was_lowered: bool) {
+    fn publish_entries(&self, applied: &AppliedImage, changes: Vec<Change>, was_lowered: bool) {
         if was_lowered {
-            self.published.restart(applied.clone());
+            self.published.reset(applied.clone());
         } else {
             self.published.advance(applied.clone(), changes);
         }
     }
 
     /// Publishes an image loaded from a snapshot.
-    fn restarted(&self, applied: &AppliedImage) {
-        self.published.restart(applied.clone());
-        self.events.begin_after(applied.last);
+    fn publish_snapshot(&self, applied: &AppliedImage) {
+        self.published.reset(applied.clone());
+        self.events.reset_to(applied.last);
     }
 
     /// Reports the snapshot's last index to the observer.
-    fn has_snapshot(&self, last: Option<Position>) {
+    fn report_snapshot(&self, last: Option<Position>) {
         if let Some(Position { index, .. }) = last {
-            self.witness.reached(self.node, Milestone::InSnapshot, index);
+            self.observer.reached(self.node, Milestone::InSnapshot, index);
         }
     }
 
     /// Reports an image that was restored, not reached by applying entries, to the observer.
-    fn restored(&self, applied: &AppliedImage) {
+    fn report_restored(&self, applied: &AppliedImage) {
         if let Some(Position { term, index }) = applied.last {
-            self.witness.restored(self.node, term, index, &applied.image);
+            self.observer.restored(self.node, term, index, &applied.image);
         }
     }
 }
@@ -98,8 +98,8 @@ impl StateMachine {
     pub(crate) fn load(
         log: &LogStore,
         snapshots: Arc<Snapshots>,
-        shown: Shown,
-        alarm: Arc<Alarm>,
+        publisher: Publisher,
+        fault_handler: Arc<FaultHandler>,
     ) -> Result<Self, Error> {
         let (applied, membership) = match snapshots.load()? {
             Some(snapshot) => {
@@ -109,8 +109,9 @@ impl StateMachine {
             None => (AppliedImage::default(), StoredMembership::default()),
         };
         let in_snapshot = applied.last;
-        shown.restarted(&applied);
-        let mut machine = Self { log: log.end(), snapshots, shown, alarm, applied, membership };
+        publisher.publish_snapshot(&applied);
+        let mut machine =
+            Self { log: log.end(), snapshots, publisher, fault_handler, applied, membership };
 
         let next = machine.applied.last.map_or(0, |position| position.index + 1);
         let committed = log.committed().map(|id| id.index);
@@ -128,16 +129,17 @@ impl StateMachine {
                 unpack(&entry, proposal)?;
             }
         }
-        machine.shown.advanced(&machine.applied, changes, was_lowered);
-        machine.shown.restored(&machine.applied);
-        machine.shown.has_snapshot(in_snapshot);
+        machine.publisher.publish_entries(&machine.applied, changes, was_lowered);
+        machine.publisher.report_restored(&machine.applied);
+        machine.publisher.report_snapshot(in_snapshot);
         Ok(machine)
     }
 
     /// Applies the next entry.
     fn apply_entry(&mut self, entry: &Entry) -> Result<Applied, Error> {
         let position = Position::from(entry.log_id);
-        let _armed = self.alarm.arm(format!("entry {} of the metadata log", position.index));
+        let _panic_guard =
+            self.fault_handler.panic_guard(format!("entry {} of the metadata log", position.index));
         if let Some(last) = self.applied.last {
             assert!(position.index > last.index, "{position:?} is applied after {last:?}");
         }
@@ -160,7 +162,7 @@ impl StateMachine {
                     events.extend(image.event(record));
                     image.replay(record);
                 }
-                self.shown.events.tell(position, proposal.stamp, events);
+                self.publisher.events.record(position, proposal.stamp, events);
                 let lowers_level = image.metadata_version() < level;
                 self.applied.changed = Some(position);
                 let batch = proposal.batch.clone();
@@ -219,24 +221,24 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let (mut changes, mut answers, mut was_lowered) = (Vec::new(), Vec::new(), false);
+        let (mut changes, mut responders, mut was_lowered) = (Vec::new(), Vec::new(), false);
         while let Some((entry, responder)) = entries.try_next().await? {
             // Other voters can commit an entry before this node has synced it. The image must not
             // get ahead of the local log.
             tokio::select! {
                 biased;
-                () = self.log.until_durable(entry.log_id.index) => {}
-                failure = self.alarm.raised() => return Err(failure.into()),
+                () = self.log.wait_for_durable(entry.log_id.index) => {}
+                failure = self.fault_handler.wait_for_fault() => return Err(failure.into()),
             }
             let Applied { outcome, records, change, lowers_level } = self.apply_entry(&entry)?;
-            self.shown.applied(&entry, &records, &self.applied);
+            self.publisher.report_applied(&entry, &records, &self.applied);
             changes.extend(change);
             was_lowered |= lowers_level;
-            answers.extend(responder.map(|responder| (responder, outcome)));
+            responders.extend(responder.map(|responder| (responder, outcome)));
         }
         // Publish before responding, so that a caller that created a topic finds it in the image.
-        self.shown.advanced(&self.applied, changes, was_lowered);
-        for (responder, outcome) in answers {
+        self.publisher.publish_entries(&self.applied, changes, was_lowered);
+        for (responder, outcome) in responders {
             responder.send(outcome);
         }
         Ok(())
@@ -247,7 +249,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             snapshots: self.snapshots.clone(),
             meta: self.meta(),
             applied: self.applied.clone(),
-            shown: self.shown.clone(),
+            publisher: self.publisher.clone(),
         }
     }
 
@@ -261,9 +263,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.snapshots.save(meta.clone(), image).await?;
         self.applied = applied;
         self.membership = meta.last_membership.clone();
-        self.shown.restarted(&self.applied);
-        self.shown.restored(&self.applied);
-        self.shown.has_snapshot(self.applied.last);
+        self.publisher.publish_snapshot(&self.applied);
+        self.publisher.report_restored(&self.applied);
+        self.publisher.report_snapshot(self.applied.last);
         Ok(())
     }
 
@@ -279,7 +281,7 @@ pub(crate) struct SnapshotBuilder {
     snapshots: Arc<Snapshots>,
     meta: SnapshotMeta,
     applied: AppliedImage,
-    shown: Shown,
+    publisher: Publisher,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
@@ -289,11 +291,11 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         if bug!(AppliedIndexWrittenSeparately) {
             // The published image advances during this sleep.
             tokio::time::sleep(Duration::from_millis(500)).await;
-            self.applied.image = self.shown.published.current().image.clone();
+            self.applied.image = self.publisher.published.current().image.clone();
         }
         let image = snapshots::encode(&self.applied);
         self.snapshots.save(self.meta.clone(), image.clone()).await?;
-        self.shown.has_snapshot(self.applied.last);
+        self.publisher.report_snapshot(self.applied.last);
         Ok(Snapshot { meta: self.meta.clone(), snapshot: image })
     }
 }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 /// For how many election timeouts a follower does not vote after acknowledging a leader. The second
 /// is a margin for clock drift, and for a leader configured with up to twice the timeout.
-const PROMISE_TIMEOUTS: u32 = 2;
+const NO_VOTE_TIMEOUTS: u32 = 2;
 /// The steps from a vote to the winner's first request: the responses, the winner's sync, and the
 /// request.
 const STEPS_AFTER_VOTE: u32 = 3;
@@ -32,7 +32,7 @@ const HUNG_WRITE_TIMEOUTS: u32 = 12;
 pub(super) struct ElectionTimer {
     timeout: Duration,
     /// This node does not vote before this time, because a leader's lease may depend on it.
-    promised_until: Instant,
+    no_vote_until: Instant,
     /// The time of the last vote, for this node or another. Cleared when a leader is acknowledged.
     voted_at: Option<Instant>,
     /// The last term in which this node was the leader, and when it first noticed.
@@ -42,13 +42,13 @@ pub(super) struct ElectionTimer {
 impl ElectionTimer {
     /// `may_have_granted_lease` is whether the previous process may have acknowledged a leader
     /// whose lease is still running.
-    pub(super) fn new(timeout: Duration, may_have_promised: bool, now: Instant) -> Self {
-        let promised_until = if may_have_promised { now + timeout } else { now };
-        Self { timeout, promised_until, voted_at: Some(now), elected: None }
+    pub(super) fn new(timeout: Duration, may_have_granted_lease: bool, now: Instant) -> Self {
+        let no_vote_until = if may_have_granted_lease { now + timeout } else { now };
+        Self { timeout, no_vote_until, voted_at: Some(now), elected: None }
     }
 
     pub(super) fn acknowledged_leader(&mut self, now: Instant) {
-        self.promised_until = now + PROMISE_TIMEOUTS * self.timeout;
+        self.no_vote_until = now + NO_VOTE_TIMEOUTS * self.timeout;
         self.voted_at = None;
     }
 
@@ -57,7 +57,7 @@ impl ElectionTimer {
     }
 
     pub(super) fn may_vote(&self, now: Instant) -> bool {
-        now >= self.promised_until
+        now >= self.no_vote_until
     }
 
     /// Pre-votes are refused for a while after a vote, so that its election has time to finish.
@@ -68,7 +68,7 @@ impl ElectionTimer {
     /// When this node starts a pre-vote. `jitter`, from 0 to 1, keeps voters from starting
     /// together.
     pub(super) fn campaign_at(&self, step: Duration, jitter: f64) -> Instant {
-        let leader_is_silent = self.promised_until + self.timeout.mul_f64(jitter);
+        let leader_is_silent = self.no_vote_until + self.timeout.mul_f64(jitter);
         let election_time = self.timeout + STEPS_AFTER_VOTE * step;
         let election_failed = self.voted_at.map(|at| at + election_time.mul_f64(1.0 + jitter));
         election_failed.map_or(leader_is_silent, |at| at.max(leader_is_silent))
@@ -86,7 +86,7 @@ impl ElectionTimer {
         let elected = self.elected.filter(|(led, _)| *led == term).unwrap_or((term, now));
         self.elected = Some(elected);
         let silence = acknowledged_ago.unwrap_or(Duration::MAX).min(now - elected.1);
-        silence.checked_sub(PROMISE_TIMEOUTS * self.timeout + STEPS_UNACKNOWLEDGED * step)
+        silence.checked_sub(NO_VOTE_TIMEOUTS * self.timeout + STEPS_UNACKNOWLEDGED * step)
     }
 
     /// Whether a leader that has been without a quorum for this long is in a phase of sending

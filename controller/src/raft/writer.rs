@@ -9,7 +9,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{alarm::Alarm, latency::Latencies};
+use super::{fault_handler::FaultHandler, latency::Latencies};
 use crate::{Error, blocking, controller::locked};
 
 /// How many writes may be queued or running. The next one waits.
@@ -35,7 +35,7 @@ struct Queue {
 pub(super) struct Writer {
     store: Arc<dyn Store>,
     latencies: Arc<Mutex<Latencies>>,
-    alarm: Arc<Alarm>,
+    fault_handler: Arc<FaultHandler>,
     permits: Arc<Semaphore>,
     queue: Mutex<Queue>,
 }
@@ -44,10 +44,10 @@ impl Writer {
     pub(super) fn new(
         store: Arc<dyn Store>,
         latencies: Arc<Mutex<Latencies>>,
-        alarm: Arc<Alarm>,
+        fault_handler: Arc<FaultHandler>,
     ) -> Arc<Self> {
         let permits = Arc::new(Semaphore::new(WRITES_PENDING_MAX));
-        Arc::new(Self { store, latencies, alarm, permits, queue: Mutex::default() })
+        Arc::new(Self { store, latencies, fault_handler, permits, queue: Mutex::default() })
     }
 
     /// Queues a write. A failure stops the quorum, besides being passed to `done`.
@@ -75,7 +75,7 @@ impl Writer {
     }
 
     async fn flush(self: Arc<Self>) {
-        let _needed = self.alarm.arm("the Raft log writer".to_owned());
+        let _panic_guard = self.fault_handler.panic_guard("the Raft log writer".to_owned());
         loop {
             let (writes, completions): (Vec<_>, Vec<_>) = {
                 let mut queue = locked(&self.queue);
@@ -94,11 +94,11 @@ impl Writer {
 
     async fn write_together(&self, writes: Vec<Write>) -> Result<(), Error> {
         // Write nothing after a failed write, which would leave a gap in the log.
-        if let Some(failure) = self.alarm.reason() {
+        if let Some(failure) = self.fault_handler.reason() {
             return Err(failure.clone());
         }
         let store = Arc::clone(&self.store);
-        locked(&self.latencies).write_began(Instant::now());
+        locked(&self.latencies).write_started(Instant::now());
         let result = blocking::run(move || {
             let (mut batch, mut durability, mut hooks) =
                 (Batch::new(), Durability::Buffered, vec![]);
@@ -115,7 +115,7 @@ impl Writer {
         });
         let result = result.await;
         locked(&self.latencies).write_ended(Instant::now());
-        result.inspect_err(|error: &Error| self.alarm.raise(error.clone()))
+        result.inspect_err(|error: &Error| self.fault_handler.raise(error.clone()))
     }
 }
 

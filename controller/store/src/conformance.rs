@@ -15,22 +15,22 @@ use crate::{Batch, Durability, Entry, Error, Order, Store, Stores};
 /// # Panics
 /// If the implementation violates the contract.
 pub fn run_all(stores: &dyn Stores, mut fresh: impl FnMut() -> PathBuf) {
-    a_value_is_what_was_put_last(stores, &fresh());
-    a_deleted_key_has_no_value(stores, &fresh());
-    a_deleted_range_ends_before_its_end(stores, &fresh());
-    a_batch_is_done_in_order(stores, &fresh());
-    a_scan_has_its_start_and_not_its_end(stores, &fresh());
-    a_scan_goes_both_ways_and_stops_at_its_limit(stores, &fresh());
-    a_range_that_ends_before_it_starts_is_empty(stores, &fresh());
+    last_put_wins(stores, &fresh());
+    delete_removes_a_key(stores, &fresh());
+    delete_range_excludes_its_end(stores, &fresh());
+    batch_is_applied_in_order(stores, &fresh());
+    scan_includes_start_and_excludes_end(stores, &fresh());
+    scan_honours_order_and_limit(stores, &fresh());
+    inverted_range_is_empty(stores, &fresh());
     keys_are_ordered_by_their_bytes(stores, &fresh());
-    values_of_any_size_come_back(stores, &fresh());
-    a_scan_sees_whole_batches(stores, &fresh());
-    what_was_written_is_there_after_reopening(stores, &fresh());
-    a_store_is_open_once(stores, &fresh());
+    large_values_round_trip(stores, &fresh());
+    scan_sees_whole_batches(stores, &fresh());
+    writes_survive_reopening(stores, &fresh());
+    second_open_is_rejected(stores, &fresh());
 }
 
 /// The last put wins, an absent key has no value, and an empty value is distinct from none.
-pub fn a_value_is_what_was_put_last(stores: &dyn Stores, path: &Path) {
+pub fn last_put_wins(stores: &dyn Stores, path: &Path) {
     let store = open(stores, path);
     assert_eq!(get(&*store, "a"), None);
     put(&*store, "a", "1");
@@ -42,8 +42,8 @@ pub fn a_value_is_what_was_put_last(stores: &dyn Stores, path: &Path) {
 }
 
 /// A delete removes one key, and deleting an absent key is not an error.
-pub fn a_deleted_key_has_no_value(stores: &dyn Stores, path: &Path) {
-    let store = filled(stores, path, &["a", "b"]);
+pub fn delete_removes_a_key(stores: &dyn Stores, path: &Path) {
+    let store = open_with_keys(stores, path, &["a", "b"]);
     let mut batch = Batch::new();
     batch.delete("a").delete("never");
     write(&*store, batch);
@@ -51,8 +51,8 @@ pub fn a_deleted_key_has_no_value(stores: &dyn Stores, path: &Path) {
 }
 
 /// A range delete includes its start, excludes its end, and leaves other keys alone.
-pub fn a_deleted_range_ends_before_its_end(stores: &dyn Stores, path: &Path) {
-    let store = filled(stores, path, &["a", "b", "ba", "c", "d"]);
+pub fn delete_range_excludes_its_end(stores: &dyn Stores, path: &Path) {
+    let store = open_with_keys(stores, path, &["a", "b", "ba", "c", "d"]);
     let mut batch = Batch::new();
     batch.delete_range("b", "c");
     write(&*store, batch);
@@ -62,8 +62,8 @@ pub fn a_deleted_range_ends_before_its_end(stores: &dyn Stores, path: &Path) {
 }
 
 /// The operations of a batch are applied in order.
-pub fn a_batch_is_done_in_order(stores: &dyn Stores, path: &Path) {
-    let store = filled(stores, path, &["a", "b"]);
+pub fn batch_is_applied_in_order(stores: &dyn Stores, path: &Path) {
+    let store = open_with_keys(stores, path, &["a", "b"]);
     let mut batch = Batch::new();
     batch.put("c", "1").delete_range("a", "z").put("b", "2").put("d", "3").delete("d");
     write(&*store, batch);
@@ -74,8 +74,8 @@ pub fn a_batch_is_done_in_order(stores: &dyn Stores, path: &Path) {
 }
 
 /// A scan includes its start and excludes its end. The bounds need not be existing keys.
-pub fn a_scan_has_its_start_and_not_its_end(stores: &dyn Stores, path: &Path) {
-    let store = filled(stores, path, &["a", "b", "c", "d"]);
+pub fn scan_includes_start_and_excludes_end(stores: &dyn Stores, path: &Path) {
+    let store = open_with_keys(stores, path, &["a", "b", "c", "d"]);
     assert_eq!(scan(&*store, "b", "d", Order::Ascending, 9), ["b", "c"]);
     assert_eq!(scan(&*store, "b", "d", Order::Descending, 9), ["c", "b"]);
     assert_eq!(scan(&*store, "aa", "cc", Order::Ascending, 9), ["b", "c"]);
@@ -84,8 +84,8 @@ pub fn a_scan_has_its_start_and_not_its_end(stores: &dyn Stores, path: &Path) {
 }
 
 /// A scan's limit counts from the end at which it starts.
-pub fn a_scan_goes_both_ways_and_stops_at_its_limit(stores: &dyn Stores, path: &Path) {
-    let store = filled(stores, path, &["a", "b", "c", "d"]);
+pub fn scan_honours_order_and_limit(stores: &dyn Stores, path: &Path) {
+    let store = open_with_keys(stores, path, &["a", "b", "c", "d"]);
     assert_eq!(scan(&*store, "a", "d", Order::Ascending, 2), ["a", "b"]);
     assert_eq!(scan(&*store, "a", "d", Order::Descending, 2), ["c", "b"]);
     assert_eq!(scan(&*store, "a", "z", Order::Ascending, usize::MAX), ["a", "b", "c", "d"]);
@@ -93,8 +93,8 @@ pub fn a_scan_goes_both_ways_and_stops_at_its_limit(stores: &dyn Stores, path: &
 }
 
 /// An inverted range is empty, both in a scan and in a range delete.
-pub fn a_range_that_ends_before_it_starts_is_empty(stores: &dyn Stores, path: &Path) {
-    let store = filled(stores, path, &["a", "b", "c"]);
+pub fn inverted_range_is_empty(stores: &dyn Stores, path: &Path) {
+    let store = open_with_keys(stores, path, &["a", "b", "c"]);
     assert!(scan(&*store, "c", "a", Order::Ascending, 9).is_empty());
     assert!(scan(&*store, "b", "b", Order::Descending, 9).is_empty());
     let mut batch = Batch::new();
@@ -120,7 +120,7 @@ pub fn keys_are_ordered_by_their_bytes(stores: &dyn Stores, path: &Path) {
 }
 
 /// A value may be larger than any internal buffer.
-pub fn values_of_any_size_come_back(stores: &dyn Stores, path: &Path) {
+pub fn large_values_round_trip(stores: &dyn Stores, path: &Path) {
     let store = open(stores, path);
     let large: Vec<u8> = (0..5_000_000_u32).map(|index| index.to_le_bytes()[1]).collect();
     let mut batch = Batch::new();
@@ -132,7 +132,7 @@ pub fn values_of_any_size_come_back(stores: &dyn Stores, path: &Path) {
 }
 
 /// A concurrent scan never sees part of a batch.
-pub fn a_scan_sees_whole_batches(stores: &dyn Stores, path: &Path) {
+pub fn scan_sees_whole_batches(stores: &dyn Stores, path: &Path) {
     let store = open(stores, path);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -154,8 +154,8 @@ pub fn a_scan_sees_whole_batches(stores: &dyn Stores, path: &Path) {
 }
 
 /// Both synced and buffered writes survive closing and reopening the store.
-pub fn what_was_written_is_there_after_reopening(stores: &dyn Stores, path: &Path) {
-    let store = filled(stores, path, &["a", "b", "c", "d"]);
+pub fn writes_survive_reopening(stores: &dyn Stores, path: &Path) {
+    let store = open_with_keys(stores, path, &["a", "b", "c", "d"]);
     let mut batch = Batch::new();
     batch.delete("a").delete_range("b", "d");
     store.write(batch, Durability::Buffered).expect("write succeeds");
@@ -172,8 +172,8 @@ pub fn what_was_written_is_there_after_reopening(stores: &dyn Stores, path: &Pat
 }
 
 /// Opening an open store fails, and does not affect the first handle.
-pub fn a_store_is_open_once(stores: &dyn Stores, path: &Path) {
-    let first = filled(stores, path, &["a"]);
+pub fn second_open_is_rejected(stores: &dyn Stores, path: &Path) {
+    let first = open_with_keys(stores, path, &["a"]);
     match stores.open(path) {
         Err(Error::InUse { path: named }) => assert_eq!(named, path),
         other => panic!("expected Error::InUse from the second open, got {other:?}"),
@@ -187,7 +187,7 @@ fn open(stores: &dyn Stores, path: &Path) -> Arc<dyn Store> {
     stores.open(path).expect("the store opens")
 }
 
-fn filled(stores: &dyn Stores, path: &Path, keys: &[&str]) -> Arc<dyn Store> {
+fn open_with_keys(stores: &dyn Stores, path: &Path, keys: &[&str]) -> Arc<dyn Store> {
     let store = open(stores, path);
     let mut batch = Batch::new();
     for key in keys {

@@ -17,8 +17,8 @@ pub struct EmptyHistory {
 
 pub(super) fn find(facts: &Facts<'_>) -> Option<EmptyHistory> {
     let history = facts.history();
-    let mut ended = history.outcomes().filter(|op| op.kind != Kind::Invoke);
-    let empty = !ended.any(|op| op.action.is_transactional());
+    let mut outcomes = history.outcomes().filter(|op| op.kind != Kind::Invoke);
+    let empty = !outcomes.any(|op| op.action.is_transactional());
     empty.then(|| EmptyHistory { ops: history.ops().len() })
 }
 

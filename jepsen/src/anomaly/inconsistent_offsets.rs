@@ -39,12 +39,14 @@ pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<InconsistentOffset<'h>> {
 }
 
 fn witness<'h>(partition: &Partition<'h>, key: Key, value: Value, offset: Offset) -> Witness<'h> {
-    let sent_it = |op: &&Op| op.sends().any(|send| send == (key, value, Some(offset)));
-    let saw_it = |op: &&&Op| {
-        op.reads().any(|(of, record)| (of, record.value, record.offset) == (key, value, offset))
+    let sent_value = |op: &&Op| op.sends().any(|send| send == (key, value, Some(offset)));
+    let polled_value = |op: &&&Op| {
+        op.reads().any(|(polled_key, record)| {
+            (polled_key, record.value, record.offset) == (key, value, offset)
+        })
     };
-    let reader = || partition.readers_of(value).iter().find(saw_it).copied();
-    let op = partition.writer_of(value).filter(sent_it).or_else(reader);
+    let reader = || partition.readers_of(value).iter().find(polled_value).copied();
+    let op = partition.writer_of(value).filter(sent_value).or_else(reader);
     Witness { value, op: op.expect("every value in the log was sent or polled") }
 }
 

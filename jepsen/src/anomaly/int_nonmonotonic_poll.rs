@@ -4,10 +4,10 @@
 //! Keys whose assignment changed during the operation are exempt.
 
 use crate::facts::Facts;
-use crate::step::{Setback, within_polls};
+use crate::step::{Nonmonotonic, within_polls};
 
-pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<Setback<'h>> {
+pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<Nonmonotonic<'h>> {
     let mut found = Vec::new();
-    within_polls(facts, |step| found.extend(step.setback()));
+    within_polls(facts, |step| found.extend(step.nonmonotonic()));
     found
 }

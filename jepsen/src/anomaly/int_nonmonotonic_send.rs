@@ -2,10 +2,10 @@
 //! does not come after the first in the log.
 
 use crate::facts::Facts;
-use crate::step::{Setback, within_sends};
+use crate::step::{Nonmonotonic, within_sends};
 
-pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<Setback<'h>> {
+pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<Nonmonotonic<'h>> {
     let mut found = Vec::new();
-    within_sends(facts, |step| found.extend(step.setback()));
+    within_sends(facts, |step| found.extend(step.nonmonotonic()));
     found
 }

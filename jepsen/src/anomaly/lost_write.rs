@@ -26,25 +26,28 @@ pub struct LostWrite<'h> {
 }
 
 pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<LostWrite<'h>> {
-    facts.partitions().flat_map(|(key, partition)| of_key(facts, key, partition)).collect()
+    facts.partitions().flat_map(|(key, partition)| find_in_key(facts, key, partition)).collect()
 }
 
-fn of_key<'h>(facts: &Facts<'h>, key: Key, partition: &Partition<'h>) -> Vec<LostWrite<'h>> {
-    let places = partition.order().appearances();
-    let first_index = |value| places.get(&value).map(|place| (place.first_index, value));
+fn find_in_key<'h>(facts: &Facts<'h>, key: Key, partition: &Partition<'h>) -> Vec<LostWrite<'h>> {
+    let appearances = partition.order().appearances();
+    let first_index =
+        |value| appearances.get(&value).map(|appearance| (appearance.first_index, value));
     let Some((max_read_index, greatest)) = partition.values_read().filter_map(first_index).max()
     else {
         return Vec::new();
     };
     let Some(max_read) = partition.ok_reader_of(greatest) else { return Vec::new() };
-    let mut lost: Vec<_> = places
+    let mut lost: Vec<_> = appearances
         .iter()
-        .filter(|(value, place)| place.last_index <= max_read_index && !partition.is_read(**value))
-        .filter_map(|(value, place)| {
+        .filter(|(value, appearance)| {
+            appearance.last_index <= max_read_index && !partition.is_read(**value)
+        })
+        .filter_map(|(value, appearance)| {
             let writer = partition.writer_of(*value)?;
-            let (value, index) = (*value, place.first_index);
+            let (value, index) = (*value, appearance.first_index);
             let lost = LostWrite { key, value, index, writer, max_read_index, max_read };
-            facts.must_have_committed(writer).then_some((place.last_index, lost))
+            facts.must_have_committed(writer).then_some((appearance.last_index, lost))
         })
         .collect();
     lost.sort_by_key(|(last_index, _)| *last_index);

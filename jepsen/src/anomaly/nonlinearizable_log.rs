@@ -58,8 +58,8 @@ pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<NonlinearizableLog<'h>> {
     };
     for op in history.client_ops() {
         match op.kind {
-            Kind::Invoke => pass.begins(op),
-            Kind::Ok | Kind::Fail | Kind::Info => pass.ends(op),
+            Kind::Invoke => pass.on_invocation(op),
+            Kind::Ok | Kind::Fail | Kind::Info => pass.on_completion(op),
         }
     }
     pass.found
@@ -92,7 +92,7 @@ struct Pass<'f, 'h> {
 
 impl<'h> Pass<'_, 'h> {
     /// Checks an operation's outcome against the bounds known at its invocation.
-    fn begins(&mut self, invocation: &'h Op) {
+    fn on_invocation(&mut self, invocation: &'h Op) {
         let writer = self.facts.history().completion_of(invocation).unwrap_or(invocation);
         for (key, value, _) in writer.sends() {
             let (Some(known), Some(offset)) = (self.known.get(&key), self.first_offset(key, value))
@@ -119,20 +119,22 @@ impl<'h> Pass<'_, 'h> {
     }
 
     /// Checks a completed operation's polls, and raises the known bounds by its results.
-    fn ends(&mut self, op: &'h Op) {
-        self.assigned(op);
+    fn on_completion(&mut self, op: &'h Op) {
+        self.track_assignment(op);
         for (key, _, offset) in op.sends().filter(|_| op.is_ok()) {
-            offset.into_iter().for_each(|offset| self.learn(key, after(offset), op));
+            offset
+                .into_iter()
+                .for_each(|offset| self.raise_known_end(key, next_offset(offset), op));
         }
         for (key, records) in op.polls().flatten() {
             self.check_poll(*key, records, op);
         }
         for (key, latest) in latest_offsets(op) {
-            self.learn(key, latest, op);
+            self.raise_known_end(key, latest, op);
         }
     }
 
-    fn assigned(&mut self, op: &Op) {
+    fn track_assignment(&mut self, op: &Op) {
         let keys = match &op.action {
             _ if op.kind == Kind::Fail => return,
             Action::Assign { keys, seek_to_beginning: true } if op.is_ok() => keys.clone(),
@@ -144,7 +146,7 @@ impl<'h> Pass<'_, 'h> {
 
     fn check_poll(&mut self, key: Key, records: &[Record], reader: &'h Op) {
         for Record { offset, value } in records {
-            self.learn(key, after(*offset), reader);
+            self.raise_known_end(key, next_offset(*offset), reader);
             let writer =
                 self.facts.partition(key).and_then(|partition| partition.writer_of(*value));
             let invocation = writer.map(|writer| self.facts.history().invocation_of(writer));
@@ -165,14 +167,14 @@ impl<'h> Pass<'_, 'h> {
         let keys = self.at_beginning.entry(reader.process).or_default();
         let first = records.first().filter(|_| reader.is_ok() && keys.remove(&key));
         let before = first.map(|first| (Unbounded, Excluded(first.offset)));
-        for left_out in before.into_iter().chain(between) {
-            if let Some((&offset, &(value, writer))) = acknowledged.range(left_out).next() {
+        for gap in before.into_iter().chain(between) {
+            if let Some((&offset, &(value, writer))) = acknowledged.range(gap).next() {
                 self.found.push(NonlinearizableLog::LeftOut { key, value, offset, writer, reader });
             }
         }
     }
 
-    fn learn(&mut self, key: Key, end: Offset, from: &'h Op) {
+    fn raise_known_end(&mut self, key: Key, end: Offset, from: &'h Op) {
         let known = self.known.entry(key).or_insert(Known { end, from });
         if known.end < end {
             *known = Known { end, from };
@@ -186,16 +188,16 @@ impl<'h> Pass<'_, 'h> {
     }
 }
 
-fn after(Offset(offset): Offset) -> Offset {
+fn next_offset(Offset(offset): Offset) -> Offset {
     Offset(offset.saturating_add(1))
 }
 
 fn latest_offsets(op: &Op) -> impl Iterator<Item = (Key, Offset)> {
-    let answers = match &op.action {
-        Action::LatestOffsets(answers) => Some(answers),
+    let offsets = match &op.action {
+        Action::LatestOffsets(offsets) => Some(offsets),
         _ => None,
     };
-    answers.into_iter().flatten().filter_map(|(key, latest)| Some((*key, (*latest)?)))
+    offsets.into_iter().flatten().filter_map(|(key, latest)| Some((*key, (*latest)?)))
 }
 
 impl NonlinearizableLog<'_> {

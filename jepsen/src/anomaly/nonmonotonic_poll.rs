@@ -5,10 +5,10 @@
 //! for subscribing consumers, which may be rebalanced between operations.
 
 use crate::facts::Facts;
-use crate::step::{Setback, between_polls};
+use crate::step::{Nonmonotonic, between_polls};
 
-pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<Setback<'h>> {
+pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<Nonmonotonic<'h>> {
     let mut found = Vec::new();
-    between_polls(facts, |step| found.extend(step.setback()));
+    between_polls(facts, |step| found.extend(step.nonmonotonic()));
     found
 }

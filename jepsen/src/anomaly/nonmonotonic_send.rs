@@ -4,10 +4,10 @@
 //! As with polls, an assignment or subscription that omits the key resets its position.
 
 use crate::facts::Facts;
-use crate::step::{Setback, between_sends};
+use crate::step::{Nonmonotonic, between_sends};
 
-pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<Setback<'h>> {
+pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<Nonmonotonic<'h>> {
     let mut found = Vec::new();
-    between_sends(facts, |step| found.extend(step.setback()));
+    between_sends(facts, |step| found.extend(step.nonmonotonic()));
     found
 }

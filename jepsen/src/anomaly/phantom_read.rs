@@ -20,12 +20,12 @@ pub struct PhantomRead<'h> {
 
 pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<PhantomRead<'h>> {
     let mut found = Vec::new();
-    let mut told = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     for reader in facts.history().outcomes() {
         for (key, record) in reader.reads() {
             let writer =
                 facts.partition(key).and_then(|partition| partition.writer_of(record.value));
-            if writer.is_none() && told.insert((key, record.value)) {
+            if writer.is_none() && reported.insert((key, record.value)) {
                 let (value, offset) = (record.value, record.offset);
                 found.push(PhantomRead { key, value, offset, reader });
             }

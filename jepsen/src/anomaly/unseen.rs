@@ -19,14 +19,14 @@ pub struct Unseen<'h> {
 }
 
 pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<Unseen<'h>> {
-    let of_key = |(key, partition): (Key, &crate::facts::Partition<'h>)| {
+    let find_in_key = |(key, partition): (Key, &crate::facts::Partition<'h>)| {
         let unseen = |(value, op): &(Value, &Op)| op.is_ok() && !partition.is_read(*value);
         let mut unseen = partition.writers().filter(unseen);
         let (first, writer) = unseen.next()?;
         let values = [first].into_iter().chain(unseen.map(|(value, _)| value)).collect();
         Some(Unseen { key, values, writer })
     };
-    facts.partitions().filter_map(of_key).collect()
+    facts.partitions().filter_map(find_in_key).collect()
 }
 
 impl fmt::Display for Unseen<'_> {

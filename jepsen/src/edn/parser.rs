@@ -19,7 +19,7 @@ pub(super) fn parse(text: &str) -> Result<Edn, EdnError> {
     let value = parser.value(0)?;
     parser.skip_space(0)?;
     if parser.at < text.len() {
-        return Err(parser.wrong("more than one value"));
+        return Err(parser.error("more than one value"));
     }
     Ok(value)
 }
@@ -30,7 +30,7 @@ struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    fn wrong(&self, what: &'static str) -> EdnError {
+    fn error(&self, what: &'static str) -> EdnError {
         EdnError { at: self.at, what }
     }
 
@@ -48,7 +48,7 @@ impl<'a> Parser<'a> {
         Some(char)
     }
 
-    fn take(&mut self, prefix: &str) -> bool {
+    fn consume(&mut self, prefix: &str) -> bool {
         let taken = self.rest().starts_with(prefix);
         if taken {
             self.at += prefix.len();
@@ -61,10 +61,10 @@ impl<'a> Parser<'a> {
         loop {
             let rest = self.rest();
             self.at += rest.len() - rest.trim_start_matches(is_space).len();
-            if self.take(";") {
+            if self.consume(";") {
                 let rest = self.rest();
                 self.at += rest.find('\n').unwrap_or(rest.len());
-            } else if self.take("#_") {
+            } else if self.consume("#_") {
                 self.value(depth + 1)?;
             } else {
                 return Ok(());
@@ -74,11 +74,11 @@ impl<'a> Parser<'a> {
 
     fn value(&mut self, depth: usize) -> Result<Edn, EdnError> {
         if depth > DEPTH_MAX {
-            return Err(self.wrong("nesting too deep"));
+            return Err(self.error("nesting too deep"));
         }
         self.skip_space(depth)?;
         match self.peek() {
-            None => Err(self.wrong("expected a value")),
+            None => Err(self.error("expected a value")),
             Some('(') => Ok(Edn::List(self.elements(depth, ')')?)),
             Some('[') => Ok(Edn::Vector(self.elements(depth, ']')?)),
             Some('{') => self.map(depth),
@@ -97,7 +97,7 @@ impl<'a> Parser<'a> {
         loop {
             self.skip_space(depth)?;
             match self.peek() {
-                None => return Err(self.wrong("unclosed bracket")),
+                None => return Err(self.error("unclosed bracket")),
                 Some(char) if char == close => {
                     self.next();
                     return Ok(elements);
@@ -111,7 +111,7 @@ impl<'a> Parser<'a> {
         let mut elements = self.elements(depth, '}')?.into_iter();
         let mut entries = Vec::with_capacity(elements.len() / 2);
         while let Some(key) = elements.next() {
-            let value = elements.next().ok_or_else(|| self.wrong("map key without a value"))?;
+            let value = elements.next().ok_or_else(|| self.error("map key without a value"))?;
             entries.push((key, value));
         }
         Ok(Edn::Map(entries))
@@ -122,40 +122,40 @@ impl<'a> Parser<'a> {
         if self.peek() == Some('{') {
             return Ok(Edn::Set(self.elements(depth, '}')?));
         }
-        if self.take("#") {
+        if self.consume("#") {
             return match self.token() {
                 "Inf" => Ok(Edn::Float(f64::INFINITY)),
                 "-Inf" => Ok(Edn::Float(f64::NEG_INFINITY)),
                 "NaN" => Ok(Edn::Float(f64::NAN)),
-                _ => Err(self.wrong("unknown symbolic value")),
+                _ => Err(self.error("unknown symbolic value")),
             };
         }
-        let tag = Name::new(self.token()).ok_or_else(|| self.wrong("invalid tag"))?;
+        let tag = Name::new(self.token()).ok_or_else(|| self.error("invalid tag"))?;
         Ok(Edn::Tagged(tag, Box::new(self.value(depth + 1)?)))
     }
 
     fn keyword(&mut self) -> Result<Edn, EdnError> {
         self.next();
-        let name = Name::new(self.token()).ok_or_else(|| self.wrong("invalid keyword"))?;
+        let name = Name::new(self.token()).ok_or_else(|| self.error("invalid keyword"))?;
         Ok(Edn::Keyword(name))
     }
 
     /// Parses a character literal: a single character, a name, or a `\u` escape.
     fn char(&mut self) -> Result<Edn, EdnError> {
         self.next();
-        let first = self.next().ok_or_else(|| self.wrong("expected a character"))?;
+        let first = self.next().ok_or_else(|| self.error("expected a character"))?;
         if first.is_whitespace() || first.is_control() {
-            return Err(self.wrong("whitespace or control character must be written by name"));
+            return Err(self.error("whitespace or control character must be written by name"));
         }
-        let begin = self.at - first.len_utf8();
+        let start = self.at - first.len_utf8();
         self.token();
-        let name = &self.text[begin..self.at];
+        let name = &self.text[start..self.at];
         if name.chars().nth(1).is_none() {
             return Ok(Edn::Char(first));
         }
         let named = NAMED_CHARS.iter().find(|(known, _)| *known == name).map(|(_, char)| *char);
         let hex = || name.strip_prefix('u').filter(|hex| hex.len() == 4).and_then(scalar);
-        named.or_else(hex).map(Edn::Char).ok_or_else(|| self.wrong("unknown character name"))
+        named.or_else(hex).map(Edn::Char).ok_or_else(|| self.error("unknown character name"))
     }
 
     fn string(&mut self) -> Result<Edn, EdnError> {
@@ -163,7 +163,7 @@ impl<'a> Parser<'a> {
         let mut text = String::new();
         loop {
             match self.next() {
-                None => return Err(self.wrong("unclosed string")),
+                None => return Err(self.error("unclosed string")),
                 Some('"') => return Ok(Edn::String(text)),
                 Some('\\') => text.push(self.escaped()?),
                 Some(char) => text.push(char),
@@ -182,17 +182,17 @@ impl<'a> Parser<'a> {
             Some('u') => {
                 let hex = self.rest().get(..4).and_then(scalar);
                 self.at += if hex.is_some() { 4 } else { 0 };
-                hex.ok_or_else(|| self.wrong("invalid unicode escape"))
+                hex.ok_or_else(|| self.error("invalid unicode escape"))
             }
-            _ => Err(self.wrong("unknown escape sequence")),
+            _ => Err(self.error("unknown escape sequence")),
         }
     }
 
     /// Parses a number, a symbol, `nil`, `true` or `false`.
     fn atom(&mut self) -> Result<Edn, EdnError> {
-        let begin = self.at;
+        let start = self.at;
         let token = self.token();
-        let refuse = |what| Err(EdnError { at: begin, what });
+        let invalid = |what| Err(EdnError { at: start, what });
         match token {
             "nil" => return Ok(Edn::Nil),
             "true" => return Ok(Edn::Bool(true)),
@@ -201,9 +201,9 @@ impl<'a> Parser<'a> {
         }
         let unsigned = token.strip_prefix(['+', '-']).unwrap_or(token);
         if unsigned.starts_with(|c: char| c.is_ascii_digit()) {
-            return number(token).map_or_else(|| refuse("invalid or out-of-range number"), Ok);
+            return number(token).map_or_else(|| invalid("invalid or out-of-range number"), Ok);
         }
-        Name::new(token).map_or_else(|| refuse("invalid symbol"), |name| Ok(Edn::Symbol(name)))
+        Name::new(token).map_or_else(|| invalid("invalid symbol"), |name| Ok(Edn::Symbol(name)))
     }
 
     /// Consumes the characters up to the next delimiter; the result may be empty.

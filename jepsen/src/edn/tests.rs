@@ -77,13 +77,13 @@ fn comments_commas_and_discarded_values_are_skipped() {
 
 #[test]
 fn errors_report_the_byte_position() {
-    let told = |text| Edn::parse(text).unwrap_err().to_string();
-    assert_eq!(told(""), "expected a value at byte 0");
-    assert_eq!(told("[1 2"), "unclosed bracket at byte 4");
-    assert_eq!(told("{:a}"), "map key without a value at byte 4");
-    assert_eq!(told("1 2"), "more than one value at byte 2");
-    assert_eq!(told("[9223372036854775808]"), "invalid or out-of-range number at byte 1");
-    assert_eq!(told("\"\\u+123\""), "invalid unicode escape at byte 3");
+    let error = |text| Edn::parse(text).unwrap_err().to_string();
+    assert_eq!(error(""), "expected a value at byte 0");
+    assert_eq!(error("[1 2"), "unclosed bracket at byte 4");
+    assert_eq!(error("{:a}"), "map key without a value at byte 4");
+    assert_eq!(error("1 2"), "more than one value at byte 2");
+    assert_eq!(error("[9223372036854775808]"), "invalid or out-of-range number at byte 1");
+    assert_eq!(error("\"\\u+123\""), "invalid unicode escape at byte 3");
 }
 
 #[test]

@@ -16,7 +16,7 @@ pub struct DecodeError {
     pub expected: &'static str,
 }
 
-fn not(field: &'static str, expected: &'static str) -> DecodeError {
+fn invalid_field(field: &'static str, expected: &'static str) -> DecodeError {
     DecodeError { field, expected }
 }
 
@@ -29,20 +29,23 @@ impl Op {
     /// If the map is not a valid operation.
     pub fn from_edn(edn: &Edn, index: usize) -> Result<Self, DecodeError> {
         let edn = if let Edn::Tagged(_, inner) = edn { inner } else { edn };
-        let known = |name| edn.get(name).filter(|value| **value != Edn::Nil);
-        let index = match known("index") {
+        let get = |name| edn.get(name).filter(|value| **value != Edn::Nil);
+        let index = match get("index") {
             Some(index) => index
                 .as_int()
                 .and_then(|index| usize::try_from(index).ok())
-                .ok_or_else(|| not(":index", "a non-negative integer"))?,
+                .ok_or_else(|| invalid_field(":index", "a non-negative integer"))?,
             None => index,
         };
-        let int = |name, field| match known(name) {
-            Some(value) => value.as_int().map(Some).ok_or_else(|| not(field, "an integer")),
+        let int = |name, field| match get(name) {
+            Some(value) => {
+                value.as_int().map(Some).ok_or_else(|| invalid_field(field, "an integer"))
+            }
             None => Ok(None),
         };
-        let process =
-            known("process").and_then(process).ok_or_else(|| not(":process", "a process"))?;
+        let process = get("process")
+            .and_then(process)
+            .ok_or_else(|| invalid_field(":process", "a process"))?;
         let action = match process {
             Process::Client(_) => action(edn)?,
             Process::Nemesis => other(edn)?,
@@ -50,14 +53,14 @@ impl Op {
         Ok(Self {
             index,
             time: int("time", ":time")?.unwrap_or(-1),
-            kind: known("type")
+            kind: get("type")
                 .and_then(kind)
-                .ok_or_else(|| not(":type", "one of :invoke, :ok, :fail or :info"))?,
+                .ok_or_else(|| invalid_field(":type", "one of :invoke, :ok, :fail or :info"))?,
             process,
             action,
             poll_ms: int("poll-ms", ":poll-ms")?,
-            rebalance_log: known("rebalance-log").map_or(Ok(Vec::new()), rebalance_log)?,
-            error: known("error").cloned(),
+            rebalance_log: get("rebalance-log").map_or(Ok(Vec::new()), rebalance_log)?,
+            error: get("error").cloned(),
         })
     }
 }
@@ -75,7 +78,7 @@ fn process(edn: &Edn) -> Option<Process> {
 }
 
 fn action(op: &Edn) -> Result<Action, DecodeError> {
-    let f = op.get("f").and_then(Edn::as_name).ok_or_else(|| not(":f", "a keyword"))?;
+    let f = op.get("f").and_then(Edn::as_name).ok_or_else(|| invalid_field(":f", "a keyword"))?;
     let value = op.get("value").unwrap_or(&Edn::Nil);
     let seek_to_beginning = op.get("seek-to-beginning?") == Some(&Edn::Bool(true));
     Ok(match f {
@@ -93,20 +96,20 @@ fn action(op: &Edn) -> Result<Action, DecodeError> {
 
 fn other(op: &Edn) -> Result<Action, DecodeError> {
     let f = op.get("f").and_then(Edn::as_name).and_then(Name::new);
-    let f = f.ok_or_else(|| not(":f", "a keyword"))?;
+    let f = f.ok_or_else(|| invalid_field(":f", "a keyword"))?;
     Ok(Action::Other { f, value: op.get("value").cloned().unwrap_or(Edn::Nil) })
 }
 
 fn keys(edn: &Edn, field: &'static str) -> Result<Vec<Key>, DecodeError> {
     let key = |edn: &Edn| edn.as_int().map(Key);
     let keys = edn.as_elements().and_then(|keys| keys.iter().map(key).collect());
-    keys.ok_or_else(|| not(field, "a vector of keys"))
+    keys.ok_or_else(|| invalid_field(field, "a vector of keys"))
 }
 
-fn mops(edn: &Edn, fits: impl Fn(&Mop) -> bool) -> Result<Vec<Mop>, DecodeError> {
-    let one = |edn: &Edn| mop(edn).filter(&fits);
+fn mops(edn: &Edn, is_allowed: impl Fn(&Mop) -> bool) -> Result<Vec<Mop>, DecodeError> {
+    let one = |edn: &Edn| mop(edn).filter(&is_allowed);
     let mops = edn.as_elements().and_then(|mops| mops.iter().map(one).collect());
-    mops.ok_or_else(|| not(":value", "a vector of valid micro-operations for this :f"))
+    mops.ok_or_else(|| invalid_field(":value", "a vector of valid micro-operations for this :f"))
 }
 
 fn mop(edn: &Edn) -> Option<Mop> {
@@ -143,7 +146,7 @@ fn latest_offsets(edn: &Edn) -> Result<BTreeMap<Key, Option<Offset>>, DecodeErro
         Edn::Nil => Some(None),
         known => known.as_int().map(|offset| Some(Offset(offset))),
     };
-    by_key(edn, offset).ok_or_else(|| not(":value", "a map of keys to offsets"))
+    by_key(edn, offset).ok_or_else(|| invalid_field(":value", "a map of keys to offsets"))
 }
 
 /// Decodes a map indexed by key. `None` if a key is repeated.
@@ -159,6 +162,6 @@ fn by_key<T>(edn: &Edn, value: impl Fn(&Edn) -> Option<T>) -> Option<BTreeMap<Ke
 }
 
 fn rebalance_log(edn: &Edn) -> Result<Vec<Vec<Key>>, DecodeError> {
-    let log = edn.as_elements().ok_or_else(|| not(":rebalance-log", "a vector"))?;
+    let log = edn.as_elements().ok_or_else(|| invalid_field(":rebalance-log", "a vector"))?;
     log.iter().map(|event| keys(event.get("keys").unwrap_or(&Edn::Nil), ":keys")).collect()
 }

@@ -103,17 +103,17 @@ fn polled(polled: &Polled) -> Edn {
         let Record { offset: Offset(offset), value: Value(value) } = *record;
         Edn::Vector(vec![Edn::Int(offset), Edn::Int(value)])
     };
-    let of_key = |(&Key(key), records): (&Key, &Vec<Record>)| {
+    let to_entry = |(&Key(key), records): (&Key, &Vec<Record>)| {
         (Edn::Int(key), Edn::Vector(records.iter().map(record).collect()))
     };
-    Edn::Map(polled.iter().map(of_key).collect())
+    Edn::Map(polled.iter().map(to_entry).collect())
 }
 
 fn latest_offsets(latest: &BTreeMap<Key, Option<Offset>>) -> Edn {
-    let of_key = |(&Key(key), latest): (&Key, &Option<Offset>)| {
+    let to_entry = |(&Key(key), latest): (&Key, &Option<Offset>)| {
         (Edn::Int(key), latest.map_or(Edn::Nil, |Offset(offset)| Edn::Int(offset)))
     };
-    Edn::Map(latest.iter().map(of_key).collect())
+    Edn::Map(latest.iter().map(to_entry).collect())
 }
 
 fn keys(keys: &[Key]) -> Edn {

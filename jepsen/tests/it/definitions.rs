@@ -2,10 +2,10 @@
 
 use jepsen::{Anomaly, History};
 
-use crate::short::{history, judge, setbacks};
+use crate::short::{check, history, nonmonotonic_steps};
 
 fn found(history: &History, anomaly: Anomaly) -> bool {
-    !judge(history).found(anomaly).is_empty()
+    !check(history).found(anomaly).is_empty()
 }
 
 fn is_lost(lines: &str) -> bool {
@@ -95,8 +95,8 @@ fn failed_assign_keeps_poll_positions() {
          1 fail assign [2]
          1 invoke poll [[:poll]]
          1 ok poll [[:poll {1 [[0 11]]}]]";
-    let told = setbacks(&judge(&history(lines)), Anomaly::NonmonotonicPoll);
-    assert_eq!(told, [(1, [22, 11], -1, [3, 7])]);
+    let actual = nonmonotonic_steps(&check(&history(lines)), Anomaly::NonmonotonicPoll);
+    assert_eq!(actual, [(1, [22, 11], -1, [3, 7])]);
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn offset_of_a_failed_send_is_ignored() {
          1 invoke poll [[:poll]]
          1 ok poll [[:poll {1 [[0 22] [2 33]]}]]";
     let history = history(lines);
-    let verdict = judge(&history);
+    let verdict = check(&history);
     assert!(verdict.valid(), "{verdict}");
 }
 

@@ -8,7 +8,7 @@ use proptest::collection::{btree_map, vec};
 use proptest::option;
 use proptest::prelude::*;
 
-const JEPSENS: &str = "\
+const JEPSEN_HISTORY: &str = "\
 {:index 0, :time 280153467070, :type :invoke, :process 379, :f :send, :value [[:send 11 641]]}
 {:index 1, :time 280169754615, :type :ok, :process 379, :f :send, :value [[:send 11 [537 641]]]}
 {:index 2, :time 280169754700, :type :invoke, :process 7, :f :poll, :value [[:poll]], :poll-ms 1000}
@@ -24,8 +24,8 @@ const JEPSENS: &str = "\
 
 #[test]
 fn jepsen_edn_history_round_trips() {
-    let history = History::from_edn(JEPSENS).unwrap();
-    assert_eq!(history.to_edn(), JEPSENS);
+    let history = History::from_edn(JEPSEN_HISTORY).unwrap();
+    assert_eq!(history.to_edn(), JEPSEN_HISTORY);
     let ops = history.ops();
     assert_eq!(ops[3].rebalance_log, [[Key(11)]]);
     let read = (Key(11), Record { offset: Offset(537), value: Value(641) });
@@ -37,7 +37,7 @@ fn jepsen_edn_history_round_trips() {
 
 #[test]
 fn json_uses_strings_for_keywords() {
-    let history = History::from_edn(JEPSENS).unwrap();
+    let history = History::from_edn(JEPSEN_HISTORY).unwrap();
     let json = history.to_json();
     let third = json.lines().nth(3).unwrap();
     assert!(third.contains(r#""value":[["poll",{"11":[[537,641]],"12":[]}]]"#), "{third}");
@@ -59,22 +59,22 @@ fn missing_and_unknown_fields_are_tolerated() {
 
 #[test]
 fn parse_errors_report_the_line() {
-    let refused = |text| History::from_edn(text).unwrap_err().to_string();
-    assert_eq!(refused("\n[1"), "line 2: unclosed bracket at byte 2");
+    let error_of = |text| History::from_edn(text).unwrap_err().to_string();
+    assert_eq!(error_of("\n[1"), "line 2: unclosed bracket at byte 2");
     assert_eq!(
-        refused("{:process 0 :f :poll :value []}"),
+        error_of("{:process 0 :f :poll :value []}"),
         "line 1: :type is not one of :invoke, :ok, :fail or :info"
     );
     let poll = "{:process 0 :type :ok :f :poll :value [[:poll {1 [] 1 []}]]}";
     assert_eq!(
-        refused(poll),
+        error_of(poll),
         "line 1: :value is not a vector of valid micro-operations for this :f"
     );
     let error = DecodeError { field: ":process", expected: "a process" };
     let no_process = History::from_json("{\"type\":\"ok\",\"process\":-1}");
     assert_eq!(no_process, Err(HistoryError::Op { line: 1, error }));
-    let too_great = History::from_json("{\"index\":18446744073709551615}").unwrap_err();
-    assert!(too_great.to_string().contains("does not fit"), "{too_great}");
+    let too_large = History::from_json("{\"index\":18446744073709551615}").unwrap_err();
+    assert!(too_large.to_string().contains("does not fit"), "{too_large}");
 }
 
 #[test]
@@ -83,21 +83,27 @@ fn ill_formed_histories_are_rejected() {
         let mop = Mop::send(Key(1), Value(value));
         Op::new(index, 0, kind, Process::Client(process), Action::Send(vec![mop]))
     };
-    let refused = |ops: &[Op]| History::new(ops.to_vec()).unwrap_err();
-    let begun = send(0, Kind::Invoke, 3, 1);
+    let error_of = |ops: &[Op]| History::new(ops.to_vec()).unwrap_err();
+    let invocation = send(0, Kind::Invoke, 3, 1);
     let process = Process::Client(3);
-    assert_eq!(refused(&[send(1, Kind::Invoke, 3, 1)]), HistoryError::Index { place: 0, index: 1 });
     assert_eq!(
-        refused(&[begun.clone(), send(1, Kind::Invoke, 3, 2)]),
+        error_of(&[send(1, Kind::Invoke, 3, 1)]),
+        HistoryError::Index { place: 0, index: 1 }
+    );
+    assert_eq!(
+        error_of(&[invocation.clone(), send(1, Kind::Invoke, 3, 2)]),
         HistoryError::Busy { process, index: 1, open: 0 }
     );
-    assert_eq!(refused(&[send(0, Kind::Ok, 3, 1)]), HistoryError::NotInvoked { process, index: 0 });
     assert_eq!(
-        refused(&[begun.clone(), send(1, Kind::Ok, 3, 2)]),
+        error_of(&[send(0, Kind::Ok, 3, 1)]),
+        HistoryError::NotInvoked { process, index: 0 }
+    );
+    assert_eq!(
+        error_of(&[invocation.clone(), send(1, Kind::Ok, 3, 2)]),
         HistoryError::Mismatch { index: 1, invocation: 0 }
     );
     assert_eq!(
-        refused(&[begun, send(1, Kind::Invoke, 4, 1)]),
+        error_of(&[invocation, send(1, Kind::Invoke, 4, 1)]),
         HistoryError::SentTwice { key: Key(1), value: Value(1), index: 1 }
     );
 }
@@ -162,10 +168,10 @@ proptest! {
     }
 
     #[test]
-    fn corrupted_history_does_not_panic(at in 0..JEPSENS.len(), with in any::<char>()) {
-        prop_assume!(JEPSENS.is_char_boundary(at));
+    fn corrupted_history_does_not_panic(at in 0..JEPSEN_HISTORY.len(), with in any::<char>()) {
+        prop_assume!(JEPSEN_HISTORY.is_char_boundary(at));
         let damaged: String =
-            JEPSENS[..at].chars().chain([with]).chain(JEPSENS[at..].chars().skip(1)).collect();
+            JEPSEN_HISTORY[..at].chars().chain([with]).chain(JEPSEN_HISTORY[at..].chars().skip(1)).collect();
         if let Ok(history) = History::from_edn(&damaged) {
             let _ = jepsen::analysis(&history, &jepsen::Options::default()).to_string();
         }

@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used)] // Tests may panic on a missing value.
 
 mod definitions;
+mod extensions;
 mod formats;
-mod ours;
 mod planted;
 mod published;
 mod short;

@@ -6,51 +6,51 @@
 
 use jepsen::{Anomaly, Facts, Finding, History, Key, Offset, Value, Verdict};
 
-use crate::short::{history, judge, setbacks, skips};
+use crate::short::{check, history, nonmonotonic_steps, skips};
 
 /// The key, offset, index and values of each inconsistent offset.
 fn inconsistent(verdict: &Verdict<'_>) -> Vec<(i64, i64, usize, Vec<i64>)> {
-    let told = |finding: &Finding<'_>| match finding {
+    let summarize = |finding: &Finding<'_>| match finding {
         Finding::InconsistentOffsets(it) => {
             let values = it.values.iter().map(|witness| witness.value.0).collect();
             (it.key.0, it.offset.0, it.index, values)
         }
         other => panic!("unexpected finding: {other}"),
     };
-    verdict.found(Anomaly::InconsistentOffsets).iter().map(told).collect()
+    verdict.found(Anomaly::InconsistentOffsets).iter().map(summarize).collect()
 }
 
 /// The key, value and offsets of each duplicate.
 fn duplicates(verdict: &Verdict<'_>) -> Vec<(i64, i64, Vec<i64>)> {
-    let told = |finding: &Finding<'_>| match finding {
+    let summarize = |finding: &Finding<'_>| match finding {
         Finding::Duplicate(it) => {
             (it.key.0, it.value.0, it.offsets.iter().map(|offset| offset.0).collect())
         }
         other => panic!("unexpected finding: {other}"),
     };
-    verdict.found(Anomaly::Duplicate).iter().map(told).collect()
+    verdict.found(Anomaly::Duplicate).iter().map(summarize).collect()
 }
 
 /// The key, value, index, writer, greatest read index and its reader, for each lost write.
 fn lost(history: &History) -> Vec<(i64, i64, usize, usize, usize, usize)> {
-    let verdict = judge(history);
-    let told = |finding: &Finding<'_>| match finding {
+    let verdict = check(history);
+    let summarize = |finding: &Finding<'_>| match finding {
         Finding::LostWrite(it) => {
             let (writer, reader) = (it.writer.index, it.max_read.index);
             (it.key.0, it.value.0, it.index, writer, it.max_read_index, reader)
         }
         other => panic!("unexpected finding: {other}"),
     };
-    verdict.found(Anomaly::LostWrite).iter().map(told).collect()
+    verdict.found(Anomaly::LostWrite).iter().map(summarize).collect()
 }
 
 fn unseen(history: &History) -> Vec<(i64, Vec<i64>)> {
-    let verdict = judge(history);
-    let told = |finding: &Finding<'_>| match finding {
+    let verdict = check(history);
+    let summarize = |finding: &Finding<'_>| match finding {
         Finding::Unseen(it) => (it.key.0, it.values.iter().map(|value| value.0).collect()),
         other => panic!("unexpected finding: {other}"),
     };
-    verdict.found(Anomaly::Unseen).iter().map(told).collect()
+    verdict.found(Anomaly::Unseen).iter().map(summarize).collect()
 }
 
 #[test] // version-orders-test
@@ -74,7 +74,7 @@ fn version_orders_come_from_polls_and_from_sends_that_must_have_committed() {
         assert_eq!(order.index_of(Value(value), None), Some(index));
     }
     assert_eq!(order.index_of(Value(22), Some(Offset(1))), Some(1));
-    assert_eq!(inconsistent(&judge(&history)), [(1, 1, 1, vec![22, 33])]);
+    assert_eq!(inconsistent(&check(&history)), [(1, 1, 1, vec![22, 33])]);
 }
 
 #[test] // version-orders-test, a real-world example
@@ -85,7 +85,7 @@ fn two_acknowledged_values_at_one_offset_are_inconsistent() {
          363 invoke send [[:send 11 645]]
          363 ok send [[:send 11 [537 645]]]",
     );
-    assert_eq!(inconsistent(&judge(&history)), [(11, 537, 0, vec![641, 645])]);
+    assert_eq!(inconsistent(&check(&history)), [(11, 537, 0, vec![641, 645])]);
 }
 
 #[test] // inconsistent-offsets-test
@@ -94,10 +94,10 @@ fn info_send_offsets_count_once_one_value_is_polled() {
          0 info send [[:send 1 [0 1]] [:send 2 1]]
          1 invoke send [[:send 1 2]]
          1 ok send [[:send 1 [0 2]]]\n";
-    assert_eq!(inconsistent(&judge(&history(sends))), []);
+    assert_eq!(inconsistent(&check(&history(sends))), []);
     let seen = "2 invoke poll [[:poll]]
          2 ok poll [[:poll {2 [[5 1]]}]]";
-    assert_eq!(inconsistent(&judge(&history(&(sends.to_owned() + seen)))), [(1, 0, 0, vec![1, 2])]);
+    assert_eq!(inconsistent(&check(&history(&(sends.to_owned() + seen)))), [(1, 0, 0, vec![1, 2])]);
 }
 
 #[test] // g1a-test
@@ -108,12 +108,12 @@ fn polling_a_failed_send_is_an_aborted_read() {
          1 invoke poll [[:poll]]
          1 ok poll [[:poll {1 [[0 2]]}]]",
     );
-    let verdict = judge(&history);
+    let verdict = check(&history);
     let [Finding::AbortedRead(read)] = verdict.found(Anomaly::AbortedRead) else {
         panic!("{verdict}")
     };
-    let told = (read.key, read.value, read.writer.index, read.reader.index);
-    assert_eq!(told, (Key(1), Value(2), 1, 3));
+    let actual = (read.key, read.value, read.writer.index, read.reader.index);
+    assert_eq!(actual, (Key(1), Value(2), 1, 3));
 }
 
 #[test] // lost-write-test, consistent
@@ -183,9 +183,9 @@ fn skipping(second: &str, third: &str) -> History {
 
 #[test] // poll-skip-test
 fn skipping_values_that_other_processes_saw_is_a_poll_skip() {
-    let told = skips(&judge(&skipping("", "")), Anomaly::PollSkip);
+    let actual = skips(&check(&skipping("", "")), Anomaly::PollSkip);
     let expected = [(1, [22, 44], 2, vec![33], [1, 5]), (1, [44, 77], 2, vec![66], [5, 9])];
-    assert_eq!(told, expected);
+    assert_eq!(actual, expected);
 }
 
 #[test] // poll-skip-test, with intermediate subscribe
@@ -194,13 +194,13 @@ fn unassigning_a_key_resets_its_poll_position() {
         "0 invoke subscribe [2]\n 0 ok subscribe [2]\n",
         "0 invoke assign [2]\n 0 info assign [2]\n",
     );
-    assert_eq!(skips(&judge(&without), Anomaly::PollSkip), []);
+    assert_eq!(skips(&check(&without), Anomaly::PollSkip), []);
     let with = skipping(
         "0 invoke subscribe [1 2]\n 0 ok subscribe [1 2]\n",
         "0 invoke assign [1 2]\n 0 ok assign [1 2]\n",
     );
     let expected = [(1, [22, 44], 2, vec![33], [1, 7]), (1, [44, 77], 2, vec![66], [7, 13])];
-    assert_eq!(skips(&judge(&with), Anomaly::PollSkip), expected);
+    assert_eq!(skips(&check(&with), Anomaly::PollSkip), expected);
 }
 
 #[test] // poll-skip-test, txn abort, good
@@ -217,7 +217,7 @@ fn records_of_an_aborted_poll_may_be_polled_again() {
          1 invoke txn [[:poll]]
          1 ok txn [[:poll {1 [[1 1] [2 2]]}]]",
     );
-    let verdict = judge(&history);
+    let verdict = check(&history);
     assert!(verdict.valid(), "{verdict}");
 }
 
@@ -238,7 +238,7 @@ fn not_rewinding_after_an_abort_is_a_skip_even_in_a_failed_txn() {
          1 ok txn [[:poll {1 [[5 5]]}]]";
     let history = history(&[SIX_SENT_ONE_POLLED_TWO_ABORTED, rest].concat());
     let expected = [(1, [0, 3], 3, vec![1, 2], [3, 7]), (1, [0, 5], 5, vec![1, 2, 3, 4], [3, 9])];
-    assert_eq!(skips(&judge(&history), Anomaly::PollSkip), expected);
+    assert_eq!(skips(&check(&history), Anomaly::PollSkip), expected);
 }
 
 #[test] // poll-skip-test, info can be a poll-skip
@@ -247,11 +247,11 @@ fn not_rewinding_after_an_abort_is_a_skip_even_in_an_info_txn() {
          1 info txn [[:poll {1 [[3 3] [4 4]]}]]";
     let history = history(&[SIX_SENT_ONE_POLLED_TWO_ABORTED, rest].concat());
     let expected = [(1, [0, 3], 3, vec![1, 2], [3, 7])];
-    assert_eq!(skips(&judge(&history), Anomaly::PollSkip), expected);
+    assert_eq!(skips(&check(&history), Anomaly::PollSkip), expected);
 }
 
 /// Process 0 polls offsets 1, 2, 3, and then 2 again.
-fn going_back(between: &str) -> History {
+fn rewinding_polls(between: &str) -> History {
     let lines = [
         "0 invoke send [[:send 1 11] [:send 1 22] [:send 1 33] [:send 1 44]]
          0 ok send [[:send 1 11] [:send 1 22] [:send 1 33] [:send 1 44]]
@@ -266,17 +266,18 @@ fn going_back(between: &str) -> History {
 
 #[test] // nonmonotonic-poll-test
 fn polling_earlier_records_again_is_nonmonotonic() {
-    let told = |between| setbacks(&judge(&going_back(between)), Anomaly::NonmonotonicPoll);
-    assert_eq!(told(""), [(1, [33, 22], -1, [3, 5])]);
-    assert_eq!(told("0 invoke subscribe [2]\n 0 ok subscribe [2]\n"), []);
-    assert_eq!(told("0 invoke assign [2]\n 0 ok assign [2]\n"), []);
+    let findings =
+        |between| nonmonotonic_steps(&check(&rewinding_polls(between)), Anomaly::NonmonotonicPoll);
+    assert_eq!(findings(""), [(1, [33, 22], -1, [3, 5])]);
+    assert_eq!(findings("0 invoke subscribe [2]\n 0 ok subscribe [2]\n"), []);
+    assert_eq!(findings("0 invoke assign [2]\n 0 ok assign [2]\n"), []);
     let back = [(1, [33, 22], -1, [3, 7])];
-    assert_eq!(told("0 invoke subscribe [1 2]\n 0 ok subscribe [1 2]\n"), back);
-    assert_eq!(told("0 invoke assign [1 2]\n 0 ok assign [1 2]\n"), back);
+    assert_eq!(findings("0 invoke subscribe [1 2]\n 0 ok subscribe [1 2]\n"), back);
+    assert_eq!(findings("0 invoke assign [1 2]\n 0 ok assign [1 2]\n"), back);
 }
 
 /// Process 0 sends to offsets 3 and 4, and then to 1 and 2.
-fn sending_back(between: &str) -> History {
+fn reordered_sends(between: &str) -> History {
     let lines = [
         "0 invoke send [[:send 1 33] [:send 1 44]]
          0 ok send [[:send 1 [3 33]] [:send 1 [4 44]]]\n",
@@ -289,13 +290,14 @@ fn sending_back(between: &str) -> History {
 
 #[test] // nonmonotonic-send-test
 fn later_send_at_an_earlier_offset_is_nonmonotonic() {
-    let told = |between| setbacks(&judge(&sending_back(between)), Anomaly::NonmonotonicSend);
-    assert_eq!(told(""), [(1, [44, 11], -3, [1, 3])]);
-    assert_eq!(told("0 invoke subscribe [2]\n 0 ok subscribe [2]\n"), []);
-    assert_eq!(told("0 invoke assign [2]\n 0 info assign [2]\n"), []);
+    let findings =
+        |between| nonmonotonic_steps(&check(&reordered_sends(between)), Anomaly::NonmonotonicSend);
+    assert_eq!(findings(""), [(1, [44, 11], -3, [1, 3])]);
+    assert_eq!(findings("0 invoke subscribe [2]\n 0 ok subscribe [2]\n"), []);
+    assert_eq!(findings("0 invoke assign [2]\n 0 info assign [2]\n"), []);
     let back = [(1, [44, 11], -3, [1, 5])];
-    assert_eq!(told("0 invoke subscribe [1 2]\n 0 ok subscribe [1 2]\n"), back);
-    assert_eq!(told("0 invoke assign [1 2]\n 0 ok assign [1 2]\n"), back);
+    assert_eq!(findings("0 invoke subscribe [1 2]\n 0 ok subscribe [1 2]\n"), back);
+    assert_eq!(findings("0 invoke assign [1 2]\n 0 ok assign [1 2]\n"), back);
 }
 
 #[test] // int-poll-skip-test
@@ -311,7 +313,7 @@ fn internal_poll_skip_is_found_within_and_between_polls() {
          0 ok poll [[:poll {1 [[2 22]]}]]",
     );
     let expected = [(1, [11, 44], 2, vec![22], [3, 3]), (1, [11, 44], 2, vec![22], [5, 5])];
-    assert_eq!(skips(&judge(&history), Anomaly::IntPollSkip), expected);
+    assert_eq!(skips(&check(&history), Anomaly::IntPollSkip), expected);
 }
 
 #[test] // int-send-skip-test
@@ -324,7 +326,7 @@ fn value_between_two_sends_is_an_internal_send_skip() {
          2 invoke poll [[:poll]]
          2 ok poll [[:poll {1 [[2 22] [3 33]]}]]",
     );
-    let verdict = judge(&history);
+    let verdict = check(&history);
     assert_eq!(skips(&verdict, Anomaly::IntSendSkip), [(1, [11, 33], 2, vec![22], [1, 1])]);
     assert!(verdict.allowed.contains_key(&Anomaly::IntSendSkip));
 }
@@ -340,7 +342,7 @@ fn backward_or_repeated_poll_in_one_operation_is_nonmonotonic() {
          4 ok poll [[:poll {1 [[2 22] [3 33]]}] [:poll {1 [[3 33]]}]]",
     );
     let expected = [(1, [33, 11], -2, [3, 3]), (1, [33, 33], 0, [5, 5])];
-    assert_eq!(setbacks(&judge(&history), Anomaly::IntNonmonotonicPoll), expected);
+    assert_eq!(nonmonotonic_steps(&check(&history), Anomaly::IntNonmonotonicPoll), expected);
 }
 
 #[test] // int-nonmonotonic-send-test
@@ -356,7 +358,7 @@ fn reordered_sends_are_found_from_offsets_or_polls() {
          2 ok poll [[:poll {2 [[2 22] [3 33] [4 44]]}]]",
     );
     let expected = [(1, [33, 11], -1, [1, 1]), (2, [44, 22], -2, [3, 3])];
-    assert_eq!(setbacks(&judge(&history), Anomaly::IntNonmonotonicSend), expected);
+    assert_eq!(nonmonotonic_steps(&check(&history), Anomaly::IntNonmonotonicSend), expected);
 }
 
 #[test] // duplicate-test, basic
@@ -369,7 +371,7 @@ fn a_value_sent_to_one_offset_and_polled_at_another_is_a_duplicate() {
          2 invoke poll [[:poll]]
          2 ok poll [[:poll {1 [[2 22] [3 11]]}]]",
     );
-    assert_eq!(duplicates(&judge(&history)), [(1, 11, vec![1, 3])]);
+    assert_eq!(duplicates(&check(&history)), [(1, 11, vec![1, 3])]);
 }
 
 #[test] // duplicate-test, hash-insensitive
@@ -383,10 +385,10 @@ fn every_value_of_an_inconsistent_offset_can_be_a_duplicate() {
         )
     };
     let history = history(&(0..10).map(one).collect::<String>());
-    let verdict = judge(&history);
+    let verdict = check(&history);
     let all: Vec<i64> = (0..10).collect();
-    let told: Vec<i64> = duplicates(&verdict).iter().map(|(_, value, _)| *value).collect();
-    assert_eq!(told, all);
+    let actual: Vec<i64> = duplicates(&verdict).iter().map(|(_, value, _)| *value).collect();
+    assert_eq!(actual, all);
     assert_eq!(inconsistent(&verdict), [(1, 0, 0, all.clone()), (1, 1, 1, all)]);
 }
 
@@ -400,13 +402,13 @@ fn an_aborted_poll_shows_a_duplicate_of_an_acknowledged_send_only() {
          1 invoke poll [[:poll]]
          1 fail poll [[:poll {1 [[11 0] [12 1]]}]]",
     );
-    assert_eq!(duplicates(&judge(&history)), [(1, 0, vec![1, 11])]);
+    assert_eq!(duplicates(&check(&history)), [(1, 0, vec![1, 11])]);
 }
 
 #[test] // empty-history-test
 fn a_history_without_sends_and_polls_is_not_valid() {
     let history = history("0 invoke assign [1]\n 0 ok assign [1]");
-    let verdict = judge(&history);
+    let verdict = check(&history);
     assert!(!verdict.valid());
     assert!(verdict.errors.contains_key(&Anomaly::EmptyHistory));
 }
@@ -432,7 +434,7 @@ fn a_transaction_must_not_see_its_own_send() {
         "0 invoke txn [[:send 1 11] [:poll]]
          0 ok txn [[:send 1 [0 11]] [:poll {1 [[0 11]]}]]",
     );
-    let verdict = judge(&history);
+    let verdict = check(&history);
     let [Finding::PrecommittedRead(read)] = verdict.found(Anomaly::PrecommittedRead) else {
         panic!("{verdict}")
     };

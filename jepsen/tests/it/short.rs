@@ -1,6 +1,6 @@
 //! A short notation for test histories: each line has a process, a type, `:f` and a value.
 
-use jepsen::{Anomaly, Finding, History, Op, Options, Setback, Skip, Verdict, analysis};
+use jepsen::{Anomaly, Finding, History, Nonmonotonic, Op, Options, Skip, Verdict, analysis};
 
 /// Parses lines such as `0 ok send [[:send 1 [0 11]]]`. Text after the value becomes further map
 /// entries.
@@ -15,15 +15,15 @@ pub(crate) fn history(lines: &str) -> History {
 }
 
 /// Checks a history with the default options: manual assignment, nothing tolerated.
-pub(crate) fn judge(history: &History) -> Verdict<'_> {
+pub(crate) fn check(history: &History) -> Verdict<'_> {
     analysis(history, &Options::default())
 }
 
 /// Key, values, delta, skipped values, and the indexes of the two operations.
-pub(crate) type SkipTold = (i64, [i64; 2], isize, Vec<i64>, [usize; 2]);
+pub(crate) type SkipSummary = (i64, [i64; 2], isize, Vec<i64>, [usize; 2]);
 
-pub(crate) fn skips(verdict: &Verdict<'_>, anomaly: Anomaly) -> Vec<SkipTold> {
-    let told = |finding: &Finding<'_>| match finding {
+pub(crate) fn skips(verdict: &Verdict<'_>, anomaly: Anomaly) -> Vec<SkipSummary> {
+    let summarize = |finding: &Finding<'_>| match finding {
         Finding::IntPollSkip(skip) | Finding::PollSkip(skip) | Finding::IntSendSkip(skip) => {
             let Skip { key, values, delta, skipped, ops } = skip;
             let skipped = skipped.iter().map(|value| value.0).collect();
@@ -31,24 +31,27 @@ pub(crate) fn skips(verdict: &Verdict<'_>, anomaly: Anomaly) -> Vec<SkipTold> {
         }
         other => panic!("expected a skip, got {other}"),
     };
-    verdict.found(anomaly).iter().map(told).collect()
+    verdict.found(anomaly).iter().map(summarize).collect()
 }
 
 /// Key, values, delta, and the indexes of the two operations.
-pub(crate) type SetbackTold = (i64, [i64; 2], isize, [usize; 2]);
+pub(crate) type NonmonotonicSummary = (i64, [i64; 2], isize, [usize; 2]);
 
-pub(crate) fn setbacks(verdict: &Verdict<'_>, anomaly: Anomaly) -> Vec<SetbackTold> {
-    let told = |finding: &Finding<'_>| match finding {
-        Finding::IntNonmonotonicPoll(setback)
-        | Finding::NonmonotonicPoll(setback)
-        | Finding::IntNonmonotonicSend(setback)
-        | Finding::NonmonotonicSend(setback) => {
-            let Setback { key, values, delta, ops } = setback;
+pub(crate) fn nonmonotonic_steps(
+    verdict: &Verdict<'_>,
+    anomaly: Anomaly,
+) -> Vec<NonmonotonicSummary> {
+    let summarize = |finding: &Finding<'_>| match finding {
+        Finding::IntNonmonotonicPoll(step)
+        | Finding::NonmonotonicPoll(step)
+        | Finding::IntNonmonotonicSend(step)
+        | Finding::NonmonotonicSend(step) => {
+            let Nonmonotonic { key, values, delta, ops } = step;
             (key.0, values.map(|value| value.0), *delta, ops.map(index))
         }
         other => panic!("expected a nonmonotonic step, got {other}"),
     };
-    verdict.found(anomaly).iter().map(told).collect()
+    verdict.found(anomaly).iter().map(summarize).collect()
 }
 
 fn index(op: &Op) -> usize {

@@ -9,17 +9,17 @@ const THREADS: [Thread; 4] = [Thread(0), Thread(1), Thread(2), Thread(3)];
 const KEYS: [Key; 3] = [Key(1), Key(2), Key(3)];
 
 /// The number of values acknowledged in key 1, from offset 0, before the random steps.
-pub(crate) const FIRST: i64 = 5;
+pub(crate) const INITIAL_VALUES: i64 = 5;
 
 /// A valid history, and the end offset of key 1.
 #[derive(Debug, Clone)]
-pub(crate) struct Good {
+pub(crate) struct ValidHistory {
     pub(crate) history: History,
     pub(crate) end: Offset,
 }
 
 /// A thread's operation in progress.
-enum Doing {
+enum InFlight {
     /// The sends from index `next` on are not appended yet.
     Sending {
         pending: Pending,
@@ -30,14 +30,14 @@ enum Doing {
         pending: Pending,
         polls: usize,
     },
-    Asking {
+    LatestOffsets {
         pending: Pending,
     },
 }
 
 #[derive(Default)]
 struct Client {
-    doing: Option<Doing>,
+    in_flight: Option<InFlight>,
     positions: BTreeMap<Key, usize>,
 }
 
@@ -52,7 +52,7 @@ struct World {
 }
 
 /// Runs one step of some thread for each number, then polls everything.
-pub(crate) fn run(numbers: &[usize]) -> Good {
+pub(crate) fn run(numbers: &[usize]) -> ValidHistory {
     let mut world = World {
         recorder: Recorder::new(4),
         clients: THREADS.map(|thread| (thread, Client::default())).into(),
@@ -61,9 +61,9 @@ pub(crate) fn run(numbers: &[usize]) -> Good {
         time: 0,
         choices: 0,
     };
-    for _ in 0..FIRST {
+    for _ in 0..INITIAL_VALUES {
         world.send(THREADS[0], &[KEYS[0]]);
-        world.finish_doing(THREADS[0]);
+        world.finish_in_flight(THREADS[0]);
     }
     for number in numbers {
         world.choices = *number;
@@ -71,15 +71,15 @@ pub(crate) fn run(numbers: &[usize]) -> Good {
         world.step(thread);
     }
     world.choices = 0;
-    THREADS.into_iter().for_each(|thread| world.finish_doing(thread));
+    THREADS.into_iter().for_each(|thread| world.finish_in_flight(thread));
     THREADS.into_iter().for_each(|thread| world.poll_everything(thread));
     let end = offset(world.logs[&KEYS[0]].len());
     let history = world.recorder.finish(world.time).expect("generated values are unique");
-    Good { history, end }
+    ValidHistory { history, end }
 }
 
-fn offset(place: usize) -> Offset {
-    Offset(i64::try_from(place).expect("test logs are short"))
+fn offset(index: usize) -> Offset {
+    Offset(i64::try_from(index).expect("test logs are short"))
 }
 
 impl World {
@@ -100,15 +100,19 @@ impl World {
     }
 
     fn step(&mut self, thread: Thread) {
-        match self.client(thread).doing.take() {
-            None => self.begin(thread),
-            Some(Doing::Sending { pending, mops, next }) => self.go_on(thread, pending, mops, next),
-            Some(Doing::Polling { pending, polls }) => self.end_poll(thread, pending, polls),
-            Some(Doing::Asking { pending }) => self.answer(pending),
+        match self.client(thread).in_flight.take() {
+            None => self.invoke_random(thread),
+            Some(InFlight::Sending { pending, mops, next }) => {
+                self.continue_send(thread, pending, mops, next)
+            }
+            Some(InFlight::Polling { pending, polls }) => {
+                self.complete_poll(thread, pending, polls)
+            }
+            Some(InFlight::LatestOffsets { pending }) => self.complete_latest_offsets(pending),
         }
     }
 
-    fn begin(&mut self, thread: Thread) {
+    fn invoke_random(&mut self, thread: Thread) {
         match self.choose(10) {
             0..4 => {
                 let count = self.choose(3) + 1;
@@ -117,7 +121,7 @@ impl World {
             }
             4..7 => self.poll(thread),
             7 => self.assign(thread),
-            8 => self.ask(thread),
+            8 => self.invoke_latest_offsets(thread),
             _ => {
                 let now = self.now();
                 self.recorder.nemesis(now, "kill", Edn::Int(1));
@@ -133,11 +137,11 @@ impl World {
         let sends = mops.iter().map(|(key, value)| Mop::send(*key, *value)).collect();
         let now = self.now();
         let pending = self.recorder.invoke(thread, now, Action::Send(sends));
-        self.client(thread).doing = Some(Doing::Sending { pending, mops, next: 0 });
+        self.client(thread).in_flight = Some(InFlight::Sending { pending, mops, next: 0 });
     }
 
     /// Appends the next value or completes the send. A send can fail only before its first append.
-    fn go_on(
+    fn continue_send(
         &mut self,
         thread: Thread,
         mut pending: Pending,
@@ -163,8 +167,8 @@ impl World {
                 if self.choose(6) < 5 {
                     pending.sent(next, offset);
                 }
-                let doing = Doing::Sending { pending, mops, next: next + 1 };
-                self.client(thread).doing = Some(doing);
+                let in_flight = InFlight::Sending { pending, mops, next: next + 1 };
+                self.client(thread).in_flight = Some(in_flight);
             }
         }
     }
@@ -174,16 +178,16 @@ impl World {
         let now = self.now();
         let action = Action::Poll(vec![Mop::Poll(None); polls]);
         let pending = self.recorder.invoke(thread, now, action);
-        self.client(thread).doing = Some(Doing::Polling { pending, polls });
+        self.client(thread).in_flight = Some(InFlight::Polling { pending, polls });
     }
 
     /// Completes a poll. A poll that is not ok still returns records, which are polled again later.
-    fn end_poll(&mut self, thread: Thread, mut pending: Pending, polls: usize) {
+    fn complete_poll(&mut self, thread: Thread, mut pending: Pending, polls: usize) {
         let before = self.clients[&thread].positions.clone();
-        for place in 0..polls {
+        for index in 0..polls {
             let records_max = self.choose(4);
-            let records = self.take(thread, records_max);
-            pending.polled(place, records);
+            let records = self.read_records(thread, records_max);
+            pending.polled(index, records);
         }
         let now = self.now();
         match self.choose(6) {
@@ -200,7 +204,7 @@ impl World {
     }
 
     /// Reads up to `records_max` records of each assigned key, from the thread's positions.
-    fn take(&mut self, thread: Thread, records_max: usize) -> Polled {
+    fn read_records(&mut self, thread: Thread, records_max: usize) -> Polled {
         let Self { clients, logs, .. } = self;
         let mut polled = Polled::new();
         for (key, position) in &mut clients.get_mut(&thread).unwrap().positions {
@@ -230,14 +234,14 @@ impl World {
         self.client(thread).positions = positions;
     }
 
-    fn ask(&mut self, thread: Thread) {
+    fn invoke_latest_offsets(&mut self, thread: Thread) {
         let now = self.now();
-        let nothing = KEYS.map(|key| (key, None)).into();
-        let pending = self.recorder.invoke(thread, now, Action::LatestOffsets(nothing));
-        self.client(thread).doing = Some(Doing::Asking { pending });
+        let unknown_offsets = KEYS.map(|key| (key, None)).into();
+        let pending = self.recorder.invoke(thread, now, Action::LatestOffsets(unknown_offsets));
+        self.client(thread).in_flight = Some(InFlight::LatestOffsets { pending });
     }
 
-    fn answer(&mut self, mut pending: Pending) {
+    fn complete_latest_offsets(&mut self, mut pending: Pending) {
         for (key, log) in &self.logs {
             pending.latest(*key, offset(log.len()));
         }
@@ -246,8 +250,8 @@ impl World {
     }
 
     /// Completes the thread's operation in progress successfully.
-    fn finish_doing(&mut self, thread: Thread) {
-        while self.clients[&thread].doing.is_some() {
+    fn finish_in_flight(&mut self, thread: Thread) {
+        while self.clients[&thread].in_flight.is_some() {
             // This value selects no failure, no indeterminate outcome and no gap.
             self.choices = 2;
             self.step(thread);
@@ -265,7 +269,7 @@ impl World {
             let now = self.now();
             let action = Action::Poll(vec![Mop::Poll(None)]);
             let mut pending = self.recorder.invoke(thread, now, action);
-            let records = self.take(thread, 7);
+            let records = self.read_records(thread, 7);
             let done = records.values().all(Vec::is_empty);
             pending.polled(0, records);
             self.recorder.ok(pending, now);

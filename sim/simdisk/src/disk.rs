@@ -11,7 +11,7 @@ use std::{
 use storage::disk::{Disk, Entry, File, Lock, Mode, Pin, Space};
 
 use crate::{
-    fault::{Call, Faults, Verdict, device_error, machine_is_down},
+    fault::{Call, Faults, Outcome, device_error, machine_is_down},
     rng::Rng,
     tree::{InodeId, Tree},
 };
@@ -119,25 +119,25 @@ impl SimDisk {
     /// Whether an injected error has fired since the last crash or [`SimDisk::clear_faults`].
     #[must_use]
     pub fn has_failed(&self) -> bool {
-        self.lock_state().faults.have_struck
+        self.lock_state().faults.has_fired
     }
 
     /// Cancels the injected faults that have not fired yet, and restores the default capacity.
-    pub fn mend(&self) {
+    pub fn clear_faults(&self) {
         let mut state = self.lock_state();
         state.faults = Faults::default();
         state.capacity_bytes = CAPACITY_BYTES;
     }
 
     /// Shrinks the capacity so that only `bytes` are free.
-    pub fn leave_room(&self, bytes: u64) {
+    pub fn limit_free_space(&self, bytes: u64) {
         let mut state = self.lock_state();
         state.tree.collect_garbage();
         state.capacity_bytes = state.tree.used_bytes() + bytes;
     }
 
     /// Restores the default capacity.
-    pub fn make_room(&self) {
+    pub fn restore_capacity(&self) {
         self.lock_state().capacity_bytes = CAPACITY_BYTES;
     }
 
@@ -204,14 +204,14 @@ impl SimDisk {
     }
 
     /// Locks the state. Fails if this handle's process has crashed.
-    fn alive(&self) -> io::Result<MutexGuard<'_, State>> {
+    fn lock_if_alive(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = self.lock_state();
         if state.incarnation == self.incarnation { Ok(state) } else { Err(machine_is_down()) }
     }
 
     /// Locks the state for a call, and applies any injected fault.
     fn begin(&self, call: Call) -> io::Result<MutexGuard<'_, State>> {
-        let mut state = self.alive()?;
+        let mut state = self.lock_if_alive()?;
         state.begin(call)?;
         Ok(state)
     }
@@ -222,10 +222,10 @@ impl State {
         if call != Call::Read {
             self.changes += 1;
         }
-        match self.faults.judge(call) {
-            Verdict::Succeed => Ok(()),
-            Verdict::Fail(error) => Err(error),
-            Verdict::Die => {
+        match self.faults.on_call(call) {
+            Outcome::Succeed => Ok(()),
+            Outcome::Fail(error) => Err(error),
+            Outcome::Crash => {
                 self.incarnation |= 1;
                 Err(machine_is_down())
             }
@@ -265,7 +265,7 @@ impl State {
 
 impl Disk for SimDisk {
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Arc<dyn File>> {
-        let mut state = self.alive()?;
+        let mut state = self.lock_if_alive()?;
         let inode = match (state.tree.find(path), mode) {
             (Ok(_), Mode::CreateNew) => return Err(ErrorKind::AlreadyExists.into()),
             (Ok(inode), _) => inode,
@@ -331,7 +331,7 @@ impl Disk for SimDisk {
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
-        match self.alive()?.tree.find(path) {
+        match self.lock_if_alive()?.tree.find(path) {
             Ok(_) => Ok(true),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
@@ -339,12 +339,12 @@ impl Disk for SimDisk {
     }
 
     fn file_len(&self, path: &Path) -> io::Result<u64> {
-        let state = self.alive()?;
+        let state = self.lock_if_alive()?;
         Ok(state.tree.file(state.tree.find(path)?)?.0.bytes().len() as u64)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        let mut state = self.alive()?;
+        let mut state = self.lock_if_alive()?;
         let inode = state.tree.find(dir)?;
         let result = state.begin(Call::Sync);
         let directory = state.tree.directory_mut(inode)?;
@@ -353,20 +353,20 @@ impl Disk for SimDisk {
             Err(ref error) if error.kind() == ErrorKind::BrokenPipe => {}
             Err(_) => directory.lose_pending(),
         }
-        state.tree.collect_much_garbage();
+        state.tree.maybe_collect_garbage();
         result
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         self.open(path, Mode::Write)?;
-        if !self.alive()?.locks.insert(path.to_owned()) {
+        if !self.lock_if_alive()?.locks.insert(path.to_owned()) {
             return Err(ErrorKind::WouldBlock.into());
         }
         Ok(Box::new(SimLock { disk: self.clone(), path: path.to_owned() }))
     }
 
     fn space(&self, _: &Path) -> io::Result<Space> {
-        let mut state = self.alive()?;
+        let mut state = self.lock_if_alive()?;
         Ok(Space { total: state.capacity_bytes, free: state.free_bytes() })
     }
 }
@@ -394,7 +394,7 @@ impl SimFile {
 
 impl File for SimFile {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.disk.alive()?.tree.file(self.inode)?.0.bytes().len() as u64)
+        Ok(self.disk.lock_if_alive()?.tree.file(self.inode)?.0.bytes().len() as u64)
     }
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
@@ -405,7 +405,7 @@ impl File for SimFile {
     }
 
     fn try_read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        let state = self.disk.alive()?;
+        let state = self.disk.lock_if_alive()?;
         let (image, _) = state.tree.file(self.inode)?;
         if !image.is_resident {
             return Err(ErrorKind::WouldBlock.into());
@@ -415,7 +415,7 @@ impl File for SimFile {
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         self.check_writable()?;
-        self.disk.alive()?.write(self.inode, bytes, position)
+        self.disk.lock_if_alive()?.write(self.inode, bytes, position)
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
@@ -430,7 +430,7 @@ impl File for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let mut state = self.disk.alive()?;
+        let mut state = self.disk.lock_if_alive()?;
         let result = state.begin(Call::Sync);
         let image = state.tree.file_mut(self.inode)?;
         match result {
@@ -442,7 +442,7 @@ impl File for SimFile {
     }
 
     fn evict(&self) -> io::Result<()> {
-        self.disk.alive()?.tree.file_mut(self.inode)?.evict();
+        self.disk.lock_if_alive()?.tree.file_mut(self.inode)?.evict();
         Ok(())
     }
 
@@ -476,7 +476,7 @@ impl Lock for SimLock {}
 impl Drop for SimLock {
     fn drop(&mut self) {
         // A crash releases the lock, and a later process may hold it by now.
-        if let Ok(mut state) = self.disk.alive() {
+        if let Ok(mut state) = self.disk.lock_if_alive() {
             state.locks.remove(&self.path);
         }
     }

@@ -26,16 +26,16 @@ pub(crate) struct Faults {
     /// The number of mutating calls until the machine crashes.
     crash_after: Option<u64>,
     /// Whether an injected error has fired.
-    pub(crate) have_struck: bool,
+    pub(crate) has_fired: bool,
 }
 
 /// The outcome of a call after fault injection.
-pub(crate) enum Verdict {
+pub(crate) enum Outcome {
     Succeed,
     /// The call returns this error.
     Fail(io::Error),
     /// The machine crashes during the call.
-    Die,
+    Crash,
 }
 
 impl Faults {
@@ -48,13 +48,13 @@ impl Faults {
     }
 
     /// Counts a call against the scheduled faults, and returns its outcome.
-    pub(crate) fn judge(&mut self, call: Call) -> Verdict {
+    pub(crate) fn on_call(&mut self, call: Call) -> Outcome {
         if call != Call::Read
             && let Some(left) = &mut self.crash_after
         {
             if *left == 0 {
                 self.crash_after = None;
-                return Verdict::Die;
+                return Outcome::Crash;
             }
             *left -= 1;
         }
@@ -70,8 +70,8 @@ impl Faults {
             }
             !due
         });
-        self.have_struck |= fails.is_some();
-        fails.map_or(Verdict::Succeed, |failure| Verdict::Fail(failure()))
+        self.has_fired |= fails.is_some();
+        fails.map_or(Outcome::Succeed, |failure| Outcome::Fail(failure()))
     }
 }
 

@@ -104,19 +104,19 @@ impl Image {
         let pending = std::mem::take(&mut self.pending);
         match rng.below(5) {
             0 => {}
-            1 => pending.into_iter().for_each(|change| self.keep(change, rng, 100)),
+            1 => pending.into_iter().for_each(|change| self.persist(change, rng, 100)),
             2 => {
                 // In-order writes: a prefix survives, and its last write is torn.
                 let count = rng.below(pending.len() as u64 + 1);
                 for (index, change) in (0..count).zip(pending) {
                     let percent = if index + 1 == count { 50 } else { 100 };
-                    self.keep(change, rng, percent);
+                    self.persist(change, rng, percent);
                 }
             }
             3 => self.write_back(pending, rng),
             _ => {
                 let percent = 1 + rng.below(99);
-                pending.into_iter().for_each(|change| self.keep(change, rng, percent));
+                pending.into_iter().for_each(|change| self.persist(change, rng, percent));
             }
         }
         // The new file length may be durable without its data.
@@ -147,7 +147,7 @@ impl Image {
     }
 
     /// Applies a change to the device. Each sector persists with a probability of `percent`.
-    fn keep(&mut self, change: Change, rng: &mut Rng, percent: u64) {
+    fn persist(&mut self, change: Change, rng: &mut Rng, percent: u64) {
         match change {
             Change::Truncate(len) => {
                 if rng.percent(percent) {

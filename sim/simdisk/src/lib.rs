@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+mod deprecated;
 mod directory;
 mod disk;
 mod fault;

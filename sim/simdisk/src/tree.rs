@@ -28,13 +28,13 @@ pub(crate) struct Tree {
     inodes: BTreeMap<InodeId, Inode>,
     last: InodeId,
     /// The number of inodes after the last garbage collection.
-    collected: usize,
+    inodes_after_gc: usize,
 }
 
 impl Default for Tree {
     fn default() -> Self {
         let root = Inode::Directory(Directory::default());
-        Self { inodes: BTreeMap::from([(ROOT, root)]), last: ROOT, collected: 1 }
+        Self { inodes: BTreeMap::from([(ROOT, root)]), last: ROOT, inodes_after_gc: 1 }
     }
 }
 
@@ -173,8 +173,8 @@ impl Tree {
     }
 
     /// Collects garbage once the inode count has doubled. Until then, garbage only costs memory.
-    pub(crate) fn collect_much_garbage(&mut self) {
-        if self.inodes.len() > 2 * self.collected {
+    pub(crate) fn maybe_collect_garbage(&mut self) {
+        if self.inodes.len() > 2 * self.inodes_after_gc {
             self.collect_garbage();
         }
     }
@@ -192,7 +192,7 @@ impl Tree {
             let open = matches!(inode, Inode::File(_, handles) if Arc::strong_count(handles) > 1);
             open || reachable.contains(id)
         });
-        self.collected = self.inodes.len();
+        self.inodes_after_gc = self.inodes.len();
     }
 }
 

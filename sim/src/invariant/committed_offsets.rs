@@ -25,26 +25,26 @@ pub fn check(attempts: &[Attempt], stale_max: Duration) -> Result<(), Violation>
     for attempt in attempts {
         groups.entry(&attempt.group).or_default().push(attempt);
     }
-    let judged = groups.values().try_for_each(|attempts| check_group(attempts, stale_max));
-    judged.map_err(|Finding { property, details }| Violation { property, partition: None, details })
+    let result = groups.values().try_for_each(|attempts| check_group(attempts, stale_max));
+    result.map_err(|Finding { property, details }| Violation { property, partition: None, details })
 }
 
 fn check_group(attempts: &[&Attempt], stale_max: Duration) -> Verdict {
-    for asked in attempts {
-        let Outcome::Found(found) = asked.outcome else { continue };
+    for fetch in attempts {
+        let Outcome::Found(found) = fetch.outcome else { continue };
         let was_tried = found.is_none_or(|found| {
             attempts
                 .iter()
-                .any(|attempt| attempt.began <= asked.ended && attempt.tried() == Some(found))
+                .any(|attempt| attempt.began <= fetch.ended && attempt.tried() == Some(found))
         });
         demand!(
             was_tried,
             COMMITTED_OFFSET_DURABLE,
             "group {} returned offset {found:?}, which was never committed",
-            asked.group
+            fetch.group
         );
-        let known = attempts.iter().filter(|known| known.ended + stale_max <= asked.began);
-        let known = known.filter_map(|known| Some((sure(known.outcome)?, known)));
+        let known = attempts.iter().filter(|known| known.ended + stale_max <= fetch.began);
+        let known = known.filter_map(|known| Some((confirmed_offset(known.outcome)?, known)));
         let Some((least, known)) = known.max_by_key(|(offset, _)| *offset) else { continue };
         let comes_late = |attempt: &&Attempt| {
             found.is_some_and(|found| attempt.outcome == Outcome::Unanswered(found))
@@ -53,16 +53,16 @@ fn check_group(attempts: &[&Attempt], stale_max: Duration) -> Verdict {
             found >= Some(least) || attempts.iter().any(comes_late),
             COMMITTED_OFFSET_DURABLE,
             "group {} had committed {least} by {:?}, but a fetch at {:?} returned {found:?}",
-            asked.group,
+            fetch.group,
             known.ended,
-            asked.began
+            fetch.began
         );
     }
     Ok(())
 }
 
 /// The offset that an outcome proves to be committed: an acknowledged or a fetched one.
-fn sure(outcome: Outcome) -> Option<Offset> {
+fn confirmed_offset(outcome: Outcome) -> Option<Offset> {
     match outcome {
         Outcome::Committed(offset) => Some(offset),
         Outcome::Found(found) => found,
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     /// Checks consecutive outcomes that take one second each.
-    fn judge(outcomes: &[Outcome], stale_max: u64) -> Option<&'static str> {
+    fn violated_property(outcomes: &[Outcome], stale_max: u64) -> Option<&'static str> {
         let attempt = |(second, outcome): (u64, &Outcome)| Attempt {
             group: GroupId::from("group"),
             began: Duration::from_secs(second),
@@ -96,20 +96,26 @@ mod tests {
 
     #[test]
     fn fetch_of_the_last_commit_passes() {
-        assert_eq!(judge(&[Outcome::Found(None), committed(1), committed(2), found(2)], 0), None);
+        assert_eq!(
+            violated_property(&[Outcome::Found(None), committed(1), committed(2), found(2)], 0),
+            None
+        );
     }
 
     #[test]
     fn lost_or_rolled_back_commit_is_detected() {
         assert_eq!(
-            judge(&[committed(1), committed(2), found(1)], 0),
+            violated_property(&[committed(1), committed(2), found(1)], 0),
             Some(COMMITTED_OFFSET_DURABLE)
         );
-        assert_eq!(judge(&[committed(1), Outcome::Found(None)], 0), Some(COMMITTED_OFFSET_DURABLE));
-        let refused = [2, 3].map(|offset| Outcome::Refused(Offset(offset)));
-        let told = [&refused[..], &[found(3), found(2)]].concat();
         assert_eq!(
-            judge(&told, 0),
+            violated_property(&[committed(1), Outcome::Found(None)], 0),
+            Some(COMMITTED_OFFSET_DURABLE)
+        );
+        let refused = [2, 3].map(|offset| Outcome::Refused(Offset(offset)));
+        let outcomes = [&refused[..], &[found(3), found(2)]].concat();
+        assert_eq!(
+            violated_property(&outcomes, 0),
             Some(COMMITTED_OFFSET_DURABLE),
             "a fetched offset counts as committed"
         );
@@ -117,16 +123,16 @@ mod tests {
 
     #[test]
     fn offset_that_was_never_committed_is_detected() {
-        assert_eq!(judge(&[committed(1), found(5)], 0), Some(COMMITTED_OFFSET_DURABLE));
+        assert_eq!(violated_property(&[committed(1), found(5)], 0), Some(COMMITTED_OFFSET_DURABLE));
     }
 
     #[test]
     fn failed_commit_may_or_may_not_take_effect() {
         let refused = Outcome::Refused(Offset(2));
-        assert_eq!(judge(&[committed(1), refused, found(1)], 0), None);
-        assert_eq!(judge(&[committed(1), refused, found(2)], 0), None);
+        assert_eq!(violated_property(&[committed(1), refused, found(1)], 0), None);
+        assert_eq!(violated_property(&[committed(1), refused, found(2)], 0), None);
         assert_eq!(
-            judge(&[committed(1), refused, committed(3), found(2)], 0),
+            violated_property(&[committed(1), refused, committed(3), found(2)], 0),
             Some(COMMITTED_OFFSET_DURABLE)
         );
     }
@@ -134,18 +140,18 @@ mod tests {
     #[test]
     fn commit_without_response_may_arrive_late() {
         let unanswered = Outcome::Unanswered(Offset(2));
-        assert_eq!(judge(&[committed(1), unanswered, committed(3), found(2)], 0), None);
+        assert_eq!(violated_property(&[committed(1), unanswered, committed(3), found(2)], 0), None);
         assert_eq!(
-            judge(&[committed(1), unanswered, committed(3), found(1)], 0),
+            violated_property(&[committed(1), unanswered, committed(3), found(1)], 0),
             Some(COMMITTED_OFFSET_DURABLE)
         );
     }
 
     #[test]
     fn stale_offset_is_tolerated_up_to_the_limit() {
-        assert_eq!(judge(&[committed(1), committed(2), found(1)], 2), None);
+        assert_eq!(violated_property(&[committed(1), committed(2), found(1)], 2), None);
         assert_eq!(
-            judge(&[committed(1), committed(2), committed(3), found(1)], 1),
+            violated_property(&[committed(1), committed(2), committed(3), found(1)], 1),
             Some(COMMITTED_OFFSET_DURABLE)
         );
     }

@@ -14,12 +14,12 @@ use crate::{
 ///
 /// # Errors
 /// A key's last value is neither the last acknowledged one nor one whose outcome is unknown.
-pub fn check(written: &Values, there: &BTreeMap<u32, Vec<u64>>) -> Result<(), Violation> {
-    let judged = written.iter().try_for_each(|(key, latest)| {
-        let last = there.get(key).and_then(|values| values.last().copied());
+pub fn check(written: &Values, remaining: &BTreeMap<u32, Vec<u64>>) -> Result<(), Violation> {
+    let result = written.iter().try_for_each(|(key, latest)| {
+        let last = remaining.get(key).and_then(|values| values.last().copied());
         check_key(*key, latest, last)
     });
-    judged.map_err(|finding| Violation {
+    result.map_err(|finding| Violation {
         property: finding.property,
         partition: None,
         details: finding.details,
@@ -40,23 +40,27 @@ fn check_key(key: u32, Latest { acknowledged, in_doubt }: &Latest, last: Option<
 mod tests {
     use super::*;
 
-    fn judge(acknowledged: Option<u64>, in_doubt: &[u64], there: &[u64]) -> Option<&'static str> {
+    fn violated_property(
+        acknowledged: Option<u64>,
+        in_doubt: &[u64],
+        remaining: &[u64],
+    ) -> Option<&'static str> {
         let latest = Latest { acknowledged, in_doubt: in_doubt.iter().copied().collect() };
-        let there = BTreeMap::from([(1, there.to_vec())]);
-        check(&Values::from([(1, latest)]), &there).err().map(|violation| violation.property)
+        let remaining = BTreeMap::from([(1, remaining.to_vec())]);
+        check(&Values::from([(1, latest)]), &remaining).err().map(|violation| violation.property)
     }
 
     #[test]
     fn older_values_may_be_removed_and_indeterminate_ones_may_remain() {
-        assert_eq!(judge(Some(7), &[], &[7]), None);
-        assert_eq!(judge(Some(7), &[9], &[3, 7, 9]), None);
-        assert_eq!(judge(None, &[2], &[]), None);
+        assert_eq!(violated_property(Some(7), &[], &[7]), None);
+        assert_eq!(violated_property(Some(7), &[9], &[3, 7, 9]), None);
+        assert_eq!(violated_property(None, &[2], &[]), None);
     }
 
     #[test]
     fn lost_last_value_and_resurrected_value_are_detected() {
-        assert_eq!(judge(Some(7), &[9], &[3]), Some(COMPACTION_KEEPS_LATEST));
-        assert_eq!(judge(Some(7), &[9], &[]), Some(COMPACTION_KEEPS_LATEST));
-        assert_eq!(judge(Some(8), &[], &[8, 7]), Some(COMPACTION_KEEPS_LATEST));
+        assert_eq!(violated_property(Some(7), &[9], &[3]), Some(COMPACTION_KEEPS_LATEST));
+        assert_eq!(violated_property(Some(7), &[9], &[]), Some(COMPACTION_KEEPS_LATEST));
+        assert_eq!(violated_property(Some(8), &[], &[8, 7]), Some(COMPACTION_KEEPS_LATEST));
     }
 }

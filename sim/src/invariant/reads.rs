@@ -8,6 +8,9 @@ use protocol::TopicPartition;
 
 use crate::workload::consume::{Logs, Reads};
 
+#[allow(deprecated)]
+pub use crate::deprecated::invariant_reads::*;
+
 /// Checks a consumer's reads against the final logs. It applies only to runs that may lose no
 /// acknowledged data, in which every record that was served must survive.
 ///
@@ -17,17 +20,17 @@ pub fn check(reads: &Reads, logs: &Logs) -> Result<()> {
     if let Some(error) = reads.errors.first() {
         anyhow::bail!("a consumer got an error: {error}");
     }
-    if let Some(surprise) = reads.surprises.first() {
-        anyhow::bail!("a consumer received a record out of order: {surprise:?}");
+    if let Some(unexpected) = reads.surprises.first() {
+        anyhow::bail!("a consumer received a record out of order: {unexpected:?}");
     }
     if let Some((partition, offset)) = reads.while_paused.first() {
         anyhow::bail!("a consumer received offset {offset} of {partition} while it was paused");
     }
     for read in &reads.records {
         let log = log_of(logs, &read.partition);
-        let there = usize::try_from(read.offset.0).ok().and_then(|index| log.get(index));
+        let stored = usize::try_from(read.offset.0).ok().and_then(|index| log.get(index));
         ensure!(
-            there.is_some_and(|record| record == read),
+            stored.is_some_and(|record| record == read),
             "the consumed record at offset {} of {} is missing or different in the final log",
             read.offset,
             read.partition
@@ -40,10 +43,10 @@ pub fn check(reads: &Reads, logs: &Logs) -> Result<()> {
             "the lookup of time {time:?} in {partition} returned offset {offset}, which is older"
         );
         let before = log_of(logs, partition).iter().take_while(|record| record.offset < *offset);
-        if let Some(passed_over) = before.into_iter().find(|record| record.timestamp >= *time) {
+        if let Some(skipped) = before.into_iter().find(|record| record.timestamp >= *time) {
             anyhow::bail!(
                 "the lookup of time {time:?} in {partition} returned offset {offset} instead of {}",
-                passed_over.offset
+                skipped.offset
             );
         }
     }
@@ -54,7 +57,7 @@ pub fn check(reads: &Reads, logs: &Logs) -> Result<()> {
 ///
 /// # Errors
 /// The consumed records differ from a log.
-pub fn are_everything(reads: &Reads, logs: &Logs) -> Result<()> {
+pub fn check_complete(reads: &Reads, logs: &Logs) -> Result<()> {
     let mut seen: BTreeMap<&TopicPartition, Vec<&ConsumerRecord>> = BTreeMap::new();
     for record in &reads.records {
         seen.entry(&record.partition).or_default().push(record);

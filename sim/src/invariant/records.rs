@@ -10,39 +10,41 @@ use anyhow::{Context, Result, ensure};
 use client::{ConsumerRecord, ProducerRecord};
 use protocol::{Offset, TopicPartition, records::TimestampType};
 
-use super::Promise;
+use super::AckGuarantee;
 use crate::workload::{
     consume::Logs,
     produce::{Acknowledged, RecordId, Sends, Sent},
 };
 
+#[allow(deprecated)]
+pub use crate::deprecated::invariant_records::*;
+
 /// Checks the final logs against the records that were sent.
 ///
 /// # Errors
 /// A record is missing, altered, duplicated, out of order or was never sent.
-pub fn check(sends: &Sends, logs: &Logs, promise: &Promise) -> Result<()> {
+pub fn check(sends: &Sends, logs: &Logs, guarantee: &AckGuarantee) -> Result<()> {
     let mut seen = BTreeSet::new();
     for (partition, log) in logs {
-        offsets_are_dense(log).with_context(|| partition.to_string())?;
-        everything_was_sent(sends, partition, log).with_context(|| partition.to_string())?;
-        idempotent_records_are_there_once_and_in_order(sends, log, &mut seen)
-            .with_context(|| partition.to_string())?;
+        check_dense_offsets(log).with_context(|| partition.to_string())?;
+        check_all_were_sent(sends, partition, log).with_context(|| partition.to_string())?;
+        check_idempotent_records(sends, log, &mut seen).with_context(|| partition.to_string())?;
     }
-    match promise {
-        Promise::Kept => acknowledged_records_are_there(sends, logs, |_| true),
-        Promise::KeptWhilePowered(clean_stops) => {
+    match guarantee {
+        AckGuarantee::Kept => check_acknowledged_records(sends, logs, |_| true),
+        AckGuarantee::KeptWhilePowered(clean_stops) => {
             let is_durable = |acknowledged: &Acknowledged| {
-                let life = acknowledged.power_losses;
-                let stopped = life.and_then(|power_losses| clean_stops.get(&power_losses));
+                let power_cycle = acknowledged.power_losses;
+                let stopped = power_cycle.and_then(|power_losses| clean_stops.get(&power_losses));
                 stopped.is_some_and(|stopped| acknowledged.at <= *stopped)
             };
-            acknowledged_records_are_there(sends, logs, is_durable)?;
-            a_power_loss_takes_a_suffix(sends, logs)
+            check_acknowledged_records(sends, logs, is_durable)?;
+            check_only_suffix_lost(sends, logs)
         }
     }
 }
 
-fn offsets_are_dense(log: &[ConsumerRecord]) -> Result<()> {
+fn check_dense_offsets(log: &[ConsumerRecord]) -> Result<()> {
     for (expected, record) in (0..).zip(log) {
         ensure!(
             record.offset == Offset(expected),
@@ -53,7 +55,7 @@ fn offsets_are_dense(log: &[ConsumerRecord]) -> Result<()> {
     Ok(())
 }
 
-fn everything_was_sent(
+fn check_all_were_sent(
     sends: &Sends,
     partition: &TopicPartition,
     log: &[ConsumerRecord],
@@ -61,7 +63,7 @@ fn everything_was_sent(
     for record in log {
         let sent = id_of(record).and_then(|id| sends.get(&id));
         ensure!(
-            sent.is_some_and(|sent| is_what_was_sent(sent, partition, record)),
+            sent.is_some_and(|sent| matches_sent(sent, partition, record)),
             "the record at offset {} was never sent: {record:?}",
             record.offset
         );
@@ -70,24 +72,25 @@ fn everything_was_sent(
 }
 
 /// Whether a stored record is unaltered and in the right partition.
-fn is_what_was_sent(sent: &Sent, partition: &TopicPartition, there: &ConsumerRecord) -> bool {
-    let told = sent.acknowledged.as_ref();
+fn matches_sent(sent: &Sent, partition: &TopicPartition, stored: &ConsumerRecord) -> bool {
+    let ack = sent.acknowledged.as_ref();
     let belongs_here = sent.partition.as_ref().is_none_or(|belongs| belongs == partition);
     // With LogAppendTime, each duplicate of a record has its own timestamp.
-    let is_told_of = |told: &&Acknowledged| {
-        there.timestamp_type == TimestampType::CreateTime || told.offset == Some(there.offset)
+    let is_for_this_copy = |ack: &&Acknowledged| {
+        stored.timestamp_type == TimestampType::CreateTime || ack.offset == Some(stored.offset)
     };
-    let told = told.filter(is_told_of);
-    let was_told_another_time = told.is_some_and(|told| told.timestamp != there.timestamp);
+    let ack = ack.filter(is_for_this_copy);
+    let timestamp_differs = ack.is_some_and(|ack| ack.timestamp != stored.timestamp);
     let same = |record: &ProducerRecord| {
-        (&record.key, &record.value, &record.headers) == (&there.key, &there.value, &there.headers)
+        (&record.key, &record.value, &record.headers)
+            == (&stored.key, &stored.value, &stored.headers)
     };
-    belongs_here && !was_told_another_time && same(&sent.record)
+    belongs_here && !timestamp_differs && same(&sent.record)
 }
 
 /// Checks that each record appears once across all partitions, and in send order within a
 /// partition.
-fn idempotent_records_are_there_once_and_in_order(
+fn check_idempotent_records(
     sends: &Sends,
     log: &[ConsumerRecord],
     seen: &mut BTreeSet<RecordId>,
@@ -108,19 +111,19 @@ fn idempotent_records_are_there_once_and_in_order(
 
 /// Checks that each record is at its acknowledged offset, or anywhere if the response had no
 /// offset.
-fn acknowledged_records_are_there(
+fn check_acknowledged_records(
     sends: &Sends,
     logs: &Logs,
-    is_promised: impl Fn(&Acknowledged) -> bool,
+    is_guaranteed: impl Fn(&Acknowledged) -> bool,
 ) -> Result<()> {
     let present = all_ids(logs);
     for (id, sent) in sends {
-        let acknowledged = sent.acknowledged.as_ref().filter(|promise| is_promised(promise));
+        let acknowledged = sent.acknowledged.as_ref().filter(|guarantee| is_guaranteed(guarantee));
         let Some(acknowledged) = acknowledged else { continue };
         let partition = &acknowledged.partition;
         match acknowledged.offset {
             Some(offset) => {
-                let found = at(logs, partition, offset);
+                let found = id_at(logs, partition, offset);
                 ensure!(
                     found == Some(*id),
                     "{id} was acknowledged at offset {offset} of {partition}, which holds {}",
@@ -136,8 +139,9 @@ fn acknowledged_records_are_there(
 }
 
 /// Checks that, of the records acknowledged between two power losses, only a suffix is lost.
-fn a_power_loss_takes_a_suffix(sends: &Sends, logs: &Logs) -> Result<()> {
-    let mut lives: BTreeMap<(&TopicPartition, u32), BTreeMap<Offset, RecordId>> = BTreeMap::new();
+fn check_only_suffix_lost(sends: &Sends, logs: &Logs) -> Result<()> {
+    let mut by_power_cycle: BTreeMap<(&TopicPartition, u32), BTreeMap<Offset, RecordId>> =
+        BTreeMap::new();
     for (id, sent) in sends {
         if let Some(Acknowledged {
             partition,
@@ -146,13 +150,13 @@ fn a_power_loss_takes_a_suffix(sends: &Sends, logs: &Logs) -> Result<()> {
             ..
         }) = &sent.acknowledged
         {
-            lives.entry((partition, *power_losses)).or_default().insert(*offset, *id);
+            by_power_cycle.entry((partition, *power_losses)).or_default().insert(*offset, *id);
         }
     }
-    for ((partition, _), acknowledged) in lives {
+    for ((partition, _), acknowledged) in by_power_cycle {
         let mut lost = None;
         for (offset, id) in acknowledged {
-            if at(logs, partition, offset) != Some(id) {
+            if id_at(logs, partition, offset) != Some(id) {
                 lost = lost.or(Some((offset, id)));
             } else if let Some((lost_offset, lost)) = lost {
                 anyhow::bail!(
@@ -165,7 +169,7 @@ fn a_power_loss_takes_a_suffix(sends: &Sends, logs: &Logs) -> Result<()> {
     Ok(())
 }
 
-fn at(logs: &Logs, partition: &TopicPartition, offset: Offset) -> Option<RecordId> {
+fn id_at(logs: &Logs, partition: &TopicPartition, offset: Offset) -> Option<RecordId> {
     id_of(logs.get(partition)?.get(usize::try_from(offset.0).ok()?)?)
 }
 
@@ -186,7 +190,7 @@ fn id_of(record: &ConsumerRecord) -> Option<RecordId> {
 ///
 /// # Errors
 /// Such a producer failed to deliver a record.
-pub fn patient_writers_gave_up_nothing(sends: &Sends, longest_outage: Duration) -> Result<()> {
+pub fn check_retries_succeed(sends: &Sends, longest_outage: Duration) -> Result<()> {
     for (id, sent) in sends.iter().filter(|(_, sent)| sent.writer.patience > longest_outage) {
         ensure!(sent.acknowledged.is_some(), "{id} was never acknowledged");
     }

@@ -9,31 +9,37 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, ensure};
 use protocol::TopicName;
 
-use crate::workload::topics::{Fate, Fates, Known, Seen};
+use crate::workload::topics::{DescribedTopic, ExpectedTopic, TopicState, TopicStates};
 
 /// Checks the final topics against the acknowledged changes.
 ///
 /// # Errors
 /// An acknowledged change is lost.
-pub fn check(fates: &Fates, topics: &BTreeMap<TopicName, Seen>) -> Result<()> {
-    for (name, fate) in fates {
-        match fate {
-            Fate::MayExist | Fate::MayBeDeleted => {}
-            Fate::Deleted(id) => {
+pub fn check(
+    expectations: &TopicStates,
+    topics: &BTreeMap<TopicName, DescribedTopic>,
+) -> Result<()> {
+    for (name, expected) in expectations {
+        match expected {
+            TopicState::MayExist | TopicState::MayBeDeleted => {}
+            TopicState::Deleted(id) => {
                 // A delayed CreateTopics request may recreate the topic, but with a new id.
-                let is_there = topics.get(name).is_some_and(|seen| seen.topic.id == *id);
-                ensure!(!is_there, "topic {name} was deleted but still exists");
+                let exists = topics.get(name).is_some_and(|seen| seen.topic.id == *id);
+                ensure!(!exists, "topic {name} was deleted but still exists");
             }
-            Fate::Exists(known) => {
+            TopicState::Exists(known) => {
                 let seen = topics.get(name).with_context(|| format!("topic {name} is missing"))?;
-                is_as_promised(known, seen).with_context(|| format!("topic {name}"))?;
+                check_topic(known, seen).with_context(|| format!("topic {name}"))?;
             }
         }
     }
     Ok(())
 }
 
-fn is_as_promised(known: &Known, Seen { topic, configs }: &Seen) -> Result<()> {
+fn check_topic(
+    known: &ExpectedTopic,
+    DescribedTopic { topic, configs }: &DescribedTopic,
+) -> Result<()> {
     let (id, count) = (topic.id, topic.partitions.len());
     ensure!(
         known.id.is_none() || id == known.id,

@@ -10,48 +10,48 @@ use madsim::rand::{Rng, thread_rng};
 use storage::disk::Disk;
 use tokio::time::sleep;
 
-use super::{a_while, wipe};
+use super::{random_duration, wipe};
 use crate::machine::Machine;
 
 /// Corrupts an existing segment, or the next write, which followers then fetch at once. The damage
 /// is permanent, so the fault ends by replacing the disk.
-pub(super) async fn strike(on: &Machine) -> Result<()> {
-    let logs = logs(on);
+pub(super) async fn inject(target: &Machine) -> Result<()> {
+    let logs = logs(target);
     if !logs.is_empty() {
-        on.disk_rots();
+        target.mark_disk_for_replacement();
         if thread_rng().gen_bool(0.5) {
-            for log in newest(&logs) {
-                on.disk().damage_next_write(log)?;
+            for log in active_segments(&logs) {
+                target.disk().damage_next_write(log)?;
             }
         } else {
-            damage_a_bit(on, &logs[thread_rng().gen_range(0..logs.len())])?;
+            damage_a_bit(target, &logs[thread_rng().gen_range(0..logs.len())])?;
         }
     }
-    sleep(a_while()).await;
-    wipe::strike(on).await
+    sleep(random_duration()).await;
+    wipe::inject(target).await
 }
 
-fn damage_a_bit(on: &Machine, log: &Path) -> Result<()> {
-    let bits = on.files().file_len(log)?.saturating_mul(8);
+fn damage_a_bit(target: &Machine, log: &Path) -> Result<()> {
+    let bits = target.files().file_len(log)?.saturating_mul(8);
     if bits > 0 {
-        on.disk().flip_bit(log, usize::try_from(thread_rng().gen_range(0..bits))?)?;
+        target.disk().flip_bit(log, usize::try_from(thread_rng().gen_range(0..bits))?)?;
     }
     Ok(())
 }
 
 /// The active segment of each partition.
-fn newest(logs: &[PathBuf]) -> impl Iterator<Item = &PathBuf> {
-    let newest: BTreeMap<_, _> = logs.iter().map(|log| (log.parent(), log)).collect();
-    newest.into_values()
+fn active_segments(logs: &[PathBuf]) -> impl Iterator<Item = &PathBuf> {
+    let active_segments: BTreeMap<_, _> = logs.iter().map(|log| (log.parent(), log)).collect();
+    active_segments.into_values()
 }
 
 /// The segment files of all partitions, in order.
-fn logs(on: &Machine) -> Vec<PathBuf> {
-    if !on.is_running() {
+fn logs(target: &Machine) -> Vec<PathBuf> {
+    if !target.is_running() {
         return Vec::new();
     }
-    let files = on.files();
-    let logs = on.logs().into_iter().flat_map(|directory| {
+    let files = target.files();
+    let logs = target.logs().into_iter().flat_map(|directory| {
         let entries = files.list(&directory).unwrap_or_default();
         entries.into_iter().map(move |entry| directory.join(entry.name))
     });

@@ -14,9 +14,9 @@
 
 use protocol::BrokerId;
 
-use super::Chaos;
+use super::FaultKind;
 use crate::{
-    machine::{Hold, Machine},
+    machine::{Machine, Reservation},
     workload::Flush,
     world::World,
 };
@@ -25,54 +25,56 @@ use crate::{
 /// budget. `reservation` is the caller's reservation of the machine.
 pub(super) fn allows(
     world: &World,
-    chaos: Chaos,
-    on: &Machine,
-    hold: Option<&Hold>,
+    fault: FaultKind,
+    target: &Machine,
+    hold: Option<&Reservation>,
     flush: Flush,
 ) -> bool {
-    let is_wide = chaos == Chaos::WidePowerLoss;
-    if !is_wide && !on.shape().is_broker {
+    let is_wide = fault == FaultKind::WidePowerLoss;
+    if !is_wide && !target.spec().is_broker {
         // A dedicated controller holds no records, but must not lose synced data.
-        return !chaos.loses_synced();
+        return !fault.loses_synced();
     }
     let is_free = flush == Flush::BeforeAcknowledging;
-    let costs = chaos.loses_synced() || chaos.loses_unsynced() && !is_free;
-    if !costs && !chaos.is_unclean_stop() {
+    let costs = fault.loses_synced() || fault.loses_unsynced() && !is_free;
+    if !costs && !fault.is_unclean_stop() {
         return true;
     }
     // No other fault can target the machine that the caller has reserved.
-    let is_let_alone = |machine: &Machine| {
-        hold.is_some() && machine.id() == on.id() || machine.take_hold().is_some()
+    let is_undisturbed = |machine: &Machine| {
+        hold.is_some() && machine.id() == target.id() || machine.try_reserve().is_some()
     };
-    let mut loss = world.loss();
-    if loss.is_some_and(|loser| is_let_alone(world.machine(loser)) && is_whole(world)) {
+    let mut loss = world.pending_loss();
+    if loss.is_some_and(|lossy_broker| {
+        is_undisturbed(world.machine(lossy_broker)) && is_fully_replicated(world)
+    }) {
         *loss = None;
     }
     if !costs {
-        return loss.is_none_or(|loser: BrokerId| loser == on.id() && !is_wide);
+        return loss.is_none_or(|lossy_broker: BrokerId| lossy_broker == target.id() && !is_wide);
     }
-    if is_wide || loss.is_some_and(|loser| loser != on.id()) {
+    if is_wide || loss.is_some_and(|lossy_broker| lossy_broker != target.id()) {
         return false;
     }
-    let is_permitted =
-        loss.is_none() && is_whole(world) || chaos.strikes_at_once() && is_dispensable(world, on);
+    let is_permitted = loss.is_none() && is_fully_replicated(world)
+        || fault.loses_data_immediately() && is_dispensable(world, target);
     // A fault in progress may take effect long after it was allowed.
-    if is_permitted && world.brokers().all(is_let_alone) {
-        *loss = Some(on.id());
+    if is_permitted && world.brokers().all(is_undisturbed) {
+        *loss = Some(target.id());
         return true;
     }
     false
 }
 
 /// Whether the machine's data is not needed now or soon: all other brokers are serving.
-fn is_dispensable(world: &World, on: &Machine) -> bool {
-    let mut others = world.brokers().filter(|machine| machine.id() != on.id());
-    others.all(Machine::serves) && world.cast.is_dispensable(on.id())
+fn is_dispensable(world: &World, target: &Machine) -> bool {
+    let mut others = world.brokers().filter(|machine| machine.id() != target.id());
+    others.all(Machine::serves) && world.cast.is_dispensable(target.id())
 }
 
 /// Whether all replicas are in the ISR and all brokers are serving. A serving broker has
 /// registered, so its previous incarnation is in no ISR.
-fn is_whole(world: &World) -> bool {
+fn is_fully_replicated(world: &World) -> bool {
     world.brokers().all(Machine::serves) && world.cast.is_fully_replicated()
 }
 

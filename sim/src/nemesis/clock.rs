@@ -8,6 +8,6 @@ use crate::machine::Machine;
 const SKEW_MS_MAX: i64 = 10 * 60 * 1_000;
 
 /// Moves the clock forward or back.
-pub(super) fn strike(on: &Machine) {
-    on.clock().skew(thread_rng().gen_range(-SKEW_MS_MAX..=SKEW_MS_MAX));
+pub(super) fn inject(target: &Machine) {
+    target.clock().skew(thread_rng().gen_range(-SKEW_MS_MAX..=SKEW_MS_MAX));
 }

@@ -10,31 +10,31 @@ use madsim::rand::{seq::SliceRandom, thread_rng};
 use protocol::BrokerId;
 use tokio::time::sleep;
 
-use super::{between, lurk};
-use crate::{machine::Machine, net::NetworkPartition, shape::BROKER_PORT, world::World};
+use super::{log_uniform, poll_until};
+use crate::{cluster_spec::BROKER_PORT, machine::Machine, net::NetworkPartition, world::World};
 
 /// How long the other followers keep fetching after the successor has stopped. It is shorter than
 /// any broker session timeout.
-const HEAD_START_LEAST: Duration = Duration::from_millis(100);
-const HEAD_START_MOST: Duration = Duration::from_millis(1_500);
+const HEAD_START_MIN: Duration = Duration::from_millis(100);
+const HEAD_START_MAX: Duration = Duration::from_millis(1_500);
 
 /// The time limit and the poll interval of the wait for a failover. The failover never happens if
 /// the controller quorum is down too.
-const PATIENCE: Duration = Duration::from_secs(15);
-const GLANCE: Duration = Duration::from_millis(10);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Deposes a leader, and then its successor.
-pub(super) async fn strike(world: &World) {
+pub(super) async fn inject(world: &World) {
     let succession = world.cast.successions().choose(&mut thread_rng()).copied();
-    let Some((first, heir)) = succession else { return };
-    world.trace.note(format_args!("node {first} is to be deposed, and then node {heir}"));
-    let _heir_behind = stop_fetching(world, [world.machine(heir)]);
+    let Some((first, successor)) = succession else { return };
+    world.trace.note(format_args!("node {first} is to be deposed, and then node {successor}"));
+    let _successor_behind = stop_fetching(world, [world.machine(successor)]);
     let falling_behind = async {
-        sleep(between(HEAD_START_LEAST, HEAD_START_MOST)).await;
+        sleep(log_uniform(HEAD_START_MIN, HEAD_START_MAX)).await;
         stop_fetching(world, world.brokers())
     };
     let ((), _all_behind) = join(depose(world, first), falling_behind).await;
-    depose(world, heir).await;
+    depose(world, successor).await;
 }
 
 /// Blocks the followers' fetches. Clients still reach all brokers.
@@ -49,6 +49,6 @@ fn stop_fetching<'a>(
 /// Blocks a broker's requests to the controller until it leads no partition. Meanwhile it keeps
 /// accepting records, and cannot shrink the ISR.
 async fn depose(world: &World, leader: BrokerId) {
-    let _muted = NetworkPartition::of_questions(world, world.machine(leader));
-    lurk(PATIENCE, GLANCE, || !world.cast.leaders().contains(&leader)).await;
+    let _muted = NetworkPartition::of_controller_requests(world, world.machine(leader));
+    poll_until(FAILOVER_TIMEOUT, POLL_INTERVAL, || !world.cast.leaders().contains(&leader)).await;
 }

@@ -7,14 +7,14 @@ use tokio::time::timeout;
 
 use crate::world::World;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Requests a preferred election for all partitions.
-pub(super) async fn strike(world: &World) {
-    let asked = async {
+pub(super) async fn inject(world: &World) {
+    let request = async {
         let admin = Admin::new(world.client().await?);
         anyhow::Ok(admin.elect_leaders(Election::Preferred, None).await?)
     };
     // No check depends on the result.
-    let _answer = timeout(PATIENCE, asked).await;
+    let _result = timeout(REQUEST_TIMEOUT, request).await;
 }

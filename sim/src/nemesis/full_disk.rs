@@ -3,22 +3,22 @@
 use madsim::rand::{Rng, thread_rng};
 use tokio::time::sleep;
 
-use super::{a_while, kill::start_later};
+use super::{kill::start_later, random_duration};
 use crate::machine::Machine;
 
 /// Leaves so little free space that the node rejects produce requests or a write fails, and
 /// restores the space later.
-pub(super) async fn strike(on: &Machine) {
-    let disk = on.disk();
-    if !on.is_running() {
+pub(super) async fn inject(target: &Machine) {
+    let disk = target.disk();
+    if !target.is_running() {
         return;
     }
-    disk.leave_room(1 << thread_rng().gen_range(0..21));
-    sleep(a_while()).await;
-    disk.mend();
+    disk.limit_free_space(1 << thread_rng().gen_range(0..21));
+    sleep(random_duration()).await;
+    disk.clear_faults();
     // A failed write takes its log directory offline until the next start.
-    if !on.is_running() || thread_rng().gen_bool(0.5) {
-        on.kill();
-        start_later(on).await;
+    if !target.is_running() || thread_rng().gen_bool(0.5) {
+        target.kill();
+        start_later(target).await;
     }
 }

@@ -5,18 +5,18 @@ use std::time::Duration;
 use madsim::rand::{Rng, thread_rng};
 use tokio::time::sleep;
 
-use super::a_while;
+use super::random_duration;
 use crate::world::World;
 
 /// The longest delay of a duplicate.
-const LATENESS_MAX: Duration = Duration::from_secs(30);
+const DELAY_MAX: Duration = Duration::from_secs(30);
 
 /// Resends some recent requests, each after a random delay.
-pub(super) async fn strike(world: &World) {
+pub(super) async fn inject(world: &World) {
     for _ in 0..thread_rng().gen_range(1..10) {
-        let late = thread_rng().gen_range(Duration::ZERO..LATENESS_MAX);
+        let delay = thread_rng().gen_range(Duration::ZERO..DELAY_MAX);
         let network = world.network.clone();
-        tokio::spawn(async move { network.send_again(late).await });
-        sleep(a_while()).await;
+        tokio::spawn(async move { network.send_again(delay).await });
+        sleep(random_duration()).await;
     }
 }

@@ -5,14 +5,14 @@ use std::{net::IpAddr, time::Duration};
 use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use tokio::time::sleep;
 
-use super::{a_while, between};
+use super::{log_uniform, random_duration};
 #[allow(deprecated)]
 pub use crate::deprecated::nemesis_partition::*;
-use crate::{machine::Machine, net::NetworkPartition, shape::CONTROLLER_PORT, world::World};
+use crate::{cluster_spec::CONTROLLER_PORT, machine::Machine, net::NetworkPartition, world::World};
 
 /// The range of a partition's duration in a cluster.
-const LEAST: Duration = Duration::from_millis(500);
-const MOST: Duration = Duration::from_secs(60);
+const DURATION_MIN: Duration = Duration::from_millis(500);
+const DURATION_MAX: Duration = Duration::from_secs(60);
 
 impl NetworkPartition {
     /// Isolates a machine from all other nodes, but not from clients.
@@ -27,7 +27,7 @@ impl NetworkPartition {
     /// Delays a broker's requests to the active controller. The controller keeps its quorum and
     /// continues to commit changes.
     #[must_use]
-    pub fn of_questions(world: &World, broker: &Machine) -> Self {
+    pub fn of_controller_requests(world: &World, broker: &Machine) -> Self {
         let own = broker.address();
         if world.cast.active_controller() == Some(broker.id()) {
             Self::of_links(&world.network, vec![(own, own)])
@@ -38,9 +38,9 @@ impl NetworkPartition {
 }
 
 /// Blocks some of a machine's links for a while.
-pub(super) async fn strike(world: &World, on: &Machine) {
-    let (network, own) = (&world.network, on.address());
-    let is_alone = world.shape().is_single();
+pub(super) async fn inject(world: &World, target: &Machine) {
+    let (network, own) = (&world.network, target.address());
+    let is_alone = world.spec().is_single();
     let partition = if is_alone {
         let links = one_or_both_ways(vec![(own, world.clients())]);
         NetworkPartition::of_links(network, links)
@@ -50,18 +50,18 @@ pub(super) async fn strike(world: &World, on: &Machine) {
         NetworkPartition::of_links(network, some_links(world, own))
     };
     world.trace.note(format_args!("cut: {:?} {:?}", partition.links, partition.ports));
-    sleep(if is_alone { a_while() } else { between(LEAST, MOST) }).await;
+    sleep(if is_alone { random_duration() } else { log_uniform(DURATION_MIN, DURATION_MAX) }).await;
     drop(partition);
 }
 
 /// Cuts the active controller off from its quorum for a while. It keeps handling requests at first,
 /// and must not expose changes that its successor will lack.
-pub(super) async fn strike_active_controller(world: &World) {
+pub(super) async fn isolate_active_controller(world: &World) {
     let Some(active) = world.cast.active_controller() else { return };
     let ports = vec![(world.machine(active).address(), CONTROLLER_PORT)];
     let partition = NetworkPartition::of_ports(&world.network, ports);
     world.trace.note(format_args!("cut: {:?}", partition.ports));
-    sleep(between(LEAST, MOST)).await;
+    sleep(log_uniform(DURATION_MIN, DURATION_MAX)).await;
     drop(partition);
 }
 
@@ -96,11 +96,11 @@ fn some_links(world: &World, own: IpAddr) -> Vec<(IpAddr, IpAddr)> {
 }
 
 fn one_or_both_ways(pairs: Vec<(IpAddr, IpAddr)>) -> Vec<(IpAddr, IpAddr)> {
-    let there = pairs.iter().copied();
+    let forward = pairs.iter().copied();
     let back = pairs.iter().map(|(one, other)| (*other, *one));
     match thread_rng().gen_range(0..4) {
-        0 => there.collect(),
+        0 => forward.collect(),
         1 => back.collect(),
-        _ => there.chain(back).collect(),
+        _ => forward.chain(back).collect(),
     }
 }

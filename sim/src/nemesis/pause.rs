@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::between;
+use super::log_uniform;
 use crate::machine::Machine;
 
-const LEAST: Duration = Duration::from_millis(50);
-const MOST: Duration = Duration::from_secs(60);
+const DURATION_MIN: Duration = Duration::from_millis(50);
+const DURATION_MAX: Duration = Duration::from_secs(60);
 
 /// Pauses the process, and resumes it later.
-pub(super) async fn strike(on: &Machine) {
-    on.pause();
-    sleep(between(LEAST, MOST)).await;
-    on.go_on();
+pub(super) async fn inject(target: &Machine) {
+    target.pause();
+    sleep(log_uniform(DURATION_MIN, DURATION_MAX)).await;
+    target.resume();
 }

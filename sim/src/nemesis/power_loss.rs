@@ -10,52 +10,52 @@ use simdisk::Crash;
 use tokio::time::sleep;
 
 use super::{
-    kill::{crash_while_starting, crash_within_a_change, start_later},
-    lurk,
+    kill::{crash_during_disk_change, crash_while_starting, start_later},
+    poll_until,
 };
 use crate::{machine::Machine, net::NetworkPartition, world::World};
 
 /// The time limit and the poll interval of the wait for a vote.
-const PATIENCE: Duration = Duration::from_secs(5);
-const GLANCE: Duration = Duration::from_millis(1);
+const VOTE_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Cuts the power, and restarts the machine later.
-pub(super) async fn strike(on: &Machine) {
-    on.lose_power();
-    start_later(on).await;
+pub(super) async fn inject(target: &Machine) {
+    target.lose_power();
+    start_later(target).await;
 }
 
 /// Cuts the power repeatedly during startup.
-pub(super) async fn strike_while_starting(on: &Machine) -> Result<()> {
-    on.lose_power();
-    crash_while_starting(on, Crash::Power).await
+pub(super) async fn inject_while_starting(target: &Machine) -> Result<()> {
+    target.lose_power();
+    crash_while_starting(target, Crash::Power).await
 }
 
 /// Cuts the power in the middle of a disk change.
-pub(super) async fn strike_within_a_change(on: &Machine) {
-    crash_within_a_change(on, Crash::Power).await;
+pub(super) async fn inject_during_disk_change(target: &Machine) {
+    crash_during_disk_change(target, Crash::Power).await;
 }
 
 /// Cuts the power just after the machine's controller has voted, while the response is in flight
 /// and the candidate has appended nothing. To force an election, it isolates the active controller,
 /// unless that is this machine.
-pub(super) async fn strike_after_a_vote(world: &World, on: &Machine) {
-    let active = world.cast.active_controller().filter(|active| *active != on.id());
-    let _cut = active.map(|active| NetworkPartition::around(world, world.machine(active)));
-    let votes = world.cast.votes_of(on.id());
-    lurk(PATIENCE, GLANCE, || world.cast.votes_of(on.id()) != votes).await;
-    sleep(GLANCE * thread_rng().gen_range(0..4)).await;
-    strike(on).await;
+pub(super) async fn inject_after_vote(world: &World, target: &Machine) {
+    let active = world.cast.active_controller().filter(|active| *active != target.id());
+    let _isolated = active.map(|active| NetworkPartition::around(world, world.machine(active)));
+    let votes = world.cast.votes_of(target.id());
+    poll_until(VOTE_TIMEOUT, POLL_INTERVAL, || world.cast.votes_of(target.id()) != votes).await;
+    sleep(POLL_INTERVAL * thread_rng().gen_range(0..4)).await;
+    inject(target).await;
 }
 
 /// Cuts the power of several or all machines at the same instant.
-pub(super) async fn strike_many(world: &World) {
+pub(super) async fn inject_on_many(world: &World) {
     let all = thread_rng().gen_bool(0.5);
-    let unlucky = world.machines().iter().filter(|_| all || thread_rng().gen_bool(0.5));
-    let held: Vec<_> =
-        unlucky.filter_map(|machine| Some((machine, machine.take_hold()?))).collect();
-    for (machine, _) in &held {
+    let targets = world.machines().iter().filter(|_| all || thread_rng().gen_bool(0.5));
+    let reserved: Vec<_> =
+        targets.filter_map(|machine| Some((machine, machine.try_reserve()?))).collect();
+    for (machine, _) in &reserved {
         machine.lose_power();
     }
-    join_all(held.iter().map(|(machine, _)| start_later(machine))).await;
+    join_all(reserved.iter().map(|(machine, _)| start_later(machine))).await;
 }

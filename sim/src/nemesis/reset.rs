@@ -1,10 +1,10 @@
 //! Connection resets, which both ends see.
 
-use crate::{machine::Machine, nemesis::silence::some_neighbours, world::World};
+use crate::{machine::Machine, nemesis::silence::random_peers, world::World};
 
 /// Resets the connections between a machine and some others.
-pub(super) fn strike(world: &World, on: &Machine) {
-    for other in some_neighbours(world, on) {
-        world.network.reset(on.address(), other);
+pub(super) fn inject(world: &World, target: &Machine) {
+    for other in random_peers(world, target) {
+        world.network.reset(target.address(), other);
     }
 }

@@ -8,20 +8,20 @@ use crate::machine::Machine;
 /// Shuts the node down, and starts it later. A single node must start serving and then stop
 /// cleanly. In a cluster, the shutdown may be blocked on other nodes, and the node is killed if it
 /// times out.
-pub(super) async fn strike(on: &Machine) -> Result<()> {
-    if on.is_alone() {
-        on.until_it_serves().await?;
-        on.stop().await?;
-    } else if on.serves() {
-        stop_or_kill(on).await;
+pub(super) async fn inject(target: &Machine) -> Result<()> {
+    if target.is_alone() {
+        target.wait_until_serving().await?;
+        target.stop().await?;
+    } else if target.serves() {
+        stop_or_kill(target).await;
     }
-    start_later(on).await;
+    start_later(target).await;
     Ok(())
 }
 
 /// Starts or continues a graceful shutdown, and kills the node if that fails or times out.
-pub(super) async fn stop_or_kill(on: &Machine) {
-    if on.stop().await.is_err() {
-        on.kill();
+pub(super) async fn stop_or_kill(target: &Machine) {
+    if target.stop().await.is_err() {
+        target.kill();
     }
 }

@@ -7,19 +7,19 @@ use madsim::rand::{Rng, thread_rng};
 use crate::{machine::Machine, world::World};
 
 /// Silences the connections between a machine and some others.
-pub(super) fn strike(world: &World, on: &Machine) {
-    for other in some_neighbours(world, on) {
-        world.network.silence(on.address(), other);
+pub(super) fn inject(world: &World, target: &Machine) {
+    for other in random_peers(world, target) {
+        world.network.silence(target.address(), other);
     }
 }
 
 /// The clients' address for a single node; in a cluster, a random subset of the other nodes and the
 /// clients.
-pub(super) fn some_neighbours(world: &World, of: &Machine) -> Vec<IpAddr> {
+pub(super) fn random_peers(world: &World, machine: &Machine) -> Vec<IpAddr> {
     let clients = world.clients();
-    if world.shape().is_single() {
+    if world.spec().is_single() {
         return vec![clients];
     }
     let nodes = world.machines().iter().map(Machine::address).chain([clients]);
-    nodes.filter(|other| *other != of.address() && thread_rng().gen_bool(0.5)).collect()
+    nodes.filter(|other| *other != machine.address() && thread_rng().gen_bool(0.5)).collect()
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use madsim::rand::{Rng, thread_rng};
 use tokio::time::sleep;
 
-use super::between;
+use super::log_uniform;
 use crate::machine::Machine;
 
 const FAULT_TIME_MIN: Duration = Duration::from_millis(50);
@@ -14,12 +14,12 @@ const SLOW_SYNC_MIN: Duration = Duration::from_millis(10);
 const SLOW_SYNC_MAX: Duration = Duration::from_secs(2);
 
 /// Slows down the device under the logs and the stores.
-pub(super) async fn strike(on: &Machine) {
-    let time = between(FAULT_TIME_MIN, FAULT_TIME_MAX);
+pub(super) async fn inject(target: &Machine) {
+    let time = log_uniform(FAULT_TIME_MIN, FAULT_TIME_MAX);
     match thread_rng().gen_bool(0.5) {
-        true => on.latency().stall(time),
-        false => on.latency().slow_down_syncs(between(SLOW_SYNC_MIN, SLOW_SYNC_MAX)),
+        true => target.latency().stall(time),
+        false => target.latency().slow_down_syncs(log_uniform(SLOW_SYNC_MIN, SLOW_SYNC_MAX)),
     }
     sleep(time).await;
-    on.latency().slow_down_syncs(Duration::ZERO);
+    target.latency().slow_down_syncs(Duration::ZERO);
 }

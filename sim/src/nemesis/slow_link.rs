@@ -5,19 +5,19 @@ use std::time::Duration;
 use madsim::rand::{Rng, thread_rng};
 use tokio::time::sleep;
 
-use super::{a_while, between};
+use super::{log_uniform, random_duration};
 use crate::{machine::Machine, net::SLOWNESS_MAX, world::World};
 
 /// The range of the fault's duration in a cluster. Slow links reorder metadata updates and the
 /// requests that depend on them.
-const LEAST: Duration = Duration::from_millis(50);
-const MOST: Duration = Duration::from_secs(20);
+const DURATION_MIN: Duration = Duration::from_millis(50);
+const DURATION_MAX: Duration = Duration::from_secs(20);
 
 /// Slows down the links to the clients and to some other nodes.
-pub(super) async fn strike(world: &World, on: &Machine) {
+pub(super) async fn inject(world: &World, target: &Machine) {
     let most = u64::try_from(SLOWNESS_MAX.as_millis()).expect("less than a second");
     let slowness = || Duration::from_millis(thread_rng().gen_range(0..=most));
-    let own = on.address();
+    let own = target.address();
     let nodes = world.machines().iter().map(Machine::address).filter(|other| *other != own);
     let others = nodes.filter(|_| thread_rng().gen_bool(0.7)).chain([world.clients()]);
     let others: Vec<_> = others.collect();
@@ -25,8 +25,8 @@ pub(super) async fn strike(world: &World, on: &Machine) {
         world.network.slow_down(own, *other, slowness());
         world.network.slow_down(*other, own, slowness());
     }
-    let is_alone = world.shape().is_single();
-    sleep(if is_alone { a_while() } else { between(LEAST, MOST) }).await;
+    let is_alone = world.spec().is_single();
+    sleep(if is_alone { random_duration() } else { log_uniform(DURATION_MIN, DURATION_MAX) }).await;
     for other in &others {
         world.network.speed_up(own, *other);
         world.network.speed_up(*other, own);

@@ -5,7 +5,7 @@ use anyhow::Result;
 use madsim::rand::{Rng, thread_rng};
 use tokio::time::sleep;
 
-use super::{a_while, kill::start_later};
+use super::{kill::start_later, random_duration};
 use crate::{machine::Machine, world::World};
 
 /// The most writes that succeed before the failure.
@@ -13,23 +13,23 @@ const WRITES_MAX: u32 = 20;
 
 /// Fails all store writes from a random point until the next restart. A controller that cannot
 /// persist its vote must not grant it. Sometimes the controller's store then loses synced data too.
-pub(super) async fn strike(world: &World, on: &Machine) -> Result<()> {
-    on.stores().fail_after(thread_rng().gen_range(0..WRITES_MAX));
-    sleep(a_while()).await;
-    on.kill();
-    if can_be_refilled(world, on) && thread_rng().gen_bool(0.5) {
-        on.damage_store()?;
+pub(super) async fn inject(world: &World, target: &Machine) -> Result<()> {
+    target.stores().fail_after(thread_rng().gen_range(0..WRITES_MAX));
+    sleep(random_duration()).await;
+    target.kill();
+    if can_lose_store(world, target) && thread_rng().gen_bool(0.5) {
+        target.damage_store()?;
     }
-    start_later(on).await;
+    start_later(target).await;
     Ok(())
 }
 
 /// Whether the quorum would survive the loss of this voter's store: it has at least three voters,
 /// all initialized and intact.
-fn can_be_refilled(world: &World, on: &Machine) -> bool {
-    let is_whole =
+fn can_lose_store(world: &World, target: &Machine) -> bool {
+    let is_intact =
         |voter: &Machine| !voter.has_lost_store() && world.cast.applied_by(voter.id()) > 0;
-    on.shape().is_controller
+    target.spec().is_controller
         && world.controllers().count() >= 3
-        && world.controllers().all(is_whole)
+        && world.controllers().all(is_intact)
 }

@@ -6,13 +6,13 @@ use tokio::time::sleep;
 
 use super::heal;
 use crate::{
+    cluster_spec::ClusterSpec,
     run::{Plan, Scenario, run},
-    shape::Shape,
 };
 
 #[test]
 fn heal_restarts_a_node_that_was_shutting_down() {
-    let three = || Shape::combined(3);
+    let three = || ClusterSpec::combined(3);
     let scenario = Scenario::new("a_test", three, |world| {
         Box::pin(async move {
             world.start().await?;

@@ -6,8 +6,8 @@ use super::kill::start_later;
 use crate::machine::Machine;
 
 /// Empties the log directories, and restarts the node later.
-pub(super) async fn strike(on: &Machine) -> Result<()> {
-    on.wipe()?;
-    start_later(on).await;
+pub(super) async fn inject(target: &Machine) -> Result<()> {
+    target.wipe()?;
+    start_later(target).await;
     Ok(())
 }

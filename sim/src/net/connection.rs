@@ -106,7 +106,7 @@ impl Connection {
 
     /// Never returns if the connection is silent or the sender lost power. That keeps the other end
     /// open, so it sees no EOF.
-    async fn is_sent(&self, sender: IpAddr) {
+    async fn hang_if_silent(&self, sender: IpAddr) {
         if self.is_silent.load(Ordering::SeqCst) || self.is_forgotten_by(sender) {
             std::future::pending::<()>().await;
         }
@@ -122,13 +122,13 @@ impl Opened {
     /// Delivers bytes in both directions until both ends are closed or the connection is reset.
     pub(super) async fn carry(self, network: Network) {
         let Self { shared, near, far } = self;
-        let there = (shared.ends[0].address, shared.ends[1].address);
-        let back = (there.1, there.0);
+        let forward = (shared.ends[0].address, shared.ends[1].address);
+        let back = (forward.1, forward.0);
         let (near_read, near_write) = tokio::io::split(near);
         let (far_read, far_write) = tokio::io::split(far);
-        let requests = Some(Framing::new(there.0, shared.to));
+        let requests = Some(Framing::new(forward.0, shared.to));
         let both = try_join(
-            carry_one_way(&shared, &network, there, near_read, far_write, requests),
+            carry_one_way(&shared, &network, forward, near_read, far_write, requests),
             carry_one_way(&shared, &network, back, far_read, near_write, None),
         );
         select! {
@@ -156,12 +156,12 @@ async fn carry_one_way(
     loop {
         let (sender, receiver) = link;
         let read = from.read(&mut buffer).await.unwrap_or(0);
-        connection.is_sent(sender).await;
+        connection.hang_if_silent(sender).await;
         sleep(network.delay(link)).await;
         if network.is_blocked(link, service) {
-            network.passable(link, service).await;
+            network.wait_until_unblocked(link, service).await;
             // A retransmission needs the sender to be still alive.
-            connection.is_sent(sender).await;
+            connection.hang_if_silent(sender).await;
         }
         if connection.is_forgotten_by(receiver) {
             return Err(Reset);
@@ -171,10 +171,10 @@ async fn carry_one_way(
             return Ok(());
         }
         match &mut requests {
-            Some(requests) => requests.take(&buffer[..read], |request| {
+            Some(requests) => requests.feed(&buffer[..read], |request| {
                 let is_lost = network.loses_response(&request);
                 connection.loses_response.fetch_or(is_lost, Ordering::SeqCst);
-                network.note_request(request);
+                network.record_request(request);
             }),
             None if connection.loses_response.load(Ordering::SeqCst) => return Err(Reset),
             None => {}

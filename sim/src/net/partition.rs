@@ -17,7 +17,7 @@ impl NetworkPartition {
     #[must_use]
     pub fn of_links(network: &Network, links: Vec<(IpAddr, IpAddr)>) -> Self {
         for (from, to) in &links {
-            network.cut_one_way(*from, *to);
+            network.block_one_way(*from, *to);
         }
         Self { network: network.clone(), links, ports: Vec::new() }
     }
@@ -26,7 +26,7 @@ impl NetworkPartition {
     #[must_use]
     pub fn of_ports(network: &Network, ports: Vec<(IpAddr, u16)>) -> Self {
         for (from, port) in &ports {
-            network.cut_from_port(*from, *port);
+            network.block_port(*from, *port);
         }
         Self { network: network.clone(), links: Vec::new(), ports }
     }
@@ -35,10 +35,10 @@ impl NetworkPartition {
 impl Drop for NetworkPartition {
     fn drop(&mut self) {
         for (from, to) in &self.links {
-            self.network.mend_one_way(*from, *to);
+            self.network.unblock_one_way(*from, *to);
         }
         for (from, port) in &self.ports {
-            self.network.mend_to_port(*from, *port);
+            self.network.unblock_port(*from, *port);
         }
     }
 }

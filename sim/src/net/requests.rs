@@ -17,7 +17,7 @@ const FRAME_BYTES_MAX: usize = 64 << 10;
 /// The APIs that are never duplicated, because the server cannot distinguish a late duplicate from
 /// a new request: OffsetCommit, CreateTopics, DeleteTopics, AlterConfigs, CreatePartitions,
 /// IncrementalAlterConfigs, UpdateFeatures and Envelope.
-const WISHES: &[i16] = &[8, 19, 20, 33, 37, 44, 57, 58];
+const NON_IDEMPOTENT_APIS: &[i16] = &[8, 19, 20, 33, 37, 44, 57, 58];
 
 /// A captured request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl Request {
 
     fn may_be_duplicated(&self) -> bool {
         self.frame.len() <= FRAME_BYTES_MAX
-            && self.api_key().is_some_and(|key| !WISHES.contains(&key))
+            && self.api_key().is_some_and(|key| !NON_IDEMPOTENT_APIS.contains(&key))
     }
 }
 
@@ -44,7 +44,7 @@ impl Request {
 pub(super) struct Recent(VecDeque<Request>);
 
 impl Recent {
-    pub(super) fn note(&mut self, request: Request) {
+    pub(super) fn record(&mut self, request: Request) {
         if !request.may_be_duplicated() {
             return;
         }
@@ -55,15 +55,15 @@ impl Recent {
     }
 
     /// A random one of the requests.
-    pub(super) fn any(&self) -> Option<Request> {
+    pub(super) fn random(&self) -> Option<Request> {
         let index = (!self.0.is_empty()).then(|| thread_rng().gen_range(0..self.0.len()));
         index.map(|index| self.0[index].clone())
     }
 
     /// A machine's last request to an API.
     pub(super) fn last(&self, from: IpAddr, api: ApiKey) -> Option<Request> {
-        let is_it = |it: &&Request| it.from == from && it.api_key() == Some(api as i16);
-        self.0.iter().rev().find(is_it).cloned()
+        let matches = |it: &&Request| it.from == from && it.api_key() == Some(api as i16);
+        self.0.iter().rev().find(matches).cloned()
     }
 }
 
@@ -82,12 +82,12 @@ impl Framing {
     }
 
     /// Consumes bytes, and calls `on_request` for each complete request.
-    pub(super) fn take(&mut self, bytes: &[u8], mut hand_on: impl FnMut(Request)) {
+    pub(super) fn feed(&mut self, bytes: &[u8], mut on_request: impl FnMut(Request)) {
         self.partial.extend_from_slice(bytes);
         while let Some(len) = self.next_frame_len() {
             let rest = self.partial.split_off(len);
             let frame = std::mem::replace(&mut self.partial, rest);
-            hand_on(Request { from: self.from, to: self.to, frame });
+            on_request(Request { from: self.from, to: self.to, frame });
         }
     }
 
@@ -111,7 +111,7 @@ mod tests {
     fn requests_of(pieces: &[&[u8]]) -> Vec<Vec<u8>> {
         let (mut framing, mut found) = (framing(), Vec::new());
         for piece in pieces {
-            framing.take(piece, |request| found.push(request.frame));
+            framing.feed(piece, |request| found.push(request.frame));
         }
         found
     }
@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn create_topics_is_never_duplicated() {
         let mut recent = Recent::default();
-        framing().take(&[0, 0, 0, 3, 0, 19, 7], |request| recent.note(request));
+        framing().feed(&[0, 0, 0, 3, 0, 19, 7], |request| recent.record(request));
         assert!(recent.0.is_empty());
     }
 }

@@ -24,11 +24,11 @@ fn simulate<F: Future>(seed: u64, run: impl FnOnce(Network) -> F) -> F::Output {
 }
 
 async fn listen(network: &Network) -> Box<dyn Listener> {
-    network.door(address(FAR)).listen(FAR, PORT).await.unwrap()
+    network.for_machine(address(FAR)).listen(FAR, PORT).await.unwrap()
 }
 
 async fn dial(network: &Network) -> io::Result<Stream> {
-    network.door(address(NEAR)).connect(FAR, PORT).await
+    network.for_machine(address(NEAR)).connect(FAR, PORT).await
 }
 
 /// Returns the server end and the client end of a new connection.
@@ -129,11 +129,11 @@ fn restarted_machine_resets_its_old_connections() {
 fn blocked_link_delays_data_without_loss() {
     simulate(1, async |network| {
         let (mut far, mut near) = connected(&network).await;
-        network.cut(address(NEAR), address(FAR));
+        network.block(address(NEAR), address(FAR));
         near.write_all(b"late").await.unwrap();
         assert!(timeout(LONG, far.read_u8()).await.is_err());
         assert!(timeout(LONG, dial(&network)).await.is_err());
-        network.mend();
+        network.heal();
         let mut bytes = [0; 4];
         timeout(LONG, far.read_exact(&mut bytes)).await.unwrap().unwrap();
         assert_eq!(&bytes, b"late");
@@ -144,7 +144,7 @@ fn blocked_link_delays_data_without_loss() {
 fn link_can_be_blocked_in_one_direction() {
     simulate(1, async |network| {
         let (mut far, mut near) = connected(&network).await;
-        network.cut_one_way(address(FAR), address(NEAR));
+        network.block_one_way(address(FAR), address(NEAR));
         near.write_all(b"?").await.unwrap();
         assert_eq!(far.read_u8().await.unwrap(), b'?');
         far.write_all(b"!").await.unwrap();
@@ -168,12 +168,12 @@ fn a_reset_is_seen_by_both_ends() {
 fn a_port_has_one_listener_at_a_time() {
     simulate(1, async |network| {
         let first = listen(&network).await;
-        let door = network.door(address(FAR));
-        let second = door.listen(FAR, PORT).await.unwrap_err();
+        let net = network.for_machine(address(FAR));
+        let second = net.listen(FAR, PORT).await.unwrap_err();
         assert_eq!(second.kind(), io::ErrorKind::AddrInUse);
         drop(first);
-        door.listen(FAR, PORT).await.unwrap();
-        let foreign = door.listen(NEAR, PORT).await.unwrap_err();
+        net.listen(FAR, PORT).await.unwrap();
+        let foreign = net.listen(NEAR, PORT).await.unwrap_err();
         assert_eq!(foreign.kind(), io::ErrorKind::AddrNotAvailable);
     });
 }
@@ -225,7 +225,7 @@ fn slow_link_delays_data_until_healed() {
             assert_eq!(far.read_u8().await.unwrap(), byte);
             assert!(began.elapsed() <= DELAY_MAX + Duration::from_millis(2));
             assert_eq!(began.elapsed() >= SLOWNESS_MAX, is_slow);
-            network.mend();
+            network.heal();
         }
     });
 }

@@ -73,13 +73,13 @@ coverage_points! {
 pub(crate) struct Coverage(Reached);
 
 impl Coverage {
-    pub(crate) fn reach(&mut self, place: &'static str) {
-        *self.0.entry(place).or_default() += 1;
+    pub(crate) fn reach(&mut self, point: &'static str) {
+        *self.0.entry(point).or_default() += 1;
     }
 
-    pub(crate) fn reach_if(&mut self, condition: bool, place: &'static str) {
+    pub(crate) fn reach_if(&mut self, condition: bool, point: &'static str) {
         if condition {
-            self.reach(place);
+            self.reach(point);
         }
     }
 

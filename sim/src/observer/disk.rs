@@ -12,20 +12,20 @@ use protocol::{
 };
 use simdisk::SimDisk;
 
-use super::log::{Log, Mark};
+use super::log::{BatchInfo, Log};
 
 /// Read access to a machine's partition directories.
 pub trait LogFiles: Send + Sync {
     /// The files, by name, of a partition directory such as `orders-0`. If several log directories
     /// have one, prefers the one with this topic id. `None` if there is none.
-    fn partition(&self, directory: &str, of: TopicId) -> Option<BTreeMap<String, Vec<u8>>>;
+    fn partition(&self, directory: &str, topic: TopicId) -> Option<BTreeMap<String, Vec<u8>>>;
 
     /// The files of this topic's partition that would survive a power loss now, starting at the
     /// segment that contains `from`.
     fn on_device(
         &self,
         directory: &str,
-        of: TopicId,
+        topic: TopicId,
         from: Offset,
     ) -> Option<BTreeMap<String, Vec<u8>>>;
 }
@@ -45,21 +45,21 @@ impl DiskFiles {
 
     /// All partition directories with this name. A log directory that was offline during a topic's
     /// deletion still has the old one, while another may have that of the recreated topic.
-    fn named(&self, directory: &str) -> impl Iterator<Item = PathBuf> {
+    fn directories_named(&self, directory: &str) -> impl Iterator<Item = PathBuf> {
         let paths = self.log_dirs.iter().map(move |log_dir| log_dir.join(directory));
         paths.filter(|path| self.disk.look_at_names(path, |_| ()).is_some())
     }
 
-    fn is_of(&self, topic: TopicId, path: &Path) -> bool {
+    fn belongs_to(&self, topic: TopicId, path: &Path) -> bool {
         let metadata = self.disk.look_at(&path.join(METADATA));
         metadata.and_then(|text| topic_in(&text)) == Some(topic)
     }
 }
 
 impl LogFiles for DiskFiles {
-    fn partition(&self, directory: &str, of: TopicId) -> Option<BTreeMap<String, Vec<u8>>> {
-        let mut paths: Vec<_> = self.named(directory).collect();
-        let own = paths.iter().position(|path| self.is_of(of, path));
+    fn partition(&self, directory: &str, topic: TopicId) -> Option<BTreeMap<String, Vec<u8>>> {
+        let mut paths: Vec<_> = self.directories_named(directory).collect();
+        let own = paths.iter().position(|path| self.belongs_to(topic, path));
         let path = (!paths.is_empty()).then(|| paths.swap_remove(own.unwrap_or(0)))?;
         let names: Vec<String> =
             self.disk.look_at_names(&path, |names| names.map(str::to_owned).collect())?;
@@ -73,11 +73,11 @@ impl LogFiles for DiskFiles {
     fn on_device(
         &self,
         directory: &str,
-        of: TopicId,
+        topic: TopicId,
         from: Offset,
     ) -> Option<BTreeMap<String, Vec<u8>>> {
         // The directory may belong to a recreated topic by now.
-        let path = self.named(directory).find(|path| self.is_of(of, path))?;
+        let path = self.directories_named(directory).find(|path| self.belongs_to(topic, path))?;
         let wanted = self.disk.look_at_names(&path, |names| names_from(names, from))?;
         let read = |name: String| {
             let bytes = self.disk.durable(&path.join(&name))?;
@@ -95,32 +95,33 @@ impl fmt::Debug for DiskFiles {
 
 /// A replica's log as read from the disk.
 #[derive(Clone, Debug)]
-pub(crate) struct Found {
+pub(crate) struct DiskLog {
     /// The topic id in `partition.metadata`.
     pub(crate) topic: Option<TopicId>,
     /// The batches, or the reason why they cannot be read.
     pub(crate) log: Result<Log, String>,
     /// A wrong entry in an offset index or in the leader epoch checkpoint, if those were checked.
-    pub(crate) misleading: Option<String>,
+    pub(crate) bad_entry: Option<String>,
 }
 
-impl Found {
+impl DiskLog {
     /// Creates a result without checking the indexes.
-    pub(crate) fn of(topic: Option<TopicId>, log: Result<Log, String>) -> Self {
-        Self { topic, log, misleading: None }
+    pub(crate) fn new(topic: Option<TopicId>, log: Result<Log, String>) -> Self {
+        Self { topic, log, bad_entry: None }
     }
 
     /// Reads a partition's directory.
     pub(crate) fn read(files: &BTreeMap<String, Vec<u8>>) -> Self {
-        Self::of(topic_of(files), read_segments(files, None))
+        Self::new(topic_of(files), read_segments(files, None))
     }
 
     /// Reads a partition's directory up to `synced_end`, and checks the leader epoch checkpoint and
     /// the indexes of closed segments.
     pub(crate) fn read_synced(files: &BTreeMap<String, Vec<u8>>, synced_end: Offset) -> Self {
         let log = read_segments(files, Some(synced_end));
-        let misleading = misleading(files).or_else(|| misleading_epoch(files, synced_end));
-        Self { misleading, ..Self::of(topic_of(files), log) }
+        let bad_entry =
+            find_bad_index_entry(files).or_else(|| find_bad_epoch_entry(files, synced_end));
+        Self { bad_entry, ..Self::new(topic_of(files), log) }
     }
 }
 
@@ -130,7 +131,7 @@ const METADATA: &str = "partition.metadata";
 const EPOCHS: &str = "leader-epoch-checkpoint";
 
 /// The base offset in the name of a segment's file.
-fn start_of(name: &str, extension: &str) -> Option<Offset> {
+fn base_offset_of(name: &str, extension: &str) -> Option<Offset> {
     name.strip_suffix(extension)?.parse().ok().map(Offset)
 }
 
@@ -139,8 +140,8 @@ fn names_from(names: &mut dyn DoubleEndedIterator<Item = &str>, from: Offset) ->
     let (mut wanted, mut first) = (Vec::new(), None);
     // Iterate backwards, since hundreds of older segments may precede the wanted ones.
     for name in names.rev() {
-        let log = start_of(name, LOG);
-        match log.or_else(|| start_of(name, INDEX)) {
+        let log = base_offset_of(name, LOG);
+        match log.or_else(|| base_offset_of(name, INDEX)) {
             Some(start) if first.is_some_and(|first| start < first) => break,
             Some(_) => {
                 first = first.or_else(|| log.filter(|start| *start <= from));
@@ -164,9 +165,11 @@ fn topic_in(metadata: &[u8]) -> Option<TopicId> {
 }
 
 /// Finds an index entry of a closed segment that does not point to the batch ending at its offset.
-fn misleading(files: &BTreeMap<String, Vec<u8>>) -> Option<String> {
-    let mut segments: Vec<(Offset, &Vec<u8>)> =
-        files.iter().filter_map(|(name, bytes)| Some((start_of(name, LOG)?, bytes))).collect();
+fn find_bad_index_entry(files: &BTreeMap<String, Vec<u8>>) -> Option<String> {
+    let mut segments: Vec<(Offset, &Vec<u8>)> = files
+        .iter()
+        .filter_map(|(name, bytes)| Some((base_offset_of(name, LOG)?, bytes)))
+        .collect();
     segments.pop();
     for (start, log) in segments {
         let name = format!("{:020}{INDEX}", start.0);
@@ -185,14 +188,14 @@ fn misleading(files: &BTreeMap<String, Vec<u8>>) -> Option<String> {
 
 /// Finds a batch before `end` whose leader epoch differs from the checkpoint's. Entries for the
 /// deleted prefix of the log are ignored.
-fn misleading_epoch(files: &BTreeMap<String, Vec<u8>>, end: Offset) -> Option<String> {
+fn find_bad_epoch_entry(files: &BTreeMap<String, Vec<u8>>, end: Offset) -> Option<String> {
     let text = std::str::from_utf8(files.get(EPOCHS)?).ok()?;
     let entry = |line: &str| {
         let (epoch, start) = line.split_once(' ')?;
         Some((start.parse::<i64>().ok()?, epoch.parse::<i32>().ok()?))
     };
     let starts: BTreeMap<i64, i32> = text.lines().skip(2).filter_map(entry).collect();
-    let segments = files.iter().filter(|(name, _)| start_of(name, LOG).is_some());
+    let segments = files.iter().filter(|(name, _)| base_offset_of(name, LOG).is_some());
     let batches = segments.flat_map(|(_, bytes)| Batches::new(bytes)).map_while(Result::ok);
     batches.take_while(|(header, _)| header.base_offset < end).find_map(|(header, _)| {
         let (at, epoch) = (header.base_offset, header.partition_leader_epoch);
@@ -233,7 +236,7 @@ fn read_segments(files: &BTreeMap<String, Vec<u8>>, up_to: Option<Offset>) -> Re
                     log.end()
                 ));
             }
-            log.append(Mark::from(&header));
+            log.append(BatchInfo::from(&header));
             if up_to.is_some_and(|up_to| log.end() >= up_to) {
                 return Ok(std::mem::take(log));
             }
@@ -289,9 +292,9 @@ mod tests {
     #[test]
     fn segments_are_read_one_after_another() {
         let first = [batch(0, 2), batch(2, 3)].concat();
-        let found = Found::read(&files(&[(FIRST, first), (SECOND, batch(5, 1).to_vec())]));
+        let found = DiskLog::read(&files(&[(FIRST, first), (SECOND, batch(5, 1).to_vec())]));
         let log = found.log.unwrap();
-        assert_eq!((log.start(), log.end(), log.marks().count()), (Offset(0), Offset(6), 3));
+        assert_eq!((log.start(), log.end(), log.batches().count()), (Offset(0), Offset(6), 3));
     }
 
     #[test]
@@ -301,31 +304,31 @@ mod tests {
         let mut damaged = whole;
         *damaged.last_mut().unwrap() ^= 1;
         for bytes in [torn, damaged] {
-            assert!(Found::read(&files(&[(FIRST, bytes)])).log.is_err());
+            assert!(DiskLog::read(&files(&[(FIRST, bytes)])).log.is_err());
         }
         let gap = files(&[(FIRST, batch(0, 2).to_vec()), (SECOND, batch(5, 1).to_vec())]);
-        assert!(Found::read(&gap).log.is_err());
+        assert!(DiskLog::read(&gap).log.is_err());
     }
 
     #[test]
     fn data_after_the_synced_end_is_ignored() {
         let torn = [batch(0, 2), batch(2, 3), batch(5, 1).slice(..30)].concat();
-        let found = Found::read_synced(&files(&[(FIRST, torn)]), Offset(5));
+        let found = DiskLog::read_synced(&files(&[(FIRST, torn)]), Offset(5));
         assert_eq!(found.log.unwrap().end(), Offset(5));
     }
 
     #[test]
     fn epoch_checkpoint_must_match_the_batches() {
         let log = [batch(0, 2), batch(2, 3)].concat();
-        for (epochs, end, leads_astray) in [
+        for (epochs, end, is_wrong) in [
             ("0\n1\n0 0\n", 5, false),
             ("0\n2\n0 0\n1 2\n", 5, true),
             ("0\n2\n0 0\n1 2\n", 2, false),
             ("0\n1\n3 2\n", 5, true),
         ] {
             let found = files(&[(FIRST, log.clone()), (EPOCHS, epochs.as_bytes().to_vec())]);
-            let found = Found::read_synced(&found, Offset(end));
-            assert_eq!(found.misleading.is_some(), leads_astray, "{epochs:?} up to {end}");
+            let found = DiskLog::read_synced(&found, Offset(end));
+            assert_eq!(found.bad_entry.is_some(), is_wrong, "{epochs:?} up to {end}");
         }
     }
 
@@ -333,14 +336,14 @@ mod tests {
     fn index_of_a_closed_segment_must_match_its_batches() {
         let first = [batch(0, 2), batch(2, 3)].concat();
         let position = u32::try_from(batch(0, 2).len()).unwrap();
-        for (offset, leads_astray) in [(4_u32, false), (5, true)] {
+        for (offset, is_wrong) in [(4_u32, false), (5, true)] {
             let index = [offset.to_be_bytes(), position.to_be_bytes()].concat();
             let index_file = "00000000000000000000.index";
             let segments = [(FIRST, first.clone()), (SECOND, batch(5, 1).to_vec())];
             let [first, second] = segments;
             let found =
-                Found::read_synced(&files(&[first, (index_file, index), second]), Offset(6));
-            assert_eq!(found.misleading.is_some(), leads_astray, "{offset}");
+                DiskLog::read_synced(&files(&[first, (index_file, index), second]), Offset(6));
+            assert_eq!(found.bad_entry.is_some(), is_wrong, "{offset}");
         }
     }
 }

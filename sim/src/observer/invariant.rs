@@ -26,13 +26,13 @@ pub(super) mod truncation_discipline;
 pub(super) mod unclean_only_if_allowed;
 pub(super) mod voter_memory;
 
-use broker::witness::Event;
+use broker::observer::Event;
 use metadata::{ClusterImage, MetadataRecord, Partition as Decided};
 use protocol::{BrokerId, records::BatchHeader};
 
 use super::{
-    disk::Found,
-    log::{Log, Mark},
+    disk::DiskLog,
+    log::{BatchInfo, Log},
     losses::Election,
     model::Model,
     partition::{Partition, PartitionId},
@@ -41,18 +41,18 @@ use super::{
 use crate::property::{Finding, Verdict};
 
 /// An event of a replica, together with the model's state before the event.
-pub(crate) struct Scene<'a> {
+pub(crate) struct EventContext<'a> {
     pub(crate) model: &'a Model,
-    pub(crate) of: PartitionId,
+    pub(crate) partition_id: PartitionId,
     pub(crate) broker: BrokerId,
     pub(crate) partition: &'a Partition,
     pub(crate) replica: &'a Replica,
     pub(crate) event: &'a Event<'a>,
     /// The log on the disk for an `Opened` event, or its durable part for a `Synced` event.
-    pub(crate) found: Option<&'a Found>,
+    pub(crate) found: Option<&'a DiskLog>,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> EventContext<'a> {
     /// The log of the replica's leader, if that broker leads in the epoch that the replica follows.
     pub(crate) fn leader(&self) -> Option<&'a Log> {
         let Role::Follower { leader, leader_epoch } = self.replica.role else { return None };
@@ -68,34 +68,34 @@ impl<'a> Scene<'a> {
         let epoch = assignment.leader_epoch;
         assignment.leader == self.broker
             && epoch >= self.partition.leader_epoch()
-            && self.partition.counts(epoch)
+            && self.partition.is_epoch_valid(epoch)
             && self.replica.leading().is_none_or(|leading| leading.leader_epoch != epoch)
     }
 
     /// Whether every batch is synced before it is acknowledged.
     pub(crate) fn is_synced(&self) -> bool {
-        self.model.topics.get(&self.of.topic).is_some_and(|topic| topic.is_synced)
+        self.model.topics.get(&self.partition_id.topic).is_some_and(|topic| topic.is_synced)
     }
 
     /// Whether the broker may have deleted a prefix of the log and died before reporting it.
-    pub(crate) fn may_lose_its_beginning(&self) -> bool {
-        let topic = self.model.topics.get(&self.of.topic);
-        self.is_compacted() || topic.is_none_or(|topic| topic.is_shortened)
+    pub(crate) fn may_lose_prefix(&self) -> bool {
+        let topic = self.model.topics.get(&self.partition_id.topic);
+        self.is_compacted() || topic.is_none_or(|topic| topic.has_size_retention)
     }
 
     /// Whether compaction may have removed batches from the middle of the log.
     pub(crate) fn is_compacted(&self) -> bool {
-        self.model.is_compacted(self.of)
+        self.model.is_compacted(self.partition_id)
     }
 
     /// The identity of a batch in this log.
-    pub(crate) fn mark(&self, header: &BatchHeader) -> Mark {
-        self.model.mark(self.of, header)
+    pub(crate) fn batch_info(&self, header: &BatchHeader) -> BatchInfo {
+        self.model.batch_info(self.partition_id, header)
     }
 
     /// The number of the broker's current process.
-    pub(crate) fn life(&self) -> u32 {
-        self.model.machines.get(&self.broker).map_or(0, |machine| machine.life)
+    pub(crate) fn incarnation(&self) -> u32 {
+        self.model.machines.get(&self.broker).map_or(0, |machine| machine.incarnation)
     }
 }
 
@@ -105,44 +105,44 @@ pub(crate) struct Entry<'a> {
     pub(crate) model: &'a Model,
     pub(crate) records: &'a [MetadataRecord],
     /// The changes that its records make to partitions, in order.
-    pub(crate) steps: &'a [Step],
+    pub(crate) steps: &'a [PartitionTransition],
     /// The image after the entry.
     pub(crate) image: &'a ClusterImage,
 }
 
 /// The change that one record makes to one partition.
 #[derive(Clone, Debug)]
-pub(crate) struct Step {
+pub(crate) struct PartitionTransition {
     /// The index of the record in its entry.
     pub(crate) record: usize,
-    pub(crate) of: PartitionId,
+    pub(crate) partition_id: PartitionId,
     pub(crate) before: Option<Decided>,
     pub(crate) after: Option<Decided>,
     /// Whether a previous member of the ISR or the ELR is still presumed to have its log. It may be
     /// offline.
-    has_heirs: bool,
+    has_intact_candidate: bool,
 }
 
-impl Step {
+impl PartitionTransition {
     /// Describes a change that leads towards `image`. `reregisters` selects the brokers that
     /// register again on the way, and so may have lost data.
     pub(crate) fn new(
         record: usize,
-        of: PartitionId,
+        partition_id: PartitionId,
         before: Option<Decided>,
         after: Option<Decided>,
         image: &ClusterImage,
-        comes_back: impl Fn(BrokerId) -> bool,
+        reregisters: impl Fn(BrokerId) -> bool,
     ) -> Self {
-        let is_heir = |broker: &BrokerId| {
+        let is_intact = |broker: &BrokerId| {
             let directory = after.as_ref().and_then(|after| after.directory(*broker));
             let registered = image.brokers().get(*broker);
-            !comes_back(*broker)
+            !reregisters(*broker)
                 && registered.is_some_and(|known| known.has_online(directory.unwrap_or_default()))
         };
         let candidates = before.iter().flat_map(|before| before.isr.iter().chain(&before.elr));
-        let has_heirs = candidates.into_iter().any(is_heir);
-        Self { record, of, before, after, has_heirs }
+        let has_intact_candidate = candidates.into_iter().any(is_intact);
+        Self { record, partition_id, before, after, has_intact_candidate }
     }
 
     /// The kind of election, if the change starts a new leader epoch with a leader.
@@ -155,7 +155,7 @@ impl Step {
             Election::InSync
         } else if before.elr.contains(&leader) {
             Election::Eligible
-        } else if led_last && !self.has_heirs {
+        } else if led_last && !self.has_intact_candidate {
             Election::LastKnown
         } else {
             Election::Unclean
@@ -164,16 +164,16 @@ impl Step {
 }
 
 /// A check of a replica's event.
-pub(crate) type OfEvent = fn(&Scene<'_>) -> Verdict;
+pub(crate) type EventCheck = fn(&EventContext<'_>) -> Verdict;
 
 /// A check of a partition's current state.
-pub(crate) type OfPartition = fn(&Model, PartitionId, &Partition) -> Verdict;
+pub(crate) type PartitionCheck = fn(&Model, PartitionId, &Partition) -> Verdict;
 
 /// A check of a metadata log entry. A finding may name a partition.
-pub(crate) type OfEntry = fn(&Entry<'_>) -> Result<(), (Finding, Option<PartitionId>)>;
+pub(crate) type EntryCheck = fn(&Entry<'_>) -> Result<(), (Finding, Option<PartitionId>)>;
 
 /// The checks of every replica event. If several fail, the first one is reported.
-pub(crate) const OF_EVENTS: &[OfEvent] = &[
+pub(crate) const EVENT_CHECKS: &[EventCheck] = &[
     identity::check,
     recovered_log::check,
     on_device::check,
@@ -192,12 +192,12 @@ pub(crate) const OF_EVENTS: &[OfEvent] = &[
 ];
 
 /// The checks that run whenever a partition's state may have changed.
-pub(crate) const OF_PARTITIONS: &[OfPartition] = &[
+pub(crate) const PARTITION_CHECKS: &[PartitionCheck] = &[
     acked_durable::check_candidates,
     leader_completeness::check_candidates,
     replication_quorum_superset::check_leader,
 ];
 
 /// The checks of every metadata log entry.
-pub(crate) const OF_ENTRIES: &[OfEntry] =
+pub(crate) const ENTRY_CHECKS: &[EntryCheck] =
     &[topic_ids::check, epochs::check, isr_rules::check, unclean_only_if_allowed::check];

@@ -9,7 +9,7 @@ use protocol::{
 
 /// The header fields that identify a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Mark {
+pub(crate) struct BatchInfo {
     pub(crate) base: Offset,
     /// The offset after the last record.
     pub(crate) end: Offset,
@@ -22,7 +22,7 @@ pub(crate) struct Mark {
     attributes: Attributes,
 }
 
-impl Mark {
+impl BatchInfo {
     /// The number of offsets that the batch spans.
     pub(crate) fn offsets(&self) -> i64 {
         self.end.0 - self.base.0
@@ -40,12 +40,12 @@ impl Mark {
     }
 
     /// Whether the batch has sequence numbers of an idempotent producer.
-    pub(crate) fn is_numbered(&self) -> bool {
+    pub(crate) fn has_sequence(&self) -> bool {
         self.producer.0 >= 0 && !self.attributes.is_control()
     }
 }
 
-impl From<&BatchHeader> for Mark {
+impl From<&BatchHeader> for BatchInfo {
     fn from(header: &BatchHeader) -> Self {
         Self {
             base: header.base_offset,
@@ -61,7 +61,7 @@ impl From<&BatchHeader> for Mark {
     }
 }
 
-impl fmt::Display for Mark {
+impl fmt::Display for BatchInfo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { base, end, epoch, crc, .. } = self;
         write!(f, "batch {base}..{end} of epoch {epoch} (crc {crc:08x})")
@@ -73,13 +73,13 @@ impl fmt::Display for Mark {
 pub(crate) struct Log {
     start: Offset,
     end: Offset,
-    marks: VecDeque<Mark>,
+    batches: VecDeque<BatchInfo>,
 }
 
 impl Log {
     /// An empty log with this start offset.
     pub(crate) fn empty_at(start: Offset) -> Self {
-        Self { start, end: start, marks: VecDeque::new() }
+        Self { start, end: start, batches: VecDeque::new() }
     }
 
     pub(crate) fn start(&self) -> Offset {
@@ -88,7 +88,7 @@ impl Log {
 
     /// The log without the batch fields that compaction may change.
     pub(crate) fn compacted(mut self) -> Self {
-        self.marks.iter_mut().for_each(|mark| *mark = mark.compacted());
+        self.batches.iter_mut().for_each(|batch| *batch = batch.compacted());
         self
     }
 
@@ -97,35 +97,35 @@ impl Log {
         self.end
     }
 
-    pub(crate) fn last(&self) -> Option<&Mark> {
-        self.marks.back()
+    pub(crate) fn last(&self) -> Option<&BatchInfo> {
+        self.batches.back()
     }
 
-    pub(crate) fn marks(&self) -> impl DoubleEndedIterator<Item = &Mark> {
-        self.marks.iter()
+    pub(crate) fn batches(&self) -> impl DoubleEndedIterator<Item = &BatchInfo> {
+        self.batches.iter()
     }
 
-    pub(crate) fn append(&mut self, mark: Mark) {
-        self.end = mark.end;
-        self.marks.push_back(mark);
+    pub(crate) fn append(&mut self, batch: BatchInfo) {
+        self.end = batch.end;
+        self.batches.push_back(batch);
     }
 
     /// The batches that end after `offset`.
-    pub(crate) fn beyond(&self, offset: Offset) -> impl Iterator<Item = &Mark> {
-        let first = self.marks.partition_point(|mark| mark.end <= offset);
-        self.marks.range(first..)
+    pub(crate) fn beyond(&self, offset: Offset) -> impl Iterator<Item = &BatchInfo> {
+        let first = self.batches.partition_point(|batch| batch.end <= offset);
+        self.batches.range(first..)
     }
 
     /// The batch that contains the offset just before `offset`.
-    pub(crate) fn before(&self, offset: Offset) -> Option<&Mark> {
+    pub(crate) fn before(&self, offset: Offset) -> Option<&BatchInfo> {
         let last = Offset(offset.0 - 1);
-        let first = self.marks.partition_point(|mark| mark.end <= last);
-        self.marks.get(first).filter(|mark| mark.base <= last)
+        let first = self.batches.partition_point(|batch| batch.end <= last);
+        self.batches.get(first).filter(|batch| batch.base <= last)
     }
 
     /// Whether the log has exactly this batch.
-    pub(crate) fn has(&self, mark: &Mark) -> bool {
-        self.before(mark.end) == Some(mark)
+    pub(crate) fn has(&self, batch: &BatchInfo) -> bool {
+        self.before(batch.end) == Some(batch)
     }
 
     /// Truncates the log to `end`. If `end` is beyond the log, the log restarts there, empty.
@@ -134,16 +134,16 @@ impl Log {
             *self = Self::empty_at(end);
             return;
         }
-        let kept = self.marks.partition_point(|mark| mark.end <= end);
-        self.marks.truncate(kept);
+        let kept = self.batches.partition_point(|batch| batch.end <= end);
+        self.batches.truncate(kept);
         self.end = end;
         self.start = self.start.min(end);
     }
 
     /// Advances the log start offset.
     pub(crate) fn move_start(&mut self, start: Offset) {
-        let gone = self.marks.partition_point(|mark| mark.end <= start);
-        self.marks.drain(..gone);
+        let gone = self.batches.partition_point(|batch| batch.end <= start);
+        self.batches.drain(..gone);
         self.start = self.start.max(start);
         self.end = self.end.max(start);
     }
@@ -160,8 +160,8 @@ impl Log {
 
     /// The end of the common prefix of two logs.
     pub(crate) fn common_end(&self, other: &Self) -> Offset {
-        let common = self.marks.iter().rev().find(|mark| other.has(mark));
-        common.map_or(self.start, |mark| mark.end)
+        let common = self.batches.iter().rev().find(|batch| other.has(batch));
+        common.map_or(self.start, |batch| batch.end)
     }
 }
 
@@ -194,7 +194,7 @@ mod tests {
     fn log(batches: &[(i64, i64, i32)]) -> Log {
         let mut log = Log::default();
         for (base, end, epoch) in batches {
-            log.append(Mark::from(&header(*base, *end, *epoch)));
+            log.append(BatchInfo::from(&header(*base, *end, *epoch)));
         }
         log
     }
@@ -215,7 +215,7 @@ mod tests {
         log.truncate(Offset(5));
         assert_eq!((log.end(), log.last().unwrap().base), (Offset(5), Offset(2)));
         log.move_start(Offset(3));
-        assert_eq!((log.start(), log.marks().count()), (Offset(3), 1), "batches are never split");
+        assert_eq!((log.start(), log.batches().count()), (Offset(3), 1), "batches are never split");
         log.truncate(Offset(9));
         assert_eq!(log, Log::empty_at(Offset(9)));
     }

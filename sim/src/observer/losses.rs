@@ -35,30 +35,30 @@ pub(crate) struct Losses {
     /// they may have lost data, through a power loss or a disk failure.
     stopped_uncleanly: BTreeMap<BrokerId, bool>,
     /// The unsafe election whose leader has not taken over yet.
-    dangerous: Option<(LeaderEpoch, Election)>,
+    unsafe_election: Option<(LeaderEpoch, Election)>,
     /// The largest ISR size since the last unsafe election, if there was one.
-    in_sync_since: Option<usize>,
+    isr_size_max: Option<usize>,
     /// An unsafe election has invalidated the actions of leaders before this epoch.
     pub(crate) void_before: LeaderEpoch,
 }
 
 impl Losses {
-    pub(crate) fn stopped_uncleanly(&mut self, broker: BrokerId, may_have_forgotten: bool) {
-        *self.stopped_uncleanly.entry(broker).or_default() |= may_have_forgotten;
+    pub(crate) fn stopped_uncleanly(&mut self, broker: BrokerId, may_have_lost_data: bool) {
+        *self.stopped_uncleanly.entry(broker).or_default() |= may_have_lost_data;
     }
 
     /// Records that a broker has joined the ISR, which now has `isr_size` members.
-    pub(crate) fn is_in_sync_again(&mut self, broker: BrokerId, in_sync: usize) {
+    pub(crate) fn rejoined_isr(&mut self, broker: BrokerId, isr_size: usize) {
         self.stopped_uncleanly.remove(&broker);
-        self.in_sync_since = self.in_sync_since.map(|most| most.max(in_sync));
+        self.isr_size_max = self.isr_size_max.map(|most| most.max(isr_size));
     }
 
     pub(crate) fn elected(&mut self, leader_epoch: LeaderEpoch, election: Election) {
         if election < Election::LastKnown {
             return;
         }
-        let worst = self.dangerous.map_or(election, |(_, before)| before.max(election));
-        self.dangerous = Some((leader_epoch, worst));
+        let worst = self.unsafe_election.map_or(election, |(_, before)| before.max(election));
+        self.unsafe_election = Some((leader_epoch, worst));
         if worst == Election::Unclean {
             self.void_before = leader_epoch;
         }
@@ -66,32 +66,36 @@ impl Losses {
 
     /// Whether an unsafe election is pending. Its losses are unknown until the new leader takes
     /// over.
-    pub(crate) fn is_open(&self) -> bool {
-        self.dangerous.is_some()
+    pub(crate) fn is_election_pending(&self) -> bool {
+        self.unsafe_election.is_some()
     }
 
     /// Whether the leader of this epoch may lack committed records.
-    pub(crate) fn permit(&self, leader_epoch: LeaderEpoch, min_insync_replicas: usize) -> bool {
-        let holders = min_insync_replicas.min(self.in_sync_since.unwrap_or(usize::MAX));
-        self.dangerous.is_some_and(|(since, election)| {
+    pub(crate) fn permits_loss(
+        &self,
+        leader_epoch: LeaderEpoch,
+        min_insync_replicas: usize,
+    ) -> bool {
+        let holders = min_insync_replicas.min(self.isr_size_max.unwrap_or(usize::MAX));
+        self.unsafe_election.is_some_and(|(since, election)| {
             leader_epoch >= since
                 && (election == Election::Unclean
                     || self.stopped_uncleanly.len() >= holders
                         && self
                             .stopped_uncleanly
                             .values()
-                            .any(|may_have_forgotten| *may_have_forgotten))
+                            .any(|may_have_lost_data| *may_have_lost_data))
         })
     }
 
     /// Records that the leader of this epoch has taken over. Its log now defines the committed
     /// records.
     pub(crate) fn settled(&mut self, leader_epoch: LeaderEpoch) {
-        if self.dangerous.is_some_and(|(since, _)| leader_epoch >= since) {
-            self.dangerous = None;
+        if self.unsafe_election.is_some_and(|(since, _)| leader_epoch >= since) {
+            self.unsafe_election = None;
             self.void_before = self.void_before.max(leader_epoch);
             self.stopped_uncleanly.clear();
-            self.in_sync_since = Some(1);
+            self.isr_size_max = Some(1);
         }
     }
 }

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use broker::witness::{Event, ReplicaId};
-use controller::{Milestone, Vow};
+use broker::observer::{Event, ReplicaId};
+use controller::{HardState, Milestone};
 use metadata::{
     ClusterImage, MetadataRecord, Partition as Decided,
     config::{Overrides, TopicConfig},
@@ -15,20 +15,20 @@ use protocol::{
 use replica::{Acks, Assignment};
 
 use super::{
-    Ending,
+    ExitKind,
     coverage::{self as point, Coverage},
-    disk::Found,
-    invariant::{self, Entry, Scene, Step},
-    log::{Log, Mark},
+    disk::DiskLog,
+    invariant::{self, Entry, EventContext, PartitionTransition},
+    log::{BatchInfo, Log},
     losses::Election,
-    partition::{Appender, Partition, PartitionId, changed},
+    partition::{Appender, Partition, PartitionId, apply_change},
     quorum::{Outcome, Quorum},
     replica::Replica,
 };
 use crate::property::{Finding, Violation};
 
 /// The result of checking an event.
-pub(crate) type Judged = Result<(), Violation>;
+pub(crate) type CheckResult = Result<(), Violation>;
 
 /// The modelled state of all nodes, topics and partitions.
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ pub(crate) struct Model {
 #[derive(Debug, Default)]
 pub(crate) struct Machine {
     /// The number of processes started so far.
-    pub(crate) life: u32,
+    pub(crate) incarnation: u32,
     pub(crate) is_up: bool,
     /// The broker epoch when the last process ended. A new process must register with a higher one.
     pub(crate) epoch_at_end: BrokerEpoch,
@@ -67,7 +67,7 @@ pub(crate) struct Topic {
     /// Whether the topic has ever been compacted.
     pub(crate) is_compacted: bool,
     /// Whether `retention.bytes` has ever been set.
-    pub(crate) is_shortened: bool,
+    pub(crate) has_size_retention: bool,
     /// Whether an unclean election is currently allowed.
     pub(crate) is_unclean_allowed: bool,
     /// Whether an operator has requested an unclean election.
@@ -107,9 +107,9 @@ impl Model {
     }
 
     /// The identity of a batch in this partition.
-    pub(crate) fn mark(&self, id: PartitionId, header: &BatchHeader) -> Mark {
-        let mark = Mark::from(header);
-        if self.is_compacted(id) { mark.compacted() } else { mark }
+    pub(crate) fn batch_info(&self, id: PartitionId, header: &BatchHeader) -> BatchInfo {
+        let batch = BatchInfo::from(header);
+        if self.is_compacted(id) { batch.compacted() } else { batch }
     }
 
     /// The open replicas that may become leader. There are none while an unsafe election is
@@ -118,16 +118,16 @@ impl Model {
         &'a self,
         partition: &'a Partition,
     ) -> impl Iterator<Item = (BrokerId, &'a Replica)> {
-        let decided = partition.decided.iter().filter(|_| !partition.losses.is_open());
+        let decided = partition.decided.iter().filter(|_| !partition.losses.is_election_pending());
         decided
             .flat_map(|decided| decided.isr.iter().chain(&decided.elr))
-            .filter(|broker| self.is_itself(**broker))
+            .filter(|broker| self.is_registered_process(**broker))
             .filter_map(|broker| Some((*broker, partition.replicas.get(broker)?)))
             .filter(|(_, replica)| replica.is_open)
     }
 
     /// Whether the broker is running, and its current process is the registered one.
-    pub(crate) fn is_itself(&self, broker: BrokerId) -> bool {
+    pub(crate) fn is_registered_process(&self, broker: BrokerId) -> bool {
         let registered = self.quorum.image.brokers().get(broker);
         let machine = self.machines.get(&broker);
         machine.is_some_and(|machine| {
@@ -137,18 +137,18 @@ impl Model {
 
     pub(crate) fn process_started(&mut self, broker: BrokerId) -> u32 {
         let machine = self.machines.entry(broker).or_default();
-        machine.life += 1;
+        machine.incarnation += 1;
         machine.is_up = true;
-        machine.life
+        machine.incarnation
     }
 
     /// Whether this process of the broker is alive.
-    pub(crate) fn lives(&self, broker: BrokerId, life: u32) -> bool {
+    pub(crate) fn is_alive(&self, broker: BrokerId, incarnation: u32) -> bool {
         let machine = self.machines.get(&broker);
-        machine.is_some_and(|machine| machine.is_up && machine.life == life)
+        machine.is_some_and(|machine| machine.is_up && machine.incarnation == incarnation)
     }
 
-    pub(crate) fn process_ended(&mut self, broker: BrokerId, ending: Ending) {
+    pub(crate) fn process_ended(&mut self, broker: BrokerId, exit_kind: ExitKind) {
         let epoch = self.quorum.image.brokers().get(broker).map(|broker| broker.epoch);
         let machine = self.machines.entry(broker).or_default();
         machine.is_up = false;
@@ -156,11 +156,11 @@ impl Model {
         machine.epoch_at_end = epoch.unwrap_or(machine.epoch_at_end);
         self.quorum.progress.remove(&broker);
         for (losses, replica) in replicas_on(&mut self.partitions, broker) {
-            if ending != Ending::Clean {
-                losses.stopped_uncleanly(broker, ending == Ending::PowerLost);
+            if exit_kind != ExitKind::Clean {
+                losses.stopped_uncleanly(broker, exit_kind == ExitKind::PowerLost);
             }
             replica.closed();
-            replica.power_lost |= ending == Ending::PowerLost;
+            replica.power_lost |= exit_kind == ExitKind::PowerLost;
         }
     }
 
@@ -181,7 +181,7 @@ impl Model {
     }
 
     /// Whether the broker's disk has no injected damage.
-    pub(crate) fn is_sound(&self, broker: BrokerId) -> bool {
+    pub(crate) fn is_disk_intact(&self, broker: BrokerId) -> bool {
         self.machines.get(&broker).is_none_or(|machine| !machine.is_damaged)
     }
 
@@ -193,48 +193,58 @@ impl Model {
 
     /// Checks and applies an event of a replica. `found` is the log on the disk for an `Opened`
     /// event, or its durable part for a `Synced` event.
-    pub(crate) fn saw(
+    pub(crate) fn on_replica_event(
         &mut self,
         id: ReplicaId,
         event: &Event<'_>,
-        mut found: Option<Found>,
-    ) -> Judged {
-        let of = PartitionId { topic: id.topic, partition: id.partition };
+        mut found: Option<DiskLog>,
+    ) -> CheckResult {
+        let partition_id = PartitionId { topic: id.topic, partition: id.partition };
         if let Event::FollowerFetched { follower, broker_epoch, fetch_offset } = *event {
             // A fast path for the most frequent event, which has no checks of its own.
-            let replicas = self.partitions.get_mut(&of).map(|partition| &mut partition.replicas);
+            let replicas =
+                self.partitions.get_mut(&partition_id).map(|partition| &mut partition.replicas);
             let leader = replicas.and_then(|replicas| replicas.get_mut(&id.broker));
             if let Some(leading) = leader.and_then(Replica::leading_mut) {
                 leading.fetched.insert(follower, fetch_offset);
-                leading.fetched_in.insert(follower, broker_epoch);
+                leading.fetch_broker_epochs.insert(follower, broker_epoch);
             }
             return Ok(());
         }
-        if self.is_compacted(of) {
-            found = found.map(|found| Found { log: found.log.map(Log::compacted), ..found });
+        if self.is_compacted(partition_id) {
+            found = found.map(|found| DiskLog { log: found.log.map(Log::compacted), ..found });
         }
-        let nothing = (Partition::default(), Replica::default());
-        let partition = self.partitions.get(&of).unwrap_or(&nothing.0);
-        let replica = partition.replicas.get(&id.broker).unwrap_or(&nothing.1);
+        let defaults = (Partition::default(), Replica::default());
+        let partition = self.partitions.get(&partition_id).unwrap_or(&defaults.0);
+        let replica = partition.replicas.get(&id.broker).unwrap_or(&defaults.1);
         let found = found.as_ref();
-        let scene = Scene { model: self, of, broker: id.broker, partition, replica, event, found };
-        for property in invariant::OF_EVENTS {
-            property(&scene).map_err(|finding| self.violation(finding, Some(of)))?;
+        let context = EventContext {
+            model: self,
+            partition_id,
+            broker: id.broker,
+            partition,
+            replica,
+            event,
+            found,
+        };
+        for property in invariant::EVENT_CHECKS {
+            property(&context).map_err(|finding| self.violation(finding, Some(partition_id)))?;
         }
-        self.take(of, id.broker, event, found);
+        self.apply_event(partition_id, id.broker, event, found);
         match event {
             Event::Opened { .. }
             | Event::Truncated { .. }
-            | Event::HighWatermark { as_leader: true, .. } => self.judge(of),
+            | Event::HighWatermark { as_leader: true, .. } => self.check_partition(partition_id),
             _ => Ok(()),
         }
     }
 
     /// Checks a partition's current state.
-    fn judge(&self, of: PartitionId) -> Judged {
-        let Some(partition) = self.partitions.get(&of) else { return Ok(()) };
-        for property in invariant::OF_PARTITIONS {
-            property(self, of, partition).map_err(|finding| self.violation(finding, Some(of)))?;
+    fn check_partition(&self, partition_id: PartitionId) -> CheckResult {
+        let Some(partition) = self.partitions.get(&partition_id) else { return Ok(()) };
+        for property in invariant::PARTITION_CHECKS {
+            property(self, partition_id, partition)
+                .map_err(|finding| self.violation(finding, Some(partition_id)))?;
         }
         Ok(())
     }
@@ -247,7 +257,7 @@ impl Model {
         index: u64,
         records: &[MetadataRecord],
         image: &ClusterImage,
-    ) -> Judged {
+    ) -> CheckResult {
         let digest = image.digest();
         invariant::same_applied::check_order(&self.quorum, node, index)
             .and_then(|()| {
@@ -256,46 +266,53 @@ impl Model {
             .and_then(|()| invariant::state_order::check_applied(&self.quorum, node, term, index))
             .map_err(|finding| self.violation(finding, None))?;
         self.quorum.progress.entry(node).or_default().applied = Some(index);
-        if self.quorum.reaches(index) {
+        if self.quorum.is_applied(index) {
             return Ok(());
         }
         let steps = self.steps(records, image);
         self.configure(image);
         let entry = Entry { model: self, records, steps: &steps, image };
-        for property in invariant::OF_ENTRIES {
-            let judged = property(&entry);
-            judged.map_err(|(finding, of)| self.violation(finding, of))?;
+        for property in invariant::ENTRY_CHECKS {
+            let result = property(&entry);
+            result.map_err(|(finding, partition_id)| self.violation(finding, partition_id))?;
         }
-        self.note_records(records);
-        self.quorum.note(index, Outcome { term: Some(term), digest }, image);
+        self.count_coverage(records);
+        self.quorum.record(index, Outcome { term: Some(term), digest }, image);
         for step in &steps {
             self.decided(step);
         }
-        steps.iter().try_for_each(|step| self.judge(step.of))?;
+        steps.iter().try_for_each(|step| self.check_partition(step.partition_id))?;
         // A registration makes the broker's replicas leader candidates again.
         let registers = |record: &_| matches!(record, MetadataRecord::RegisterBroker(_));
         if records.iter().any(registers) {
-            self.partitions.keys().try_for_each(|of| self.judge(*of))?;
+            self.partitions
+                .keys()
+                .try_for_each(|partition_id| self.check_partition(*partition_id))?;
         }
         Ok(())
     }
 
     /// Checks and records an image that a controller loaded from a snapshot or its store.
-    pub(crate) fn restored(&mut self, node: BrokerId, index: u64, image: &ClusterImage) -> Judged {
+    pub(crate) fn restored(
+        &mut self,
+        node: BrokerId,
+        index: u64,
+        image: &ClusterImage,
+    ) -> CheckResult {
         let digest = image.digest();
         invariant::same_applied::check(&self.quorum, node, None, index, digest)
             .map_err(|finding| self.violation(finding, None))?;
         self.quorum.progress.entry(node).or_default().applied = Some(index);
         self.coverage.reach_if(index > 0, point::CONTROLLER_RESTORED);
-        if !self.quorum.reaches(index) {
+        if !self.quorum.is_applied(index) {
             self.configure(image);
-            self.quorum.note(index, Outcome { term: None, digest }, image);
+            self.quorum.record(index, Outcome { term: None, digest }, image);
             self.adopt(image);
         }
         Ok(())
     }
 
-    pub(crate) fn active(&mut self, node: BrokerId, term: u64) -> Judged {
+    pub(crate) fn active(&mut self, node: BrokerId, term: u64) -> CheckResult {
         invariant::election_safety::check(&self.quorum, node, term)
             .map_err(|finding| self.violation(finding, None))?;
         let before = self.quorum.active.replace((term, node));
@@ -305,29 +322,38 @@ impl Model {
     }
 
     /// Checks a controller's acknowledgement of a change.
-    pub(crate) fn acknowledged(&self, node: BrokerId, after: i64) -> Judged {
+    pub(crate) fn acknowledged(&self, node: BrokerId, after: i64) -> CheckResult {
         invariant::acked_change::check(&self.quorum, node, after)
             .map_err(|finding| self.violation(finding, None))
     }
 
     /// Checks and records a voter's new vote or log end.
-    pub(crate) fn vowed(&mut self, node: BrokerId, vow: Vow) -> Judged {
-        invariant::voter_memory::check_vow(&self.quorum, node, vow)
+    pub(crate) fn on_hard_state(&mut self, node: BrokerId, hard_state: HardState) -> CheckResult {
+        invariant::voter_memory::check_vote(&self.quorum, node, hard_state)
             .map_err(|finding| self.violation(finding, None))?;
-        self.quorum.vowed(node, vow);
+        self.quorum.update_voter(node, hard_state);
         Ok(())
     }
 
     /// Checks the state that a controller recovered at startup. It may be ahead of the last report.
-    pub(crate) fn remembered(&mut self, node: BrokerId, vows: &[Vow]) -> Judged {
-        invariant::voter_memory::check(&self.quorum, node, vows)
+    pub(crate) fn on_recovered(
+        &mut self,
+        node: BrokerId,
+        hard_states: &[HardState],
+    ) -> CheckResult {
+        invariant::voter_memory::check(&self.quorum, node, hard_states)
             .map_err(|finding| self.violation(finding, None))?;
-        vows.iter().for_each(|vow| self.quorum.vowed(node, *vow));
+        hard_states.iter().for_each(|hard_state| self.quorum.update_voter(node, *hard_state));
         Ok(())
     }
 
     /// Checks and records a controller's new commit, snapshot or purge index.
-    pub(crate) fn reached(&mut self, node: BrokerId, milestone: Milestone, index: u64) -> Judged {
+    pub(crate) fn reached(
+        &mut self,
+        node: BrokerId,
+        milestone: Milestone,
+        index: u64,
+    ) -> CheckResult {
         invariant::state_order::check_milestone(&self.quorum, node, milestone, index)
             .map_err(|finding| self.violation(finding, None))?;
         self.quorum.progress.entry(node).or_default().reach(milestone, index);
@@ -335,7 +361,7 @@ impl Model {
     }
 
     /// Checks a broker that starts to serve requests.
-    pub(crate) fn serves(&mut self, broker: BrokerId) -> Judged {
+    pub(crate) fn serves(&mut self, broker: BrokerId) -> CheckResult {
         invariant::epochs::check_serving(self, broker)
             .map_err(|finding| self.violation(finding, None))
     }
@@ -345,49 +371,69 @@ impl Model {
         broker: BrokerId,
         index: i64,
         image: &ClusterImage,
-    ) -> Judged {
+    ) -> CheckResult {
         let machine = self.machines.entry(broker).or_default();
         let before = machine.published.replace(index);
         invariant::published_prefix::check(&self.quorum, broker, before, index, image.digest())
             .map_err(|finding| self.violation(finding, None))
     }
 
-    fn violation(&self, finding: Finding, of: Option<PartitionId>) -> Violation {
+    fn violation(&self, finding: Finding, partition_id: Option<PartitionId>) -> Violation {
         let Finding { property, details } = finding;
-        Violation { property, partition: of.and_then(|of| self.name(of)), details }
+        Violation {
+            property,
+            partition: partition_id.and_then(|partition_id| self.name(partition_id)),
+            details,
+        }
     }
 
     /// Computes the partition changes of an entry from its records alone.
-    fn steps(&self, records: &[MetadataRecord], image: &ClusterImage) -> Vec<Step> {
+    fn steps(&self, records: &[MetadataRecord], image: &ClusterImage) -> Vec<PartitionTransition> {
         let mut now: BTreeMap<PartitionId, Option<Decided>> = BTreeMap::new();
         let mut steps = Vec::new();
-        let comes_back = |broker| {
+        let reregisters = |broker| {
             records.iter().any(|record| {
                 matches!(record, MetadataRecord::RegisterBroker(record) if record.broker_id == broker)
             })
         };
         let mut step =
-            |at: usize, of: PartitionId, change: &dyn Fn(Option<&Decided>) -> Option<Decided>| {
-                let known = || self.partitions.get(&of).and_then(|known| known.decided.clone());
-                let state = now.entry(of).or_insert_with(known);
+            |at: usize,
+             partition_id: PartitionId,
+             change: &dyn Fn(Option<&Decided>) -> Option<Decided>| {
+                let known =
+                    || self.partitions.get(&partition_id).and_then(|known| known.decided.clone());
+                let state = now.entry(partition_id).or_insert_with(known);
                 let after = change(state.as_ref());
                 let before = std::mem::replace(state, after.clone());
-                steps.push(Step::new(at, of, before, after, image, comes_back));
+                steps.push(PartitionTransition::new(
+                    at,
+                    partition_id,
+                    before,
+                    after,
+                    image,
+                    reregisters,
+                ));
             };
         for (at, record) in records.iter().enumerate() {
             match record {
                 MetadataRecord::Partition(record) => {
-                    let of = PartitionId { topic: record.topic_id, partition: record.partition };
-                    step(at, of, &|_| Some(record.into()));
+                    let partition_id =
+                        PartitionId { topic: record.topic_id, partition: record.partition };
+                    step(at, partition_id, &|_| Some(record.into()));
                 }
                 MetadataRecord::PartitionChange(record) => {
-                    let of = PartitionId { topic: record.topic_id, partition: record.partition };
-                    step(at, of, &|before| before.map(|before| changed(before, record)));
+                    let partition_id =
+                        PartitionId { topic: record.topic_id, partition: record.partition };
+                    step(at, partition_id, &|before| {
+                        before.map(|before| apply_change(before, record))
+                    });
                 }
                 MetadataRecord::RemoveTopic(record) => {
                     let removed = self.partitions.keys().copied();
-                    for of in removed.filter(|of| of.topic == record.topic_id) {
-                        step(at, of, &|_| None);
+                    for partition_id in
+                        removed.filter(|partition_id| partition_id.topic == record.topic_id)
+                    {
+                        step(at, partition_id, &|_| None);
                     }
                 }
                 _ => {}
@@ -400,20 +446,36 @@ impl Model {
     /// controller to apply them died.
     fn adopt(&mut self, image: &ClusterImage) {
         let mut steps = Vec::new();
-        let may_have_come_back = |broker: BrokerId| !image.brokers().is_active(broker);
+        let may_have_reregistered = |broker: BrokerId| !image.brokers().is_active(broker);
         for topic in image.topics().iter() {
             for (index, decided) in topic.partitions() {
-                let of = PartitionId { topic: topic.id, partition: index };
-                let known = self.partitions.get(&of).and_then(|known| known.decided.clone());
+                let partition_id = PartitionId { topic: topic.id, partition: index };
+                let known =
+                    self.partitions.get(&partition_id).and_then(|known| known.decided.clone());
                 let after = Some(decided.clone());
-                steps.push(Step::new(0, of, known, after, image, may_have_come_back));
+                steps.push(PartitionTransition::new(
+                    0,
+                    partition_id,
+                    known,
+                    after,
+                    image,
+                    may_have_reregistered,
+                ));
             }
         }
-        let is_gone =
-            |of: &&PartitionId| image.topics().partition(of.topic, of.partition).is_none();
-        for of in self.partitions.keys().filter(is_gone) {
-            let known = self.partitions[of].decided.clone();
-            steps.push(Step::new(0, *of, known, None, image, may_have_come_back));
+        let is_gone = |partition_id: &&PartitionId| {
+            image.topics().partition(partition_id.topic, partition_id.partition).is_none()
+        };
+        for partition_id in self.partitions.keys().filter(is_gone) {
+            let known = self.partitions[partition_id].decided.clone();
+            steps.push(PartitionTransition::new(
+                0,
+                *partition_id,
+                known,
+                None,
+                image,
+                may_have_reregistered,
+            ));
         }
         steps.iter().filter(|step| step.before != step.after).for_each(|step| self.decided(step));
     }
@@ -428,20 +490,20 @@ impl Model {
                 min_insync_replicas: usize::MAX,
                 is_synced: true,
                 is_compacted: false,
-                is_shortened: false,
+                has_size_retention: false,
                 is_unclean_allowed: false,
                 is_unclean_requested: false,
             });
             known.min_insync_replicas = known.min_insync_replicas.min(config.min_insync_replicas);
             known.is_synced &= config.flush_messages == Some(1);
             known.is_compacted |= config.cleanup_policy.compact;
-            known.is_shortened |= config.retention_bytes.is_some();
+            known.has_size_retention |= config.retention_bytes.is_some();
             known.is_unclean_allowed =
                 config.unclean_leader_election_enable || known.is_unclean_requested;
         }
     }
 
-    fn note_records(&mut self, records: &[MetadataRecord]) {
+    fn count_coverage(&mut self, records: &[MetadataRecord]) {
         for record in records {
             match record {
                 MetadataRecord::BrokerRegistrationChange(change) => {
@@ -462,9 +524,9 @@ impl Model {
     }
 
     /// Applies a committed change of a partition.
-    fn decided(&mut self, step: &Step) {
-        let Step { of, before, after, .. } = step;
-        let partition = self.partitions.entry(*of).or_default();
+    fn decided(&mut self, step: &PartitionTransition) {
+        let PartitionTransition { partition_id, before, after, .. } = step;
+        let partition = self.partitions.entry(*partition_id).or_default();
         partition.decided.clone_from(after);
         let Some(after) = after else {
             let is_down = partition
@@ -483,7 +545,7 @@ impl Model {
         self.coverage.reach_if(is > was, point::ISR_EXPANDED);
         if after.leader_epoch == before.leader_epoch {
             let joined = after.isr.iter().filter(|broker| !before.isr.contains(broker));
-            joined.for_each(|broker| partition.losses.is_in_sync_again(*broker, is));
+            joined.for_each(|broker| partition.losses.rejoined_isr(*broker, is));
         } else if let Some(election) = step.election() {
             partition.losses.elected(after.leader_epoch, election);
             match election {
@@ -496,14 +558,20 @@ impl Model {
     }
 
     /// Applies an event of a replica.
-    fn take(&mut self, of: PartitionId, id: BrokerId, event: &Event<'_>, found: Option<&Found>) {
-        let life = self.machines.get(&id).map_or(0, |machine| machine.life);
-        let mark = match event {
-            Event::Appended { header, .. } => Some(self.mark(of, header)),
+    fn apply_event(
+        &mut self,
+        partition_id: PartitionId,
+        id: BrokerId,
+        event: &Event<'_>,
+        found: Option<&DiskLog>,
+    ) {
+        let incarnation = self.machines.get(&id).map_or(0, |machine| machine.incarnation);
+        let batch = match event {
+            Event::Appended { header, .. } => Some(self.batch_info(partition_id, header)),
             _ => None,
         };
         let coverage = &mut self.coverage;
-        let partition = self.partitions.entry(of).or_default();
+        let partition = self.partitions.entry(partition_id).or_default();
         let decided_epoch = partition.leader_epoch();
         let replica = partition.replicas.entry(id).or_default();
         match *event {
@@ -529,14 +597,14 @@ impl Model {
                 }
             }
             Event::Assigned(assignment) => {
-                self.assigned(of, id, assignment);
+                self.assigned(partition_id, id, assignment);
             }
             Event::Appended { as_leader, leader_epoch, .. } => {
-                let mark = mark.expect("computed above for an Appended event");
-                partition.batches.add(mark, replica.log.last());
-                replica.append(mark);
+                let batch = batch.expect("computed above for an Appended event");
+                partition.batches.add(batch, replica.log.last());
+                replica.append(batch);
                 if as_leader {
-                    let appender = Appender { broker: id, life };
+                    let appender = Appender { broker: id, incarnation };
                     partition.appenders.entry(leader_epoch).or_insert(appender);
                     coverage.reach_if(leader_epoch < decided_epoch, point::ZOMBIE_APPENDS);
                 }
@@ -546,7 +614,7 @@ impl Model {
                 let before = replica.log.clone();
                 replica.truncate(log_end_offset);
                 let mut epochs: Vec<_> =
-                    before.beyond(log_end_offset).map(|mark| mark.epoch).collect();
+                    before.beyond(log_end_offset).map(|batch| batch.epoch).collect();
                 epochs.dedup();
                 coverage.reach_if(!epochs.is_empty(), point::TRUNCATION);
                 coverage.reach_if(epochs.len() > 1, point::TRUNCATION_OVER_EPOCHS);
@@ -561,7 +629,7 @@ impl Model {
                 replica.move_high_watermark(high_watermark, leader_epoch);
                 if as_leader {
                     coverage.reach_if(leader_epoch < decided_epoch, point::ZOMBIE_COMMITS);
-                    if partition.counts(leader_epoch) {
+                    if partition.is_epoch_valid(leader_epoch) {
                         partition.commit(id, high_watermark);
                     }
                 }
@@ -573,7 +641,7 @@ impl Model {
                 }
             }
             Event::Acknowledged { end, acks, leader_epoch, .. } => match acks {
-                Acks::All if partition.counts(leader_epoch) => {
+                Acks::All if partition.is_epoch_valid(leader_epoch) => {
                     partition.acked_end = partition.acked_end.max(end);
                 }
                 Acks::Leader => {
@@ -585,9 +653,9 @@ impl Model {
         }
     }
 
-    fn assigned(&mut self, of: PartitionId, id: BrokerId, assignment: &Assignment) {
+    fn assigned(&mut self, partition_id: PartitionId, id: BrokerId, assignment: &Assignment) {
         let coverage = &mut self.coverage;
-        let partition = self.partitions.entry(of).or_default();
+        let partition = self.partitions.entry(partition_id).or_default();
         let decided_epoch = partition.leader_epoch();
         let replica = partition.replicas.entry(id).or_default();
         let (led, lags) = (replica.leading().is_some(), replica.high_watermark < replica.log.end());
@@ -607,9 +675,9 @@ impl Partition {
     fn forget_acks_by_leader(&mut self, before: &Log, broker: BrokerId, coverage: &mut Coverage) {
         let Some(replica) = self.replicas.get(&broker) else { return };
         let gone = before.beyond(replica.log.end());
-        for mark in gone.filter(|mark| mark.end > self.committed.end()) {
-            if self.acked_by_leader.get(&mark.end) == Some(&mark.epoch) {
-                self.acked_by_leader.remove(&mark.end);
+        for batch in gone.filter(|batch| batch.end > self.committed.end()) {
+            if self.acked_by_leader.get(&batch.end) == Some(&batch.epoch) {
+                self.acked_by_leader.remove(&batch.end);
                 coverage.reach(point::ACKS_ONE_LOST);
             }
         }
@@ -628,7 +696,7 @@ fn replicas_on(
 }
 
 /// The log of an opened replica: from the disk if it was read, otherwise from the model.
-fn log_of(replica: &Replica, found: Option<&Found>, end: Offset) -> Log {
+fn log_of(replica: &Replica, found: Option<&DiskLog>, end: Offset) -> Log {
     match found.map(|found| found.log.clone()) {
         Some(Ok(log)) => log,
         _ => {
@@ -642,10 +710,10 @@ fn log_of(replica: &Replica, found: Option<&Found>, end: Offset) -> Log {
 /// Records batches whose append was never reported, and returns whether there were any.
 fn register_unseen(partition: &mut Partition, log: &Log) -> bool {
     let (mut unseen, mut previous) = (false, None);
-    for mark in log.marks() {
-        unseen |= partition.batches.get(mark).is_none();
-        partition.batches.add(*mark, previous);
-        previous = Some(mark);
+    for batch in log.batches() {
+        unseen |= partition.batches.get(batch).is_none();
+        partition.batches.add(*batch, previous);
+        previous = Some(batch);
     }
     unseen
 }

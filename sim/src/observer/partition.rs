@@ -6,7 +6,7 @@ use metadata::{Partition as Decided, record::PartitionChangeRecord};
 use protocol::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
 
 use super::{
-    log::{Log, Mark},
+    log::{BatchInfo, Log},
     losses::Losses,
     replica::Replica,
 };
@@ -49,7 +49,7 @@ pub(crate) struct Partition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Appender {
     pub(crate) broker: BrokerId,
-    pub(crate) life: u32,
+    pub(crate) incarnation: u32,
 }
 
 impl Partition {
@@ -64,7 +64,7 @@ impl Partition {
     }
 
     /// Whether actions in this epoch are still valid: no unsafe election has happened since.
-    pub(crate) fn counts(&self, leader_epoch: LeaderEpoch) -> bool {
+    pub(crate) fn is_epoch_valid(&self, leader_epoch: LeaderEpoch) -> bool {
         leader_epoch >= self.losses.void_before
     }
 
@@ -78,8 +78,8 @@ impl Partition {
     pub(crate) fn commit(&mut self, leader: BrokerId, end: Offset) {
         let Some(replica) = self.replicas.get(&leader) else { return };
         let from = self.committed.end();
-        for mark in replica.log.beyond(from).take_while(|mark| mark.end <= end) {
-            self.committed.append(*mark);
+        for batch in replica.log.beyond(from).take_while(|batch| batch.end <= end) {
+            self.committed.append(*batch);
         }
         if self.committed.end() < end {
             // The leader has already deleted these batches.
@@ -90,7 +90,7 @@ impl Partition {
     /// Completes a pending unsafe election: truncates the committed log to its common prefix with
     /// the new leader's log. Returns the number of committed offsets lost.
     pub(crate) fn settle(&mut self, leader: BrokerId, leader_epoch: LeaderEpoch) -> i64 {
-        if !self.losses.is_open() {
+        if !self.losses.is_election_pending() {
             return 0;
         }
         self.losses.settled(leader_epoch);
@@ -98,8 +98,8 @@ impl Partition {
         let before = self.committed.end();
         // If the leader has deleted the records, the predecessors of its first batch identify them.
         // An empty log, or a batch that started a log, has no predecessors.
-        let first = replica.log.marks().next();
-        let had = first.and_then(|first| self.batches.on_the_way_to(first, before));
+        let first = replica.log.batches().next();
+        let had = first.and_then(|first| self.batches.ancestor_before(first, before));
         let had_another = had
             .or_else(|| replica.deleted.before(before))
             .zip(self.committed.before(before))
@@ -115,7 +115,7 @@ impl Partition {
 }
 
 /// Applies a change record to a partition, independently of the controller's own replay.
-pub(crate) fn changed(before: &Decided, record: &PartitionChangeRecord) -> Decided {
+pub(crate) fn apply_change(before: &Decided, record: &PartitionChangeRecord) -> Decided {
     let mut after = before.clone();
     after.isr = record.isr.clone().unwrap_or(after.isr);
     after.elr = record.elr.clone().unwrap_or(after.elr);
@@ -135,33 +135,34 @@ pub(crate) fn changed(before: &Decided, record: &PartitionChangeRecord) -> Decid
 /// All batches by base offset and leader epoch, each with a link to its predecessor. The key is
 /// unique, so each batch has one chain of predecessors.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Batches(BTreeMap<(Offset, LeaderEpoch), Known>);
+pub(crate) struct Batches(BTreeMap<(Offset, LeaderEpoch), KnownBatch>);
 
 /// A batch that some replica has appended.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Known {
-    pub(crate) mark: Mark,
+pub(crate) struct KnownBatch {
+    pub(crate) batch: BatchInfo,
     /// The key of its predecessor. `None` for the first batch of a log.
     pub(crate) previous: Option<(Offset, LeaderEpoch)>,
 }
 
 impl Batches {
     /// The known batch with the same base offset and epoch.
-    pub(crate) fn get(&self, mark: &Mark) -> Option<&Known> {
-        self.0.get(&(mark.base, mark.epoch))
+    pub(crate) fn get(&self, batch: &BatchInfo) -> Option<&KnownBatch> {
+        self.0.get(&(batch.base, batch.epoch))
     }
 
     /// Among `last` and its predecessors, the batch that contains the offset just before `offset`.
-    fn on_the_way_to(&self, last: &Mark, offset: Offset) -> Option<&Mark> {
-        let way = successors(self.get(last), |known| self.0.get(&known.previous?));
-        let mut marks = way.map(|known| &known.mark);
-        marks.find(|mark| mark.base < offset).filter(|mark| offset <= mark.end)
+    fn ancestor_before(&self, last: &BatchInfo, offset: Offset) -> Option<&BatchInfo> {
+        let chain = successors(self.get(last), |known| self.0.get(&known.previous?));
+        let mut batches = chain.map(|known| &known.batch);
+        batches.find(|batch| batch.base < offset).filter(|batch| offset <= batch.end)
     }
 
     /// Records a batch and its predecessor.
-    pub(crate) fn add(&mut self, mark: Mark, previous: Option<&Mark>) {
+    pub(crate) fn add(&mut self, batch: BatchInfo, previous: Option<&BatchInfo>) {
         let previous = previous.map(|previous| (previous.base, previous.epoch));
-        let known = self.0.entry((mark.base, mark.epoch)).or_insert(Known { mark, previous });
+        let known =
+            self.0.entry((batch.base, batch.epoch)).or_insert(KnownBatch { batch, previous });
         known.previous = known.previous.or(previous);
     }
 }

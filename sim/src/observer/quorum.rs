@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use controller::{Milestone, Vow};
+use controller::{HardState, Milestone};
 use metadata::ClusterImage;
 use protocol::{BrokerEpoch, BrokerId, TopicId};
 
@@ -20,7 +20,7 @@ pub(crate) struct Quorum {
     /// The latest term with an active controller, and that controller.
     pub(crate) active: Option<(u64, BrokerId)>,
     /// The persistent state that each voter has reported.
-    pub(crate) vows: BTreeMap<BrokerId, Vows>,
+    pub(crate) voter_states: BTreeMap<BrokerId, VoterState>,
     /// The number of voters.
     pub(crate) voters: usize,
     /// The ids of all topics, including deleted ones.
@@ -52,24 +52,24 @@ impl Progress {
 /// A voter's persistent state: its last vote and the end of its log. `lost` is the log end on a
 /// lost disk, which still counted towards earlier commits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Vows {
-    pub(crate) vote: Option<Vow>,
-    pub(crate) log_end: Option<Vow>,
-    lost: Option<Vow>,
+pub(crate) struct VoterState {
+    pub(crate) vote: Option<HardState>,
+    pub(crate) log_end: Option<HardState>,
+    lost: Option<HardState>,
 }
 
-impl Vows {
-    pub(crate) fn take(&mut self, vow: Vow) {
-        match vow {
-            Vow::Vote { .. } => self.vote = Some(vow),
-            Vow::LogEnd { .. } => self.log_end = Some(vow),
+impl VoterState {
+    pub(crate) fn update(&mut self, hard_state: HardState) {
+        match hard_state {
+            HardState::Vote { .. } => self.vote = Some(hard_state),
+            HardState::LogEnd { .. } => self.log_end = Some(hard_state),
         }
     }
 
     /// The index after the last entry.
     pub(crate) fn end(&self) -> u64 {
         match self.log_end {
-            Some(Vow::LogEnd { end, .. }) => end,
+            Some(HardState::LogEnd { end, .. }) => end,
             _ => 0,
         }
     }
@@ -77,7 +77,7 @@ impl Vows {
     /// Whether the voter may have, or have had, this entry.
     pub(crate) fn may_have(&self, term: u64, index: u64) -> bool {
         [self.log_end, self.lost].into_iter().any(|log_end| match log_end {
-            Some(Vow::LogEnd { term: last_term, end }) => {
+            Some(HardState::LogEnd { term: last_term, end }) => {
                 index + 1 < end || (index + 1 == end && last_term == term)
             }
             _ => false,
@@ -102,14 +102,14 @@ impl Quorum {
         self.progress.get(&node).copied().unwrap_or_default()
     }
 
-    pub(crate) fn vowed(&mut self, node: BrokerId, vow: Vow) {
-        self.vows.entry(node).or_default().take(vow);
+    pub(crate) fn update_voter(&mut self, node: BrokerId, hard_state: HardState) {
+        self.voter_states.entry(node).or_default().update(hard_state);
     }
 
     /// Records that a voter lost its disk, and with it all persistent state.
-    pub(crate) fn forgot(&mut self, node: BrokerId) {
-        let vowed = self.vows.entry(node).or_default();
-        *vowed = Vows { lost: vowed.log_end.or(vowed.lost), ..Vows::default() };
+    pub(crate) fn voter_lost_disk(&mut self, node: BrokerId) {
+        let state = self.voter_states.entry(node).or_default();
+        *state = VoterState { lost: state.log_end.or(state.lost), ..VoterState::default() };
     }
 
     /// The last known entry at or before `index`.
@@ -119,13 +119,13 @@ impl Quorum {
     }
 
     /// Whether any controller has applied this index.
-    pub(crate) fn reaches(&self, index: u64) -> bool {
+    pub(crate) fn is_applied(&self, index: u64) -> bool {
         self.index.is_some_and(|last| index <= last)
     }
 
-    pub(crate) fn note(&mut self, index: u64, outcome: Outcome, image: &ClusterImage) {
+    pub(crate) fn record(&mut self, index: u64, outcome: Outcome, image: &ClusterImage) {
         self.entries.insert(index, outcome);
-        if !self.reaches(index) {
+        if !self.is_applied(index) {
             self.index = Some(index);
             self.topic_ids.extend(image.topics().iter().map(|topic| topic.id));
             self.last_broker_epoch = self.last_broker_epoch.max(image.brokers().last_epoch());

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, ProducerId};
 use replica::Assignment;
 
-use super::log::{Log, Mark};
+use super::log::{BatchInfo, Log};
 
 /// A replica's log and role.
 #[derive(Clone, Debug, Default)]
@@ -40,12 +40,12 @@ pub(crate) enum Role {
         leader: BrokerId,
         leader_epoch: LeaderEpoch,
     },
-    Leader(Leading),
+    Leader(LeaderState),
 }
 
 /// A leader's state in one epoch.
 #[derive(Clone, Debug)]
-pub(crate) struct Leading {
+pub(crate) struct LeaderState {
     pub(crate) leader_epoch: LeaderEpoch,
     /// The log end offset when it became leader.
     pub(crate) epoch_start: Offset,
@@ -56,34 +56,35 @@ pub(crate) struct Leading {
     /// Each follower's last fetch offset in this epoch.
     pub(crate) fetched: BTreeMap<BrokerId, Offset>,
     /// The broker epoch of each follower's last fetch.
-    pub(crate) fetched_in: BTreeMap<BrokerId, BrokerEpoch>,
+    pub(crate) fetch_broker_epochs: BTreeMap<BrokerId, BrokerEpoch>,
     /// The broker epoch of each proposed member at the time of the proposal.
-    pub(crate) proposed_in: BTreeMap<BrokerId, BrokerEpoch>,
+    pub(crate) proposed_broker_epochs: BTreeMap<BrokerId, BrokerEpoch>,
 }
 
-impl Leading {
+impl LeaderState {
     /// Whether a broker is in the maximal ISR: committed or proposed (KIP-497).
-    pub(crate) fn counts_on(&self, broker: BrokerId) -> bool {
+    pub(crate) fn is_in_maximal_isr(&self, broker: BrokerId) -> bool {
         self.isr.contains(&broker) || self.proposed.contains(&broker)
     }
 
     /// Records a proposal, with the broker epoch of each member's last fetch.
     pub(crate) fn propose(&mut self, isr: &BTreeSet<BrokerId>) {
         self.proposed.extend(isr);
-        let seen = isr.iter().filter_map(|broker| Some((*broker, *self.fetched_in.get(broker)?)));
-        self.proposed_in.extend(seen);
+        let seen =
+            isr.iter().filter_map(|broker| Some((*broker, *self.fetch_broker_epochs.get(broker)?)));
+        self.proposed_broker_epochs.extend(seen);
     }
 }
 
 impl Replica {
-    pub(crate) fn leading(&self) -> Option<&Leading> {
+    pub(crate) fn leading(&self) -> Option<&LeaderState> {
         match &self.role {
             Role::Leader(leading) => Some(leading),
             _ => None,
         }
     }
 
-    pub(crate) fn leading_mut(&mut self) -> Option<&mut Leading> {
+    pub(crate) fn leading_mut(&mut self) -> Option<&mut LeaderState> {
         match &mut self.role {
             Role::Leader(leading) => Some(leading),
             _ => None,
@@ -121,35 +122,35 @@ impl Replica {
                 Role::Follower { leader: *leader, leader_epoch: *leader_epoch }
             }
             Role::Leader(leading) if leading.leader_epoch == *leader_epoch => {
-                Role::Leader(Leading { isr, proposed: BTreeSet::new(), ..leading })
+                Role::Leader(LeaderState { isr, proposed: BTreeSet::new(), ..leading })
             }
-            _ => Role::Leader(Leading {
+            _ => Role::Leader(LeaderState {
                 leader_epoch: *leader_epoch,
                 epoch_start: self.log.end(),
                 isr,
                 proposed: BTreeSet::new(),
                 fetched: BTreeMap::new(),
-                fetched_in: BTreeMap::new(),
-                proposed_in: BTreeMap::new(),
+                fetch_broker_epochs: BTreeMap::new(),
+                proposed_broker_epochs: BTreeMap::new(),
             }),
         };
     }
 
     /// The epoch that a reported high watermark derives from: `reported_in` if it rises, otherwise
     /// the epoch in which it last rose.
-    pub(crate) fn epoch_of(&self, high_watermark: Offset, shown_in: LeaderEpoch) -> LeaderEpoch {
-        if high_watermark > self.high_watermark { shown_in } else { self.high_watermark_epoch }
+    pub(crate) fn epoch_of(&self, high_watermark: Offset, reported_in: LeaderEpoch) -> LeaderEpoch {
+        if high_watermark > self.high_watermark { reported_in } else { self.high_watermark_epoch }
     }
 
-    pub(crate) fn move_high_watermark(&mut self, high_watermark: Offset, shown_in: LeaderEpoch) {
-        self.high_watermark_epoch = self.epoch_of(high_watermark, shown_in);
+    pub(crate) fn move_high_watermark(&mut self, high_watermark: Offset, reported_in: LeaderEpoch) {
+        self.high_watermark_epoch = self.epoch_of(high_watermark, reported_in);
         self.high_watermark = high_watermark;
     }
 
-    pub(crate) fn append(&mut self, mark: Mark) {
-        self.log.append(mark);
-        if mark.is_numbered() {
-            self.last_by_producer.insert(mark.producer, mark.end);
+    pub(crate) fn append(&mut self, batch: BatchInfo) {
+        self.log.append(batch);
+        if batch.has_sequence() {
+            self.last_by_producer.insert(batch.producer, batch.end);
         }
     }
 
@@ -168,7 +169,7 @@ impl Replica {
     }
 
     pub(crate) fn move_start(&mut self, start: Offset) {
-        for gone in self.log.marks().take_while(|mark| mark.end <= start) {
+        for gone in self.log.batches().take_while(|batch| batch.end <= start) {
             self.deleted.append(*gone);
         }
         self.log.move_start(start);
@@ -179,14 +180,14 @@ impl Replica {
     /// Trims `deleted` so that it ends where the log starts. The log may have restarted at a lower
     /// or a higher offset.
     fn join_deleted_to_log(&mut self) {
-        let first = self.log.marks().next();
+        let first = self.log.batches().next();
         self.deleted.truncate(first.map_or_else(|| self.log.end(), |first| first.base));
     }
 }
 
 fn producers_of(log: &Log) -> BTreeMap<ProducerId, Offset> {
-    let numbered = log.marks().filter(|mark| mark.is_numbered());
-    numbered.map(|mark| (mark.producer, mark.end)).collect()
+    let numbered = log.batches().filter(|batch| batch.has_sequence());
+    numbered.map(|batch| (batch.producer, batch.end)).collect()
 }
 
 #[cfg(test)]
@@ -197,14 +198,14 @@ mod tests {
     /// A replica that has deleted its batches 0..2 of epoch 0 and 2..5 of epoch 1.
     fn emptied() -> Replica {
         let mut replica = Replica::default();
-        replica.append(Mark::from(&header(0, 2, 0)));
-        replica.append(Mark::from(&header(2, 5, 1)));
+        replica.append(BatchInfo::from(&header(0, 2, 0)));
+        replica.append(BatchInfo::from(&header(2, 5, 1)));
         replica.move_start(Offset(5));
         replica
     }
 
     fn deleted_epochs(replica: &Replica) -> Vec<i32> {
-        replica.deleted.marks().map(|mark| mark.epoch.0).collect()
+        replica.deleted.batches().map(|batch| batch.epoch.0).collect()
     }
 
     #[test]
@@ -216,10 +217,10 @@ mod tests {
 
     #[test]
     fn deleted_batches_are_dropped_unless_they_precede_the_log() {
-        let [mut cut, mut ahead, mut wiped] = [emptied(), emptied(), emptied()];
-        cut.truncate(Offset(2));
+        let [mut truncated, mut ahead, mut wiped] = [emptied(), emptied(), emptied()];
+        truncated.truncate(Offset(2));
         ahead.move_start(Offset(9));
         wiped.opened(Log::default(), Offset(0));
-        assert_eq!([&cut, &ahead, &wiped].map(deleted_epochs), [vec![0], vec![], vec![]]);
+        assert_eq!([&truncated, &ahead, &wiped].map(deleted_epochs), [vec![0], vec![], vec![]]);
     }
 }

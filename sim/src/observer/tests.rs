@@ -37,15 +37,15 @@ fn replica() -> ReplicaId {
 fn first_violation_is_kept_and_wakes_the_waiter() {
     Runtime::new().block_on(async {
         let observer = observer();
-        let seat = observer.process_started(BrokerId(1), Arc::new(NoFiles));
+        let hook = observer.process_started(BrokerId(1), Arc::new(NoFiles));
         let waiting = tokio::spawn({
             let observer = observer.clone();
             async move { observer.violated().await }
         });
-        seat.active(BrokerId(1), 7);
+        hook.active(BrokerId(1), 7);
         assert_eq!(observer.violation(), None);
-        seat.saw(replica(), &OPENED);
-        seat.active(BrokerId(2), 7);
+        hook.saw(replica(), &OPENED);
+        hook.active(BrokerId(2), 7);
         let violation = waiting.await.unwrap();
         assert_eq!(violation.property, TOPIC_IDENTITY, "{violation}");
         assert_eq!(observer.violation(), Some(violation));
@@ -56,11 +56,11 @@ fn first_violation_is_kept_and_wakes_the_waiter() {
 fn events_of_dead_processes_are_ignored() {
     Runtime::new().block_on(async {
         let observer = observer();
-        let seat = observer.process_started(BrokerId(1), Arc::new(NoFiles));
-        observer.process_ended(BrokerId(1), Ending::Killed);
-        seat.saw(replica(), &OPENED);
+        let hook = observer.process_started(BrokerId(1), Arc::new(NoFiles));
+        observer.process_ended(BrokerId(1), ExitKind::Killed);
+        hook.saw(replica(), &OPENED);
         let _next = observer.process_started(BrokerId(1), Arc::new(NoFiles));
-        seat.saw(replica(), &OPENED);
+        hook.saw(replica(), &OPENED);
         assert_eq!(observer.violation(), None);
     });
 }

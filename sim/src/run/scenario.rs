@@ -3,37 +3,37 @@
 use anyhow::Result;
 use futures_util::future::LocalBoxFuture;
 
-use crate::{shape::Shape, world::World};
+use crate::{cluster_spec::ClusterSpec, world::World};
 
 /// A named simulation that runs with any seed.
 #[derive(Debug)]
 pub struct Scenario {
     /// The name that selects it on the command line.
     pub name: &'static str,
-    shape: fn() -> Shape,
-    play: Play,
+    spec: fn() -> ClusterSpec,
+    run: ScenarioFn,
 }
 
-type Play = fn(World) -> LocalBoxFuture<'static, Result<()>>;
+type ScenarioFn = fn(World) -> LocalBoxFuture<'static, Result<()>>;
 
 impl Scenario {
     /// Creates a scenario that runs `run` on the cluster that `spec` returns.
     #[must_use]
-    pub const fn new(name: &'static str, shape: fn() -> Shape, play: Play) -> Self {
-        Self { name, shape, play }
+    pub const fn new(name: &'static str, spec: fn() -> ClusterSpec, run: ScenarioFn) -> Self {
+        Self { name, spec, run }
     }
 
     /// The spec of the cluster. It may depend on the seed.
     #[must_use]
-    pub fn shape(&self) -> Shape {
-        (self.shape)()
+    pub fn spec(&self) -> ClusterSpec {
+        (self.spec)()
     }
 
     /// Runs the scenario.
     ///
     /// # Errors
     /// A check failed.
-    pub async fn play(&self, world: World) -> Result<()> {
-        (self.play)(world).await
+    pub async fn run(&self, world: World) -> Result<()> {
+        (self.run)(world).await
     }
 }

@@ -8,23 +8,23 @@ use protocol::records::Compression;
 use tokio::time::sleep;
 
 use crate::{
-    invariant::{self, Promise},
-    nemesis::{self, EVERYTHING},
+    invariant::{self, AckGuarantee},
+    nemesis::{self, SINGLE_NODE_FAULTS},
     workload::{
-        Curtain, Flush,
-        consume::{Consuming, Manner, ends, read_everything},
+        Flush, StopSignal,
+        consume::{ConsumerWorkload, ReadPattern, ends, read_everything},
         create_topic,
-        produce::{Addressing, Producing, Writer},
-        topics::{Administrating, look},
+        produce::{Addressing, ProducerWorkload, Writer},
+        topics::{TopicAdminWorkload, describe_all},
     },
     world::World,
 };
 
 /// How long faults are injected.
-const CHAOS_TIME: Duration = Duration::from_secs(40);
+const FAULT_TIME: Duration = Duration::from_secs(40);
 
 /// How long workloads keep running after the faults end.
-const PEACE_TIME: Duration = Duration::from_secs(1);
+const COOLDOWN_TIME: Duration = Duration::from_secs(1);
 
 /// The longest possible outage: the whole fault phase, plus the time to restart and reconnect.
 const OUTAGE_MAX: Duration = Duration::from_secs(100);
@@ -64,11 +64,11 @@ pub(super) async fn client_survives_kills_and_power_loss(world: World) -> Result
     let cluster = world.client().await?;
     let partitions = create_topic(&cluster, "trucks", PARTITIONS, Flush::BeforeAcknowledging);
     let partitions = partitions.await?;
-    let curtain = Curtain::default();
-    let producing = Producing::start(&world, &partitions, WRITERS, &curtain);
+    let stop = StopSignal::default();
+    let producers = ProducerWorkload::start(&world, &partitions, WRITERS, &stop);
     let options = ConsumerOptions::default();
-    let following =
-        Consuming::start(&world, &partitions, Manner::Straight, options.clone(), &curtain);
+    let sequential =
+        ConsumerWorkload::start(&world, &partitions, ReadPattern::Straight, options.clone(), &stop);
     // Small limits truncate Fetch responses within a partition and within a batch.
     let options = ConsumerOptions {
         max_bytes: 10_000,
@@ -76,36 +76,37 @@ pub(super) async fn client_survives_kills_and_power_loss(world: World) -> Result
         poll_records_max: 7,
         ..options
     };
-    let wandering = Consuming::start(&world, &partitions, Manner::Wandering, options, &curtain);
+    let seeking =
+        ConsumerWorkload::start(&world, &partitions, ReadPattern::Wandering, options, &stop);
 
-    let administrating = Administrating::start(&world, &curtain);
+    let topic_admin = TopicAdminWorkload::start(&world, &stop);
 
-    nemesis::rampage(&world, EVERYTHING, CHAOS_TIME).await?;
+    nemesis::inject_sequentially(&world, SINGLE_NODE_FAULTS, FAULT_TIME).await?;
     nemesis::heal(&world).await?;
-    sleep(PEACE_TIME).await;
-    curtain.fall();
+    sleep(COOLDOWN_TIME).await;
+    stop.stop();
 
-    let sends = producing.finish().await?;
+    let sends = producers.finish().await?;
     let ends = ends(&cluster, &partitions).await?;
-    let followed = following.finish_at_the_end(&ends).await?;
-    let wandered = wandering.finish().await?;
-    let fates = administrating.finish().await?;
+    let sequential_reads = sequential.finish_at(&ends).await?;
+    let seeking_reads = seeking.finish().await?;
+    let topic_states = topic_admin.finish().await?;
     let logs = read_everything(&world.history, &cluster, &partitions).await?;
-    let topics = look(&cluster).await?;
-    world.lone().stop().await?;
+    let topics = describe_all(&cluster).await?;
+    world.single_machine().stop().await?;
 
     let acknowledged = sends.values().filter(|sent| sent.acknowledged.is_some()).count();
-    let there: usize = logs.values().map(Vec::len).sum();
+    let present: usize = logs.values().map(Vec::len).sum();
     world.trace.note(format_args!(
-        "{acknowledged} of {} records acknowledged, {there} in the logs",
+        "{acknowledged} of {} records acknowledged, {present} in the logs",
         sends.len()
     ));
-    invariant::records::check(&sends, &logs, &Promise::Kept)?;
-    invariant::records::patient_writers_gave_up_nothing(&sends, OUTAGE_MAX)?;
-    invariant::reads::check(&followed, &logs)?;
-    invariant::reads::are_everything(&followed, &logs)?;
-    invariant::reads::check(&wandered, &logs)?;
-    invariant::topics::check(&fates, &topics)?;
+    invariant::records::check(&sends, &logs, &AckGuarantee::Kept)?;
+    invariant::records::check_retries_succeed(&sends, OUTAGE_MAX)?;
+    invariant::reads::check(&sequential_reads, &logs)?;
+    invariant::reads::check_complete(&sequential_reads, &logs)?;
+    invariant::reads::check(&seeking_reads, &logs)?;
+    invariant::topics::check(&topic_states, &topics)?;
     ensure!(acknowledged > 100, "only {acknowledged} records were acknowledged");
     Ok(())
 }

@@ -11,39 +11,39 @@ use tokio::time::sleep;
 
 use crate::{
     convergence,
-    invariant::{self, Promise},
-    nemesis::{self, Chaos, OF_A_CLUSTER, storm::Storm},
+    invariant::{self, AckGuarantee},
+    nemesis::{self, CLUSTER_FAULTS, FaultKind, schedule::FaultSchedule},
     property::{
         ACKED_CHANGE_DURABLE, ACKED_RECORDS_PRESENT, METADATA_LINEARIZABLE, READS_MATCH_LOG,
         RECREATED_TOPIC_IS_CLEAN, RETRIES_SUCCEED, UNIQUE_PRODUCER_IDS, Violation,
     },
     workload::{
-        Curtain, Flush,
-        churn::Churning,
-        consume::{Consuming, Manner, read_everything},
+        Flush, StopSignal,
+        churn::TopicChurn,
+        consume::{ConsumerWorkload, ReadPattern, read_everything},
         create,
-        gamble::Gambling,
-        latest::Keeping,
-        produce::{Addressing, Producing, Sends, Sent, Writer},
-        producer_ids::AskingForIds,
-        shared_topics::Committee,
+        latest::CompactedTopicWriter,
+        produce::{Addressing, ProducerWorkload, Sends, Sent, Writer},
+        producer_ids::ProducerIdWorkload,
+        shared_topics::ConcurrentAdmins,
         small_topic,
-        topics::{Administrating, look},
+        topics::{TopicAdminWorkload, describe_all},
+        unclean_topic::UncleanTopicWriter,
     },
     world::World,
 };
 
 /// How long faults are injected.
-const CHAOS_TIME: Duration = Duration::from_secs(60);
+const FAULT_TIME: Duration = Duration::from_secs(60);
 
 /// How long workloads keep running after the faults end.
-const PEACE_TIME: Duration = Duration::from_secs(2);
+const COOLDOWN_TIME: Duration = Duration::from_secs(2);
 
 /// Every `acks` setting, with and without idempotence. Each seed picks a subset.
 const WRITERS: &[Writer] = &[
-    PATIENT,
-    Writer { number: 2, addressing: Addressing::Keyed, ..PATIENT },
-    Writer { number: 3, is_idempotent: false, ..PATIENT },
+    LONG_TIMEOUT,
+    Writer { number: 2, addressing: Addressing::Keyed, ..LONG_TIMEOUT },
+    Writer { number: 3, is_idempotent: false, ..LONG_TIMEOUT },
     Writer { number: 4, acks: Acks::Leader, is_idempotent: false, ..Writer::SAFE },
     Writer { number: 5, acks: Acks::None, is_idempotent: false, ..Writer::SAFE },
 ];
@@ -52,133 +52,142 @@ const WRITERS: &[Writer] = &[
 const LONGEST_OUTAGE: Duration = Duration::from_secs(300);
 
 /// A writer whose delivery timeout outlasts any outage, so none of its sends may fail.
-const PATIENT: Writer = Writer { patience: Duration::from_secs(600), ..Writer::SAFE };
+const LONG_TIMEOUT: Writer = Writer { patience: Duration::from_secs(600), ..Writer::SAFE };
 
 /// Committed records survive any faults that affect fewer than `min.insync.replicas` replicas.
 pub(super) async fn cluster_swarm_all_faults(world: World) -> Result<()> {
     let flush =
         if thread_rng().gen_bool(0.3) { Flush::BeforeAcknowledging } else { Flush::Sometime };
-    let storm = Storm::of_the_seed(OF_A_CLUSTER, flush);
-    swarm(world, &storm).await
+    let faults = FaultSchedule::random(CLUSTER_FAULTS, flush);
+    swarm(world, &faults).await
 }
 
 /// The same workloads and checks without faults.
 pub(super) async fn cluster_swarm_no_faults(world: World) -> Result<()> {
-    let storm = Storm::of_the_seed(OF_A_CLUSTER, Flush::Sometime);
-    swarm(world, &Storm { repertoire: Vec::new(), ..storm }).await
+    let faults = FaultSchedule::random(CLUSTER_FAULTS, Flush::Sometime);
+    swarm(world, &FaultSchedule { repertoire: Vec::new(), ..faults }).await
 }
 
-async fn swarm(world: World, storm: &Storm) -> Result<()> {
-    tracing::debug!(target: "sim", "{:?}", world.shape());
+async fn swarm(world: World, faults: &FaultSchedule) -> Result<()> {
+    tracing::debug!(target: "sim", "{:?}", world.spec());
     world.start().await?;
     let cluster = world.client().await?;
     let count = thread_rng().gen_range(1..5);
-    let topic = small_topic("orders", count, storm.flush);
+    let topic = small_topic("orders", count, faults.flush);
     let topic = match thread_rng().gen_bool(0.25) {
         true => topic.config("message.timestamp.type", "LogAppendTime"),
         false => topic,
     };
     let partitions = create(&cluster, topic).await?;
-    let curtain = Curtain::default();
+    let stop = StopSignal::default();
     let mut writers = WRITERS.to_vec();
     writers.shuffle(&mut thread_rng());
     writers.truncate(thread_rng().gen_range(2..=WRITERS.len()));
     if writers.iter().all(|writer| writer.acks != Acks::All) {
         writers.push(WRITERS[0]);
     }
-    let producing = Producing::start(&world, &partitions, &writers, &curtain);
+    let producers = ProducerWorkload::start(&world, &partitions, &writers, &stop);
     let options = ConsumerOptions::default();
-    let manner = if thread_rng().gen_bool(0.5) { Manner::Straight } else { Manner::Wandering };
-    let consuming = Consuming::start(&world, &partitions, manner, options, &curtain);
-    let churning = thread_rng().gen_bool(0.5).then(|| Churning::start(&world, &curtain));
-    let gambling = if thread_rng().gen_bool(0.5) {
-        Some(Gambling::start(&cluster, &curtain).await?)
+    let pattern =
+        if thread_rng().gen_bool(0.5) { ReadPattern::Straight } else { ReadPattern::Wandering };
+    let consumer = ConsumerWorkload::start(&world, &partitions, pattern, options, &stop);
+    let recreation = thread_rng().gen_bool(0.5).then(|| TopicChurn::start(&world, &stop));
+    let unclean_writer = if thread_rng().gen_bool(0.5) {
+        Some(UncleanTopicWriter::start(&cluster, &stop).await?)
     } else {
         None
     };
-    let keeping = if thread_rng().gen_bool(0.5) {
-        Some(Keeping::start(&cluster, storm.flush, &curtain).await?)
+    let compacted_writer = if thread_rng().gen_bool(0.5) {
+        Some(CompactedTopicWriter::start(&cluster, faults.flush, &stop).await?)
     } else {
         None
     };
-    let administrating =
-        thread_rng().gen_bool(0.75).then(|| Administrating::start(&world, &curtain));
-    let committee = if thread_rng().gen_bool(0.5) {
-        Some(Committee::start(&world, &curtain).await?)
+    let topic_admin = thread_rng().gen_bool(0.75).then(|| TopicAdminWorkload::start(&world, &stop));
+    let concurrent_admins = if thread_rng().gen_bool(0.5) {
+        Some(ConcurrentAdmins::start(&world, &stop).await?)
     } else {
         None
     };
-    let asking = AskingForIds::start(&world, &curtain);
+    let id_requester = ProducerIdWorkload::start(&world, &stop);
 
-    storm.rage(&world, CHAOS_TIME).await?;
+    faults.run(&world, FAULT_TIME).await?;
     nemesis::heal(&world).await?;
-    convergence::until_settled(&world).await?;
-    sleep(PEACE_TIME).await;
-    curtain.fall();
+    convergence::wait_for_convergence(&world).await?;
+    sleep(COOLDOWN_TIME).await;
+    stop.stop();
 
-    let sends = producing.finish().await?;
-    let mut reads = consuming.finish().await?;
-    let ids = asking.finish().await?;
-    if let Some(gambling) = gambling {
-        gambling.finish().await?;
+    let sends = producers.finish().await?;
+    let mut reads = consumer.finish().await?;
+    let ids = id_requester.finish().await?;
+    if let Some(unclean_writer) = unclean_writer {
+        unclean_writer.finish().await?;
     }
-    if let Some(keeping) = keeping {
-        let (written, there) = keeping.finish(&cluster).await?;
-        invariant::latest_values::check(&written, &there)?;
+    if let Some(compacted_writer) = compacted_writer {
+        let (written, present) = compacted_writer.finish(&cluster).await?;
+        invariant::latest_values::check(&written, &present)?;
     }
-    if let Some(committee) = committee {
-        named(METADATA_LINEARIZABLE, invariant::shared_topics::check(&committee.finish().await?))?;
+    if let Some(concurrent_admins) = concurrent_admins {
+        as_violation(
+            METADATA_LINEARIZABLE,
+            invariant::shared_topics::check(&concurrent_admins.finish().await?),
+        )?;
     }
-    let fates = match administrating {
-        Some(administrating) => Some(administrating.finish().await?),
+    let topic_states = match topic_admin {
+        Some(topic_admin) => Some(topic_admin.finish().await?),
         None => None,
     };
-    let ashes = match churning {
-        Some(churning) => Some(churning.finish().await?),
+    let recreated_topic = match recreation {
+        Some(recreation) => Some(recreation.finish().await?),
         None => None,
     };
-    convergence::until_at_rest(&world).await?;
+    convergence::wait_for_quiescence(&world).await?;
     let logs = read_everything(&world.history, &cluster, &partitions).await?;
-    if let Some(fates) = fates {
-        named(ACKED_CHANGE_DURABLE, invariant::topics::check(&fates, &look(&cluster).await?))?;
+    if let Some(topic_states) = topic_states {
+        as_violation(
+            ACKED_CHANGE_DURABLE,
+            invariant::topics::check(&topic_states, &describe_all(&cluster).await?),
+        )?;
     }
 
     let acknowledged = sends.values().filter(|sent| sent.acknowledged.is_some()).count();
-    let there: usize = logs.values().map(Vec::len).sum();
+    let present: usize = logs.values().map(Vec::len).sum();
     world.trace.note(format_args!(
-        "{acknowledged} of {} records acknowledged, {there} in the logs",
+        "{acknowledged} of {} records acknowledged, {present} in the logs",
         sends.len()
     ));
-    if let Some(ashes) = ashes {
-        named(RECREATED_TOPIC_IS_CLEAN, ashes.check())?;
+    if let Some(recreated_topic) = recreated_topic {
+        as_violation(RECREATED_TOPIC_IS_CLEAN, recreated_topic.check())?;
     }
-    let sends = only_safe(sends);
-    named(ACKED_RECORDS_PRESENT, invariant::records::check(&sends, &logs, &Promise::Kept))?;
-    let gave_up = invariant::records::patient_writers_gave_up_nothing(&sends, LONGEST_OUTAGE);
-    named(RETRIES_SUCCEED, gave_up)?;
-    if storm.repertoire.contains(&Chaos::BitRot) {
+    let sends = keep_only_acks_all(sends);
+    as_violation(
+        ACKED_RECORDS_PRESENT,
+        invariant::records::check(&sends, &logs, &AckGuarantee::Kept),
+    )?;
+    let retries = invariant::records::check_retries_succeed(&sends, LONGEST_OUTAGE);
+    as_violation(RETRIES_SUCCEED, retries)?;
+    if faults.repertoire.contains(&FaultKind::BitRot) {
         // A corrupt record must not be delivered, so these errors are expected.
-        let is_of_damage = |error: &client::Error| {
-            let is_told = error.code() == Some(ErrorCode::CorruptMessage);
-            is_told || matches!(error, client::Error::Corrupt { .. })
+        let is_corruption = |error: &client::Error| {
+            let is_reported = error.code() == Some(ErrorCode::CorruptMessage);
+            is_reported || matches!(error, client::Error::Corrupt { .. })
         };
-        reads.errors.retain(|error| !is_of_damage(error));
+        reads.errors.retain(|error| !is_corruption(error));
     }
-    named(READS_MATCH_LOG, invariant::reads::check(&reads, &logs))?;
-    named(UNIQUE_PRODUCER_IDS, invariant::producer_ids::check(&ids))?;
+    as_violation(READS_MATCH_LOG, invariant::reads::check(&reads, &logs))?;
+    as_violation(UNIQUE_PRODUCER_IDS, invariant::producer_ids::check(&ids))?;
     ensure!(acknowledged > 100, "only {acknowledged} records were acknowledged");
     Ok(())
 }
 
 /// Turns the failure of a check on workload results into a violation of `property`.
-pub(super) fn named(property: &'static str, judged: Result<()>) -> Result<()> {
-    judged.map_err(|error| {
+pub(super) fn as_violation(property: &'static str, result: Result<()>) -> Result<()> {
+    result.map_err(|error| {
         Violation { property, partition: None, details: format!("{error:#}") }.into()
     })
 }
 
 /// Clears the acknowledgements of writers without acks=all, which guarantee no durability.
-fn only_safe(sends: Sends) -> Sends {
+fn keep_only_acks_all(sends: Sends) -> Sends {
     let weaken = |(id, mut sent): (_, Sent)| {
         if sent.writer.acks != Acks::All {
             sent.acknowledged = None;

@@ -9,7 +9,7 @@ use madsim::rand::{Rng, thread_rng};
 use protocol::{ErrorCode, Offset};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::ledger::{Ledger, SESSION, demand};
+use super::group_fixture::{BROKER_SESSION_TIMEOUT, GroupFixture, require};
 use crate::{
     machine::Machine,
     net::SLOWNESS_MAX,
@@ -19,34 +19,34 @@ use crate::{
 };
 
 /// The time limit for a request that is expected to succeed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The coordinator crashes or loses power right after it acknowledges a commit.
 pub(super) async fn committed_offset_survives_coordinator_crash(world: World) -> Result<()> {
-    let ledger = Ledger::begin(world.clone()).await?;
+    let fixture = GroupFixture::start(world.clone()).await?;
     for round in 1..=4 {
         for offset in round * 10..round * 10 + 5 {
-            ledger.commit(Offset(offset)).await?;
+            fixture.commit(Offset(offset)).await?;
         }
-        let coordinator = world.leader(&ledger.kept_in).await?;
-        let followers = world.followers(&ledger.kept_in).await?;
+        let coordinator = world.leader(&fixture.offsets_partition).await?;
+        let followers = world.followers(&fixture.offsets_partition).await?;
         // With slow links, a response that does not wait for replication is far ahead of it.
         slow_down(&world, &coordinator, &followers);
-        ledger.commit(Offset(round * 10 + 5)).await?;
+        fixture.commit(Offset(round * 10 + 5)).await?;
         // Data still in flight to the followers is lost too.
-        let cut = world.cut(&coordinator, &followers);
+        let cut = world.isolate_from(&coordinator, &followers);
         if thread_rng().gen_bool(0.5) {
             coordinator.kill();
         } else {
             coordinator.lose_power();
         }
         speed_up(&world, &coordinator, &followers);
-        world.until_led_by_another(&ledger.kept_in, coordinator.id()).await?;
+        world.wait_for_new_leader(&fixture.offsets_partition, coordinator.id()).await?;
         drop(cut);
-        ledger.expect(Offset(round * 10 + 5)).await?;
+        fixture.expect_committed(Offset(round * 10 + 5)).await?;
         coordinator.start();
-        coordinator.until_it_serves().await?;
-        world.until_in_sync(&ledger.kept_in, 3).await?;
+        coordinator.wait_until_serving().await?;
+        world.wait_for_isr_size(&fixture.offsets_partition, 3).await?;
     }
     Ok(())
 }
@@ -54,47 +54,47 @@ pub(super) async fn committed_offset_survives_coordinator_crash(world: World) ->
 /// The followers have the last commit, but their high watermarks are below it. The next leader must
 /// commit and load it before serving offsets.
 pub(super) async fn new_coordinator_loads_before_serving(world: World) -> Result<()> {
-    let ledger = Ledger::begin(world.clone()).await?;
+    let fixture = GroupFixture::start(world.clone()).await?;
     for round in 1..=4 {
-        let coordinator = world.leader(&ledger.kept_in).await?;
-        let followers = world.followers(&ledger.kept_in).await?;
+        let coordinator = world.leader(&fixture.offsets_partition).await?;
+        let followers = world.followers(&fixture.offsets_partition).await?;
         // Connect now, so that the next leader is queried from its first moment.
         let mut pools = Vec::new();
         for follower in &followers {
-            pools.push((follower.id(), ledger.pool(follower.id()).await?));
+            pools.push((follower.id(), fixture.pool(follower.id()).await?));
         }
-        ledger.commit(Offset(round * 10)).await?;
+        fixture.commit(Offset(round * 10)).await?;
         slow_down(&world, &coordinator, &followers);
         // Delay the next leader's high watermark by slowing the link to its follower.
         slow_down(&world, &followers[0], &followers[1..]);
-        ledger.commit(Offset(round * 10 + 1)).await?;
+        fixture.commit(Offset(round * 10 + 1)).await?;
         coordinator.kill();
         speed_up(&world, &coordinator, &followers);
-        let answered = timeout(PATIENCE, async {
+        let result = timeout(TIMEOUT, async {
             loop {
                 for (id, pool) in &pools {
-                    if let Ok(found) = ledger.told_by(pool, *id).await {
+                    if let Ok(found) = fixture.fetch_offset_at(pool, *id).await {
                         return found;
                     }
                 }
                 sleep(Duration::from_millis(1)).await;
             }
         });
-        let found = answered.await.context("timed out waiting for the new coordinator")?;
+        let found = result.await.context("timed out waiting for the new coordinator")?;
         speed_up(&world, &followers[0], &followers[1..]);
         let last = Some(Offset(round * 10 + 1));
-        demand(
+        require(
             found == last,
             COMMITTED_OFFSET_DURABLE,
             &format!("committed {last:?}, but OffsetFetch returned {found:?}"),
         )?;
         coordinator.start();
-        coordinator.until_it_serves().await?;
-        world.until_in_sync(&ledger.kept_in, 3).await?;
+        coordinator.wait_until_serving().await?;
+        world.wait_for_isr_size(&fixture.offsets_partition, 3).await?;
     }
-    let place = "a new leader's high watermark is below its epoch's start";
+    let coverage_point = "a new leader's high watermark is below its epoch's start";
     ensure!(
-        world.observer.reached().contains_key(place),
+        world.observer.reached().contains_key(coverage_point),
         "no new leader started with an uncommitted tail"
     );
     Ok(())
@@ -105,60 +105,65 @@ pub(super) async fn new_coordinator_loads_before_serving(world: World) -> Result
 pub(super) async fn coordinator_deposed_while_loading_returns_not_coordinator(
     world: World,
 ) -> Result<()> {
-    let ledger = Ledger::begin(world.clone()).await?;
-    let coordinator = world.leader(&ledger.kept_in).await?;
-    let followers = world.followers(&ledger.kept_in).await?;
+    let fixture = GroupFixture::start(world.clone()).await?;
+    let coordinator = world.leader(&fixture.offsets_partition).await?;
+    let followers = world.followers(&fixture.offsets_partition).await?;
     let mut pools = Vec::new();
     for follower in &followers {
-        pools.push(ledger.pool(follower.id()).await?);
+        pools.push(fixture.pool(follower.id()).await?);
     }
     slow_down(&world, &coordinator, &followers);
     slow_down(&world, &followers[0], &followers[1..]);
-    ledger.commit(Offset(10)).await?;
+    fixture.commit(Offset(10)).await?;
     coordinator.kill();
-    let next = world.until_led_by_another(&ledger.kept_in, coordinator.id()).await?;
+    let next = world.wait_for_new_leader(&fixture.offsets_partition, coordinator.id()).await?;
     let id = next.id();
-    let place = followers.iter().position(|follower| follower.id() == id);
-    let pool = &pools[place.context("the next leader was not a follower")?];
-    let reading = timeout(PATIENCE, async {
-        while code(&ledger.told_by(pool, id).await) != Some(ErrorCode::CoordinatorLoadInProgress) {
+    let index = followers.iter().position(|follower| follower.id() == id);
+    let pool = &pools[index.context("the next leader was not a follower")?];
+    let loading = timeout(TIMEOUT, async {
+        while code(&fixture.fetch_offset_at(pool, id).await)
+            != Some(ErrorCode::CoordinatorLoadInProgress)
+        {
             sleep(Duration::from_millis(1)).await;
         }
     });
-    reading.await.context("the next coordinator never returned COORDINATOR_LOAD_IN_PROGRESS")?;
+    loading.await.context("the next coordinator never returned COORDINATOR_LOAD_IN_PROGRESS")?;
 
     let isolation = world.isolate_from_nodes(&next);
     speed_up(&world, &coordinator, &followers);
     speed_up(&world, &followers[0], &followers[1..]);
     coordinator.start();
-    world.until_led_by_another(&ledger.kept_in, id).await?;
-    ensure!(ledger.told_by(pool, id).await.is_err(), "the isolated coordinator served offsets");
+    world.wait_for_new_leader(&fixture.offsets_partition, id).await?;
+    ensure!(
+        fixture.fetch_offset_at(pool, id).await.is_err(),
+        "the isolated coordinator served offsets"
+    );
     drop(isolation);
-    world.until_in_sync(&ledger.kept_in, 3).await?;
-    world.until_everybody_knows().await?;
-    let told = ledger.told_by(&ledger.pool(id).await?, id).await;
-    if world.leader(&ledger.kept_in).await?.id() != id {
-        expect_nothing(&told)?;
+    world.wait_for_isr_size(&fixture.offsets_partition, 3).await?;
+    world.wait_for_metadata_propagation().await?;
+    let reported = fixture.fetch_offset_at(&fixture.pool(id).await?, id).await;
+    if world.leader(&fixture.offsets_partition).await?.id() != id {
+        expect_not_coordinator(&reported)?;
     }
-    ledger.expect(Offset(10)).await
+    fixture.expect_committed(Offset(10)).await
 }
 
 /// The topic is deleted while the group has no coordinator to remove its offsets.
 pub(super) async fn recreated_topic_has_no_committed_offsets(world: World) -> Result<()> {
-    let ledger = Ledger::begin(world.clone()).await?;
-    ledger.commit(Offset(10)).await?;
-    let coordinator = world.leader(&ledger.kept_in).await?;
+    let fixture = GroupFixture::start(world.clone()).await?;
+    fixture.commit(Offset(10)).await?;
+    let coordinator = world.leader(&fixture.offsets_partition).await?;
     coordinator.kill();
-    let (admin, topic) = (Admin::new(ledger.cluster.clone()), &ledger.partition.topic);
+    let (admin, topic) = (Admin::new(fixture.cluster.clone()), &fixture.partition.topic);
     let deleted = admin.delete_topics(slice::from_ref(topic)).await?;
     ensure!(deleted.values().all(Result::is_ok), "topic deletion failed: {deleted:?}");
-    let is_gone = || world.cast.leader_epoch_of(&ledger.partition).is_none();
-    world.until("the topic to be deleted", is_gone).await?;
-    world.until_led_by_another(&ledger.kept_in, coordinator.id()).await?;
-    let again = small_topic(topic.as_str(), 1, Flush::Sometime).replication_factor(2);
-    create(&ledger.cluster, again).await?;
-    let found = ledger.committed().await?;
-    demand(
+    let is_gone = || world.cast.leader_epoch_of(&fixture.partition).is_none();
+    world.wait_for("the topic to be deleted", is_gone).await?;
+    world.wait_for_new_leader(&fixture.offsets_partition, coordinator.id()).await?;
+    let recreated = small_topic(topic.as_str(), 1, Flush::Sometime).replication_factor(2);
+    create(&fixture.cluster, recreated).await?;
+    let found = fixture.committed().await?;
+    require(
         found.is_none(),
         TOPIC_IDENTITY,
         &format!("OffsetFetch returned {found:?}, which was committed for the deleted topic"),
@@ -169,77 +174,81 @@ pub(super) async fn recreated_topic_has_no_committed_offsets(world: World) -> Re
 /// stops serving its stale offsets after a session timeout, and returns NOT_COORDINATOR once
 /// deposed.
 pub(super) async fn deposed_coordinator_stops_serving_offsets(world: World) -> Result<()> {
-    let ledger = Ledger::begin(world.clone()).await?;
-    ledger.commit(Offset(10)).await?;
-    let deposed = world.leader(&ledger.kept_in).await?;
-    let (id, pool) = (deposed.id(), ledger.pool(deposed.id()).await?);
+    let fixture = GroupFixture::start(world.clone()).await?;
+    fixture.commit(Offset(10)).await?;
+    let deposed = world.leader(&fixture.offsets_partition).await?;
+    let (id, pool) = (deposed.id(), fixture.pool(deposed.id()).await?);
     ensure!(
-        ledger.told_by(&pool, id).await? == Some(Offset(10)),
+        fixture.fetch_offset_at(&pool, id).await? == Some(Offset(10)),
         "the coordinator did not return the offset"
     );
 
     let isolation = world.isolate_from_nodes(&deposed);
     let isolated = Instant::now();
-    let taken = ledger.commit_at(&pool, id, Offset(11)).await;
-    demand(
-        taken.is_err(),
+    let result = fixture.commit_at(&pool, id, Offset(11)).await;
+    require(
+        result.is_err(),
         COMMITTED_OFFSET_DURABLE,
         "an isolated coordinator acknowledged a commit",
     )?;
-    let next = world.until_led_by_another(&ledger.kept_in, id).await?;
-    let taken = ledger.commit_at(&pool, id, Offset(12)).await;
-    demand(taken.is_err(), ONE_COORDINATOR, "a deposed coordinator acknowledged a commit")?;
-    let elsewhere = ledger.pool(next.id()).await?;
-    let committing = timeout(PATIENCE, async {
-        while ledger.commit_at(&elsewhere, next.id(), Offset(20)).await.is_err() {
+    let next = world.wait_for_new_leader(&fixture.offsets_partition, id).await?;
+    let result = fixture.commit_at(&pool, id, Offset(12)).await;
+    require(result.is_err(), ONE_COORDINATOR, "a deposed coordinator acknowledged a commit")?;
+    let next_pool = fixture.pool(next.id()).await?;
+    let committing = timeout(TIMEOUT, async {
+        while fixture.commit_at(&next_pool, next.id(), Offset(20)).await.is_err() {
             sleep(Duration::from_millis(50)).await;
         }
     });
     committing.await.context("timed out committing at the new coordinator")?;
     // The extra second covers messages that were in flight when the isolation began.
-    sleep_until(isolated + SESSION + Duration::from_secs(1)).await;
+    sleep_until(isolated + BROKER_SESSION_TIMEOUT + Duration::from_secs(1)).await;
     for _ in 0..20 {
-        expect_nothing(&ledger.told_by(&pool, id).await)?;
+        expect_not_coordinator(&fixture.fetch_offset_at(&pool, id).await)?;
         sleep(Duration::from_millis(thread_rng().gen_range(0..100))).await;
     }
 
     drop(isolation);
-    world.until_in_sync(&ledger.kept_in, 3).await?;
-    world.until_everybody_knows().await?;
-    if world.leader(&ledger.kept_in).await?.id() != id {
-        let pool = ledger.pool(id).await?;
-        let told = ledger.told_by(&pool, id).await;
-        if world.leader(&ledger.kept_in).await?.id() != id {
-            expect_nothing(&told)?;
+    world.wait_for_isr_size(&fixture.offsets_partition, 3).await?;
+    world.wait_for_metadata_propagation().await?;
+    if world.leader(&fixture.offsets_partition).await?.id() != id {
+        let pool = fixture.pool(id).await?;
+        let reported = fixture.fetch_offset_at(&pool, id).await;
+        if world.leader(&fixture.offsets_partition).await?.id() != id {
+            expect_not_coordinator(&reported)?;
         }
     }
-    ledger.expect(Offset(20)).await
+    fixture.expect_committed(Offset(20)).await
 }
 
 /// The coordinator is paused and replaced. On resuming it still considers itself the coordinator,
 /// and talks to the controller and its former followers before it receives the new metadata.
 pub(super) async fn paused_coordinator_serves_no_stale_offsets(world: World) -> Result<()> {
-    let ledger = Ledger::begin(world.clone()).await?;
+    let fixture = GroupFixture::start(world.clone()).await?;
     for round in 1..=4 {
-        ledger.commit(Offset(round * 10)).await?;
-        let paused = world.leader(&ledger.kept_in).await?;
-        let (id, pool) = (paused.id(), ledger.pool(paused.id()).await?);
-        ensure!(ledger.told_by(&pool, id).await?.is_some(), "the coordinator returned no offset");
+        fixture.commit(Offset(round * 10)).await?;
+        let paused = world.leader(&fixture.offsets_partition).await?;
+        let (id, pool) = (paused.id(), fixture.pool(paused.id()).await?);
+        ensure!(
+            fixture.fetch_offset_at(&pool, id).await?.is_some(),
+            "the coordinator returned no offset"
+        );
         paused.pause();
         let paused_at = Instant::now();
-        world.until_led_by_another(&ledger.kept_in, id).await?;
+        world.wait_for_new_leader(&fixture.offsets_partition, id).await?;
         let last = Offset(round * 10 + 1);
-        ledger.commit(last).await?;
-        sleep_until(paused_at + SESSION + Duration::from_secs(1)).await;
-        paused.go_on();
+        fixture.commit(last).await?;
+        sleep_until(paused_at + BROKER_SESSION_TIMEOUT + Duration::from_secs(1)).await;
+        paused.resume();
         for _ in 0..300 {
-            if let Ok(told) = ledger.told_by(&pool, id).await {
-                let details = format!("{last} was committed during the pause, but got {told:?}");
-                demand(told == Some(last), COMMITTED_OFFSET_DURABLE, &details)?;
+            if let Ok(reported) = fixture.fetch_offset_at(&pool, id).await {
+                let details =
+                    format!("{last} was committed during the pause, but got {reported:?}");
+                require(reported == Some(last), COMMITTED_OFFSET_DURABLE, &details)?;
             }
             sleep(Duration::from_millis(1)).await;
         }
-        world.until_in_sync(&ledger.kept_in, 3).await?;
+        world.wait_for_isr_size(&fixture.offsets_partition, 3).await?;
     }
     Ok(())
 }
@@ -260,12 +269,12 @@ fn speed_up(world: &World, machine: &Machine, others: &[Machine]) {
 }
 
 /// Requires that a former coordinator returned NOT_COORDINATOR.
-fn expect_nothing(told: &Result<Option<Offset>, Error>) -> Result<()> {
-    let details = format!("expected NOT_COORDINATOR from the former coordinator, got {told:?}");
-    demand(code(told) == Some(ErrorCode::NotCoordinator), ONE_COORDINATOR, &details)
+fn expect_not_coordinator(reported: &Result<Option<Offset>, Error>) -> Result<()> {
+    let details = format!("expected NOT_COORDINATOR from the former coordinator, got {reported:?}");
+    require(code(reported) == Some(ErrorCode::NotCoordinator), ONE_COORDINATOR, &details)
 }
 
 /// The error code of a response.
-fn code(told: &Result<Option<Offset>, Error>) -> Option<ErrorCode> {
-    told.as_ref().err().and_then(Error::code)
+fn code(reported: &Result<Option<Offset>, Error>) -> Option<ErrorCode> {
+    reported.as_ref().err().and_then(Error::code)
 }

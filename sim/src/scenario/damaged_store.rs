@@ -38,13 +38,13 @@ pub(super) async fn damaged_voter_neither_votes_nor_leads_until_refilled(
 
     leader.start();
     let is_refilled = || damaged.serves() && world.cast.applied_by(damaged.id()) > committed;
-    world.until("the damaged voter to be refilled", is_refilled).await?;
+    world.wait_for("the damaged voter to be refilled", is_refilled).await?;
     sleep(LONG_ENOUGH_TO_ELECT).await;
     // The next election needs the refilled voter's vote.
     let last = world.active_controller()?.clone();
     last.kill();
     let is_replaced = || world.cast.active_controller().is_some_and(|id| id != last.id());
-    world.until("another active controller", is_replaced).await?;
+    world.wait_for("another active controller", is_replaced).await?;
     let image = world.cast.image();
     ensure!(image.topics().iter().any(|topic| topic.name.as_str() == "kept"), "the topic is lost");
     Ok(())

@@ -8,7 +8,7 @@ use madsim::rand::{Rng, thread_rng};
 use protocol::{ApiKey, TopicPartition};
 use tokio::time::sleep;
 
-use super::story::{Story, moments};
+use super::partition_fixture::{PartitionFixture, sleep_up_to};
 use crate::{
     machine::Machine,
     workload::{Flush, consume::read_log},
@@ -22,180 +22,181 @@ const MOST_OF_A_SESSION: Duration = Duration::from_millis(5_500);
 /// has the committed records, and would have lost them by truncating to its high watermark
 /// (KIP-101).
 pub(super) async fn follower_keeps_records_above_its_high_watermark(world: World) -> Result<()> {
-    let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     for _ in 0..3 {
-        story.write(20).await?;
-        let leader = world.leader(&story.partition).await?;
-        let followers = world.followers(&story.partition).await?;
+        fixture.write(20).await?;
+        let leader = world.leader(&fixture.partition).await?;
+        let followers = world.followers(&fixture.partition).await?;
         let restarted = &followers[thread_rng().gen_range(0..followers.len())];
         restarted.kill();
-        moments(500).await;
+        sleep_up_to(500).await;
         restarted.start();
-        restarted.until_it_serves().await?;
-        world.until_in_sync(&story.partition, 3).await?;
+        restarted.wait_until_serving().await?;
+        world.wait_for_isr_size(&fixture.partition, 3).await?;
 
-        story.write(20).await?;
+        fixture.write(20).await?;
         // The records are acknowledged, but the followers' high watermarks do not cover them yet.
         leader.kill();
-        let next = world.until_led_by_another(&story.partition, leader.id()).await?;
-        moments(50).await;
+        let next = world.wait_for_new_leader(&fixture.partition, leader.id()).await?;
+        sleep_up_to(50).await;
         next.kill();
-        world.until_led_by_another(&story.partition, next.id()).await?;
+        world.wait_for_new_leader(&fixture.partition, next.id()).await?;
         leader.start();
         next.start();
-        world.until_all_serve().await?;
-        world.until_in_sync(&story.partition, 3).await?;
+        world.wait_until_all_serve().await?;
+        world.wait_for_isr_size(&fixture.partition, 3).await?;
     }
-    story.expect_what_was_promised().await
+    fixture.expect_acked_records().await
 }
 
 /// A replica is elected, appends nothing and is isolated. The next leader has more records of the
 /// previous epoch, and they must stay in that epoch when the replica fetches them (found by seed 14
 /// of the swarm).
 pub(super) async fn empty_leader_epoch_does_not_claim_earlier_records(world: World) -> Result<()> {
-    let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
-    story.write(20).await?;
-    let first = world.leader(&story.partition).await?;
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(20).await?;
+    let first = world.leader(&fixture.partition).await?;
     first.kill();
-    world.until_led_by_another(&story.partition, first.id()).await?;
-    story.write(20).await?;
+    world.wait_for_new_leader(&fixture.partition, first.id()).await?;
+    fixture.write(20).await?;
     first.start();
-    first.until_it_serves().await?;
-    world.until_in_sync(&story.partition, 3).await?;
-    let leader = world.leader(&story.partition).await?;
-    let followers = world.followers(&story.partition).await?;
-    let [heir, other] = &followers[..] else { bail!("expected three replicas") };
+    first.wait_until_serving().await?;
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
+    let leader = world.leader(&fixture.partition).await?;
+    let followers = world.followers(&fixture.partition).await?;
+    let [successor, other] = &followers[..] else { bail!("expected three replicas") };
 
-    let apart = world.cut(heir, [&leader, other]);
-    story.write_to_the_leader_alone(20).await;
-    moments(100).await;
+    let partitioned = world.isolate_from(successor, [&leader, other]);
+    fixture.write_with_acks_1(20).await;
+    sleep_up_to(100).await;
     leader.kill();
-    world.until_leads(&story.partition, heir).await?;
-    world.until_everybody_knows().await?;
-    let isolation = world.isolate_from_nodes(heir);
-    world.until_leads(&story.partition, other).await?;
-    drop((apart, isolation));
-    story.write(20).await?;
+    world.wait_for_leadership(&fixture.partition, successor).await?;
+    world.wait_for_metadata_propagation().await?;
+    let isolation = world.isolate_from_nodes(successor);
+    world.wait_for_leadership(&fixture.partition, other).await?;
+    drop((partitioned, isolation));
+    fixture.write(20).await?;
     leader.start();
-    leader.until_it_serves().await?;
-    world.until_in_sync(&story.partition, 3).await?;
-    world.until_all_is_committed_on(heir, &story.partition).await?;
+    leader.wait_until_serving().await?;
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
+    world.wait_until_committed_on(successor, &fixture.partition).await?;
 
     // Make that replica the only one left, so that consumers read its log.
     leader.kill();
     other.kill();
-    world.until_leads(&story.partition, heir).await?;
-    read_log(&world.history, &story.cluster, &story.partition)
+    world.wait_for_leadership(&fixture.partition, successor).await?;
+    read_log(&world.history, &fixture.cluster, &fixture.partition)
         .await
         .context("reading the last replica's log")?;
     leader.start();
     other.start();
-    world.until_all_serve().await?;
-    story.expect_what_was_promised().await
+    world.wait_until_all_serve().await?;
+    fixture.expect_acked_records().await
 }
 
 /// A leader proposes to add a caught-up follower to the ISR. Before the request reaches the
 /// controller, the follower loses its unsynced data and registers with a new broker epoch
 /// (KIP-903).
 pub(super) async fn stale_broker_epoch_cannot_join_isr(world: World) -> Result<()> {
-    let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
-    story.write(20).await?;
-    let leader = world.leader(&story.partition).await?;
-    let followers = world.followers(&story.partition).await?;
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(20).await?;
+    let leader = world.leader(&fixture.partition).await?;
+    let followers = world.followers(&fixture.partition).await?;
     let follower = &followers[thread_rng().gen_range(0..followers.len())];
-    let registration = || world.cast.registration_in_service(follower.id());
-    let first_life = registration().context("the follower is not active")?;
+    let broker_epoch = || world.cast.active_broker_epoch(follower.id());
+    let first_epoch = broker_epoch().context("the follower is not active")?;
 
     // The follower leaves the ISR and catches up again. The leader's AlterPartition is held back.
-    let cut = world.cut(&leader, [follower]);
-    story.write(50).await?;
-    world.until_in_sync(&story.partition, 2).await?;
-    let muteness = world.mute_towards_controllers(&leader);
+    let cut = world.isolate_from(&leader, [follower]);
+    fixture.write(50).await?;
+    world.wait_for_isr_size(&fixture.partition, 2).await?;
+    let muted = world.mute_towards_controllers(&leader);
     drop(cut);
-    until_proposed(&world, follower, &leader, &story.partition).await?;
+    wait_for_isr_proposal(&world, follower, &leader, &fixture.partition).await?;
 
     // Kill the process first, which fences the broker at once. Then drop its unsynced data.
     follower.kill();
-    world.until("the follower to be fenced", || registration().is_none()).await?;
+    world.wait_for("the follower to be fenced", || broker_epoch().is_none()).await?;
     follower.lose_power();
-    let cut = world.cut(&leader, [follower]);
-    moments(10).await;
+    let cut = world.isolate_from(&leader, [follower]);
+    sleep_up_to(10).await;
     follower.start();
-    let is_back = || registration().is_some_and(|epoch| epoch > first_life);
-    world.until("the follower to register again", is_back).await?;
+    let is_back = || broker_epoch().is_some_and(|epoch| epoch > first_epoch);
+    world.wait_for("the follower to register again", is_back).await?;
     ensure!(
-        world.cast.leader_of(&story.partition) == Some(leader.id()),
+        world.cast.leader_of(&fixture.partition) == Some(leader.id()),
         "the leader changed unexpectedly"
     );
 
     // The controller now receives the proposal with the follower's old broker epoch.
-    drop(muteness);
+    drop(muted);
     sleep(Duration::from_secs(1)).await;
-    let isr = world.cast.isr_of(&story.partition);
+    let isr = world.cast.isr_of(&fixture.partition);
     ensure!(!isr.contains(&follower.id()), "ISR {isr:?} includes a follower that lacks records");
     drop(cut);
-    world.until_in_sync(&story.partition, 3).await?;
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
     leader.kill();
-    world.until_led_by_another(&story.partition, leader.id()).await?;
-    story.write(20).await?;
+    world.wait_for_new_leader(&fixture.partition, leader.id()).await?;
+    fixture.write(20).await?;
     leader.start();
-    leader.until_it_serves().await?;
-    story.expect_what_was_promised().await
+    leader.wait_until_serving().await?;
+    fixture.expect_acked_records().await
 }
 
 /// A leader proposes to add a caught-up follower to the ISR, and the controller rejects it because
 /// the follower is fenced. The leader commits more records, and the follower is unfenced. A late
 /// duplicate of the request must not expand the ISR.
 pub(super) async fn replayed_alter_partition_does_not_expand_isr(world: World) -> Result<()> {
-    let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
-    story.write(20).await?;
-    let leader = world.leader(&story.partition).await?;
-    let followers = world.followers(&story.partition).await?;
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(20).await?;
+    let leader = world.leader(&fixture.partition).await?;
+    let followers = world.followers(&fixture.partition).await?;
     let follower = &followers[thread_rng().gen_range(0..followers.len())];
-    let registration = || world.cast.registration_in_service(follower.id());
-    let life = registration().context("the follower is not active")?;
+    let broker_epoch = || world.cast.active_broker_epoch(follower.id());
+    let first_epoch = broker_epoch().context("the follower is not active")?;
 
-    let cut = world.cut(&leader, [follower]);
-    story.write(10).await?;
-    world.until_in_sync(&story.partition, 2).await?;
+    let cut = world.isolate_from(&leader, [follower]);
+    fixture.write(10).await?;
+    world.wait_for_isr_size(&fixture.partition, 2).await?;
     // The follower catches up just before its session expires. The proposal arrives just after.
-    let silence = world.mute_towards_controllers(follower);
+    let follower_muted = world.mute_towards_controllers(follower);
     sleep(MOST_OF_A_SESSION).await;
     let request = || world.network.last_request(leader.address(), ApiKey::AlterPartition);
     let earlier = request();
-    let muteness = world.mute_towards_controllers(&leader);
+    let muted = world.mute_towards_controllers(&leader);
     drop(cut);
-    until_proposed(&world, follower, &leader, &story.partition).await?;
-    world.until("the follower's session to expire", || registration().is_none()).await?;
-    drop(muteness);
+    wait_for_isr_proposal(&world, follower, &leader, &fixture.partition).await?;
+    world.wait_for("the follower's session to expire", || broker_epoch().is_none()).await?;
+    drop(muted);
     world
-        .until("the AlterPartition request to arrive", || {
+        .wait_for("the AlterPartition request to arrive", || {
             request().is_some() && request() != earlier
         })
         .await?;
     let request = request().context("the leader sent no AlterPartition request")?;
 
-    let cut = world.cut(&leader, [follower]);
-    drop(silence);
-    world.until("the follower to be unfenced", || registration().is_some()).await?;
-    ensure!(registration() == Some(life), "the follower's broker epoch changed");
-    story.write(20).await?;
+    let cut = world.isolate_from(&leader, [follower]);
+    drop(follower_muted);
+    world.wait_for("the follower to be unfenced", || broker_epoch().is_some()).await?;
+    ensure!(broker_epoch() == Some(first_epoch), "the follower's broker epoch changed");
+    fixture.write(20).await?;
     world.network.send(request).await;
-    let isr = world.cast.isr_of(&story.partition);
+    let isr = world.cast.isr_of(&fixture.partition);
     ensure!(!isr.contains(&follower.id()), "ISR {isr:?} includes a follower that lacks records");
     drop(cut);
-    world.until_in_sync(&story.partition, 3).await?;
-    story.write(20).await?;
-    story.expect_what_was_promised().await
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
+    fixture.write(20).await?;
+    fixture.expect_acked_records().await
 }
 
 /// Waits until a leader has proposed to add `follower` to the ISR.
-async fn until_proposed(
+async fn wait_for_isr_proposal(
     world: &World,
     follower: &Machine,
-    by: &Machine,
-    of: &TopicPartition,
+    leader: &Machine,
+    partition: &TopicPartition,
 ) -> Result<()> {
-    let is_proposed = || world.cast.isr_proposed_by(by.id(), of).contains(&follower.id());
-    world.until("the follower to be proposed", is_proposed).await
+    let is_proposed =
+        || world.cast.isr_proposed_by(leader.id(), partition).contains(&follower.id());
+    world.wait_for("the follower to be proposed", is_proposed).await
 }

@@ -7,31 +7,31 @@ use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::TopicPartition;
 use tokio::time::{sleep, timeout};
 
-use super::story::{Story, moments};
-use crate::{machine::Machine, shape::Shape, workload::Flush, world::World};
+use super::partition_fixture::{PartitionFixture, sleep_up_to};
+use crate::{cluster_spec::ClusterSpec, machine::Machine, workload::Flush, world::World};
 
 /// Whichever write hits the full disk, the follower resumes without a restart once space is freed.
 pub(super) async fn follower_recovers_from_full_disk(world: World) -> Result<()> {
-    let mut story = start_with_random_flush(&world).await?;
+    let mut fixture = start_with_random_flush(&world).await?;
     for _ in 0..4 {
-        story.write(10).await?;
-        bump_leader_epoch(&world, &story.partition).await?;
+        fixture.write(10).await?;
+        bump_leader_epoch(&world, &fixture.partition).await?;
 
-        let follower = fill_follower_disk(&world, &story.partition).await?;
-        story.write(30).await?;
-        moments(3_000).await;
-        follower.disk().make_room();
+        let follower = fill_follower_disk(&world, &fixture.partition).await?;
+        fixture.write(30).await?;
+        sleep_up_to(3_000).await;
+        follower.disk().restore_capacity();
         sleep(Duration::from_secs(1)).await;
-        world.until_in_sync(&story.partition, 3).await?;
+        world.wait_for_isr_size(&fixture.partition, 3).await?;
     }
-    story.expect_what_was_promised().await
+    fixture.expect_acked_records().await
 }
 
 /// The free space that producers must leave; replicas leave a quarter of it.
 const RESERVE_BYTES: u64 = 1_000_000;
 
 /// No scenario lasts as long as a follower may lag here, so only its own report can shrink the ISR.
-pub(super) fn three_brokers_with_endless_lag() -> Shape {
+pub(super) fn three_brokers_with_endless_lag() -> ClusterSpec {
     let reserve = if thread_rng().gen_bool(0.5) { RESERVE_BYTES } else { 0 };
     super::three_brokers()
         .with("replica.lag.time.max.ms=3600000")
@@ -41,29 +41,29 @@ pub(super) fn three_brokers_with_endless_lag() -> Shape {
 /// The follower hits the reserve, or ENOSPC in an append or a sync. Writes with acks=all go on
 /// without it.
 pub(super) async fn full_follower_leaves_the_isr_until_it_has_space(world: World) -> Result<()> {
-    let mut story = start_with_random_flush(&world).await?;
+    let mut fixture = start_with_random_flush(&world).await?;
     for _ in 0..4 {
-        story.write(10).await?;
+        fixture.write(10).await?;
         if thread_rng().gen_bool(0.5) {
-            bump_leader_epoch(&world, &story.partition).await?;
+            bump_leader_epoch(&world, &fixture.partition).await?;
         }
-        let follower = fill_follower_disk(&world, &story.partition).await?;
-        moments(2_000).await;
-        story.write(60).await?;
+        let follower = fill_follower_disk(&world, &fixture.partition).await?;
+        sleep_up_to(2_000).await;
+        fixture.write(60).await?;
 
-        let is_in_isr = || world.cast.isr_of(&story.partition).contains(&follower.id());
+        let is_in_isr = || world.cast.isr_of(&fixture.partition).contains(&follower.id());
         ensure!(!is_in_isr(), "records were acknowledged with the full follower in the ISR");
-        let rejoined = timeout(Duration::from_secs(5), world.until("a rejoin", is_in_isr)).await;
+        let rejoined = timeout(Duration::from_secs(5), world.wait_for("a rejoin", is_in_isr)).await;
         ensure!(rejoined.is_err(), "the follower rejoined the ISR while its disk was full");
-        follower.disk().make_room();
-        world.until_in_sync(&story.partition, 3).await?;
+        follower.disk().restore_capacity();
+        world.wait_for_isr_size(&fixture.partition, 3).await?;
     }
-    story.expect_what_was_promised().await
+    fixture.expect_acked_records().await
 }
 
-async fn start_with_random_flush(world: &World) -> Result<Story> {
+async fn start_with_random_flush(world: &World) -> Result<PartitionFixture> {
     let flush = [Flush::BeforeAcknowledging, Flush::Sometime].choose(&mut thread_rng()).copied();
-    Story::begin(world.clone(), flush.context("no flush policy to choose from")?).await
+    PartitionFixture::start(world.clone(), flush.context("no flush policy to choose from")?).await
 }
 
 /// Kills and restarts the leader, so that a follower's next sync must also write a new leader
@@ -71,10 +71,10 @@ async fn start_with_random_flush(world: &World) -> Result<Story> {
 async fn bump_leader_epoch(world: &World, partition: &TopicPartition) -> Result<()> {
     let leader = world.leader(partition).await?;
     leader.kill();
-    world.until_led_by_another(partition, leader.id()).await?;
+    world.wait_for_new_leader(partition, leader.id()).await?;
     leader.start();
-    leader.until_it_serves().await?;
-    world.until_in_sync(partition, 3).await
+    leader.wait_until_serving().await?;
+    world.wait_for_isr_size(partition, 3).await
 }
 
 /// Leaves less than 2 KiB free on a follower's disk, and returns that follower.
@@ -82,6 +82,6 @@ async fn fill_follower_disk(world: &World, partition: &TopicPartition) -> Result
     let follower = world.followers(partition).await?.remove(0);
     let free = thread_rng().gen_range(0..1 << thread_rng().gen_range(6..12));
     world.trace.note(format_args!("node {} has {free} bytes free", follower.id()));
-    follower.disk().leave_room(free);
+    follower.disk().limit_free_space(free);
     Ok(follower)
 }

@@ -10,19 +10,19 @@ use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::ApiKey;
 use tokio::time::sleep;
 
-use super::cluster::named;
+use super::cluster::as_violation;
 use crate::{
+    cluster_spec::ClusterSpec,
     convergence,
-    invariant::{self, Promise},
-    nemesis::{self, OF_A_CLUSTER, storm::Storm},
+    invariant::{self, AckGuarantee},
+    nemesis::{self, CLUSTER_FAULTS, schedule::FaultSchedule},
     property::GROUP_PROGRESS,
-    shape::Shape,
     workload::{
-        Curtain, Flush,
+        Flush, StopSignal,
         consume::{ends, read_everything},
         create,
-        members::{Group, Members, Sharing},
-        produce::{Addressing, Producing, Writer},
+        members::{Group, Members, RebalanceProtocol},
+        produce::{Addressing, ProducerWorkload, Writer},
         registers::Registers,
         small_topic,
     },
@@ -30,10 +30,10 @@ use crate::{
 };
 
 /// How long faults are injected.
-const CHAOS_TIME: Duration = Duration::from_secs(60);
+const FAULT_TIME: Duration = Duration::from_secs(60);
 
 /// How long workloads keep running after the faults end.
-const PEACE_TIME: Duration = Duration::from_secs(2);
+const COOLDOWN_TIME: Duration = Duration::from_secs(2);
 
 /// The requests of group members, whose responses half of the seeds lose.
 const MEMBER_APIS: [ApiKey; 5] = [
@@ -48,17 +48,17 @@ const MEMBER_APIS: [ApiKey; 5] = [
 const RESPONSE_LOSS: f64 = 0.05;
 
 const WRITERS: &[Writer] =
-    &[PATIENT, Writer { number: 2, addressing: Addressing::Keyed, ..PATIENT }];
+    &[LONG_TIMEOUT, Writer { number: 2, addressing: Addressing::Keyed, ..LONG_TIMEOUT }];
 
 /// A writer whose delivery timeout outlasts any outage.
-const PATIENT: Writer = Writer { patience: Duration::from_secs(600), ..Writer::SAFE };
+const LONG_TIMEOUT: Writer = Writer { patience: Duration::from_secs(600), ..Writer::SAFE };
 
 /// Each seed runs two of these groups.
 const GROUPS: [Group; 4] = [
-    Group { name: "billing", sharing: Sharing::Eager, seats: 3 },
-    Group { name: "shipping", sharing: Sharing::Cooperative, seats: 3 },
-    Group { name: "auditing", sharing: Sharing::Assigned, seats: 3 },
-    Group { name: "packing", sharing: Sharing::Changing, seats: 3 },
+    Group { name: "billing", sharing: RebalanceProtocol::Eager, seats: 3 },
+    Group { name: "shipping", sharing: RebalanceProtocol::Cooperative, seats: 3 },
+    Group { name: "auditing", sharing: RebalanceProtocol::Assigned, seats: 3 },
+    Group { name: "packing", sharing: RebalanceProtocol::Changing, seats: 3 },
 ];
 
 /// How long a deposed coordinator may serve stale offsets: the longest broker session timeout of
@@ -66,15 +66,15 @@ const GROUPS: [Group; 4] = [
 const STALE_MAX: Duration = Duration::from_secs(9);
 
 /// The same limit without faults. Coordinators still move, through preferred leader elections.
-const STALE_MAX_IN_CALM_WEATHER: Duration = Duration::from_millis(500);
+const STALE_MAX_WITHOUT_FAULTS: Duration = Duration::from_millis(500);
 
 /// A cluster shape picked by the seed, with short group timeouts.
-pub(super) fn with_groups() -> Shape {
-    with_short_sessions(Shape::of_the_seed())
+pub(super) fn with_groups() -> ClusterSpec {
+    with_short_sessions(ClusterSpec::random())
 }
 
 /// Shortens the group timeouts of a shape from minutes to seconds.
-pub(super) fn with_short_sessions(shape: Shape) -> Shape {
+pub(super) fn with_short_sessions(shape: ClusterSpec) -> ClusterSpec {
     shape
         .with("offsets.topic.replication.factor=3")
         .with("offsets.topic.num.partitions=4")
@@ -88,58 +88,58 @@ pub(super) fn with_short_sessions(shape: Shape) -> Shape {
 
 /// Committed offsets are durable, no record is skipped, and no partition has two owners at once.
 pub(super) async fn group_swarm_all_faults(world: World) -> Result<()> {
-    let storm = Storm::of_the_seed(OF_A_CLUSTER, Flush::Sometime);
-    swarm(world, &storm).await
+    let faults = FaultSchedule::random(CLUSTER_FAULTS, Flush::Sometime);
+    swarm(world, &faults).await
 }
 
 /// The same workloads without cluster faults. Members still crash and pause.
 pub(super) async fn group_swarm_no_faults(world: World) -> Result<()> {
-    let storm = Storm::of_the_seed(OF_A_CLUSTER, Flush::Sometime);
-    swarm(world, &Storm { repertoire: Vec::new(), ..storm }).await
+    let faults = FaultSchedule::random(CLUSTER_FAULTS, Flush::Sometime);
+    swarm(world, &FaultSchedule { repertoire: Vec::new(), ..faults }).await
 }
 
-async fn swarm(world: World, storm: &Storm) -> Result<()> {
-    tracing::debug!(target: "sim", "{:?}", world.shape());
+async fn swarm(world: World, faults: &FaultSchedule) -> Result<()> {
+    tracing::debug!(target: "sim", "{:?}", world.spec());
     world.start().await?;
     let cluster = world.client().await?;
     let count = thread_rng().gen_range(1..6);
-    let partitions = create(&cluster, small_topic("orders", count, storm.flush)).await?;
-    let curtain = Curtain::default();
-    let producing = Producing::start(&world, &partitions, WRITERS, &curtain);
+    let partitions = create(&cluster, small_topic("orders", count, faults.flush)).await?;
+    let stop = StopSignal::default();
+    let producers = ProducerWorkload::start(&world, &partitions, WRITERS, &stop);
     let groups: Vec<Group> = GROUPS.choose_multiple(&mut thread_rng(), 2).copied().collect();
     let members = Members::start(&world, &cluster, &partitions, &groups).await?;
     if thread_rng().gen_bool(0.5) {
         compact_offsets(&cluster).await?;
     }
-    let registers = Registers::start(&world, &partitions[0], &curtain).await?;
+    let registers = Registers::start(&world, &partitions[0], &stop).await?;
 
-    if !storm.repertoire.is_empty() && thread_rng().gen_bool(0.5) {
+    if !faults.repertoire.is_empty() && thread_rng().gen_bool(0.5) {
         for api in MEMBER_APIS {
             world.network.lose_responses(api, RESPONSE_LOSS);
         }
     }
-    storm.rage(&world, CHAOS_TIME).await?;
+    faults.run(&world, FAULT_TIME).await?;
     nemesis::heal(&world).await?;
     members.settle();
-    convergence::until_settled(&world).await?;
-    sleep(PEACE_TIME).await;
-    curtain.fall();
+    convergence::wait_for_convergence(&world).await?;
+    sleep(COOLDOWN_TIME).await;
+    stop.stop();
 
-    let sends = producing.finish().await?;
+    let sends = producers.finish().await?;
     let attempts = registers.finish(&cluster).await?;
     let ends = ends(&cluster, &partitions).await?;
-    named(GROUP_PROGRESS, members.until_they_have_read(&ends).await)?;
+    as_violation(GROUP_PROGRESS, members.wait_for_consumption(&ends).await)?;
     let groups = members.finish(&cluster).await?;
-    convergence::until_at_rest(&world).await?;
+    convergence::wait_for_quiescence(&world).await?;
     let logs = read_everything(&world.history, &cluster, &partitions).await?;
 
-    let is_calm = storm.repertoire.is_empty();
-    let stale_max = if is_calm { STALE_MAX_IN_CALM_WEATHER } else { STALE_MAX };
+    let is_fault_free = faults.repertoire.is_empty();
+    let stale_max = if is_fault_free { STALE_MAX_WITHOUT_FAULTS } else { STALE_MAX };
     invariant::committed_offsets::check(&attempts, stale_max)?;
     for group in &groups {
         invariant::members::check(group)?;
     }
-    invariant::records::check(&sends, &logs, &Promise::Kept)?;
+    invariant::records::check(&sends, &logs, &AckGuarantee::Kept)?;
     let acknowledged = sends.values().filter(|sent| sent.acknowledged.is_some()).count();
     ensure!(acknowledged > 100, "only {acknowledged} records were acknowledged");
     Ok(())

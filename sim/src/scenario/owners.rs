@@ -8,17 +8,17 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use client::{GroupConsumer, GroupOptions, Rebalance, RebalanceListener, Told};
+use client::{GroupConsumer, GroupOptions, ListenerFuture, Rebalance, RebalanceListener};
 use futures_util::future::ready;
 use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::{ApiKey, TopicName, TopicPartition};
 use tokio::time::{sleep, timeout};
 
-use super::{ledger::demand, three_nodes};
+use super::{group_fixture::require, three_nodes};
 use crate::{
+    cluster_spec::ClusterSpec,
     property::{LIVE_MEMBER_NOT_FENCED, ONE_PARTITION_OWNER},
-    shape::Shape,
-    workload::{Curtain, Flush, create, members::Sharing, small_topic},
+    workload::{Flush, StopSignal, create, members::RebalanceProtocol, small_topic},
     world::World,
 };
 
@@ -26,25 +26,25 @@ use crate::{
 const RESPONSE_LOSS: f64 = 0.3;
 
 /// How long members keep joining and leaving.
-const COMING_AND_GOING: Duration = Duration::from_secs(40);
+const CHURN_TIME: Duration = Duration::from_secs(40);
 
 /// The time limit for the last members to leave.
-const PATIENCE: Duration = Duration::from_secs(30);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 const POLL_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// The group whose members join and leave.
 #[derive(Clone, Copy, Debug)]
 struct Workload {
-    sharing: Sharing,
+    protocol: RebalanceProtocol,
     partitions: i32,
-    seats: u32,
+    slots: u32,
     /// How long a rebalance listener may take to revoke partitions.
     revocation_time_max: Duration,
 }
 
 /// Sessions outlast any plausible run of lost responses, so a fenced member is a bug.
-pub(super) fn with_long_sessions() -> Shape {
+pub(super) fn with_long_sessions() -> ClusterSpec {
     three_nodes()
         .with("offsets.topic.replication.factor=3")
         .with("offsets.topic.num.partitions=1")
@@ -54,10 +54,15 @@ pub(super) fn with_long_sessions() -> Shape {
 
 /// Members join and leave cleanly, like applications that start and stop.
 pub(super) async fn partition_has_one_owner_across_rebalances(world: World) -> Result<()> {
-    let ways = [Sharing::Eager, Sharing::Cooperative, Sharing::Assigned, Sharing::Changing];
-    let sharing = *ways.choose(&mut thread_rng()).expect("the array is not empty");
+    let protocols = [
+        RebalanceProtocol::Eager,
+        RebalanceProtocol::Cooperative,
+        RebalanceProtocol::Assigned,
+        RebalanceProtocol::Changing,
+    ];
+    let protocol = *protocols.choose(&mut thread_rng()).expect("the array is not empty");
     let revocation_time_max = Duration::ZERO;
-    run(&world, Workload { sharing, partitions: 6, seats: 4, revocation_time_max }).await
+    run(&world, Workload { protocol, partitions: 6, slots: 4, revocation_time_max }).await
 }
 
 /// Slow revocations let the target assignment change at every step of a reconciliation, and the
@@ -65,9 +70,9 @@ pub(super) async fn partition_has_one_owner_across_rebalances(world: World) -> R
 pub(super) async fn lost_heartbeat_responses_fence_no_member(world: World) -> Result<()> {
     world.network.lose_responses(ApiKey::ConsumerGroupHeartbeat, RESPONSE_LOSS);
     let workload = Workload {
-        sharing: Sharing::Assigned,
+        protocol: RebalanceProtocol::Assigned,
         partitions: 24,
-        seats: 6,
+        slots: 6,
         revocation_time_max: Duration::from_secs(2),
     };
     run(&world, workload).await?;
@@ -77,52 +82,52 @@ pub(super) async fn lost_heartbeat_responses_fence_no_member(world: World) -> Re
 }
 
 async fn run(world: &World, workload: Workload) -> Result<()> {
-    let Workload { sharing, partitions, seats, .. } = workload;
+    let Workload { protocol, partitions, slots, .. } = workload;
     world.start().await?;
     let cluster = world.client().await?;
     let topic = create(&cluster, small_topic("orders", partitions, Flush::Sometime)).await?;
     let topic = topic[0].topic.clone();
-    let (owners, curtain) = (Arc::<Owners>::default(), Curtain::default());
-    let seats = (0..seats).map(|seat| {
+    let (owners, stop) = (Arc::<Owners>::default(), StopSignal::default());
+    let slots = (0..slots).map(|slot| {
         let (world, topic) = (world.clone(), topic.clone());
-        tokio::spawn(come_and_go(world, topic, seat, workload, owners.clone(), curtain.clone()))
+        tokio::spawn(join_and_leave(world, topic, slot, workload, owners.clone(), stop.clone()))
     });
-    let seats: Vec<_> = seats.collect();
-    sleep(COMING_AND_GOING).await;
-    curtain.fall();
-    for seat in seats {
-        timeout(PATIENCE, seat)
+    let slots: Vec<_> = slots.collect();
+    sleep(CHURN_TIME).await;
+    stop.stop();
+    for slot in slots {
+        timeout(LEAVE_TIMEOUT, slot)
             .await
             .context("timed out waiting for a member to leave")?
             .context("cancelled")??;
     }
-    let register = owners.open();
-    let fenced = format!("{sharing:?}: members lost {:?}", register.lost);
-    demand(register.lost.is_empty(), LIVE_MEMBER_NOT_FENCED, &fenced)?;
-    demand(
-        register.twins.is_empty(),
+    let ownership = owners.lock();
+    let fenced = format!("{protocol:?}: members lost {:?}", ownership.lost);
+    require(ownership.lost.is_empty(), LIVE_MEMBER_NOT_FENCED, &fenced)?;
+    require(
+        ownership.double_owned.is_empty(),
         ONE_PARTITION_OWNER,
-        &format!("{sharing:?}: {:?}", register.twins),
+        &format!("{protocol:?}: {:?}", ownership.double_owned),
     )?;
-    ensure!(register.handovers > 20, "only {} partitions were assigned", register.handovers);
+    ensure!(ownership.assignments > 20, "only {} partitions were assigned", ownership.assignments);
     Ok(())
 }
 
-async fn come_and_go(
+async fn join_and_leave(
     world: World,
     topic: TopicName,
-    seat: u32,
-    Workload { sharing, revocation_time_max, .. }: Workload,
+    slot: u32,
+    Workload { protocol, revocation_time_max, .. }: Workload,
     owners: Arc<Owners>,
-    curtain: Curtain,
+    stop: StopSignal,
 ) -> Result<()> {
-    for life in 0.. {
-        if curtain.has_fallen() {
+    for incarnation in 0.. {
+        if stop.is_stopped() {
             break;
         }
         let listener =
-            Listener { member: (seat, life), owners: owners.clone(), revocation_time_max };
-        let options = sharing.options(GroupOptions {
+            Listener { member: (slot, incarnation), owners: owners.clone(), revocation_time_max };
+        let options = protocol.options(GroupOptions {
             heartbeat_interval: Duration::from_millis(300),
             listener: Some(Arc::new(listener)),
             ..GroupOptions::new("owners")
@@ -144,20 +149,20 @@ type MemberName = (u32, u32);
 
 /// Partition ownership, as reported to the rebalance listeners.
 #[derive(Debug, Default)]
-struct Owners(Mutex<Register>);
+struct Owners(Mutex<Ownership>);
 
 #[derive(Debug, Default)]
-struct Register {
+struct Ownership {
     owners: BTreeMap<TopicPartition, MemberName>,
-    handovers: usize,
+    assignments: usize,
     /// Partitions that were assigned to a member while another member owned them.
-    twins: Vec<(TopicPartition, MemberName, MemberName)>,
+    double_owned: Vec<(TopicPartition, MemberName, MemberName)>,
     /// Partitions that a member lost without a revocation. No member should be fenced here.
     lost: Vec<(TopicPartition, MemberName)>,
 }
 
 impl Owners {
-    fn open(&self) -> MutexGuard<'_, Register> {
+    fn lock(&self) -> MutexGuard<'_, Ownership> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -170,34 +175,34 @@ struct Listener {
 }
 
 impl RebalanceListener for Listener {
-    fn assigned<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
-        let mut register = self.owners.open();
+    fn assigned<'a>(&'a self, rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
+        let mut ownership = self.owners.lock();
         for partition in rebalance.partitions() {
-            register.handovers += 1;
-            if let Some(before) = register.owners.insert(partition.clone(), self.member) {
-                register.twins.push((partition.clone(), before, self.member));
+            ownership.assignments += 1;
+            if let Some(before) = ownership.owners.insert(partition.clone(), self.member) {
+                ownership.double_owned.push((partition.clone(), before, self.member));
             }
         }
         Box::pin(ready(Ok(())))
     }
 
-    fn revoked<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
+    fn revoked<'a>(&'a self, rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
         let time = thread_rng().gen_range(Duration::ZERO..=self.revocation_time_max);
         Box::pin(async move {
             sleep(time).await;
-            let mut register = self.owners.open();
+            let mut ownership = self.owners.lock();
             for partition in rebalance.partitions() {
-                if register.owners.get(partition) == Some(&self.member) {
-                    register.owners.remove(partition);
+                if ownership.owners.get(partition) == Some(&self.member) {
+                    ownership.owners.remove(partition);
                 }
             }
             Ok(())
         })
     }
 
-    fn lost<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
+    fn lost<'a>(&'a self, rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
         let lost = rebalance.partitions().iter().map(|partition| (partition.clone(), self.member));
-        self.owners.open().lost.extend(lost);
+        self.owners.lock().lost.extend(lost);
         self.revoked(rebalance)
     }
 }

@@ -12,7 +12,7 @@ use crate::world::World;
 pub(super) async fn created_topic_is_visible_at_once_on_a_slow_disk(world: World) -> Result<()> {
     world.start().await?;
     let admin = Admin::new(world.client().await?);
-    world.lone().latency().slow_down_syncs(Duration::from_millis(1_200));
+    world.single_machine().latency().slow_down_syncs(Duration::from_millis(1_200));
     let name = TopicName::from("slow");
     let created = admin.create_topics(&[NewTopic::new(name.clone())], false).await?;
     let error = created[&name].as_ref().err().map(client::Error::code);

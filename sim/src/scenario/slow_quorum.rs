@@ -8,7 +8,7 @@ use client::{Admin, NewTopic};
 use protocol::ErrorCode;
 use tokio::time::sleep;
 
-use crate::{machine::Machine, shape::Shape, world::World};
+use crate::{cluster_spec::ClusterSpec, machine::Machine, world::World};
 
 const SLOW_SYNC: Duration = Duration::from_secs(2);
 const SLOW_LOOKUP: Duration = Duration::from_secs(2);
@@ -16,8 +16,8 @@ const SLOW_ONE_WAY: Duration = Duration::from_millis(150);
 /// Long enough for the quorum's adaptive timeouts to forget earlier latencies before each write.
 const IDLE_TIME: Duration = Duration::from_secs(20);
 
-pub(super) fn three_controllers() -> Shape {
-    Shape::separate(3, 1)
+pub(super) fn three_controllers() -> ClusterSpec {
+    ClusterSpec::separate(3, 1)
 }
 
 pub(super) async fn quorum_elects_and_keeps_a_leader_with_slow_syncs(world: World) -> Result<()> {
@@ -48,14 +48,14 @@ pub(super) async fn leader_with_a_hung_disk_is_replaced(world: World) -> Result<
     let hung = world.active_controller()?.clone();
     hung.latency().stall(Duration::from_secs(600));
     create_topic(&world, "during").await?;
-    until_replaced(&world, &hung).await?;
+    wait_for_new_leader(&world, &hung).await?;
     create_topic(&world, "after").await
 }
 
 async fn fail_over_and_commit(world: &World) -> Result<()> {
     let first = world.active_controller()?.clone();
     first.kill();
-    until_replaced(world, &first).await?;
+    wait_for_new_leader(world, &first).await?;
     let leader = world.active_controller()?.id();
     let votes = world.cast.votes_of(leader);
     for topic in ["first", "second"] {
@@ -66,9 +66,9 @@ async fn fail_over_and_commit(world: &World) -> Result<()> {
     Ok(())
 }
 
-async fn until_replaced(world: &World, leader: &Machine) -> Result<()> {
+async fn wait_for_new_leader(world: &World, leader: &Machine) -> Result<()> {
     let is_replaced = || world.cast.active_controller().is_some_and(|id| id != leader.id());
-    world.until("another active controller", is_replaced).await
+    world.wait_for("another active controller", is_replaced).await
 }
 
 async fn create_topic(world: &World, name: &str) -> Result<()> {

@@ -5,185 +5,188 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use client::{
-    Admin, ConfigResource, Isolation, NewTopic, Place,
+    Admin, ConfigResource, Isolation, NewTopic, OffsetSpec,
     admin::{ConfigChange, Election},
 };
 use madsim::rand::{Rng, thread_rng};
 use protocol::{Offset, TopicPartition};
 use tokio::time::{Instant, sleep};
 
-use super::story::{Story, moments, topic};
-use crate::{history::Pledge, logs, machine::Machine, workload::Flush, world::World};
+use super::partition_fixture::{PartitionFixture, sleep_up_to, topic};
+use crate::{history::DurabilityGuarantee, logs, machine::Machine, workload::Flush, world::World};
 
 /// The time limit for an election or for retention to take effect.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Without an unclean election, the partition waits for a replica that has all committed records.
 pub(super) async fn partition_stays_offline_without_unclean_election(world: World) -> Result<()> {
-    let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
-    story.write(20).await?;
-    let [behind, leader, other] = leave_one_behind(&mut story).await?;
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(20).await?;
+    let [lagging, leader, other] = make_one_replica_lag(&mut fixture).await?;
     leader.kill();
     other.kill();
-    moments(10).await;
-    behind.start();
-    behind.until_it_serves().await?;
-    let taken = story.try_to_write(5, Duration::from_secs(10)).await;
-    ensure!(taken == 0, "an offline partition acknowledged {taken} records");
+    sleep_up_to(10).await;
+    lagging.start();
+    lagging.wait_until_serving().await?;
+    let accepted = fixture.try_to_write(5, Duration::from_secs(10)).await;
+    ensure!(accepted == 0, "an offline partition acknowledged {accepted} records");
     ensure!(
-        world.cast.leader_of(&story.partition) != Some(behind.id()),
+        world.cast.leader_of(&fixture.partition) != Some(lagging.id()),
         "an out-of-sync replica was elected"
     );
     leader.start();
     other.start();
-    world.until_all_serve().await?;
-    story.write(10).await?;
-    story.expect_what_was_promised().await
+    world.wait_until_all_serve().await?;
+    fixture.write(10).await?;
+    fixture.expect_acked_records().await
 }
 
 /// The topic's configuration or an operator allows an unclean election, and the partition becomes
 /// available. The records that the new leader lacks are lost, and both other replicas log their
 /// offsets.
 pub(super) async fn unclean_election_logs_lost_records(world: World) -> Result<()> {
-    let is_asked_for = thread_rng().gen_bool(0.5);
+    let is_manual = thread_rng().gen_bool(0.5);
     let mut topic = topic(Flush::Sometime);
-    if !is_asked_for {
+    if !is_manual {
         topic = topic.config("unclean.leader.election.enable", "true");
     }
-    let mut story = begin_unpledged(&world, topic).await?;
-    let end = story.last_promised().context("no record was acknowledged")?.plus(1);
-    let [behind, leader, other] = leave_one_behind(&mut story).await?;
-    let lost_end = story.last_promised().context("no record was acknowledged")?.plus(1);
+    let mut fixture = start_without_guarantee(&world, topic).await?;
+    let end = fixture.last_acked_offset().context("no record was acknowledged")?.plus(1);
+    let [lagging, leader, other] = make_one_replica_lag(&mut fixture).await?;
+    let lost_end = fixture.last_acked_offset().context("no record was acknowledged")?.plus(1);
     leader.kill();
     other.kill();
-    moments(10).await;
-    behind.start();
-    if is_asked_for {
-        behind.until_it_serves().await?;
-        ask_for_an_unclean_election(&world, &story.partition).await?;
+    sleep_up_to(10).await;
+    lagging.start();
+    if is_manual {
+        lagging.wait_until_serving().await?;
+        request_unclean_election(&world, &fixture.partition).await?;
     }
-    world.until_leads(&story.partition, &behind).await?;
-    story.write(20).await?;
+    world.wait_for_leadership(&fixture.partition, &lagging).await?;
+    fixture.write(20).await?;
 
     leader.start();
     other.start();
-    world.until_all_serve().await?;
-    world.until_in_sync(&story.partition, 3).await?;
-    let lost = story.take_what_is_lost().await?;
+    world.wait_until_all_serve().await?;
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
+    let lost = fixture.take_lost_offsets().await?;
     let expected: Vec<_> = (end.0..lost_end.0).map(Offset).collect();
     ensure!(lost == expected, "expected to lose {end}..{lost_end}, but lost {lost:?}");
-    let mut told: Vec<Offset> = Vec::new();
-    for truncation in logs::truncations_of(&story.partition) {
-        told.extend((truncation.start.0..truncation.end.0).map(Offset));
+    let mut logged: Vec<Offset> = Vec::new();
+    for truncation in logs::truncations_of(&fixture.partition) {
+        logged.extend((truncation.start.0..truncation.end.0).map(Offset));
     }
-    told.sort();
+    logged.sort();
     let by_both: Vec<_> = expected.iter().flat_map(|offset| [*offset; 2]).collect();
-    ensure!(told == by_both, "lost {end}..{lost_end}, but the brokers logged {told:?}");
+    ensure!(logged == by_both, "lost {end}..{lost_end}, but the brokers logged {logged:?}");
     ensure!(
-        logs::warn_of_losses(&story.partition),
+        logs::has_loss_warning(&fixture.partition),
         "no broker logged a warning about the lost records"
     );
-    story.expect_what_was_promised().await
+    fixture.expect_acked_records().await
 }
 
 /// An unclean election resets the ISR to the new leader, whatever the other replicas have. Until
 /// the ISR expands, a power loss on that one machine can lose committed records, because it is
 /// elected again as the last known leader.
 pub(super) async fn unclean_leader_holds_only_copy_until_isr_expands(world: World) -> Result<()> {
-    let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
-    world.history.pledge(&story.partition.topic, Pledge::Nothing);
-    story.write(50).await?;
-    let heir = world.followers(&story.partition).await?.remove(0);
-    let others: Vec<_> = world.brokers().filter(|other| other.id() != heir.id()).collect();
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
+    fixture.write(50).await?;
+    let successor = world.followers(&fixture.partition).await?.remove(0);
+    let others: Vec<_> = world.brokers().filter(|other| other.id() != successor.id()).collect();
     // Its process keeps running, and the tail of its log stays unsynced.
-    let isolation = world.cut(&heir, others.iter().copied());
-    story.write(1).await?;
+    let isolation = world.isolate_from(&successor, others.iter().copied());
+    fixture.write(1).await?;
     for other in &others {
         other.kill();
     }
     drop(isolation);
-    ask_for_an_unclean_election(&world, &story.partition).await?;
-    world.until_leads(&story.partition, &heir).await?;
-    story.write_to_the_leader_alone(1).await;
+    request_unclean_election(&world, &fixture.partition).await?;
+    world.wait_for_leadership(&fixture.partition, &successor).await?;
+    fixture.write_with_acks_1(1).await;
 
-    heir.lose_power();
-    moments(10).await;
-    heir.start();
-    heir.until_it_serves().await?;
+    successor.lose_power();
+    sleep_up_to(10).await;
+    successor.start();
+    successor.wait_until_serving().await?;
     for other in &others {
         other.start();
     }
-    world.until_in_sync(&story.partition, 3).await?;
-    story.take_what_is_lost().await?;
-    story.write(10).await?;
-    story.expect_what_was_promised().await
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
+    fixture.take_lost_offsets().await?;
+    fixture.write(10).await?;
+    fixture.expect_acked_records().await
 }
 
 /// Two replicas lead alternately, each without the other's records. The last leader has never seen
 /// its follower's last epoch, so the follower truncates twice (KIP-279). Between the truncations
 /// its high watermark still covers lost records, which is how it knows to log their loss.
 pub(super) async fn alternating_unclean_leaders_truncate_twice(world: World) -> Result<()> {
-    let mut story = begin_unpledged(&world, topic(Flush::Sometime)).await?;
-    let parting = story.end();
-    let [winner, loser, other] = leave_one_behind(&mut story).await?;
-    let first_end = story.end();
+    let mut fixture = start_without_guarantee(&world, topic(Flush::Sometime)).await?;
+    let divergence = fixture.end();
+    let [winner, loser, other] = make_one_replica_lag(&mut fixture).await?;
+    let first_end = fixture.end();
     other.kill();
 
     loser.kill();
-    let_lead_uncleanly(&story, &winner).await?;
-    story.write(80).await?;
+    start_and_elect_uncleanly(&fixture, &winner).await?;
+    fixture.write(80).await?;
     winner.kill();
-    let_lead_uncleanly(&story, &loser).await?;
-    story.write(10).await?;
-    let second_end = story.last_promised().context("no record was acknowledged")?.plus(1);
+    start_and_elect_uncleanly(&fixture, &loser).await?;
+    fixture.write(10).await?;
+    let second_end = fixture.last_acked_offset().context("no record was acknowledged")?.plus(1);
     // Isolate instead of killing, so that the replica keeps its high watermark.
     let isolation = world.isolate(&loser);
-    let_lead_uncleanly(&story, &winner).await?;
-    story.write(10).await?;
+    start_and_elect_uncleanly(&fixture, &winner).await?;
+    fixture.write(10).await?;
 
     drop(isolation);
-    world.until_in_sync(&story.partition, 2).await?;
-    let told = logs::truncations_of(&story.partition);
-    let expected = [first_end..second_end, parting..first_end];
-    ensure!(told == expected, "expected truncations {expected:?}, but the brokers logged {told:?}");
+    world.wait_for_isr_size(&fixture.partition, 2).await?;
+    let logged = logs::truncations_of(&fixture.partition);
+    let expected = [first_end..second_end, divergence..first_end];
+    ensure!(
+        logged == expected,
+        "expected truncations {expected:?}, but the brokers logged {logged:?}"
+    );
     other.start();
-    let lost = story.take_what_is_lost().await?;
-    let expected: Vec<_> = (parting.0..second_end.0).map(Offset).collect();
-    ensure!(lost == expected, "expected to lose {parting}..{second_end}, but lost {lost:?}");
-    story.expect_what_was_promised().await
+    let lost = fixture.take_lost_offsets().await?;
+    let expected: Vec<_> = (divergence.0..second_end.0).map(Offset).collect();
+    ensure!(lost == expected, "expected to lose {divergence}..{second_end}, but lost {lost:?}");
+    fixture.expect_acked_records().await
 }
 
 /// A leader is replaced uncleanly and then elected again. It has deleted the offsets that the
 /// interim leader reused, so its log does not show that those records are lost. A follower that
 /// still has the older records correctly treats them as committed (found by seed 4394).
 pub(super) async fn reelected_unclean_leader_with_deleted_prefix(world: World) -> Result<()> {
-    let mut story = begin_unpledged(&world, topic(Flush::Sometime)).await?;
-    let [rival, leader, follower] = leave_one_behind(&mut story).await?;
-    let before = BTreeMap::from([(story.partition.clone(), story.end())]);
+    let mut fixture = start_without_guarantee(&world, topic(Flush::Sometime)).await?;
+    let [interim, leader, follower] = make_one_replica_lag(&mut fixture).await?;
+    let before = BTreeMap::from([(fixture.partition.clone(), fixture.end())]);
     follower.kill();
-    world.until_in_sync(&story.partition, 1).await?;
+    world.wait_for_isr_size(&fixture.partition, 1).await?;
     // The leader is left with records written before the deletion, records written after it, or an
     // empty log.
     let (earlier, later) = [(20, 0), (0, 20), (0, 0)][thread_rng().gen_range(0..3)];
-    story.write(earlier).await?;
-    let deleted = Admin::new(story.cluster.clone()).delete_records(&before).await?;
-    deleted.into_values().try_for_each(|answer| answer.map(drop))?;
-    story.write(later).await?;
+    fixture.write(earlier).await?;
+    let deleted = Admin::new(fixture.cluster.clone()).delete_records(&before).await?;
+    deleted.into_values().try_for_each(|result| result.map(drop))?;
+    fixture.write(later).await?;
 
     // Isolate instead of killing, so that its high watermark need not move when it leads again.
     let isolation = world.isolate(&leader);
-    let_lead_uncleanly(&story, &rival).await?;
-    story.write(10).await?;
-    rival.kill();
+    start_and_elect_uncleanly(&fixture, &interim).await?;
+    fixture.write(10).await?;
+    interim.kill();
     drop(isolation);
-    ask_for_an_unclean_election(&world, &story.partition).await?;
-    world.until_leads(&story.partition, &leader).await?;
+    request_unclean_election(&world, &fixture.partition).await?;
+    world.wait_for_leadership(&fixture.partition, &leader).await?;
 
     follower.start();
-    world.until_in_sync(&story.partition, 2).await?;
-    rival.start();
-    world.until_in_sync(&story.partition, 3).await?;
-    story.write(10).await
+    world.wait_for_isr_size(&fixture.partition, 2).await?;
+    interim.start();
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
+    fixture.write(10).await
 }
 
 /// Retention empties the logs of two replicas. They must still remember their last leader epoch,
@@ -191,42 +194,42 @@ pub(super) async fn reelected_unclean_leader_with_deleted_prefix(world: World) -
 pub(super) async fn follower_emptied_by_retention_truncates_after_unclean_election(
     world: World,
 ) -> Result<()> {
-    expect_an_heir_without_gaps(world, false).await
+    expect_successor_without_gaps(world, false).await
 }
 
 /// The same with a new disk. A log that restarts at the log start offset has no leader epoch, and
 /// the next leader has different records below that offset.
 pub(super) async fn wiped_follower_restarts_log_after_unclean_election(world: World) -> Result<()> {
-    expect_an_heir_without_gaps(world, true).await
+    expect_successor_without_gaps(world, true).await
 }
 
-async fn expect_an_heir_without_gaps(world: World, has_a_new_disk: bool) -> Result<()> {
-    let mut story = begin_unpledged(&world, topic(Flush::Sometime)).await?;
-    let end = story.last_promised().context("no record was acknowledged")?.plus(1);
-    let [behind, heir, other] = leave_one_behind(&mut story).await?;
-    delete(&story, "retention.ms", |[first, end]| first == end).await?;
+async fn expect_successor_without_gaps(world: World, has_a_new_disk: bool) -> Result<()> {
+    let mut fixture = start_without_guarantee(&world, topic(Flush::Sometime)).await?;
+    let end = fixture.last_acked_offset().context("no record was acknowledged")?.plus(1);
+    let [lagging, successor, other] = make_one_replica_lag(&mut fixture).await?;
+    apply_retention(&fixture, "retention.ms", |[first, end]| first == end).await?;
     if has_a_new_disk {
-        heir.wipe()?;
-        heir.start();
-        heir.until_it_serves().await?;
-        world.until_in_sync(&story.partition, 2).await?;
+        successor.wipe()?;
+        successor.start();
+        successor.wait_until_serving().await?;
+        world.wait_for_isr_size(&fixture.partition, 2).await?;
     }
-    heir.kill();
+    successor.kill();
     other.kill();
-    let_lead_uncleanly(&story, &behind).await?;
+    start_and_elect_uncleanly(&fixture, &lagging).await?;
     // One batch per record, so that a batch starts exactly at the other replicas' log end offset.
     for _ in 0..80 {
-        story.write(1).await?;
+        fixture.write(1).await?;
     }
 
-    heir.start();
+    successor.start();
     other.start();
-    world.until_all_serve().await?;
-    world.until_in_sync(&story.partition, 3).await?;
-    behind.kill();
+    world.wait_until_all_serve().await?;
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
+    lagging.kill();
     other.kill();
-    world.until_leads(&story.partition, &heir).await?;
-    let [first, _] = bounds(&story).await?;
+    world.wait_for_leadership(&fixture.partition, &successor).await?;
+    let [first, _] = bounds(&fixture).await?;
     ensure!(first <= Some(end), "the log starts at {first:?} and lacks the new records from {end}");
     Ok(())
 }
@@ -237,51 +240,51 @@ pub(super) async fn follower_discards_log_if_divergence_point_is_deleted(
     world: World,
 ) -> Result<()> {
     let topic = topic(Flush::Sometime).config("internal.segment.bytes", "400");
-    let mut story = begin_unpledged(&world, topic).await?;
-    let [behind, leader, other] = leave_one_behind(&mut story).await?;
+    let mut fixture = start_without_guarantee(&world, topic).await?;
+    let [lagging, leader, other] = make_one_replica_lag(&mut fixture).await?;
     leader.kill();
     other.kill();
-    let_lead_uncleanly(&story, &behind).await?;
-    let [_, parting] = bounds(&story).await?;
+    start_and_elect_uncleanly(&fixture, &lagging).await?;
+    let [_, divergence] = bounds(&fixture).await?;
     for _ in 0..20 {
-        story.write(1).await?;
+        fixture.write(1).await?;
     }
-    delete(&story, "retention.bytes", |[first, _]| first > parting).await?;
+    apply_retention(&fixture, "retention.bytes", |[first, _]| first > divergence).await?;
 
     leader.start();
     other.start();
-    world.until_all_serve().await?;
-    world.until_in_sync(&story.partition, 3).await?;
-    story.write(10).await
+    world.wait_until_all_serve().await?;
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
+    fixture.write(10).await
 }
 
 /// Starts a fixture with a few records and `min.insync.replicas=1`, so no record is guaranteed to
 /// survive.
-async fn begin_unpledged(world: &World, topic: NewTopic) -> Result<Story> {
+async fn start_without_guarantee(world: &World, topic: NewTopic) -> Result<PartitionFixture> {
     let topic = topic.config("min.insync.replicas", "1");
-    let mut story = Story::begin_with(world.clone(), topic).await?;
-    world.history.pledge(&story.partition.topic, Pledge::Nothing);
-    story.write(20).await?;
-    Ok(story)
+    let mut fixture = PartitionFixture::start_with(world.clone(), topic).await?;
+    world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
+    fixture.write(20).await?;
+    Ok(fixture)
 }
 
 /// Sets a retention key to 1 until the log's bounds satisfy `is_enough`, then removes the key.
-async fn delete(
-    story: &Story,
+async fn apply_retention(
+    fixture: &PartitionFixture,
     key: &str,
     is_enough: impl Fn([Option<Offset>; 2]) -> bool,
 ) -> Result<()> {
-    let admin = Admin::new(story.cluster.clone());
-    let topic = ConfigResource::Topic(story.partition.topic.clone());
+    let admin = Admin::new(fixture.cluster.clone());
+    let topic = ConfigResource::Topic(fixture.partition.topic.clone());
     let configure = async |change| {
         let changes = BTreeMap::from([(topic.clone(), vec![change])]);
-        let answered = admin.incremental_alter_configs(&changes, false).await?.remove(&topic);
-        answered.context("no result for the topic")?.context("altering the topic's configuration")
+        let result = admin.incremental_alter_configs(&changes, false).await?.remove(&topic);
+        result.context("no result for the topic")?.context("altering the topic's configuration")
     };
     configure(ConfigChange::set(key, "1")).await?;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        if is_enough(bounds(story).await?) {
+        if is_enough(bounds(fixture).await?) {
             return configure(ConfigChange::delete(key)).await;
         }
         ensure!(Instant::now() < deadline, "timed out waiting for retention");
@@ -290,48 +293,51 @@ async fn delete(
 }
 
 /// The earliest and latest offsets of the partition.
-async fn bounds(story: &Story) -> Result<[Option<Offset>; 2]> {
-    let admin = Admin::new(story.cluster.clone());
+async fn bounds(fixture: &PartitionFixture) -> Result<[Option<Offset>; 2]> {
+    let admin = Admin::new(fixture.cluster.clone());
     let mut bounds = [None; 2];
-    for (bound, place) in bounds.iter_mut().zip([Place::Beginning, Place::End]) {
-        let places = BTreeMap::from([(story.partition.clone(), place)]);
+    for (bound, place) in bounds.iter_mut().zip([OffsetSpec::Beginning, OffsetSpec::End]) {
+        let places = BTreeMap::from([(fixture.partition.clone(), place)]);
         let found = admin.list_offsets(&places, Isolation::ReadUncommitted).await?;
-        *bound = found[&story.partition].offset;
+        *bound = found[&fixture.partition].offset;
     }
     Ok(bounds)
 }
 
 /// Kills a follower and writes more records. Returns that follower, the leader and the other
 /// follower.
-async fn leave_one_behind(story: &mut Story) -> Result<[Machine; 3]> {
-    let world = story.world.clone();
-    let leader = world.leader(&story.partition).await?;
-    let mut followers = world.followers(&story.partition).await?;
-    let behind = followers.remove(thread_rng().gen_range(0..followers.len()));
-    behind.kill();
-    world.until_in_sync(&story.partition, 2).await?;
-    story.write(50).await?;
-    Ok([behind, leader, followers.remove(0)])
+async fn make_one_replica_lag(fixture: &mut PartitionFixture) -> Result<[Machine; 3]> {
+    let world = fixture.world.clone();
+    let leader = world.leader(&fixture.partition).await?;
+    let mut followers = world.followers(&fixture.partition).await?;
+    let lagging = followers.remove(thread_rng().gen_range(0..followers.len()));
+    lagging.kill();
+    world.wait_for_isr_size(&fixture.partition, 2).await?;
+    fixture.write(50).await?;
+    Ok([lagging, leader, followers.remove(0)])
 }
 
 /// Starts an out-of-sync replica and has it elected.
-async fn let_lead_uncleanly(story: &Story, heir: &Machine) -> Result<()> {
-    heir.start();
-    heir.until_it_serves().await?;
-    ask_for_an_unclean_election(&story.world, &story.partition).await?;
-    story.world.until_leads(&story.partition, heir).await
+async fn start_and_elect_uncleanly(fixture: &PartitionFixture, successor: &Machine) -> Result<()> {
+    successor.start();
+    successor.wait_until_serving().await?;
+    request_unclean_election(&fixture.world, &fixture.partition).await?;
+    fixture.world.wait_for_leadership(&fixture.partition, successor).await
 }
 
 /// Requests an unclean election, and retries until it succeeds.
-pub(super) async fn ask_for_an_unclean_election(world: &World, of: &TopicPartition) -> Result<()> {
+pub(super) async fn request_unclean_election(
+    world: &World,
+    partition: &TopicPartition,
+) -> Result<()> {
     let admin = Admin::new(world.client().await?);
-    let deadline = Instant::now() + PATIENCE;
-    world.observer.unclean_election_requested(&of.topic);
+    let deadline = Instant::now() + TIMEOUT;
+    world.observer.unclean_election_requested(&partition.topic);
     loop {
         // The election fails until the controller has fenced the stopped brokers.
-        let answered =
-            admin.elect_leaders(Election::Unclean, Some(std::slice::from_ref(of))).await?;
-        let Some(Err(error)) = answered.get(of) else { return Ok(()) };
+        let result =
+            admin.elect_leaders(Election::Unclean, Some(std::slice::from_ref(partition))).await?;
+        let Some(Err(error)) = result.get(partition) else { return Ok(()) };
         ensure!(Instant::now() < deadline, "unclean election failed: {error}");
         sleep(Duration::from_millis(200)).await;
     }

@@ -8,7 +8,7 @@ use madsim::rand::{Rng, thread_rng};
 use metadata::{MetadataVersion, record::FenceReason};
 use protocol::{BrokerId, ErrorCode};
 
-use super::story::{Story, moments};
+use super::partition_fixture::{PartitionFixture, sleep_up_to};
 use crate::{workload::Flush, world::World};
 
 const LOWER: MetadataVersion = MetadataVersion::MIN;
@@ -18,59 +18,62 @@ const HIGHER: MetadataVersion = MetadataVersion::LATEST;
 /// stays available, the metadata holds only fields that its level supports, and a safe downgrade
 /// that would lose metadata is rejected.
 pub(super) async fn metadata_version_upgrade_and_downgrade(world: World) -> Result<()> {
-    let mut story = Story::begin(world.clone(), Flush::Sometime).await?;
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     for level in [LOWER, HIGHER, LOWER] {
-        finalise(&story, level).await.context("updating metadata.version")?;
-        world.until_everybody_knows().await?;
+        finalise(&fixture, level).await.context("updating metadata.version")?;
+        world.wait_for_metadata_propagation().await?;
         let is_finalised = world.cast.image().metadata_version() == level;
         ensure!(is_finalised, "the update to level {level} succeeded but is not finalised");
-        restart_one_by_one(&mut story, level).await?;
+        rolling_restart(&mut fixture, level).await?;
     }
-    story.expect_what_was_promised().await
+    fixture.expect_acked_records().await
 }
 
-async fn restart_one_by_one(story: &mut Story, level: MetadataVersion) -> Result<()> {
-    let world = story.world.clone();
+async fn rolling_restart(fixture: &mut PartitionFixture, level: MetadataVersion) -> Result<()> {
+    let world = fixture.world.clone();
     for machine in world.machines() {
-        story.write(10).await?;
+        fixture.write(10).await?;
         if thread_rng().gen_bool(0.3) {
             machine.kill();
         } else {
             machine.stop().await?;
         }
-        let is_out = || world.cast.registration_in_service(machine.id()).is_none();
-        world.until("the broker to be fenced", is_out).await?;
-        world.until_in_sync(&story.partition, 2).await?;
-        story.write(10).await?;
-        let is_said = reason_of(&world, machine.id()) != FenceReason::default();
-        ensure!(is_said == (level == HIGHER), "at level {level}, fence reason recorded: {is_said}");
+        let is_fenced = || world.cast.active_broker_epoch(machine.id()).is_none();
+        world.wait_for("the broker to be fenced", is_fenced).await?;
+        world.wait_for_isr_size(&fixture.partition, 2).await?;
+        fixture.write(10).await?;
+        let has_reason = fence_reason(&world, machine.id()) != FenceReason::default();
+        ensure!(
+            has_reason == (level == HIGHER),
+            "at level {level}, fence reason recorded: {has_reason}"
+        );
         if level == HIGHER {
             // The lower level cannot represent this broker's fence reason.
-            let refused = finalise(story, LOWER).await;
-            let code = refused.as_ref().err().and_then(Error::code);
-            let is_refused = code == Some(ErrorCode::InvalidUpdateVersion);
-            ensure!(is_refused, "expected a lossy downgrade to be rejected, got {refused:?}");
+            let result = finalise(fixture, LOWER).await;
+            let code = result.as_ref().err().and_then(Error::code);
+            let is_rejected = code == Some(ErrorCode::InvalidUpdateVersion);
+            ensure!(is_rejected, "expected a lossy downgrade to be rejected, got {result:?}");
         }
-        moments(500).await;
+        sleep_up_to(500).await;
         machine.start();
-        machine.until_it_serves().await?;
-        world.until_in_sync(&story.partition, 3).await?;
+        machine.wait_until_serving().await?;
+        world.wait_for_isr_size(&fixture.partition, 3).await?;
     }
     Ok(())
 }
 
 /// Sends UpdateFeatures with an upgrade or a safe downgrade.
-async fn finalise(story: &Story, level: MetadataVersion) -> Result<(), Error> {
+async fn finalise(fixture: &PartitionFixture, level: MetadataVersion) -> Result<(), Error> {
     let number = level.level();
     let level = match level {
         LOWER => NewLevel::SafeDowngrade(number),
         _ => NewLevel::Upgrade(number),
     };
     let levels = BTreeMap::from([(MetadataVersion::FEATURE.to_owned(), level)]);
-    Admin::new(story.cluster.clone()).update_features(&levels, false).await
+    Admin::new(fixture.cluster.clone()).update_features(&levels, false).await
 }
 
-fn reason_of(world: &World, broker: BrokerId) -> FenceReason {
+fn fence_reason(world: &World, broker: BrokerId) -> FenceReason {
     let image = world.cast.image();
     image.brokers().get(broker).map(|broker| broker.fence_reason).unwrap_or_default()
 }

@@ -6,7 +6,7 @@ use rand::{RngExt, rngs::StdRng};
 
 /// Flips a bit in, truncates or deletes the write-ahead log, or deletes or truncates the tables or the manifest. The log
 /// must end in a synced write, and the tables must hold the writes before it.
-pub(super) fn strike(directory: &Path, rng: &mut StdRng) -> io::Result<()> {
+pub(super) fn inject(directory: &Path, rng: &mut StdRng) -> io::Result<()> {
     let (kind, how) = (rng.random_range(0..3), rng.random_range(0..3));
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();

@@ -101,17 +101,17 @@ fn closing_syncs_nothing() {
 #[test]
 fn handle_from_before_a_crash_rejects_all_operations() {
     let stores = stores(1);
-    let dead = open(&stores);
-    put(&*dead, "a", Durability::Synced);
+    let stale = open(&stores);
+    put(&*stale, "a", Durability::Synced);
     stores.crash_process();
     let check = || {
-        assert!(dead.get(b"a").is_err());
-        assert!(dead.scan(b"a".as_slice()..b"z", Order::Ascending, 1).is_err());
-        assert!(dead.write(Batch::new(), Durability::Synced).is_err());
+        assert!(stale.get(b"a").is_err());
+        assert!(stale.scan(b"a".as_slice()..b"z", Order::Ascending, 1).is_err());
+        assert!(stale.write(Batch::new(), Durability::Synced).is_err());
     };
     check();
-    let living = open(&stores);
+    let current = open(&stores);
     check();
-    drop(dead);
-    assert_eq!(keys(&*living), ["a"], "dropping the stale handle closed the new one");
+    drop(stale);
+    assert_eq!(keys(&*current), ["a"], "dropping the stale handle closed the new one");
 }

@@ -18,8 +18,11 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{Curtain, Flush, consume::read_log, sender::Sender, small_topic};
-use crate::{history::Pledge, world::World};
+use super::{Flush, StopSignal, consume::read_log, sender::Sender, small_topic};
+use crate::{history::DurabilityGuarantee, world::World};
+
+#[allow(deprecated)]
+pub use crate::deprecated::workload_churn::*;
 
 const NAME: &str = "phoenix";
 
@@ -28,7 +31,7 @@ const SETTLE_TIME_MAX: Duration = Duration::from_secs(150);
 
 /// The contents of the topic at the end of the run.
 #[derive(Debug)]
-pub struct Ashes {
+pub struct FinalTopic {
     /// The generation of the final topic, counted from 1.
     pub generation: u64,
     /// The generation named by each of its records.
@@ -37,20 +40,20 @@ pub struct Ashes {
 
 /// The running workload.
 #[derive(Debug)]
-pub struct Churning(JoinHandle<Result<Ashes>>);
+pub struct TopicChurn(JoinHandle<Result<FinalTopic>>);
 
-impl Churning {
+impl TopicChurn {
     /// Starts the workload, which runs until `stop` is signalled.
     #[must_use]
-    pub fn start(world: &World, curtain: &Curtain) -> Self {
-        Self(tokio::spawn(churn(world.clone(), curtain.clone())))
+    pub fn start(world: &World, stop: &StopSignal) -> Self {
+        Self(tokio::spawn(churn(world.clone(), stop.clone())))
     }
 
     /// Waits for the workload to end after the stop signal.
     ///
     /// # Errors
     /// The workload fails or does not end in time.
-    pub async fn finish(self) -> Result<Ashes> {
+    pub async fn finish(self) -> Result<FinalTopic> {
         let ended = timeout(SETTLE_TIME_MAX, self.0);
         ended
             .await
@@ -59,16 +62,16 @@ impl Churning {
     }
 }
 
-impl Ashes {
+impl FinalTopic {
     /// Checks that the topic holds no record of an earlier generation.
     ///
     /// # Errors
     /// A record of a deleted topic has reappeared.
     pub fn check(&self) -> Result<()> {
-        for meant_for in &self.found {
+        for record_generation in &self.found {
             ensure!(
-                *meant_for == self.generation,
-                "generation {} of topic {NAME} holds a record of generation {meant_for}",
+                *record_generation == self.generation,
+                "generation {} of topic {NAME} holds a record of generation {record_generation}",
                 self.generation
             );
         }
@@ -76,14 +79,14 @@ impl Ashes {
     }
 }
 
-async fn churn(world: World, curtain: Curtain) -> Result<Ashes> {
+async fn churn(world: World, stop: StopSignal) -> Result<FinalTopic> {
     let cluster = world.client().await?;
     let (admin, name) = (Admin::new(cluster.clone()), TopicName::from(NAME));
     let mut generation = 0;
     let mut number = 0;
     let mut ids = BTreeSet::new();
     let mut present = None;
-    while !curtain.has_fallen() || present.is_none() {
+    while !stop.is_stopped() || present.is_none() {
         // A broker with stale metadata may still return an earlier topic id.
         if present.is_none()
             && let Some(id) = create(&admin).await.filter(|id| ids.insert(*id))
@@ -91,18 +94,18 @@ async fn churn(world: World, curtain: Curtain) -> Result<Ashes> {
             generation += 1;
             present = Some(id);
             if generation > 1 {
-                world.history.recreated(&name);
+                world.history.mark_recreated(&name);
             }
             // `min.insync.replicas` is sometimes 1, so no record is guaranteed to survive.
-            world.history.pledge(&name, Pledge::Nothing);
+            world.history.set_guarantee(&name, DurabilityGuarantee::Nothing);
             world.trace.note(format_args!("created generation {generation} of topic {NAME}"));
         }
         if let Some(id) = present {
             write_some(&world, &cluster, generation, &mut number).await;
-            if !curtain.has_fallen() && thread_rng().gen_bool(0.5) {
-                change_minimum(&admin).await;
-            } else if !curtain.has_fallen() {
-                until_deleted(&admin, id).await;
+            if !stop.is_stopped() && thread_rng().gen_bool(0.5) {
+                change_min_isr(&admin).await;
+            } else if !stop.is_stopped() {
+                delete_until_confirmed(&admin, id).await;
                 present = None;
             }
         }
@@ -110,7 +113,7 @@ async fn churn(world: World, curtain: Curtain) -> Result<Ashes> {
     }
     let log = read_log(&world.history, &cluster, &only_partition()).await?;
     let found = log.iter().filter_map(|record| generation_of(record.value.as_deref()?)).collect();
-    Ok(Ashes { generation, found })
+    Ok(FinalTopic { generation, found })
 }
 
 fn only_partition() -> TopicPartition {
@@ -140,10 +143,10 @@ async fn create(admin: &Admin) -> Option<TopicId> {
 ///
 /// The request uses the topic id (KIP-516). A broker may still forward it after the client has
 /// retried elsewhere, and by then the name could refer to the next generation.
-async fn until_deleted(admin: &Admin, id: TopicId) {
+async fn delete_until_confirmed(admin: &Admin, id: TopicId) {
     loop {
-        let answered = admin.delete_topics_by_id(&[id]).await;
-        match answered.map(|mut results| results.remove(&id)) {
+        let result = admin.delete_topics_by_id(&[id]).await;
+        match result.map(|mut results| results.remove(&id)) {
             Ok(Some(Ok(()))) => return,
             Ok(Some(Err(error))) if error.code() == Some(ErrorCode::UnknownTopicId) => return,
             _ => pause().await,
@@ -155,12 +158,12 @@ async fn pause() {
     sleep(Duration::from_millis(thread_rng().gen_range(50..3_000))).await;
 }
 
-async fn change_minimum(admin: &Admin) {
-    let minimum = thread_rng().gen_range(1..4).to_string();
-    let change = ConfigChange::set("min.insync.replicas", minimum);
+async fn change_min_isr(admin: &Admin) {
+    let min_isr = thread_rng().gen_range(1..4).to_string();
+    let change = ConfigChange::set("min.insync.replicas", min_isr);
     let resource = ConfigResource::Topic(TopicName::from(NAME));
     // No check depends on the result.
-    let _answer =
+    let _result =
         admin.incremental_alter_configs(&BTreeMap::from([(resource, vec![change])]), false).await;
 }
 
@@ -185,6 +188,6 @@ async fn write_some(world: &World, cluster: &Cluster, generation: u64, number: &
     // Wait for every result before the topic is deleted, so that no record arrives late.
     for sending in waiting {
         // The history records the result.
-        let _answered = sending.delivery().await;
+        let _result = sending.delivery().await;
     }
 }

@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
 use client::{
-    Admin, Cluster, Consumer, ConsumerOptions, ConsumerRecord, Isolation, OffsetReset, Place,
-    offsets::Found,
+    Admin, Cluster, Consumer, ConsumerOptions, ConsumerRecord, Isolation, OffsetReset, OffsetSpec,
+    offsets::ListedOffset,
 };
 use madsim::rand::{Rng, thread_rng};
 use protocol::{Offset, Timestamp, TopicPartition};
@@ -14,11 +14,14 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::Curtain;
+use super::StopSignal;
 use crate::{
-    history::{Act, History, Kind, ProcessId, Reason},
+    history::{ClientAction, History, Kind, ProcessId, Reason},
     world::World,
 };
+
+#[allow(deprecated)]
+pub use crate::deprecated::workload_consume::*;
 
 /// The timeout of one poll.
 const POLL_TIME_MAX: Duration = Duration::from_millis(300);
@@ -35,7 +38,7 @@ pub struct Reads {
     /// The records, in the order of delivery.
     pub records: Vec<ConsumerRecord>,
     /// Records delivered at an unexpected offset.
-    pub surprises: Vec<Surprise>,
+    pub surprises: Vec<UnexpectedRecord>,
     /// Records delivered from paused partitions.
     pub while_paused: Vec<(TopicPartition, Offset)>,
     /// The first record after each seek by timestamp.
@@ -46,7 +49,7 @@ pub struct Reads {
 
 /// A record delivered at an unexpected offset.
 #[derive(Debug)]
-pub struct Surprise {
+pub struct UnexpectedRecord {
     /// The record's partition.
     pub partition: TopicPartition,
     /// The record's offset.
@@ -79,7 +82,7 @@ impl Expected {
 
 /// A consumer's access pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Manner {
+pub enum ReadPattern {
     /// Reads sequentially from the beginning.
     Straight,
     /// Seeks to a random position now and then.
@@ -88,28 +91,28 @@ pub enum Manner {
 
 /// A running consumer.
 #[derive(Debug)]
-pub struct Consuming(JoinHandle<Result<Reader>>);
+pub struct ConsumerWorkload(JoinHandle<Result<Reader>>);
 
-impl Consuming {
+impl ConsumerWorkload {
     /// Starts a consumer of these partitions, which runs until `stop` is signalled.
     #[must_use]
     pub fn start(
         world: &World,
         partitions: &[TopicPartition],
-        manner: Manner,
+        pattern: ReadPattern,
         options: ConsumerOptions,
-        curtain: &Curtain,
+        stop: &StopSignal,
     ) -> Self {
-        let (world, partitions, curtain) = (world.clone(), partitions.to_vec(), curtain.clone());
+        let (world, partitions, stop) = (world.clone(), partitions.to_vec(), stop.clone());
         Self(tokio::spawn(async move {
             let mut reader = Reader::new(world, partitions, options).await?;
-            while !curtain.has_fallen() {
+            while !stop.is_stopped() {
                 reader.read_some().await;
                 if thread_rng().gen_bool(0.05) {
                     reader.pause_or_resume()?;
                 }
-                if manner == Manner::Wandering && thread_rng().gen_bool(0.05) {
-                    reader.go_elsewhere()?;
+                if pattern == ReadPattern::Wandering && thread_rng().gen_bool(0.05) {
+                    reader.seek_randomly()?;
                 }
             }
             Ok(reader)
@@ -128,7 +131,7 @@ impl Consuming {
     ///
     /// # Errors
     /// The consumer fails, or does not reach `ends` in time.
-    pub async fn finish_at_the_end(self, ends: &BTreeMap<TopicPartition, Offset>) -> Result<Reads> {
+    pub async fn finish_at(self, ends: &BTreeMap<TopicPartition, Offset>) -> Result<Reads> {
         let mut reader = self.reader().await?;
         reader.consumer.resume(&reader.partitions)?;
         let reading = timeout(CATCH_UP_TIME_MAX, async {
@@ -136,8 +139,8 @@ impl Consuming {
                 reader.read_some().await;
             }
         });
-        let is_there = reading.await.is_ok();
-        ensure!(is_there, "a consumer is stuck at {:?}, before {ends:?}", reader.expected);
+        let has_caught_up = reading.await.is_ok();
+        ensure!(has_caught_up, "a consumer is stuck at {:?}, before {ends:?}", reader.expected);
         Ok(reader.reads)
     }
 
@@ -175,36 +178,43 @@ impl Reader {
         let seen = BTreeMap::new();
         let (process, reads) = (world.history.new_process(), Reads::default());
         let mut reader = Self { world, partitions, consumer, expected, seen, reads, process };
-        reader.note_assignment(true);
+        reader.record_assignment(true);
         Ok(reader)
     }
 
     /// Continues as a new process in the history, because order is not required across a seek.
-    fn note_assignment(&mut self, from_the_beginning: bool) {
+    fn record_assignment(&mut self, from_the_beginning: bool) {
         let history = &self.world.history;
         self.process = history.new_process();
         let partitions = self.partitions.clone();
-        history.note_done(self.process, Act::Assign { partitions, from_the_beginning });
+        history.record_completed(
+            self.process,
+            ClientAction::Assign { partitions, from_the_beginning },
+        );
     }
 
     async fn read_some(&mut self) {
         let history = self.world.history.clone();
-        history.note(self.process, Kind::Invoke, Act::Poll { records: Vec::new() });
+        history.record(self.process, Kind::Invoke, ClientAction::Poll { records: Vec::new() });
         match self.consumer.poll(POLL_TIME_MAX).await {
             Err(error) => {
                 self.world.trace.note(format_args!("reader: {error}"));
                 let reason = Reason::of(&error);
-                history.note(self.process, Kind::Fail(reason), Act::Poll { records: Vec::new() });
+                history.record(
+                    self.process,
+                    Kind::Fail(reason),
+                    ClientAction::Poll { records: Vec::new() },
+                );
                 self.reads.errors.push(error);
             }
             Ok(records) => {
-                history.note(self.process, Kind::Ok, polled(&records));
-                records.into_iter().for_each(|record| self.note(record));
+                history.record(self.process, Kind::Ok, polled(&records));
+                records.into_iter().for_each(|record| self.check_and_record(record));
             }
         }
     }
 
-    fn note(&mut self, record: ConsumerRecord) {
+    fn check_and_record(&mut self, record: ConsumerRecord) {
         let (partition, offset) = (&record.partition, record.offset);
         if self.consumer.paused().any(|paused| paused == partition) {
             self.reads.while_paused.push((partition.clone(), offset));
@@ -216,7 +226,11 @@ impl Reader {
             self.reads.found_by_time.push((time, partition.clone(), offset));
         }
         if !expected.allows(offset) {
-            self.reads.surprises.push(Surprise { partition: partition.clone(), offset, expected });
+            self.reads.surprises.push(UnexpectedRecord {
+                partition: partition.clone(),
+                offset,
+                expected,
+            });
         }
         let seen = self.seen.entry(partition.clone()).or_insert(Offset(0));
         *seen = offset.plus(1).max(*seen);
@@ -235,8 +249,8 @@ impl Reader {
         Ok(())
     }
 
-    fn go_elsewhere(&mut self) -> Result<()> {
-        self.note_assignment(false);
+    fn seek_randomly(&mut self) -> Result<()> {
+        self.record_assignment(false);
         let mut rng = thread_rng();
         let partition = self.partitions[rng.gen_range(0..self.partitions.len())].clone();
         let seen = self.seen.get(&partition).copied().unwrap_or(Offset(0));
@@ -244,18 +258,20 @@ impl Reader {
         let records: Vec<&ConsumerRecord> = records.collect();
         let some = (!records.is_empty()).then(|| records[rng.gen_range(0..records.len())]);
         let (place, expected) = match (rng.gen_range(0..6), some) {
-            (0, _) => (Place::Beginning, Expected::Exactly(Offset(0))),
-            (1, _) => (Place::End, Expected::AtLeast(seen)),
-            (2, Some(record)) => (Place::Time(record.timestamp), Expected::Since(record.timestamp)),
+            (0, _) => (OffsetSpec::Beginning, Expected::Exactly(Offset(0))),
+            (1, _) => (OffsetSpec::End, Expected::AtLeast(seen)),
+            (2, Some(record)) => {
+                (OffsetSpec::Time(record.timestamp), Expected::Since(record.timestamp))
+            }
             (3, Some(record)) => {
                 let next = record.offset.plus(1);
-                self.consumer.seek_behind(&partition, next, record.leader_epoch)?;
+                self.consumer.seek_with_epoch(&partition, next, record.leader_epoch)?;
                 self.expected.insert(partition, Expected::Exactly(next));
                 return Ok(());
             }
             _ => {
                 let offset = Offset(rng.gen_range(0..=seen.0));
-                (Place::At(offset), Expected::Exactly(offset))
+                (OffsetSpec::At(offset), Expected::Exactly(offset))
             }
         };
         self.world.trace.note(format_args!(
@@ -285,9 +301,9 @@ pub async fn ends(
     cluster: &Cluster,
     partitions: &[TopicPartition],
 ) -> Result<BTreeMap<TopicPartition, Offset>> {
-    let ends = partitions.iter().map(|partition| (partition.clone(), Place::End)).collect();
+    let ends = partitions.iter().map(|partition| (partition.clone(), OffsetSpec::End)).collect();
     let ends = Admin::new(cluster.clone()).list_offsets(&ends, Isolation::ReadUncommitted).await?;
-    let end = |(partition, found): (TopicPartition, Found)| {
+    let end = |(partition, found): (TopicPartition, ListedOffset)| {
         Ok((partition, found.offset.context("ListOffsets returned no offset")?))
     };
     ends.into_iter().map(end).collect()
@@ -305,10 +321,11 @@ pub async fn read_everything(
     partitions: &[TopicPartition],
 ) -> Result<Logs> {
     let process = history.new_process();
-    let assign = Act::Assign { partitions: partitions.to_vec(), from_the_beginning: true };
-    history.note_done(process, assign);
-    let logs = read_all(cluster, partitions, |kind, act| history.note(process, kind, act)).await?;
-    history.read_to_the_end(partitions);
+    let assign = ClientAction::Assign { partitions: partitions.to_vec(), from_the_beginning: true };
+    history.record_completed(process, assign);
+    let logs =
+        read_all(cluster, partitions, |kind, act| history.record(process, kind, act)).await?;
+    history.mark_read_to_end(partitions);
     Ok(logs)
 }
 
@@ -330,7 +347,7 @@ pub async fn read_log(
 ///
 /// # Errors
 /// A request fails, or reading takes too long.
-pub async fn read_unnoted(
+pub async fn read_without_history(
     cluster: &Cluster,
     partition: &TopicPartition,
 ) -> Result<Vec<ConsumerRecord>> {
@@ -347,12 +364,12 @@ pub async fn read_unnoted(
 async fn read_all(
     cluster: &Cluster,
     partitions: &[TopicPartition],
-    note: impl Fn(Kind, Act),
+    note: impl Fn(Kind, ClientAction),
 ) -> Result<Logs> {
     let reading = async {
-        note(Kind::Invoke, Act::AskEnds { ends: BTreeMap::new() });
+        note(Kind::Invoke, ClientAction::AskEnds { ends: BTreeMap::new() });
         let ends = ends(cluster, partitions).await?;
-        note(Kind::Ok, Act::AskEnds { ends: ends.clone() });
+        note(Kind::Ok, ClientAction::AskEnds { ends: ends.clone() });
         let mut logs = Logs::new();
         for (partition, end) in ends {
             let log = read_partition(cluster, &partition, end, &note).await;
@@ -368,7 +385,7 @@ async fn read_partition(
     cluster: &Cluster,
     partition: &TopicPartition,
     end: Offset,
-    note: &impl Fn(Kind, Act),
+    note: &impl Fn(Kind, ClientAction),
 ) -> Result<Vec<ConsumerRecord>> {
     let records = read_up_to(cluster, partition, end, note).await?;
     match records.last() {
@@ -384,29 +401,29 @@ async fn read_up_to(
     cluster: &Cluster,
     partition: &TopicPartition,
     end: Offset,
-    note: &impl Fn(Kind, Act),
+    note: &impl Fn(Kind, ClientAction),
 ) -> Result<Vec<ConsumerRecord>> {
     let options = ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::default() };
     let mut consumer = Consumer::new(cluster.clone(), options);
     consumer.assign([partition.clone()]);
-    consumer.seek(partition, Place::At(Offset(0)))?;
+    consumer.seek(partition, OffsetSpec::At(Offset(0)))?;
     let mut records: Vec<ConsumerRecord> = Vec::new();
     let deadline = Instant::now() + READ_TIME_MAX;
     while records.last().map_or(Offset(0), |last| last.offset.plus(1)) < end {
         ensure!(Instant::now() < deadline, "timed out after reading {} records", records.len());
-        note(Kind::Invoke, Act::Poll { records: Vec::new() });
-        let given = consumer.poll(POLL_TIME_MAX).await?;
-        note(Kind::Ok, polled(&given));
-        records.extend(given);
+        note(Kind::Invoke, ClientAction::Poll { records: Vec::new() });
+        let batch = consumer.poll(POLL_TIME_MAX).await?;
+        note(Kind::Ok, polled(&batch));
+        records.extend(batch);
     }
     Ok(records)
 }
 
 /// Converts the records of a poll into an operation of the history.
-pub(super) fn polled(records: &[ConsumerRecord]) -> Act {
+pub(super) fn polled(records: &[ConsumerRecord]) -> ClientAction {
     let read = |record: &ConsumerRecord| {
         let value = record.value.clone().unwrap_or_default();
         (record.partition.clone(), record.offset, value)
     };
-    Act::Poll { records: records.iter().map(read).collect() }
+    ClientAction::Poll { records: records.iter().map(read).collect() }
 }

@@ -16,7 +16,10 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{Curtain, Flush, consume::read_unnoted, create, small_topic};
+use super::{Flush, StopSignal, consume::read_without_history, create, small_topic};
+
+#[allow(deprecated)]
+pub use crate::deprecated::workload_latest::*;
 
 const NAME: &str = "prices";
 
@@ -24,7 +27,7 @@ const NAME: &str = "prices";
 const KEYS: u32 = 500;
 
 /// The delivery timeout. A value that times out is in doubt, and the workload moves on.
-const PATIENCE: Duration = Duration::from_millis(500);
+const DELIVERY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The time limit for finishing once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(20);
@@ -43,21 +46,21 @@ pub type Values = BTreeMap<u32, Latest>;
 
 /// The running workload.
 #[derive(Debug)]
-pub struct Keeping(JoinHandle<Values>);
+pub struct CompactedTopicWriter(JoinHandle<Values>);
 
-impl Keeping {
+impl CompactedTopicWriter {
     /// Creates the topic, and writes to it until `stop` is signalled. `flush` must be the policy
     /// under which acknowledged records survive the injected faults.
     ///
     /// # Errors
     /// The topic could not be created.
-    pub async fn start(cluster: &Cluster, flush: Flush, curtain: &Curtain) -> Result<Self> {
+    pub async fn start(cluster: &Cluster, flush: Flush, stop: &StopSignal) -> Result<Self> {
         let topic = small_topic(NAME, 1, flush)
             .config("cleanup.policy", "compact")
             .config("internal.segment.bytes", "2000")
             .config("min.cleanable.dirty.ratio", "0.01");
         create(cluster, topic).await?;
-        Ok(Self(tokio::spawn(keep(cluster.clone(), curtain.clone()))))
+        Ok(Self(tokio::spawn(write(cluster.clone(), stop.clone()))))
     }
 
     /// Waits for the workload to end after the stop signal. Returns the writes, and each key's
@@ -72,46 +75,46 @@ impl Keeping {
             .context("timed out waiting for the compacted topic's writer")?
             .context("cancelled")?;
         let at = TopicPartition { topic: TopicName::from(NAME), partition: PartitionIndex(0) };
-        let mut there = BTreeMap::<u32, Vec<u64>>::new();
-        for record in read_unnoted(cluster, &at).await? {
+        let mut present = BTreeMap::<u32, Vec<u64>>::new();
+        for record in read_without_history(cluster, &at).await? {
             let number = |bytes: Option<Bytes>| {
                 std::str::from_utf8(&bytes.unwrap_or_default()).ok()?.parse::<u64>().ok()
             };
             let (key, value) = (number(record.key), number(record.value));
             let key = key.and_then(|key| u32::try_from(key).ok()).context("malformed key")?;
-            there.entry(key).or_default().push(value.context("malformed value")?);
+            present.entry(key).or_default().push(value.context("malformed value")?);
         }
-        Ok((values, there))
+        Ok((values, present))
     }
 }
 
-async fn keep(cluster: Cluster, curtain: Curtain) -> Values {
+async fn write(cluster: Cluster, stop: StopSignal) -> Values {
     let producer = |acks| {
         let options = ProducerOptions {
             acks,
             idempotence: acks == Acks::All,
-            delivery_timeout: PATIENCE,
-            block_max: PATIENCE,
-            ack_timeout: PATIENCE,
+            delivery_timeout: DELIVERY_TIMEOUT,
+            block_max: DELIVERY_TIMEOUT,
+            ack_timeout: DELIVERY_TIMEOUT,
             ..ProducerOptions::default()
         };
         Producer::new(cluster.clone(), options)
     };
-    let (careful, careless) = (producer(Acks::All), producer(Acks::Leader));
+    let (acks_all, acks_1) = (producer(Acks::All), producer(Acks::Leader));
     let mut values = Values::new();
     let mut number = 0_u64;
-    while !curtain.has_fallen() {
+    while !stop.is_stopped() {
         number += 1;
         let key = thread_rng().gen_range(0..KEYS);
         let latest = values.entry(key).or_default();
         let record = ProducerRecord::new(NAME, Bytes::from(number.to_string()));
         let record = record.with_key(key.to_string());
-        if thread_rng().gen_bool(0.2) && careful.send(record.clone()).await.is_ok() {
+        if thread_rng().gen_bool(0.2) && acks_all.send(record.clone()).await.is_ok() {
             latest.acknowledged = Some(number);
         } else {
             // After a failed acks=all send this is a second copy, and either may arrive late.
             latest.in_doubt.insert(number);
-            let _answer = careless.send(record).await;
+            let _result = acks_1.send(record).await;
         }
         sleep(Duration::from_millis(thread_rng().gen_range(1..40))).await;
     }

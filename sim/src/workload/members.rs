@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use client::{
     Admin, Cluster, ConsumerOptions, ConsumerRecord, GroupConsumer, GroupOptions, GroupProtocol,
-    OffsetReset, Offsets, Rebalance, RebalanceListener, Told,
+    ListenerFuture, OffsetReset, Offsets, Rebalance, RebalanceListener,
     assignor::{Assignor, CooperativeSticky, Range, RoundRobin, Sticky},
 };
 use futures_util::future::ready;
@@ -24,11 +24,14 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::{Curtain, commit_first, witness::Witness};
+use super::{StopSignal, commit_first, poll_recorder::PollRecorder};
 use crate::{trace::now, world::World};
 
+#[allow(deprecated)]
+pub use crate::deprecated::workload_members::*;
+
 /// The members' session timeout.
-const SESSION: Duration = Duration::from_secs(3);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The members' `max.poll.interval.ms`.
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(4);
@@ -48,14 +51,14 @@ pub struct Group {
     /// The group id.
     pub name: &'static str,
     /// The rebalance protocol of its members.
-    pub sharing: Sharing,
+    pub sharing: RebalanceProtocol,
     /// The number of member slots.
     pub seats: u32,
 }
 
 /// A group's rebalance protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sharing {
+pub enum RebalanceProtocol {
     /// The classic protocol with eager rebalancing: members revoke all partitions first.
     Eager,
     /// The classic protocol with cooperative rebalancing (KIP-429).
@@ -67,26 +70,26 @@ pub enum Sharing {
     Changing,
 }
 
-impl Sharing {
+impl RebalanceProtocol {
     /// Configures a new member for this protocol.
     #[must_use]
-    pub fn options(self, others: GroupOptions) -> GroupOptions {
+    pub fn options(self, base: GroupOptions) -> GroupOptions {
         match self {
             Self::Eager => {
                 // The coordinator picks the assignor by vote, so it changes with the membership.
                 let mut assignors: Vec<Arc<dyn Assignor>> =
                     vec![Arc::new(Range), Arc::new(RoundRobin), Arc::new(Sticky)];
                 assignors.shuffle(&mut thread_rng());
-                GroupOptions { assignors, ..others }
+                GroupOptions { assignors, ..base }
             }
             Self::Cooperative => {
-                GroupOptions { assignors: vec![Arc::new(CooperativeSticky)], ..others }
+                GroupOptions { assignors: vec![Arc::new(CooperativeSticky)], ..base }
             }
             Self::Assigned => {
-                GroupOptions { protocol: GroupProtocol::Consumer { assignor: None }, ..others }
+                GroupOptions { protocol: GroupProtocol::Consumer { assignor: None }, ..base }
             }
-            Self::Changing if thread_rng().gen_bool(0.5) => Self::Assigned.options(others),
-            Self::Changing => Self::Cooperative.options(others),
+            Self::Changing if thread_rng().gen_bool(0.5) => Self::Assigned.options(base),
+            Self::Changing => Self::Cooperative.options(base),
         }
     }
 }
@@ -103,12 +106,12 @@ pub struct Event {
     /// The member.
     pub consumer: ConsumerId,
     /// The kind of event and its data.
-    pub news: News,
+    pub news: EventKind,
 }
 
 /// The kinds of events that a member observes.
 #[derive(Clone, Debug)]
-pub enum News {
+pub enum EventKind {
     /// The consumer started.
     Began {
         /// The instance number of a static member.
@@ -145,15 +148,15 @@ pub enum News {
 }
 
 /// The events of a group's members, in order.
-pub type Diary = Vec<Event>;
+pub type EventLog = Vec<Event>;
 
 /// The results of one group.
 #[derive(Debug)]
-pub struct Record {
+pub struct GroupResult {
     /// The group's configuration.
     pub group: Group,
     /// The events of its members.
-    pub diary: Diary,
+    pub diary: EventLog,
     /// The group's committed offsets at the end of the run.
     pub committed: BTreeMap<TopicPartition, Offset>,
 }
@@ -162,23 +165,23 @@ pub struct Record {
 #[derive(Debug)]
 pub struct Members {
     /// Stops members from joining, leaving and crashing.
-    unrest: Curtain,
+    stop_churn: StopSignal,
     /// Stops members from consuming.
-    work: Curtain,
-    groups: Vec<(Group, Pages, Vec<JoinHandle<()>>)>,
+    stop_consuming: StopSignal,
+    groups: Vec<(Group, SharedEventLog, Vec<JoinHandle<()>>)>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Pages(Arc<Mutex<Diary>>);
+struct SharedEventLog(Arc<Mutex<EventLog>>);
 
-impl Pages {
-    fn note(&self, consumer: ConsumerId, news: News) {
+impl SharedEventLog {
+    fn record(&self, consumer: ConsumerId, news: EventKind) {
         let at = now();
         tracing::debug!(?at, ?consumer, ?news, "member event");
-        self.open().push(Event { at, consumer, news });
+        self.lock().push(Event { at, consumer, news });
     }
 
-    fn open(&self) -> MutexGuard<'_, Diary> {
+    fn lock(&self) -> MutexGuard<'_, EventLog> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -194,7 +197,7 @@ impl Members {
         partitions: &[TopicPartition],
         groups: &[Group],
     ) -> Result<Self> {
-        let (unrest, work) = (Curtain::default(), Curtain::default());
+        let (stop_churn, stop_consuming) = (StopSignal::default(), StopSignal::default());
         let consumers = Arc::new(Mutex::new(0));
         let mut started = Vec::new();
         for group in groups {
@@ -202,44 +205,44 @@ impl Members {
             let beginning = partitions.iter().map(|at| (at.clone(), Offset(0).into()));
             let beginning: Offsets = beginning.collect();
             commit_first(cluster, &group.name.into(), &beginning).await?;
-            let pages = Pages::default();
-            let seats = (0..group.seats).map(|number| {
-                let seat = Seat {
+            let events = SharedEventLog::default();
+            let slots = (0..group.seats).map(|number| {
+                let slot = Slot {
                     world: world.clone(),
                     group: *group,
                     instance: thread_rng().gen_bool(0.3).then_some(number),
                     commits_by_hand: thread_rng().gen_bool(0.5),
                     topic: partitions[0].topic.clone(),
-                    pages: pages.clone(),
+                    events: events.clone(),
                     consumers: Arc::clone(&consumers),
-                    unrest: unrest.clone(),
-                    work: work.clone(),
+                    stop_churn: stop_churn.clone(),
+                    stop_consuming: stop_consuming.clone(),
                 };
-                tokio::spawn(seat.run())
+                tokio::spawn(slot.run())
             });
-            let seats = seats.collect();
-            started.push((*group, pages, seats));
+            let slots = slots.collect();
+            started.push((*group, events, slots));
         }
-        Ok(Self { unrest, work, groups: started })
+        Ok(Self { stop_churn, stop_consuming, groups: started })
     }
 
     /// Stops the membership churn.
     pub fn settle(&self) {
-        self.unrest.fall();
+        self.stop_churn.stop();
     }
 
     /// Waits until every group has consumed up to `ends`.
     ///
     /// # Errors
     /// A group does not get there in time.
-    pub async fn until_they_have_read(
+    pub async fn wait_for_consumption(
         &self,
         ends: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<()> {
         let deadline = Instant::now() + CATCH_UP_TIME_MAX;
-        for (Group { name, .. }, pages, _) in &self.groups {
+        for (Group { name, .. }, events, _) in &self.groups {
             loop {
-                let missing = what_is_missing(&pages.open(), ends);
+                let missing = find_unconsumed(&events.lock(), ends);
                 let Some((partition, next)) = missing else { break };
                 ensure!(
                     Instant::now() < deadline,
@@ -256,32 +259,32 @@ impl Members {
     ///
     /// # Errors
     /// A member does not leave in time, or OffsetFetch fails.
-    pub async fn finish(self, cluster: &Cluster) -> Result<Vec<Record>> {
-        self.work.fall();
+    pub async fn finish(self, cluster: &Cluster) -> Result<Vec<GroupResult>> {
+        self.stop_consuming.stop();
         let mut records = Vec::new();
-        for (group, pages, seats) in self.groups {
-            for seat in seats {
-                let left = timeout(LEAVE_TIME_MAX * 2, seat).await;
+        for (group, events, slots) in self.groups {
+            for slot in slots {
+                let left = timeout(LEAVE_TIME_MAX * 2, slot).await;
                 left.context("timed out waiting for a member to leave")?.context("cancelled")?;
             }
             let admin = Admin::new(cluster.clone());
             let offsets = admin.list_consumer_group_offsets(&GroupId::from(group.name)).await?;
             let committed = offsets.into_iter().map(|(at, committed)| (at, committed.offset));
-            let diary = std::mem::take(&mut *pages.open());
-            records.push(Record { group, diary, committed: committed.collect() });
+            let diary = std::mem::take(&mut *events.lock());
+            records.push(GroupResult { group, diary, committed: committed.collect() });
         }
         Ok(records)
     }
 }
 
 /// Finds a partition that the group has not consumed to its end, and the offset that it reached.
-fn what_is_missing(
-    diary: &Diary,
+fn find_unconsumed(
+    diary: &EventLog,
     ends: &BTreeMap<TopicPartition, Offset>,
 ) -> Option<(TopicPartition, Offset)> {
     let mut next: BTreeMap<&TopicPartition, Offset> = BTreeMap::new();
     for event in diary {
-        if let News::Delivered { partition, offset } = &event.news {
+        if let EventKind::Delivered { partition, offset } = &event.news {
             let next = next.entry(partition).or_default();
             *next = offset.plus(1).max(*next);
         }
@@ -292,62 +295,65 @@ fn what_is_missing(
 
 /// A slot in a group, filled by one process after another.
 #[derive(Clone)]
-struct Seat {
+struct Slot {
     world: World,
     group: Group,
     /// The instance number, if the slot is a static member (KIP-345).
     instance: Option<u32>,
     commits_by_hand: bool,
     topic: TopicName,
-    pages: Pages,
+    events: SharedEventLog,
     consumers: Arc<Mutex<u32>>,
-    unrest: Curtain,
-    work: Curtain,
+    stop_churn: StopSignal,
+    stop_consuming: StopSignal,
 }
 
 /// The next thing that happens to a member's process.
 #[derive(Clone, Copy, Debug)]
-enum Fate {
+enum Disruption {
     Leaves,
     Crashes,
     /// The process is paused, possibly beyond its session timeout, and resumes.
-    Freezes,
+    Pauses,
     /// The process is paused, and a new process starts in its slot.
     IsReplaced,
 }
 
-impl Seat {
+impl Slot {
     async fn run(self) {
         loop {
             let process = self.start();
             loop {
-                self.some_time().await;
-                if self.unrest.has_fallen() {
-                    while !self.work.has_fallen() {
+                self.sleep_randomly().await;
+                if self.stop_churn.is_stopped() {
+                    while !self.stop_consuming.is_stopped() {
                         sleep(POLL_TIME_MAX).await;
                     }
                     return process.leave().await;
                 }
-                let fate = match thread_rng().gen_range(0..4) {
-                    0 => Fate::Leaves,
-                    1 => Fate::Crashes,
-                    2 => Fate::Freezes,
-                    _ => Fate::IsReplaced,
+                let disruption = match thread_rng().gen_range(0..4) {
+                    0 => Disruption::Leaves,
+                    1 => Disruption::Crashes,
+                    2 => Disruption::Pauses,
+                    _ => Disruption::IsReplaced,
                 };
                 let World { trace, .. } = &self.world;
-                trace.note(format_args!("{}: {:?} {fate:?}", self.group.name, process.consumer));
-                match fate {
-                    Fate::Leaves => process.leave().await,
-                    Fate::Crashes => process.kill(),
-                    Fate::Freezes => {
-                        process.freeze().await;
+                trace.note(format_args!(
+                    "{}: {:?} {disruption:?}",
+                    self.group.name, process.consumer
+                ));
+                match disruption {
+                    Disruption::Leaves => process.leave().await,
+                    Disruption::Crashes => process.kill(),
+                    Disruption::Pauses => {
+                        process.pause().await;
                         continue;
                     }
-                    Fate::IsReplaced => {
+                    Disruption::IsReplaced => {
                         tokio::spawn(async move {
-                            process.freeze().await;
+                            process.pause().await;
                             // Let it run as a zombie until it is fenced.
-                            sleep(SESSION).await;
+                            sleep(SESSION_TIMEOUT).await;
                             process.leave().await;
                         });
                     }
@@ -359,9 +365,9 @@ impl Seat {
     }
 
     /// Sleeps for a random time, or until the churn stops.
-    async fn some_time(&self) {
+    async fn sleep_randomly(&self) {
         let end = Instant::now() + Duration::from_millis(thread_rng().gen_range(500..15_000));
-        while Instant::now() < end && !self.unrest.has_fallen() {
+        while Instant::now() < end && !self.stop_churn.is_stopped() {
             sleep(POLL_TIME_MAX).await;
         }
     }
@@ -373,22 +379,22 @@ impl Seat {
             ConsumerId(*consumers)
         };
         let node = Handle::current().create_node().name(format!("consumer {}", consumer.0)).build();
-        let is_to_leave = Curtain::default();
-        let reading = node.spawn(self.clone().read(consumer, is_to_leave.clone()));
-        Process { consumer, node, is_to_leave, reading: Mutex::new(Some(reading)) }
+        let stop = StopSignal::default();
+        let reading = node.spawn(self.clone().consume(consumer, stop.clone()));
+        Process { consumer, node, stop, reading: Mutex::new(Some(reading)) }
     }
 
     /// The main loop of a member's process.
-    async fn read(self, consumer: ConsumerId, is_to_leave: Curtain) {
+    async fn consume(self, consumer: ConsumerId, stop: StopSignal) {
         let Ok(cluster) = self.world.client().await else { return };
         let Self { instance, commits_by_hand, .. } = self;
-        self.pages.note(consumer, News::Began { instance, commits_by_hand });
-        let witness = Witness::new(&self.world.history);
-        let mut member = GroupConsumer::new(cluster, self.options(consumer, &witness));
+        self.events.record(consumer, EventKind::Began { instance, commits_by_hand });
+        let recorder = PollRecorder::new(&self.world.history);
+        let mut member = GroupConsumer::new(cluster, self.options(consumer, &recorder));
         member.subscribe([self.topic.clone()]);
-        while !is_to_leave.has_fallen() {
-            match witness.of(member.poll(POLL_TIME_MAX)).await {
-                Ok(records) => self.work_on(consumer, &mut member, &records).await,
+        while !stop.is_stopped() {
+            match recorder.record(member.poll(POLL_TIME_MAX)).await {
+                Ok(records) => self.process_records(consumer, &mut member, &records).await,
                 Err(error) => {
                     self.world.trace.note(format_args!("{consumer:?}: {error}"));
                     if error.code() == Some(ErrorCode::FencedInstanceId) {
@@ -397,7 +403,7 @@ impl Seat {
                     }
                 }
             }
-            if !self.unrest.has_fallen() && thread_rng().gen_bool(0.002) {
+            if !self.stop_churn.is_stopped() && thread_rng().gen_bool(0.002) {
                 // Simulate processing that exceeds `max.poll.interval.ms`.
                 sleep(POLL_INTERVAL_MAX * 2).await;
             }
@@ -407,7 +413,7 @@ impl Seat {
         }
     }
 
-    async fn work_on(
+    async fn process_records(
         &self,
         consumer: ConsumerId,
         member: &mut GroupConsumer,
@@ -416,36 +422,38 @@ impl Seat {
         let mut offsets = BTreeMap::new();
         for ConsumerRecord { partition, offset, .. } in records {
             offsets.insert(partition.clone(), offset.plus(1));
-            let news = News::Delivered { partition: partition.clone(), offset: *offset };
-            self.pages.note(consumer, news);
+            let news = EventKind::Delivered { partition: partition.clone(), offset: *offset };
+            self.events.record(consumer, news);
         }
         if !self.commits_by_hand || offsets.is_empty() || thread_rng().gen_bool(0.3) {
             return;
         }
-        let began = now();
-        self.pages.note(consumer, News::Commits { offsets: offsets.clone() });
+        let started_at = now();
+        self.events.record(consumer, EventKind::Commits { offsets: offsets.clone() });
         let to_commit = offsets.iter().map(|(at, offset)| (at.clone(), (*offset).into()));
         match member.commit_offsets(&to_commit.collect()).await {
-            Ok(()) => self.pages.note(consumer, News::Committed { began, offsets }),
+            Ok(()) => {
+                self.events.record(consumer, EventKind::Committed { began: started_at, offsets })
+            }
             Err(error) => {
                 self.world.trace.note(format_args!("{consumer:?} failed to commit: {error}"))
             }
         }
     }
 
-    fn options(&self, consumer: ConsumerId, witness: &Witness) -> GroupOptions {
+    fn options(&self, consumer: ConsumerId, recorder: &PollRecorder) -> GroupOptions {
         let auto_commit = (!self.commits_by_hand).then_some(Duration::from_millis(500));
         let instance_id = self.instance.map(|instance| format!("seat-{instance}").as_str().into());
         self.group.sharing.options(GroupOptions {
             instance_id,
-            session_timeout: SESSION,
-            heartbeat_interval: SESSION / 6,
+            session_timeout: SESSION_TIMEOUT,
+            heartbeat_interval: SESSION_TIMEOUT / 6,
             max_poll_interval: POLL_INTERVAL_MAX,
             auto_commit,
             listener: Some(Arc::new(Listener {
                 consumer,
-                pages: self.pages.clone(),
-                witness: witness.clone(),
+                events: self.events.clone(),
+                recorder: recorder.clone(),
             })),
             consumer: ConsumerOptions {
                 offset_reset: OffsetReset::Earliest,
@@ -460,23 +468,23 @@ impl Seat {
 struct Process {
     consumer: ConsumerId,
     node: NodeHandle,
-    is_to_leave: Curtain,
+    stop: StopSignal,
     reading: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Process {
     /// Pauses the process for a random time, which may exceed its session timeout.
-    async fn freeze(&self) {
+    async fn pause(&self) {
         Handle::current().pause(self.node.id());
-        let longest =
-            2 * u64::try_from(SESSION.as_millis()).expect("the session timeout fits in a u64");
+        let longest = 2 * u64::try_from(SESSION_TIMEOUT.as_millis())
+            .expect("the session timeout fits in a u64");
         sleep(Duration::from_millis(thread_rng().gen_range(100..longest))).await;
         Handle::current().resume(self.node.id());
     }
 
     /// Shuts the consumer down cleanly, and kills the process if that takes too long.
     async fn leave(&self) {
-        self.is_to_leave.fall();
+        self.stop.stop();
         let reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(reading) = reading
             && timeout(LEAVE_TIME_MAX, reading).await.is_err()
@@ -494,16 +502,16 @@ impl Process {
 #[derive(Debug)]
 struct Listener {
     consumer: ConsumerId,
-    pages: Pages,
-    witness: Witness,
+    events: SharedEventLog,
+    recorder: PollRecorder,
 }
 
 impl RebalanceListener for Listener {
-    fn assigned<'a>(&'a self, rebalance: Rebalance<'a>) -> Told<'a> {
+    fn assigned<'a>(&'a self, rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
         let generation = rebalance.group_metadata().generation_id;
         let partitions = rebalance.partitions().iter().cloned().collect();
-        self.pages.note(self.consumer, News::Assigned { generation, partitions });
-        self.witness.begins_elsewhere();
+        self.events.record(self.consumer, EventKind::Assigned { generation, partitions });
+        self.recorder.start_new_process();
         Box::pin(ready(Ok(())))
     }
 }

@@ -17,8 +17,11 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{Curtain, sender::Sender};
+use super::{StopSignal, sender::Sender};
 use crate::{trace::now, world::World};
+
+#[allow(deprecated)]
+pub use crate::deprecated::workload_produce::*;
 
 /// The maximum number of records in flight for one writer.
 const IN_FLIGHT_MAX: usize = 40;
@@ -138,29 +141,29 @@ pub type Sends = BTreeMap<RecordId, Sent>;
 
 /// The running writers.
 #[derive(Debug)]
-pub struct Producing {
+pub struct ProducerWorkload {
     sends: Arc<Mutex<Sends>>,
     tasks: Vec<JoinHandle<Result<()>>>,
 }
 
-impl Producing {
+impl ProducerWorkload {
     /// Starts writers, which run until `stop` is signalled.
     #[must_use]
     pub fn start(
         world: &World,
         partitions: &[TopicPartition],
         writers: &[Writer],
-        curtain: &Curtain,
+        stop: &StopSignal,
     ) -> Self {
         let sends = Arc::default();
         let start = |writer: &Writer| {
-            let writing = Writing {
+            let task = WriterTask {
                 world: world.clone(),
                 writer: *writer,
                 sends: Arc::clone(&sends),
                 in_flight: Arc::default(),
             };
-            tokio::spawn(writing.run(partitions.to_vec(), curtain.clone()))
+            tokio::spawn(task.run(partitions.to_vec(), stop.clone()))
         };
         let tasks = writers.iter().map(start).collect();
         Self { sends, tasks }
@@ -190,15 +193,15 @@ impl Producing {
 }
 
 #[derive(Clone)]
-struct Writing {
+struct WriterTask {
     world: World,
     writer: Writer,
     sends: Arc<Mutex<Sends>>,
     in_flight: Arc<()>,
 }
 
-impl Writing {
-    async fn run(self, partitions: Vec<TopicPartition>, curtain: Curtain) -> Result<()> {
+impl WriterTask {
+    async fn run(self, partitions: Vec<TopicPartition>, stop: StopSignal) -> Result<()> {
         let options = ProducerOptions {
             acks: self.writer.acks,
             idempotence: self.writer.is_idempotent,
@@ -211,12 +214,12 @@ impl Writing {
         };
         let sender = Sender::new(&self.world.history, self.world.client().await?, options);
         let mut number = 0;
-        while !curtain.has_fallen() {
+        while !stop.is_stopped() {
             let id = RecordId { writer: self.writer.number, number };
             self.send(&sender, id, &partitions).await;
             number += 1;
-            sleep(pause()).await;
-            while Arc::strong_count(&self.in_flight) > IN_FLIGHT_MAX && !curtain.has_fallen() {
+            sleep(next_delay()).await;
+            while Arc::strong_count(&self.in_flight) > IN_FLIGHT_MAX && !stop.is_stopped() {
                 sleep(Duration::from_millis(10)).await;
             }
         }
@@ -240,12 +243,12 @@ impl Writing {
             Err(error) => self.world.trace.note(format_args!("{id} not queued: {error}")),
             Ok(sending) => {
                 let this = self.clone();
-                tokio::spawn(async move { this.note(id, sending.delivery().await) });
+                tokio::spawn(async move { this.record_result(id, sending.delivery().await) });
             }
         }
     }
 
-    fn note(&self, id: RecordId, result: Result<Delivery, client::Error>) {
+    fn record_result(&self, id: RecordId, result: Result<Delivery, client::Error>) {
         let World { trace, .. } = &self.world;
         match result {
             Err(error) => trace.note(format_args!("{id} failed: {error}")),
@@ -302,7 +305,7 @@ impl Writer {
 }
 
 /// The delay before the next record: mostly bursts, with occasional longer gaps.
-fn pause() -> Duration {
+fn next_delay() -> Duration {
     let mut rng = thread_rng();
     let millis = if rng.gen_bool(0.1) { rng.gen_range(20..300) } else { rng.gen_range(1..8) };
     Duration::from_millis(millis)

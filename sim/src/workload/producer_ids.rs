@@ -12,8 +12,11 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::Curtain;
+use super::StopSignal;
 use crate::world::World;
+
+#[allow(deprecated)]
+pub use crate::deprecated::workload_producer_ids::*;
 
 /// The time limit for the last request once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(150);
@@ -23,13 +26,13 @@ pub type Ids = Vec<ProducerId>;
 
 /// The running workload.
 #[derive(Debug)]
-pub struct AskingForIds(JoinHandle<Result<Ids>>);
+pub struct ProducerIdWorkload(JoinHandle<Result<Ids>>);
 
-impl AskingForIds {
+impl ProducerIdWorkload {
     /// Starts the workload, which runs until `stop` is signalled.
     #[must_use]
-    pub fn start(world: &World, curtain: &Curtain) -> Self {
-        Self(tokio::spawn(ask(world.clone(), curtain.clone())))
+    pub fn start(world: &World, stop: &StopSignal) -> Self {
+        Self(tokio::spawn(request_ids(world.clone(), stop.clone())))
     }
 
     /// Waits for the last response after the stop signal.
@@ -42,7 +45,7 @@ impl AskingForIds {
     }
 }
 
-async fn ask(world: World, curtain: Curtain) -> Result<Ids> {
+async fn request_ids(world: World, stop: StopSignal) -> Result<Ids> {
     let cluster = world.client().await?;
     let request = InitProducerIdRequest {
         transaction_timeout_ms: 60_000,
@@ -51,12 +54,12 @@ async fn ask(world: World, curtain: Curtain) -> Result<Ids> {
         ..InitProducerIdRequest::default()
     };
     let mut ids = Ids::new();
-    while !curtain.has_fallen() {
-        let answered = match cluster.any().await {
+    while !stop.is_stopped() {
+        let result = match cluster.any().await {
             Ok(connection) => connection.call(&request).await,
             Err(error) => Err(error),
         };
-        if let Ok(response) = answered
+        if let Ok(response) = result
             && response.error_code == ErrorCode::None
         {
             world.trace.note(format_args!("producer id {}", response.producer_id));

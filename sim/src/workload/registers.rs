@@ -16,14 +16,14 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::Curtain;
+use super::StopSignal;
 use crate::{trace::now, world::World};
 
 /// The number of groups, which exceeds the number of `__consumer_offsets` partitions.
 const REGISTERS: usize = 6;
 
 /// The size of each group's own range of offsets.
-const APART: usize = 1_000_000;
+const OFFSETS_PER_GROUP: usize = 1_000_000;
 
 /// The time limit for the last request once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
@@ -76,7 +76,7 @@ pub struct Registers {
 }
 
 /// One client of one group.
-struct Clerk {
+struct RegisterClient {
     world: World,
     cluster: Cluster,
     group: GroupId,
@@ -84,7 +84,7 @@ struct Clerk {
     /// The start of this group's range of offsets.
     first: Offset,
     attempts: Arc<Mutex<Vec<Attempt>>>,
-    curtain: Curtain,
+    curtain: StopSignal,
 }
 
 impl Registers {
@@ -95,23 +95,23 @@ impl Registers {
     pub async fn start(
         world: &World,
         partition: &TopicPartition,
-        curtain: &Curtain,
+        stop: &StopSignal,
     ) -> Result<Self> {
         let (attempts, mut tasks) = (Arc::default(), Vec::new());
-        for (first, group) in (0..).step_by(APART).map(Offset).zip(groups()) {
+        for (first, group) in (0..).step_by(OFFSETS_PER_GROUP).map(Offset).zip(groups()) {
             for commits in [true, false] {
-                let clerk = Clerk {
+                let client = RegisterClient {
                     world: world.clone(),
-                    cluster: world.hasty_client().await?,
+                    cluster: world.client_without_retries().await?,
                     group: group.clone(),
                     partition: partition.clone(),
                     first,
                     attempts: Arc::clone(&attempts),
-                    curtain: curtain.clone(),
+                    curtain: stop.clone(),
                 };
                 tasks.push(match commits {
-                    true => tokio::spawn(clerk.commit_on_and_on()),
-                    false => tokio::spawn(clerk.ask_again_and_again()),
+                    true => tokio::spawn(client.commit_loop()),
+                    false => tokio::spawn(client.fetch_loop()),
                 });
             }
         }
@@ -131,49 +131,55 @@ impl Registers {
         let mut attempts =
             std::mem::take(&mut *self.attempts.lock().unwrap_or_else(PoisonError::into_inner));
         for group in groups() {
-            let began = now();
-            let asking = find(cluster, &group, &self.partition);
-            let found = timeout(SETTLE_TIME_MAX, asking).await;
+            let started_at = now();
+            let request = fetch_offset(cluster, &group, &self.partition);
+            let found = timeout(SETTLE_TIME_MAX, request).await;
             let found = found.context("timed out fetching a group's offsets")??;
-            attempts.push(Attempt { group, began, ended: now(), outcome: Outcome::Found(found) });
+            attempts.push(Attempt {
+                group,
+                began: started_at,
+                ended: now(),
+                outcome: Outcome::Found(found),
+            });
         }
         Ok(attempts)
     }
 }
 
-impl Clerk {
-    async fn commit_on_and_on(self) {
+impl RegisterClient {
+    async fn commit_loop(self) {
         let mut offset = self.first;
-        let works_until = now() + Duration::from_secs(thread_rng().gen_range(5..200));
-        while !self.curtain.has_fallen() && now() < works_until {
+        let deadline = now() + Duration::from_secs(thread_rng().gen_range(5..200));
+        while !self.curtain.is_stopped() && now() < deadline {
             // Each offset is sent once, so a fetched offset identifies its commit.
             offset = offset.plus(1);
             let offsets = Offsets::from([(self.partition.clone(), offset.into())]);
             let admin = Admin::new(self.cluster.clone());
-            let began = now();
+            let started_at = now();
             let outcome = match admin.alter_consumer_group_offsets(&self.group, &offsets).await {
                 Ok(()) => Outcome::Committed(offset),
                 Err(Error::Answer { .. } | Error::Connect { .. }) => Outcome::Refused(offset),
                 Err(_) => Outcome::Unanswered(offset),
             };
-            self.note(began, outcome);
+            self.record(started_at, outcome);
             pause().await;
         }
     }
 
-    async fn ask_again_and_again(self) {
-        while !self.curtain.has_fallen() {
-            let began = now();
-            if let Ok(found) = find(&self.cluster, &self.group, &self.partition).await {
-                self.note(began, Outcome::Found(found));
+    async fn fetch_loop(self) {
+        while !self.curtain.is_stopped() {
+            let started_at = now();
+            if let Ok(found) = fetch_offset(&self.cluster, &self.group, &self.partition).await {
+                self.record(started_at, Outcome::Found(found));
             }
             pause().await;
         }
     }
 
-    fn note(&self, began: Duration, outcome: Outcome) {
+    fn record(&self, started_at: Duration, outcome: Outcome) {
         self.world.trace.note(format_args!("{}: {outcome:?}", self.group));
-        let attempt = Attempt { group: self.group.clone(), began, ended: now(), outcome };
+        let attempt =
+            Attempt { group: self.group.clone(), began: started_at, ended: now(), outcome };
         self.attempts.lock().unwrap_or_else(PoisonError::into_inner).push(attempt);
     }
 }
@@ -183,7 +189,7 @@ fn groups() -> impl Iterator<Item = GroupId> {
 }
 
 /// Fetches a group's committed offset, if it has one.
-async fn find(
+async fn fetch_offset(
     cluster: &Cluster,
     group: &GroupId,
     partition: &TopicPartition,

@@ -1,43 +1,45 @@
 //! A producer that records every send and its result in the history.
 
-use client::{Cluster, Delivery, Error, Producer, ProducerOptions, ProducerRecord, producer::Sent};
+use client::{
+    Cluster, Delivery, Error, Producer, ProducerOptions, ProducerRecord, producer::DeliveryFuture,
+};
 use protocol::{Offset, TopicPartition};
 
-use crate::history::{Act, Care, History, Kind, Lanes, ProcessId, Reason};
+use crate::history::{ClientAction, History, Kind, ProcessId, ProcessPool, ProducerMode, Reason};
 
 /// A recording producer. Several of its records may be in flight at once.
 #[derive(Debug)]
 pub struct Sender {
     producer: Producer,
     history: History,
-    lanes: Lanes,
-    care: Care,
+    lanes: ProcessPool,
+    care: ProducerMode,
 }
 
 /// A record in flight.
 #[derive(Debug)]
 #[must_use = "the history records the result only when the delivery is awaited"]
 pub struct Sending {
-    sent: Sent,
-    noted: Noted,
+    sent: DeliveryFuture,
+    pending: PendingOp,
 }
 
 /// A send whose invocation is in the history, but not yet its completion.
 #[derive(Debug)]
-struct Noted {
+struct PendingOp {
     history: History,
-    lanes: Lanes,
+    lanes: ProcessPool,
     process: ProcessId,
-    asked: Act,
+    invocation: ClientAction,
 }
 
 impl Sender {
     /// Creates a producer that records into `history`.
     #[must_use]
     pub fn new(history: &History, cluster: Cluster, options: ProducerOptions) -> Self {
-        let care = Care { acks: options.acks, is_idempotent: options.idempotence };
+        let care = ProducerMode { acks: options.acks, is_idempotent: options.idempotence };
         let producer = Producer::new(cluster, options);
-        Self { producer, history: history.clone(), lanes: Lanes::default(), care }
+        Self { producer, history: history.clone(), lanes: ProcessPool::default(), care }
     }
 
     /// Queues a record. `partition` is its expected partition, or `None` if the client's
@@ -51,17 +53,17 @@ impl Sender {
         partition: Option<TopicPartition>,
     ) -> Result<Sending, Error> {
         let value = record.value.clone().unwrap_or_default();
-        let noted = Noted {
+        let pending = PendingOp {
             history: self.history.clone(),
             lanes: self.lanes.clone(),
-            process: self.lanes.enter(&self.history),
-            asked: Act::Send { partition, value, offset: None, care: self.care },
+            process: self.lanes.acquire(&self.history),
+            invocation: ClientAction::Send { partition, value, offset: None, care: self.care },
         };
-        self.history.note(noted.process, Kind::Invoke, noted.asked.clone());
+        self.history.record(pending.process, Kind::Invoke, pending.invocation.clone());
         match self.producer.queue(record).await {
-            Ok(sent) => Ok(Sending { sent, noted }),
+            Ok(sent) => Ok(Sending { sent, pending }),
             Err(error) => {
-                noted.refused(&error);
+                pending.record_failure(&error);
                 Err(error)
             }
         }
@@ -79,37 +81,37 @@ impl Sending {
     /// # Errors
     /// The record was not acknowledged. It may still be in the log, now or later.
     pub async fn delivery(self) -> Result<Delivery, Error> {
-        let Self { sent, noted } = self;
+        let Self { sent, pending } = self;
         let delivery = sent.delivery().await;
         match &delivery {
             Ok(Delivery { topic, partition, offset, .. }) => {
                 let at = TopicPartition { topic: topic.clone(), partition: *partition };
-                noted.acknowledged(at, *offset);
+                pending.record_ack(at, *offset);
             }
-            Err(error) => noted.given_up(error),
+            Err(error) => pending.record_indeterminate(error),
         }
         delivery
     }
 }
 
-impl Noted {
-    fn refused(self, error: &Error) {
-        self.history.note(self.process, Kind::Fail(Reason::of(error)), self.asked);
-        self.lanes.leave(self.process);
+impl PendingOp {
+    fn record_failure(self, error: &Error) {
+        self.history.record(self.process, Kind::Fail(Reason::of(error)), self.invocation);
+        self.lanes.release(self.process);
     }
 
-    fn acknowledged(self, at: TopicPartition, offset: Option<Offset>) {
-        let Act::Send { value, care, .. } = self.asked else {
+    fn record_ack(self, at: TopicPartition, offset: Option<Offset>) {
+        let ClientAction::Send { value, care, .. } = self.invocation else {
             unreachable!("the operation is a send")
         };
-        let done = Act::Send { partition: Some(at), value, offset, care };
-        self.history.note(self.process, Kind::Ok, done);
-        self.lanes.leave(self.process);
+        let done = ClientAction::Send { partition: Some(at), value, offset, care };
+        self.history.record(self.process, Kind::Ok, done);
+        self.lanes.release(self.process);
     }
 
     /// Records an indeterminate result. The send may still take effect, so its process is never
     /// reused.
-    fn given_up(self, error: &Error) {
-        self.history.note(self.process, Kind::Info(Reason::of(error)), self.asked);
+    fn record_indeterminate(self, error: &Error) {
+        self.history.record(self.process, Kind::Info(Reason::of(error)), self.invocation);
     }
 }

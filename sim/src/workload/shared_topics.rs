@@ -20,14 +20,17 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::Curtain;
+use super::StopSignal;
 use crate::{trace::now, world::World};
+
+#[allow(deprecated)]
+pub use crate::deprecated::workload_shared_topics::*;
 
 const ADMINISTRATORS: usize = 3;
 
 /// How long the clients work on one topic. Requests without a response make a long history
 /// expensive to check.
-const TIME_FOR_ONE: Duration = Duration::from_secs(8);
+const TIME_PER_TOPIC: Duration = Duration::from_secs(8);
 
 /// The maximum number of partitions of a topic.
 const PARTITIONS_MAX: usize = 4;
@@ -37,7 +40,7 @@ const SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// A request about a topic, and its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Question {
+pub struct Operation {
     /// CreateTopics if true, otherwise CreatePartitions.
     pub creates: bool,
     /// The requested number of partitions.
@@ -45,12 +48,12 @@ pub struct Question {
     /// The request's `validate_only`.
     pub is_hypothetical: bool,
     /// The outcome. A request without a response has `Done`, because it may still take effect.
-    pub answer: Answer,
+    pub answer: Outcome,
 }
 
 /// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum Outcome {
     /// The change was made, or passed validation.
     Done,
     /// The topic already exists, or already has that many partitions.
@@ -60,65 +63,65 @@ pub enum Answer {
 }
 
 /// The operations on each topic.
-pub type Questions = BTreeMap<TopicName, Vec<Call<Question>>>;
+pub type Operations = BTreeMap<TopicName, Vec<Call<Operation>>>;
 
 /// The running admin clients.
 #[derive(Debug)]
-pub struct Committee {
-    questions: Arc<Mutex<Questions>>,
-    members: Vec<JoinHandle<()>>,
+pub struct ConcurrentAdmins {
+    operations: Arc<Mutex<Operations>>,
+    tasks: Vec<JoinHandle<()>>,
 }
 
-impl Committee {
+impl ConcurrentAdmins {
     /// Starts the clients, which run until `stop` is signalled.
     ///
     /// # Errors
     /// A client cannot connect to the cluster.
-    pub async fn start(world: &World, curtain: &Curtain) -> Result<Self> {
-        let (questions, mut members) = (Arc::default(), Vec::new());
+    pub async fn start(world: &World, stop: &StopSignal) -> Result<Self> {
+        let (operations, mut tasks) = (Arc::default(), Vec::new());
         for _ in 0..ADMINISTRATORS {
-            let admin = Admin::new(world.hasty_client().await?);
-            let questions = Arc::clone(&questions);
-            let administering = administrate(admin, world.clone(), questions, curtain.clone());
-            members.push(tokio::spawn(administering));
+            let admin = Admin::new(world.client_without_retries().await?);
+            let operations = Arc::clone(&operations);
+            let task = run_admin(admin, world.clone(), operations, stop.clone());
+            tasks.push(tokio::spawn(task));
         }
-        Ok(Self { questions, members })
+        Ok(Self { operations, tasks })
     }
 
     /// Waits for the last responses after the stop signal.
     ///
     /// # Errors
     /// A client does not end in time.
-    pub async fn finish(self) -> Result<Questions> {
-        for member in self.members {
-            let ended = timeout(SETTLE_TIME_MAX, member).await;
+    pub async fn finish(self) -> Result<Operations> {
+        for task in self.tasks {
+            let ended = timeout(SETTLE_TIME_MAX, task).await;
             ended.context("timed out waiting for an admin request")?.context("cancelled")?;
         }
-        Ok(std::mem::take(&mut *self.questions.lock().unwrap_or_else(PoisonError::into_inner)))
+        Ok(std::mem::take(&mut *self.operations.lock().unwrap_or_else(PoisonError::into_inner)))
     }
 }
 
-async fn administrate(
+async fn run_admin(
     admin: Admin,
     world: World,
-    questions: Arc<Mutex<Questions>>,
-    curtain: Curtain,
+    operations: Arc<Mutex<Operations>>,
+    stop: StopSignal,
 ) {
-    while !curtain.has_fallen() {
-        let began = now();
-        let turn = began.as_millis() / TIME_FOR_ONE.as_millis();
-        let topic = TopicName::from(format!("shared-{turn}").as_str());
-        let question = Question {
+    while !stop.is_stopped() {
+        let started_at = now();
+        let round = started_at.as_millis() / TIME_PER_TOPIC.as_millis();
+        let topic = TopicName::from(format!("shared-{round}").as_str());
+        let operation = Operation {
             creates: thread_rng().gen_bool(0.4),
             partitions: thread_rng().gen_range(1..=PARTITIONS_MAX),
             is_hypothetical: thread_rng().gen_bool(0.5),
-            answer: Answer::Done,
+            answer: Outcome::Done,
         };
-        let answer = ask(&admin, &topic, question).await;
-        let question = Question { answer: answer.unwrap_or(question.answer), ..question };
-        let call = Call { operation: question, began, ended: answer.map(|_| now()) };
+        let outcome = execute(&admin, &topic, operation).await;
+        let operation = Operation { answer: outcome.unwrap_or(operation.answer), ..operation };
+        let call = Call { operation, began: started_at, ended: outcome.map(|_| now()) };
         world.trace.note(format_args!("topic {topic}: {call:?}"));
-        questions
+        operations
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .entry(topic)
@@ -129,21 +132,23 @@ async fn administrate(
 }
 
 /// Sends the request through a broker. Returns `None` if its outcome is indeterminate.
-async fn ask(admin: &Admin, topic: &TopicName, question: Question) -> Option<Answer> {
-    let count = i32::try_from(question.partitions).ok()?;
-    let answered = if question.creates {
+async fn execute(admin: &Admin, topic: &TopicName, operation: Operation) -> Option<Outcome> {
+    let count = i32::try_from(operation.partitions).ok()?;
+    let result = if operation.creates {
         let topic = NewTopic::new(topic.clone()).partitions(count);
-        admin.create_topics(&[topic], question.is_hypothetical).await
+        admin.create_topics(&[topic], operation.is_hypothetical).await
     } else {
         let counts = BTreeMap::from([(topic.clone(), count)]);
-        admin.create_partitions(&counts, question.is_hypothetical).await
+        admin.create_partitions(&counts, operation.is_hypothetical).await
     };
-    match answered.ok()?.remove(topic)? {
-        Ok(()) => Some(Answer::Done),
+    match result.ok()?.remove(topic)? {
+        Ok(()) => Some(Outcome::Done),
         Err(error) => match error.code()? {
-            ErrorCode::TopicAlreadyExists | ErrorCode::InvalidPartitions => Some(Answer::Needless),
+            ErrorCode::TopicAlreadyExists | ErrorCode::InvalidPartitions => Some(Outcome::Needless),
             // A duplicate of a real request may still arrive after the topic is created.
-            ErrorCode::UnknownTopicOrPartition if question.is_hypothetical => Some(Answer::Missing),
+            ErrorCode::UnknownTopicOrPartition if operation.is_hypothetical => {
+                Some(Outcome::Missing)
+            }
             _ => None,
         },
     }

@@ -22,8 +22,11 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::Curtain;
+use super::StopSignal;
 use crate::world::World;
+
+#[allow(deprecated)]
+pub use crate::deprecated::workload_topics::*;
 
 /// The time limit for finishing once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(150);
@@ -34,11 +37,11 @@ const KEYS: [&str; 5] =
 
 /// The expected state of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum TopicState {
     /// Its creation was not acknowledged, so it may exist.
     MayExist,
     /// Its creation was acknowledged.
-    Exists(Known),
+    Exists(ExpectedTopic),
     /// Its deletion was not acknowledged, so it may exist.
     MayBeDeleted,
     /// Its deletion was acknowledged. Holds the topic id if it was ever fetched.
@@ -47,62 +50,62 @@ pub enum Fate {
 
 /// The expected properties of an existing topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Known {
+pub struct ExpectedTopic {
     /// The first topic id that was fetched, if any.
     pub id: Option<TopicId>,
     /// The number of partitions.
-    pub partitions: Changed<usize>,
+    pub partitions: PossibleValues<usize>,
     /// The configuration overrides that the workload has changed.
-    pub configs: BTreeMap<&'static str, Changed<Option<String>>>,
+    pub configs: BTreeMap<&'static str, PossibleValues<Option<String>>>,
 }
 
 /// The possible values of a setting after a series of changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Changed<T> {
+pub struct PossibleValues<T> {
     /// The last acknowledged value.
-    promised: T,
+    acked: T,
     /// Values of unacknowledged changes, which may have taken effect or may still do so.
-    unanswered: Vec<T>,
+    unacked: Vec<T>,
 }
 
-impl<T: PartialEq> Changed<T> {
-    fn new(promised: T) -> Self {
-        Self { promised, unanswered: Vec::new() }
+impl<T: PartialEq> PossibleValues<T> {
+    fn new(acked: T) -> Self {
+        Self { acked, unacked: Vec::new() }
     }
 
-    fn change(&mut self, to: T, is_promised: bool) {
-        if is_promised {
-            self.promised = to;
+    fn change(&mut self, to: T, is_acked: bool) {
+        if is_acked {
+            self.acked = to;
         } else {
-            self.unanswered.push(to);
+            self.unacked.push(to);
         }
     }
 
     /// Whether `value` is a possible current value.
     pub fn may_be(&self, value: &T) -> bool {
-        self.promised == *value || self.unanswered.contains(value)
+        self.acked == *value || self.unacked.contains(value)
     }
 }
 
 /// The expected state of every topic that the workload tried to create. Names are never reused.
-pub type Fates = BTreeMap<TopicName, Fate>;
+pub type TopicStates = BTreeMap<TopicName, TopicState>;
 
 /// The running workload.
 #[derive(Debug)]
-pub struct Administrating(JoinHandle<Result<Fates>>);
+pub struct TopicAdminWorkload(JoinHandle<Result<TopicStates>>);
 
-impl Administrating {
+impl TopicAdminWorkload {
     /// Starts the workload, which runs until `stop` is signalled.
     #[must_use]
-    pub fn start(world: &World, curtain: &Curtain) -> Self {
-        Self(tokio::spawn(administrate(world.clone(), curtain.clone())))
+    pub fn start(world: &World, stop: &StopSignal) -> Self {
+        Self(tokio::spawn(run(world.clone(), stop.clone())))
     }
 
     /// Waits for the workload to end after the stop signal.
     ///
     /// # Errors
     /// The workload does not end in time, or a read contradicted an acknowledged change.
-    pub async fn finish(self) -> Result<Fates> {
+    pub async fn finish(self) -> Result<TopicStates> {
         let ended = timeout(SETTLE_TIME_MAX, self.0);
         ended
             .await
@@ -113,7 +116,7 @@ impl Administrating {
 
 /// The actual state of a topic.
 #[derive(Debug)]
-pub struct Seen {
+pub struct DescribedTopic {
     /// The topic's id and partitions.
     pub topic: Arc<Topic>,
     /// The topic's configuration overrides.
@@ -124,7 +127,7 @@ pub struct Seen {
 ///
 /// # Errors
 /// A request fails.
-pub async fn look(cluster: &Cluster) -> Result<BTreeMap<TopicName, Seen>> {
+pub async fn describe_all(cluster: &Cluster) -> Result<BTreeMap<TopicName, DescribedTopic>> {
     let admin = Admin::new(cluster.clone());
     let mut all = BTreeMap::new();
     for topic in admin.list_topics().await.context("listing topics")? {
@@ -132,7 +135,7 @@ pub async fn look(cluster: &Cluster) -> Result<BTreeMap<TopicName, Seen>> {
         let configs = admin.describe_configs(&ConfigResource::Topic(name.clone())).await;
         let configs =
             configs.with_context(|| format!("describing the configuration of topic {name}"))?;
-        all.insert(name, Seen { topic, configs: own(configs) });
+        all.insert(name, DescribedTopic { topic, configs: overrides(configs) });
     }
     Ok(all)
 }
@@ -141,42 +144,46 @@ pub async fn look(cluster: &Cluster) -> Result<BTreeMap<TopicName, Seen>> {
 struct Administrator {
     admin: Admin,
     /// Whether there is only one broker, so that a read must reflect every acknowledged change.
-    is_alone: bool,
+    is_single_broker: bool,
 }
 
-async fn administrate(world: World, curtain: Curtain) -> Result<Fates> {
-    let is_alone = world.brokers().count() == 1;
-    let cluster = if is_alone { world.client().await? } else { world.hasty_client().await? };
-    let administrator = Administrator { admin: Admin::new(cluster), is_alone };
-    let mut fates = Fates::new();
-    while !curtain.has_fallen() {
-        let existing = fates.iter().filter_map(|(name, fate)| match fate {
-            Fate::Exists(known) => Some((name.clone(), known.clone())),
+async fn run(world: World, stop: StopSignal) -> Result<TopicStates> {
+    let is_single_broker = world.brokers().count() == 1;
+    let cluster = if is_single_broker {
+        world.client().await?
+    } else {
+        world.client_without_retries().await?
+    };
+    let administrator = Administrator { admin: Admin::new(cluster), is_single_broker };
+    let mut topic_states = TopicStates::new();
+    while !stop.is_stopped() {
+        let existing = topic_states.iter().filter_map(|(name, state)| match state {
+            TopicState::Exists(expected) => Some((name.clone(), expected.clone())),
             _ => None,
         });
-        let existing: Vec<(TopicName, Known)> = existing.collect();
-        let (name, fate) = if existing.is_empty() || thread_rng().gen_bool(0.4) {
-            let name = TopicName::from(format!("side-{}", fates.len()).as_str());
-            let fate = administrator.create(&name).await?;
-            (name, fate)
+        let existing: Vec<(TopicName, ExpectedTopic)> = existing.collect();
+        let (name, state) = if existing.is_empty() || thread_rng().gen_bool(0.4) {
+            let name = TopicName::from(format!("side-{}", topic_states.len()).as_str());
+            let state = administrator.create(&name).await?;
+            (name, state)
         } else {
-            let (name, known) = existing[thread_rng().gen_range(0..existing.len())].clone();
-            let fate = match thread_rng().gen_range(0..5) {
-                0 | 1 => administrator.delete(&name, known.id).await,
-                2 => Fate::Exists(administrator.grow(&name, known).await?),
-                _ => Fate::Exists(administrator.configure(&name, known).await?),
+            let (name, expected) = existing[thread_rng().gen_range(0..existing.len())].clone();
+            let state = match thread_rng().gen_range(0..5) {
+                0 | 1 => administrator.delete(&name, expected.id).await,
+                2 => TopicState::Exists(administrator.add_partition(&name, expected).await?),
+                _ => TopicState::Exists(administrator.configure(&name, expected).await?),
             };
-            (name, fate)
+            (name, state)
         };
-        world.trace.note(format_args!("topic {name}: {fate:?}"));
-        fates.insert(name, fate);
+        world.trace.note(format_args!("topic {name}: {state:?}"));
+        topic_states.insert(name, state);
         sleep(Duration::from_millis(thread_rng().gen_range(50..800))).await;
     }
-    Ok(fates)
+    Ok(topic_states)
 }
 
 impl Administrator {
-    async fn create(&self, name: &TopicName) -> Result<Fate> {
+    async fn create(&self, name: &TopicName) -> Result<TopicState> {
         let partitions = thread_rng().gen_range(1..4_usize);
         let topic = NewTopic::new(name.clone()).partitions(i32::try_from(partitions).ok());
         let results = self.admin.create_topics(&[topic], false).await;
@@ -184,26 +191,34 @@ impl Administrator {
             Ok(Some(Ok(()))) => {}
             // No other client creates this topic, so an earlier attempt succeeded.
             Ok(Some(Err(error))) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {}
-            _ => return Ok(Fate::MayExist),
+            _ => return Ok(TopicState::MayExist),
         }
-        let mut known =
-            Known { id: None, partitions: Changed::new(partitions), configs: BTreeMap::new() };
+        let mut expected = ExpectedTopic {
+            id: None,
+            partitions: PossibleValues::new(partitions),
+            configs: BTreeMap::new(),
+        };
         match self.admin.describe_topic(name).await {
-            Ok(topic) => known.id = topic.id,
+            Ok(topic) => expected.id = topic.id,
             Err(error)
-                if self.is_alone && error.code() == Some(ErrorCode::UnknownTopicOrPartition) =>
+                if self.is_single_broker
+                    && error.code() == Some(ErrorCode::UnknownTopicOrPartition) =>
             {
                 anyhow::bail!("topic {name} is unknown right after its creation")
             }
             Err(_) => {}
         }
-        Ok(Fate::Exists(known))
+        Ok(TopicState::Exists(expected))
     }
 
     /// Requests one partition more than the highest possible current count.
-    async fn grow(&self, name: &TopicName, mut known: Known) -> Result<Known> {
-        let counts = &known.partitions;
-        let most = counts.unanswered.iter().copied().chain([counts.promised]).max();
+    async fn add_partition(
+        &self,
+        name: &TopicName,
+        mut expected: ExpectedTopic,
+    ) -> Result<ExpectedTopic> {
+        let counts = &expected.partitions;
+        let most = counts.unacked.iter().copied().chain([counts.acked]).max();
         let wanted = most.expect("the chain includes the acknowledged count") + 1;
         let counts = BTreeMap::from([(name.clone(), i32::try_from(wanted)?)]);
         let results = self.admin.create_partitions(&counts, false).await;
@@ -213,22 +228,26 @@ impl Administrator {
             Ok(Some(Err(error))) => error.code() == Some(ErrorCode::InvalidPartitions),
             _ => false,
         };
-        known.partitions.change(wanted, is_done);
+        expected.partitions.change(wanted, is_done);
         if is_done
-            && self.is_alone
+            && self.is_single_broker
             && let Ok(topic) = self.admin.describe_topic(name).await
         {
             let count = topic.partitions.len();
             ensure!(count == wanted, "topic {name} has {count} partitions, expected {wanted}");
         }
-        Ok(known)
+        Ok(expected)
     }
 
     /// Sets or deletes a configuration key.
-    async fn configure(&self, name: &TopicName, mut known: Known) -> Result<Known> {
+    async fn configure(
+        &self,
+        name: &TopicName,
+        mut expected: ExpectedTopic,
+    ) -> Result<ExpectedTopic> {
         let key = KEYS[thread_rng().gen_range(0..KEYS.len())];
-        if !self.is_alone && known.configs.contains_key(key) {
-            return Ok(known);
+        if !self.is_single_broker && expected.configs.contains_key(key) {
+            return Ok(expected);
         }
         let hours = thread_rng().gen_range(1..1_000_u64);
         let wanted = thread_rng().gen_bool(0.8).then(|| (hours * 3_600_000).to_string());
@@ -240,37 +259,37 @@ impl Administrator {
         let changes = BTreeMap::from([(resource.clone(), vec![change])]);
         let results = self.admin.incremental_alter_configs(&changes, false).await;
         let is_done = results.is_ok_and(|results| results[&resource].is_ok());
-        let config = known.configs.entry(key).or_insert_with(|| Changed::new(None));
+        let config = expected.configs.entry(key).or_insert_with(|| PossibleValues::new(None));
         config.change(wanted.clone(), is_done);
         if is_done
-            && self.is_alone
+            && self.is_single_broker
             && let Ok(configs) = self.admin.describe_configs(&resource).await
         {
-            let now = own(configs).remove(key);
+            let now = overrides(configs).remove(key);
             ensure!(config.may_be(&now), "topic {name} has {key}={now:?}, expected {wanted:?}");
         }
-        Ok(known)
+        Ok(expected)
     }
 
-    async fn delete(&self, name: &TopicName, id: Option<TopicId>) -> Fate {
+    async fn delete(&self, name: &TopicName, id: Option<TopicId>) -> TopicState {
         let id = match id {
             Some(id) => Some(id),
             None => self.admin.describe_topic(name).await.ok().and_then(|topic| topic.id),
         };
         let results = self.admin.delete_topics(std::slice::from_ref(name)).await;
         match results.map(|mut results| results.remove(name)) {
-            Ok(Some(Ok(()))) => Fate::Deleted(id),
+            Ok(Some(Ok(()))) => TopicState::Deleted(id),
             // The topic existed, so an earlier attempt deleted it.
             Ok(Some(Err(error))) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
-                Fate::Deleted(id)
+                TopicState::Deleted(id)
             }
-            _ => Fate::MayBeDeleted,
+            _ => TopicState::MayBeDeleted,
         }
     }
 }
 
 /// Keeps the topic-level overrides of a DescribeConfigs result.
-fn own(configs: Vec<DescribeConfigsResourceResult>) -> BTreeMap<String, String> {
-    let own = configs.into_iter().filter(|config| config.config_source == SOURCE_TOPIC);
-    own.filter_map(|config| Some((config.name, config.value?))).collect()
+fn overrides(configs: Vec<DescribeConfigsResourceResult>) -> BTreeMap<String, String> {
+    let overrides = configs.into_iter().filter(|config| config.config_source == SOURCE_TOPIC);
+    overrides.filter_map(|config| Some((config.name, config.value?))).collect()
 }

@@ -4,16 +4,16 @@ use bytes::Bytes;
 use client::Acks;
 use protocol::{Offset, TopicPartition};
 use sim::{
-    history::{Account, Act, Care, Kind, Pledge},
-    judge::Testimony,
+    checker::HistoryReport,
+    cluster_spec::ClusterSpec,
+    history::{ClientAction, DurabilityGuarantee, HistoryLog, Kind, ProducerMode},
     run::{Plan, run},
     scenario::{self, Scenario},
-    shape::Shape,
 };
 
-const SAFE: Care = Care { acks: Acks::All, is_idempotent: true };
+const SAFE: ProducerMode = ProducerMode { acks: Acks::All, is_idempotent: true };
 
-type Plant = fn(&mut Account);
+type Plant = fn(&mut HistoryLog);
 
 /// Ways to corrupt a valid history, each with the anomaly that the checker must report.
 const PLANTED: &[(&str, Plant)] = &[
@@ -62,11 +62,11 @@ const PLANTED: &[(&str, Plant)] = &[
 
 /// The values that idempotent acks=all producers wrote to topics with a full durability guarantee,
 /// in the order of their acknowledgements.
-fn acknowledged(account: &Account) -> Vec<Bytes> {
+fn acknowledged(account: &HistoryLog) -> Vec<Bytes> {
     let sent = account.ops.iter().filter(|op| op.kind == Kind::Ok);
     let safe = sent.filter_map(|op| match &op.act {
-        Act::Send { partition: Some(partition), value, care: SAFE, .. }
-            if account.pledge_of(&partition.topic) == Pledge::OfAll =>
+        ClientAction::Send { partition: Some(partition), value, care: SAFE, .. }
+            if account.guarantee_of(&partition.topic) == DurabilityGuarantee::OfAll =>
         {
             Some(value.clone())
         }
@@ -76,11 +76,11 @@ fn acknowledged(account: &Account) -> Vec<Bytes> {
 }
 
 fn change_polls(
-    account: &mut Account,
+    account: &mut HistoryLog,
     mut change: impl FnMut(&mut Vec<(TopicPartition, Offset, Bytes)>),
 ) {
     for op in account.ops.iter_mut().filter(|op| op.kind == Kind::Ok) {
-        if let Act::Poll { records } = &mut op.act {
+        if let ClientAction::Poll { records } = &mut op.act {
             change(records);
         }
     }
@@ -90,13 +90,13 @@ fn change_polls(
 fn real_history_round_trips_and_planted_anomalies_are_found() {
     let scenario = Scenario::new(
         "planted",
-        || Shape::combined(3),
+        || ClusterSpec::combined(3),
         |world| {
             Box::pin(async move {
-                let calm = "cluster_swarm_no_faults";
-                scenario::pick(Some(calm), 1)?.play(world.clone()).await?;
+                let name = "cluster_swarm_no_faults";
+                scenario::pick(Some(name), 1)?.run(world.clone()).await?;
                 let account = world.history.take();
-                let testimony = Testimony::hear(&account)?;
+                let testimony = HistoryReport::check(&account)?;
                 assert_eq!(testimony.anomalies(), [""; 0]);
                 let history = testimony.history();
                 assert_eq!(jepsen::History::from_edn(&history.to_edn())?, *history);
@@ -104,7 +104,7 @@ fn real_history_round_trips_and_planted_anomalies_are_found() {
                 for (anomaly, plant) in PLANTED {
                     let mut planted = account.clone();
                     plant(&mut planted);
-                    let found = Testimony::hear(&planted)?.anomalies();
+                    let found = HistoryReport::check(&planted)?.anomalies();
                     assert!(found.contains(anomaly), "planted {anomaly}, found {found:?}");
                 }
                 Ok(())

@@ -6,20 +6,20 @@ mod history_checker;
 use std::process::{Command, Output};
 
 fn sim(arguments: &[&str]) -> Output {
-    let mut program = Command::new(env!("CARGO_BIN_EXE_sim"));
-    program.args(arguments).output().expect("the sim binary starts")
+    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    command.args(arguments).output().expect("the sim binary starts")
 }
 
-fn printed(output: &Output) -> String {
+fn stdout(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).expect("stdout is UTF-8")
 }
 
 /// Runs a scenario, which must pass, and returns the line with its trace hash.
-fn plays(scenario: &str, seed: u64) -> String {
+fn run_scenario(scenario: &str, seed: u64) -> String {
     let output = sim(&["--scenario", scenario, "--seed", &seed.to_string()]);
-    let printed = printed(&output);
-    assert!(output.status.success(), "{printed}");
-    printed
+    let stdout = stdout(&output);
+    assert!(output.status.success(), "{stdout}");
+    stdout
 }
 
 #[test]
@@ -27,20 +27,20 @@ fn same_seed_gives_same_trace() {
     for scenario in
         ["single_node_swarm_synced", "corrupt_batch_is_never_served", "cluster_swarm_no_faults"]
     {
-        let (first, second) = (plays(scenario, 7), plays(scenario, 7));
+        let (first, second) = (run_scenario(scenario, 7), run_scenario(scenario, 7));
         assert!(first.starts_with("seed 7 trace "), "{first}");
         assert_eq!(first, second);
-        assert_ne!(first.replace("seed 7", ""), plays(scenario, 8).replace("seed 8", ""));
+        assert_ne!(first.replace("seed 7", ""), run_scenario(scenario, 8).replace("seed 8", ""));
     }
 }
 
 #[test]
 fn every_scenario_passes_with_three_seeds() {
-    let names = printed(&sim(&["list"]));
+    let names = stdout(&sim(&["list"]));
     assert!(names.lines().count() > 5, "{names}");
     for name in names.lines() {
         for seed in 1..=3 {
-            plays(name, seed);
+            run_scenario(name, seed);
         }
     }
 }
@@ -49,11 +49,11 @@ fn every_scenario_passes_with_three_seeds() {
 fn acks_1_records_are_lost_within_ten_seeds() {
     let scenario = "acks_1_loss_begins_at_next_leader_epoch";
     let loses = |seed: u64| {
-        let mut program = Command::new(env!("CARGO_BIN_EXE_sim"));
-        program.args(["--scenario", scenario, "--seed", &seed.to_string()]);
-        let output = program.env("RUST_LOG", "sim=info").output().expect("the sim binary starts");
-        let told = String::from_utf8(output.stderr).expect("stderr is UTF-8");
-        let summary = told.lines().find(|line| line.contains("records acknowledged with acks=1"));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+        command.args(["--scenario", scenario, "--seed", &seed.to_string()]);
+        let output = command.env("RUST_LOG", "sim=info").output().expect("the sim binary starts");
+        let stderr = String::from_utf8(output.stderr).expect("stderr is UTF-8");
+        let summary = stderr.lines().find(|line| line.contains("records acknowledged with acks=1"));
         !summary.expect("the trace reports the loss").contains("lost: 0 of")
     };
     assert!((1..=10).any(loses), "no seed lost an acks=1 record, so the faults are too weak");
@@ -63,26 +63,26 @@ fn acks_1_records_are_lost_within_ten_seeds() {
 fn seed_picks_the_default_scenario() {
     for seed in 0..4 {
         let output = sim(&["--seed", &seed.to_string()]);
-        assert!(output.status.success(), "{}", printed(&output));
+        assert!(output.status.success(), "{}", stdout(&output));
     }
 }
 
 #[test]
 fn planted_bug_is_reported_with_its_property() {
     let output = sim(&["--seed", "1", "--bug", "AckBeforeReplication"]);
-    let printed = printed(&output);
-    assert!(!output.status.success(), "{printed}");
+    let stdout = stdout(&output);
+    assert!(!output.status.success(), "{stdout}");
     let expected = sim::planted_bugs::find("AckBeforeReplication").unwrap().properties;
     let is_named = |id: &&str| {
-        printed.starts_with(&format!("seed 1 violates {} ({id}): ", sim::property::name(id)))
+        stdout.starts_with(&format!("seed 1 violates {} ({id}): ", sim::property::name(id)))
     };
-    assert!(expected.iter().any(is_named), "{printed}");
-    assert!(printed.contains("bug AckBeforeReplication was met "), "{printed}");
+    assert!(expected.iter().any(is_named), "{stdout}");
+    assert!(stdout.contains("bug AckBeforeReplication was met "), "{stdout}");
 }
 
 #[test]
 fn bugs_lists_names() {
-    let table = printed(&sim(&["bugs"]));
+    let table = stdout(&sim(&["bugs"]));
     assert_eq!(table.lines().count(), protocol::Bug::ALL.len());
     let first = "TruncateToHighWatermark\tA\t50\tcluster_swarm_all_faults\tsafe-truncation,";
     assert!(table.starts_with(first), "{table}");
@@ -91,28 +91,28 @@ fn bugs_lists_names() {
 #[test]
 fn former_scenario_names_and_bug_codes_are_accepted() {
     let former = "a_flipped_bit_is_never_served";
-    assert_eq!(plays(former, 1), plays("corrupt_batch_is_never_served", 1));
-    let printed = printed(&sim(&["--seed", "1", "--bug", "R17"]));
-    assert!(printed.contains("bug AckBeforeReplication was met "), "{printed}");
+    assert_eq!(run_scenario(former, 1), run_scenario("corrupt_batch_is_never_served", 1));
+    let stdout = stdout(&sim(&["--seed", "1", "--bug", "R17"]));
+    assert!(stdout.contains("bug AckBeforeReplication was met "), "{stdout}");
 }
 
 #[test]
 fn museum_lists_codes() {
-    let table = printed(&sim(&["museum"]));
+    let table = stdout(&sim(&["museum"]));
     assert!(table.starts_with("R1\tA\t50\t"), "{table}");
     assert!(table.lines().any(|line| line.starts_with("R17\tcanary\t5\t")), "{table}");
 }
 
 #[test]
 fn invalid_arguments_exit_with_status_2() {
-    let refused: [&[&str]; 5] = [
+    let invalid: [&[&str]; 5] = [
         &[],
         &["--seed"],
         &["--seed", "x"],
         &["--seed", "1", "--scenario", "none_of_ours"],
         &["--seed", "1", "--bug", "NoSuchBug"],
     ];
-    for arguments in refused {
+    for arguments in invalid {
         assert_eq!(sim(arguments).status.code(), Some(2), "{arguments:?}");
     }
 }

@@ -1,7 +1,7 @@
 //! `bench run`: runs each selected cell, alternating between the stub and Ottla, and writes the
 //! report.
 
-use crate::cell::{Cell, Findings};
+use crate::cell::{Cell, CellResults};
 use crate::cells;
 use crate::command_line::CommandLine;
 use crate::control::{self, Control};
@@ -23,7 +23,7 @@ const REPEATS_QUICK: usize = 1;
 pub(crate) const TOPIC: &str = "load";
 
 /// The prefix of a run's data directory. The process id follows it.
-const DATA: &str = "data-";
+const DATA_DIR_PREFIX: &str = "data-";
 
 /// The number of lines of each node's log shown when a cell fails.
 const LOG_LINES: usize = 10;
@@ -56,12 +56,12 @@ pub(crate) struct Setup {
     /// Whether every batch is synced before it is acknowledged.
     pub(crate) sync: bool,
     /// Whether the cell reads all records back, so the stub's files must not wrap around.
-    pub(crate) keep: bool,
+    pub(crate) keep_all: bool,
 }
 
 impl Setup {
     pub(crate) fn partitions(partitions: i32) -> Self {
-        Self { partitions, sync: false, keep: false }
+        Self { partitions, sync: false, keep_all: false }
     }
 }
 
@@ -73,20 +73,20 @@ pub(crate) fn run(mut line: CommandLine) -> Result<ExitCode> {
         ottla: line.required("ottla")?.into(),
         rdkafka: line.optional("rdkafka").map(PathBuf::from),
         sim: line.optional("sim").map(PathBuf::from),
-        directory: parent.join(format!("{DATA}{}", std::process::id())),
+        directory: parent.join(format!("{DATA_DIR_PREFIX}{}", std::process::id())),
         quick,
         repeats: if quick { REPEATS_QUICK } else { REPEATS },
     };
-    let words = line.words();
+    let filters = line.positionals();
     line.finish()?;
-    let chosen = cells::chosen(&words);
-    if chosen.is_empty() {
+    let selected = cells::select(&filters);
+    if selected.is_empty() {
         bail!("no cell matches; run `bench list` for the names");
     }
 
     remove_abandoned(&parent);
     std::fs::create_dir_all(&bench.directory).context("creating a directory")?;
-    let report = bench.run(chosen);
+    let report = bench.run(selected);
     std::fs::remove_dir_all(&bench.directory).context("removing the data")?;
     let report = report?;
     let text = serde_json::to_string_pretty(&report.to_json()).context("writing the results")?;
@@ -98,8 +98,8 @@ pub(crate) fn run(mut line: CommandLine) -> Result<ExitCode> {
 impl Bench {
     fn run(&self, cells: Vec<Cell>) -> Result<Report> {
         raise_file_limit();
-        let begun = Instant::now();
-        let machine = Machine::look(&self.directory)?;
+        let started_at = Instant::now();
+        let machine = Machine::detect(&self.directory)?;
         let load_before = control::load_average()?;
         let touched = control::touch_free_memory(&self.directory)?;
         eprintln!("{machine}; load {load_before}; {:.0} GB touched", touched as f64 / 1e9);
@@ -107,14 +107,14 @@ impl Bench {
         for cell in cells {
             reports.push(self.run_cell(&cell)?);
         }
-        let seconds = begun.elapsed().as_secs_f64();
+        let seconds = started_at.elapsed().as_secs_f64();
         Ok(Report { machine, quick: self.quick, repeats: self.repeats, seconds, cells: reports })
     }
 
     /// Runs one cell. A failure goes into the report and does not stop the run.
     fn run_cell(&self, cell: &Cell) -> Result<CellReport> {
-        let control = Control::look(&self.directory)?;
-        let begun = Instant::now();
+        let control = Control::measure(&self.directory)?;
+        let started_at = Instant::now();
         let outcome = (cell.run)(self).map_err(|error| {
             let mut text = format!("{error:#}");
             for line in logs(&self.directory).iter().flat_map(|log| last_lines(log)) {
@@ -122,12 +122,12 @@ impl Bench {
             }
             text
         });
-        let seconds = begun.elapsed().as_secs_f64();
+        let seconds = started_at.elapsed().as_secs_f64();
         match &outcome {
-            Ok(Findings { measures, notes }) => {
+            Ok(CellResults { measures, notes }) => {
                 eprintln!("{} ({seconds:.0} s)", cell.name);
                 for measure in measures {
-                    eprintln!("    {}", crate::report::line(measure));
+                    eprintln!("    {}", crate::report::progress_line(measure));
                 }
                 notes.iter().for_each(|note| eprintln!("    {note}"));
             }
@@ -141,8 +141,8 @@ impl Bench {
         &self,
         quantities: &[Quantity; N],
         mut measure: impl FnMut(Side) -> Result<[f64; N]>,
-    ) -> Result<Findings> {
-        let mut measures = quantities.map(Measure::of);
+    ) -> Result<CellResults> {
+        let mut measures = quantities.map(Measure::new);
         for _ in 0..self.repeats {
             for side in [Side::Ceiling, Side::Ottla] {
                 let values = measure(side).with_context(|| format!("{side:?}"))?;
@@ -160,8 +160,8 @@ impl Bench {
         quantities: &[Quantity; N],
         repeats: usize,
         mut measure: impl FnMut() -> Result<[f64; N]>,
-    ) -> Result<Findings> {
-        let mut measures = quantities.map(Measure::of);
+    ) -> Result<CellResults> {
+        let mut measures = quantities.map(Measure::new);
         for _ in 0..repeats {
             for (measure, value) in measures.iter_mut().zip(measure()?) {
                 measure.add(Side::Ottla, value);
@@ -179,7 +179,7 @@ impl Bench {
                 if setup.sync {
                     options.push("--sync".to_owned());
                 }
-                if setup.keep {
+                if setup.keep_all {
                     options.extend(["--wrap-mib".to_owned(), (1 << 20).to_string()]);
                 }
                 Server::stub(&self.directory.join("stub"), &options)?
@@ -202,7 +202,7 @@ impl Bench {
     }
 
     /// Pre-touches enough free memory for a load of `bytes`.
-    pub(crate) fn touch(&self, bytes: u64) -> Result<()> {
+    pub(crate) fn pretouch_memory(&self, bytes: u64) -> Result<()> {
         control::touch_memory(&self.directory, bytes + bytes / 4)?;
         Ok(())
     }
@@ -217,7 +217,8 @@ impl Bench {
 fn remove_abandoned(parent: &Path) {
     for entry in std::fs::read_dir(parent).into_iter().flatten().flatten() {
         let name = entry.file_name();
-        let process = name.to_str().and_then(|name| name.strip_prefix(DATA)?.parse::<u32>().ok());
+        let process =
+            name.to_str().and_then(|name| name.strip_prefix(DATA_DIR_PREFIX)?.parse::<u32>().ok());
         if process.is_some_and(|id| !Path::new("/proc").join(id.to_string()).exists()) {
             // Best effort: a leftover directory does not affect this run.
             let _ = std::fs::remove_dir_all(entry.path());

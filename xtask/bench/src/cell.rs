@@ -4,7 +4,7 @@ use crate::bench::Bench;
 use crate::measure::Measure;
 use anyhow::Result;
 
-type Run = Box<dyn Fn(&Bench) -> Result<Findings>>;
+type Run = Box<dyn Fn(&Bench) -> Result<CellResults>>;
 
 pub(crate) struct Cell {
     pub(crate) name: String,
@@ -14,26 +14,26 @@ pub(crate) struct Cell {
 impl Cell {
     pub(crate) fn new(
         name: impl Into<String>,
-        run: impl Fn(&Bench) -> Result<Findings> + 'static,
+        run: impl Fn(&Bench) -> Result<CellResults> + 'static,
     ) -> Self {
         Self { name: name.into(), run: Box::new(run) }
     }
 
     /// Whether the name contains any of `filters`, ignoring case. No filters match every cell.
-    pub(crate) fn is_meant_by(&self, words: &[String]) -> bool {
+    pub(crate) fn matches(&self, filters: &[String]) -> bool {
         let name = self.name.to_lowercase();
-        words.is_empty() || words.iter().any(|word| name.contains(&word.to_lowercase()))
+        filters.is_empty() || filters.iter().any(|filter| name.contains(&filter.to_lowercase()))
     }
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Findings {
+pub(crate) struct CellResults {
     pub(crate) measures: Vec<Measure>,
     /// Remarks printed below the table.
     pub(crate) notes: Vec<String>,
 }
 
-impl From<Vec<Measure>> for Findings {
+impl From<Vec<Measure>> for CellResults {
     fn from(measures: Vec<Measure>) -> Self {
         Self { measures, notes: Vec::new() }
     }

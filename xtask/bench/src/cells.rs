@@ -3,10 +3,10 @@
 mod cluster;
 mod latency;
 mod librdkafka;
-mod lifetime;
 mod memory;
 mod produce;
 mod read;
+mod startup;
 
 use crate::cell::Cell;
 
@@ -15,22 +15,22 @@ pub(crate) const CLUSTER: &str = "cluster";
 
 /// Selects cells by name, in table order: cluster cells if the first filter is `cluster`, otherwise
 /// single-node cells.
-pub(crate) fn chosen(words: &[String]) -> Vec<Cell> {
-    let (mut cells, words) = match words.split_first() {
-        Some((first, words)) if first == CLUSTER => (cluster::cells(), words),
-        _ => (of_one_node(), words),
+pub(crate) fn select(filters: &[String]) -> Vec<Cell> {
+    let (mut cells, filters) = match filters.split_first() {
+        Some((first, filters)) if first == CLUSTER => (cluster::cells(), filters),
+        _ => (single_node_cells(), filters),
     };
-    cells.retain(|cell| cell.is_meant_by(words));
+    cells.retain(|cell| cell.matches(filters));
     cells
 }
 
-fn of_one_node() -> Vec<Cell> {
+fn single_node_cells() -> Vec<Cell> {
     [
         produce::cells(),
         librdkafka::cells(),
         read::cells(),
         latency::cells(),
-        lifetime::cells(),
+        startup::cells(),
         memory::cells(),
     ]
     .into_iter()
@@ -39,7 +39,7 @@ fn of_one_node() -> Vec<Cell> {
 }
 
 pub(crate) fn list() {
-    for cell in of_one_node() {
+    for cell in single_node_cells() {
         println!("{}", cell.name);
     }
     for cell in cluster::cells() {
@@ -51,20 +51,20 @@ pub(crate) fn list() {
 mod tests {
     #[test]
     fn filters_select_cells_by_name() {
-        let chosen = |words: &[&str]| {
-            let words: Vec<String> = words.iter().map(|&word| word.to_owned()).collect();
-            super::chosen(&words)
+        let select = |filters: &[&str]| {
+            let filters: Vec<String> = filters.iter().map(|&word| word.to_owned()).collect();
+            super::select(&filters)
         };
         for matrix in [&[][..], &["cluster"]] {
-            let all = chosen(matrix);
+            let all = select(matrix);
             let mut names: Vec<&str> = all.iter().map(|cell| cell.name.as_str()).collect();
             names.sort_unstable();
             names.dedup();
             assert_eq!(names.len(), all.len(), "cell names should be unique");
         }
-        assert_eq!(chosen(&["10 GB"]).len(), 1);
-        assert!(chosen(&["END TO END", "10 GB"]).len() > 1);
-        assert_eq!(chosen(&["cluster", "kill -9"]).len(), 4);
-        assert!(chosen(&["kill -9", "cluster"]).iter().all(|cell| cell.name.contains("10 GB")));
+        assert_eq!(select(&["10 GB"]).len(), 1);
+        assert!(select(&["END TO END", "10 GB"]).len() > 1);
+        assert_eq!(select(&["cluster", "kill -9"]).len(), 4);
+        assert!(select(&["kill -9", "cluster"]).iter().all(|cell| cell.name.contains("10 GB")));
     }
 }

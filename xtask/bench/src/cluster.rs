@@ -2,7 +2,7 @@
 
 use crate::bench::Side;
 use crate::connection::Connection;
-use crate::server::{Server, own_settings};
+use crate::server::{Server, node_options};
 use crate::topics;
 use anyhow::{Context, Result, ensure};
 use protocol::{BrokerId, TopicName};
@@ -108,10 +108,10 @@ impl Cluster {
 
     /// The total CPU time of all nodes.
     pub(crate) fn cpu(&self) -> Result<Duration> {
-        self.cpu_of_each()?.into_iter().map(Ok).sum()
+        self.cpu_per_node()?.into_iter().map(Ok).sum()
     }
 
-    pub(crate) fn cpu_of_each(&self) -> Result<Vec<Duration>> {
+    pub(crate) fn cpu_per_node(&self) -> Result<Vec<Duration>> {
         self.nodes.iter().map(Server::cpu).collect()
     }
 }
@@ -148,7 +148,7 @@ fn format(program: &Path, directory: &Path, ports: [u16; 2], settings: &[String]
     let [port, controller_port] = ports;
     let mut command = Command::new(program);
     command.args(["format", "--cluster-id", CLUSTER_ID]);
-    command.args(own_settings(port, controller_port, directory));
+    command.args(node_options(port, controller_port, directory));
     for setting in settings {
         command.args(["--set", setting]);
     }

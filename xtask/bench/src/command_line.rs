@@ -11,7 +11,7 @@ const FLAGS: [&str; 2] = ["quick", "sync"];
 pub(crate) struct CommandLine {
     options: BTreeMap<String, String>,
     flags: Vec<String>,
-    words: Vec<String>,
+    positionals: Vec<String>,
 }
 
 impl CommandLine {
@@ -20,7 +20,7 @@ impl CommandLine {
         let mut arguments = arguments.iter();
         while let Some(argument) = arguments.next() {
             match argument.strip_prefix("--") {
-                None => line.words.push(argument.clone()),
+                None => line.positionals.push(argument.clone()),
                 Some(flag) if FLAGS.contains(&flag) => line.flags.push(flag.to_owned()),
                 Some(name) => {
                     let value =
@@ -57,20 +57,24 @@ impl CommandLine {
         self.flags.len() < before
     }
 
-    pub(crate) fn words(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.words)
+    pub(crate) fn positionals(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.positionals)
     }
 
     /// Fails if any argument was not consumed.
     pub(crate) fn finish(self) -> Result<()> {
-        let left: Vec<String> = self
+        let unused: Vec<String> = self
             .options
             .keys()
             .chain(&self.flags)
             .map(|name| format!("--{name}"))
-            .chain(self.words)
+            .chain(self.positionals)
             .collect();
-        if left.is_empty() { Ok(()) } else { bail!("unexpected arguments: {}", left.join(", ")) }
+        if unused.is_empty() {
+            Ok(())
+        } else {
+            bail!("unexpected arguments: {}", unused.join(", "))
+        }
     }
 }
 
@@ -90,7 +94,7 @@ mod tests {
         assert_eq!(line.number("partitions", 1).unwrap(), 6);
         assert_eq!(line.number("depth", 5).unwrap(), 5);
         assert!(line.flag("quick") && !line.flag("sync"));
-        assert_eq!(line.words(), ["cold", "start"]);
+        assert_eq!(line.positionals(), ["cold", "start"]);
         line.finish().unwrap();
     }
 

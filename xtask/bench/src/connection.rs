@@ -9,7 +9,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// The socket timeout. A broker that is silent for this long counts as failed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 const CLIENT_ID: &str = "bench";
 
@@ -24,8 +24,8 @@ impl Connection {
     pub(crate) fn open(address: SocketAddr) -> Result<Self> {
         let sender = TcpStream::connect(address).context("connecting")?;
         sender.set_nodelay(true).context("setting no-delay")?;
-        sender.set_read_timeout(Some(PATIENCE)).context("setting the read timeout")?;
-        sender.set_write_timeout(Some(PATIENCE)).context("setting the write timeout")?;
+        sender.set_read_timeout(Some(TIMEOUT)).context("setting the read timeout")?;
+        sender.set_write_timeout(Some(TIMEOUT)).context("setting the write timeout")?;
         let receiver = Frames::new(sender.try_clone().context("cloning the socket")?);
         Ok(Self { sender, receiver, next_correlation_id: 0 })
     }

@@ -36,7 +36,7 @@ pub(crate) struct Control {
 }
 
 impl Control {
-    pub(crate) fn look(directory: &Path) -> Result<Self> {
+    pub(crate) fn measure(directory: &Path) -> Result<Self> {
         Ok(Self {
             round_trip_us: round_trip()?,
             fdatasync_us: fdatasync(directory)?,
@@ -81,25 +81,25 @@ fn page_cache_cost(directory: &Path) -> Result<f64> {
 
 fn round_trip() -> Result<f64> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("listening")?;
-    let mut here = TcpStream::connect(listener.local_addr()?).context("connecting")?;
-    let (mut there, _) = listener.accept().context("accepting")?;
-    here.set_nodelay(true)?;
-    there.set_nodelay(true)?;
+    let mut client = TcpStream::connect(listener.local_addr()?).context("connecting")?;
+    let (mut server, _) = listener.accept().context("accepting")?;
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
     let echo = thread::spawn(move || -> std::io::Result<()> {
         let mut message = [0; 64];
         for _ in 0..ROUND_TRIPS {
-            there.read_exact(&mut message)?;
-            there.write_all(&message)?;
+            server.read_exact(&mut message)?;
+            server.write_all(&message)?;
         }
         Ok(())
     });
     let mut latencies = Latencies::default();
     let mut message = [0; 64];
     for _ in 0..ROUND_TRIPS {
-        let begun = Instant::now();
-        here.write_all(&message).context("sending")?;
-        here.read_exact(&mut message).context("receiving")?;
-        latencies.record(begun);
+        let started_at = Instant::now();
+        client.write_all(&message).context("sending")?;
+        client.read_exact(&mut message).context("receiving")?;
+        latencies.record(started_at);
     }
     echo.join().expect("the echo thread panicked").context("echoing")?;
     Ok(latencies.milliseconds(0.5) * 1000.0)
@@ -111,9 +111,9 @@ fn fdatasync(directory: &Path) -> Result<f64> {
     let mut latencies = Latencies::default();
     for _ in 0..SYNCS {
         file.write_all(&[1; 4096]).context("writing a file")?;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         file.sync_data().context("syncing a file")?;
-        latencies.record(begun);
+        latencies.record(started_at);
     }
     std::fs::remove_file(&path).context("removing a file")?;
     Ok(latencies.milliseconds(0.5) * 1000.0)
@@ -122,12 +122,12 @@ fn fdatasync(directory: &Path) -> Result<f64> {
 fn memcpy() -> f64 {
     let source = vec![1_u8; COPY_BYTES];
     let mut target = vec![2_u8; COPY_BYTES];
-    let begun = Instant::now();
+    let started_at = Instant::now();
     for _ in 0..COPIES {
         target.copy_from_slice(std::hint::black_box(&source));
         std::hint::black_box(&mut target);
     }
-    (COPIES * COPY_BYTES) as f64 / 1e9 / begun.elapsed().as_secs_f64()
+    (COPIES * COPY_BYTES) as f64 / 1e9 / started_at.elapsed().as_secs_f64()
 }
 
 pub(crate) fn load_average() -> Result<f64> {
@@ -143,7 +143,7 @@ mod tests {
     #[test]
     fn measurement_returns_values_and_leaves_no_file() {
         let directory = tempfile::tempdir().unwrap();
-        let control = Control::look(directory.path()).unwrap();
+        let control = Control::measure(directory.path()).unwrap();
         assert!(control.round_trip_us > 0.0 && control.fdatasync_us > 0.0);
         assert!(control.memcpy_gb_per_s > 0.0 && control.load_average >= 0.0);
         assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);

@@ -27,10 +27,10 @@ const PARTITIONS_PER_REQUEST: usize = 10;
 const WARM_UP: Duration = Duration::from_secs(2);
 
 /// The limit for partitions to get a leader or acknowledge a write.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The interval between Metadata requests while waiting for a leader.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A steady load of 1 KB records with acks=all.
 #[derive(Debug, Clone)]
@@ -58,9 +58,9 @@ impl Load {
         let requests = shape.requests_for(partitions);
         let records: u64 = requests.iter().map(|request| request.records).sum();
         let share = partitions.len() as f64 / self.partitions.len() as f64;
-        let once_round = records as f64 / (f64::from(self.per_second) * share);
-        let each = Duration::from_secs_f64(once_round / requests.len() as f64);
-        (requests, each)
+        let cycle_seconds = records as f64 / (f64::from(self.per_second) * share);
+        let interval = Duration::from_secs_f64(cycle_seconds / requests.len() as f64);
+        (requests, interval)
     }
 
     fn led_by(&self, node: BrokerId, connection: &mut Connection) -> Result<Vec<i32>> {
@@ -74,37 +74,41 @@ impl Load {
 /// Kills `victim` with SIGKILL under load. Returns the time from its last acknowledgement until
 /// every partition has acknowledged a write sent after the kill. Partitions with other leaders
 /// count too, because they wait for the victim to leave the ISR.
-pub(crate) fn gap_of(cluster: &mut Cluster, load: &Load, victim: BrokerId) -> Result<Duration> {
-    let nodes = who_leads(cluster, load)?;
+pub(crate) fn measure_gap(
+    cluster: &mut Cluster,
+    load: &Load,
+    victim: BrokerId,
+) -> Result<Duration> {
+    let nodes = wait_for_leadership(cluster, load)?;
     let pending = Mutex::new(load.partitions.clone());
-    let over = AtomicBool::new(false);
+    let stop = AtomicBool::new(false);
     thread::scope(|scope| {
         let spawn = |(id, address, led): &(BrokerId, SocketAddr, Vec<i32>)| {
-            let (id, address, led, over) = (*id, *address, led.clone(), &over);
-            (id, scope.spawn(move || steady(address, load, &led, over)))
+            let (id, address, led, stop) = (*id, *address, led.clone(), &stop);
+            (id, scope.spawn(move || produce_steadily(address, load, &led, stop)))
         };
         let loaded: Vec<_> = nodes.iter().map(spawn).collect();
         thread::sleep(WARM_UP);
         let killed = cluster.node(victim).and_then(Server::kill);
         let survivors = nodes.iter().filter(|(id, ..)| *id != victim && killed.is_ok());
-        let ask = |(id, address, _): &(BrokerId, SocketAddr, _)| {
+        let spawn_probe = |(id, address, _): &(BrokerId, SocketAddr, _)| {
             let (id, address, pending) = (*id, *address, &pending);
-            scope.spawn(move || until_acknowledged(id, address, load, pending))
+            scope.spawn(move || produce_until_acknowledged(id, address, load, pending))
         };
-        let asking: Vec<_> = survivors.map(ask).collect();
-        let acknowledged: Vec<_> = asking.into_iter().map(join).collect();
-        over.store(true, Ordering::SeqCst);
-        let mut before = Answers::default();
+        let probes: Vec<_> = survivors.map(spawn_probe).collect();
+        let acknowledged: Vec<_> = probes.into_iter().map(join).collect();
+        stop.store(true, Ordering::SeqCst);
+        let mut before = LoadOutcome::default();
         for (id, thread) in loaded {
-            let answers = join(thread)?;
+            let outcome = join(thread)?;
             if id == victim {
-                before = answers;
+                before = outcome;
             }
         }
         killed?;
-        let Answers { last_acknowledged, refusals, last_refusal } = before;
+        let LoadOutcome { last_acknowledged, errors, last_error } = before;
         let last_before = last_acknowledged.with_context(|| {
-            format!("the victim acknowledged no request and rejected {refusals}: {last_refusal:?}")
+            format!("the victim acknowledged no request and rejected {errors}: {last_error:?}")
         })?;
         let ends = acknowledged.into_iter().collect::<Result<Vec<_>>>()?;
         let end = ends.into_iter().flatten().max().context("no survivor acknowledged a write")?;
@@ -114,8 +118,11 @@ pub(crate) fn gap_of(cluster: &mut Cluster, load: &Load, victim: BrokerId) -> Re
 
 /// Returns the partitions that each node leads according to its own metadata, once these add up to
 /// the whole load. Metadata reaches the nodes at different times.
-fn who_leads(cluster: &Cluster, load: &Load) -> Result<Vec<(BrokerId, SocketAddr, Vec<i32>)>> {
-    let deadline = Instant::now() + PATIENCE;
+fn wait_for_leadership(
+    cluster: &Cluster,
+    load: &Load,
+) -> Result<Vec<(BrokerId, SocketAddr, Vec<i32>)>> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let mut nodes = Vec::new();
         for (id, address) in cluster.addresses() {
@@ -129,37 +136,37 @@ fn who_leads(cluster: &Cluster, load: &Load) -> Result<Vec<(BrokerId, SocketAddr
             Instant::now() < deadline,
             "timed out with only {led} partitions known to their leaders"
         );
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
 /// The outcome of a steady load on one broker.
 #[derive(Debug, Default)]
-struct Answers {
+struct LoadOutcome {
     last_acknowledged: Option<Instant>,
-    refusals: u64,
-    last_refusal: Option<anyhow::Error>,
+    errors: u64,
+    last_error: Option<anyhow::Error>,
 }
 
 /// Sends one request at a time at a steady rate, until `stop` is set or the connection fails.
-fn steady(
+fn produce_steadily(
     address: SocketAddr,
     load: &Load,
     partitions: &[i32],
-    over: &AtomicBool,
-) -> Result<Answers> {
-    let mut answers = Answers::default();
+    stop: &AtomicBool,
+) -> Result<LoadOutcome> {
+    let mut outcome = LoadOutcome::default();
     if partitions.is_empty() {
-        return Ok(answers);
+        return Ok(outcome);
     }
     sleep_precisely();
-    let (mut requests, each) = load.requests(partitions);
+    let (mut requests, interval) = load.requests(partitions);
     let mut connection = Connection::open(address)?;
     let mut due = Instant::now();
     let mut id = 0;
-    while !over.load(Ordering::SeqCst) {
+    while !stop.load(Ordering::SeqCst) {
         sleep_until(due);
-        due = (due + each).max(Instant::now() - each);
+        due = (due + interval).max(Instant::now() - interval);
         let count = requests.len();
         let request = &mut requests[usize::try_from(id)? % count];
         if connection.sender.write_all(request.bytes(id)).is_err() {
@@ -167,28 +174,28 @@ fn steady(
         }
         let Ok(frame) = connection.receiver.next() else { break };
         match check_response(frame, id) {
-            Ok(_) => answers.last_acknowledged = Some(Instant::now()),
+            Ok(_) => outcome.last_acknowledged = Some(Instant::now()),
             // Expected during an election. `produce_until_acknowledged` measures the recovery.
-            Err(refusal) => {
-                answers.refusals += 1;
-                answers.last_refusal = Some(refusal);
+            Err(error) => {
+                outcome.errors += 1;
+                outcome.last_error = Some(error);
             }
         }
         id += 1;
     }
-    Ok(answers)
+    Ok(outcome)
 }
 
 /// Produces to the pending partitions that `node` leads or takes over, until none is pending.
 /// Returns the time of this node's last acknowledgement.
-fn until_acknowledged(
+fn produce_until_acknowledged(
     node: BrokerId,
     address: SocketAddr,
     load: &Load,
     pending: &Mutex<BTreeSet<i32>>,
 ) -> Result<Option<Instant>> {
     let mut connection = Connection::open(address)?;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let mut last = None;
     loop {
         let wanted = pending.lock().expect("mutex poisoned").clone();
@@ -203,7 +210,7 @@ fn until_acknowledged(
         let mut led = load.led_by(node, &mut connection)?;
         led.retain(|index| wanted.contains(index));
         if led.is_empty() {
-            thread::sleep(LOOK_EVERY);
+            thread::sleep(POLL_INTERVAL);
             continue;
         }
         let (mut requests, _) = load.requests(&led);
@@ -214,8 +221,9 @@ fn until_acknowledged(
             let frame = connection.receiver.next().context("waiting for an acknowledgement")?;
             let (_, response) = decode::<ProduceResponse>(frame, PRODUCE_VERSION)?;
             let mut pending = pending.lock().expect("mutex poisoned");
-            for answer in response.responses.iter().flat_map(|topic| &topic.partition_responses) {
-                if answer.error_code.is_none() && pending.remove(&answer.index.0) {
+            for partition in response.responses.iter().flat_map(|topic| &topic.partition_responses)
+            {
+                if partition.error_code.is_none() && pending.remove(&partition.index.0) {
                     last = Some(Instant::now());
                 }
             }
@@ -235,17 +243,17 @@ mod tests {
     #[test]
     fn leader_gets_load_in_proportion_to_its_partitions() {
         let led: Vec<i32> = (0..300).collect();
-        let (requests, each) = load(1000).requests(&led);
+        let (requests, interval) = load(1000).requests(&led);
         assert_eq!(requests.len(), 30);
         assert!(requests.iter().all(|request| request.records == 10));
         // 1500 records per second.
-        assert_eq!(each.as_micros(), 6_666);
+        assert_eq!(interval.as_micros(), 6_666);
     }
 
     #[test]
     fn single_partition_gets_the_whole_load() {
-        let (requests, each) = load(1).requests(&[0]);
+        let (requests, interval) = load(1).requests(&[0]);
         assert_eq!((requests.len(), requests[0].records), (1, 5));
-        assert_eq!(each, Duration::from_millis(1));
+        assert_eq!(interval, Duration::from_millis(1));
     }
 }

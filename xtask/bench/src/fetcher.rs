@@ -28,7 +28,7 @@ pub(crate) struct Fetched {
     pub(crate) bytes: u64,
     pub(crate) records: u64,
     /// The lag behind the high watermarks, in records.
-    pub(crate) behind: i64,
+    pub(crate) lag: i64,
 }
 
 impl Fetcher {
@@ -70,7 +70,7 @@ impl Fetcher {
             fetched.bytes += u64::try_from(records.len()).expect("size fits in u64");
             fetched.records +=
                 u64::try_from(*position - before).context("the position moved backwards")?;
-            fetched.behind += data.high_watermark.0 - *position;
+            fetched.lag += data.high_watermark.0 - *position;
         }
         Ok(fetched)
     }

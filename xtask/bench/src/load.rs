@@ -1,6 +1,6 @@
 //! Load generators: closed loops that saturate a broker, and an open loop that follows a schedule.
 
-pub(crate) mod by_hand;
+pub(crate) mod commands;
 
 use crate::connection::Connection;
 use crate::fetcher::Fetcher;
@@ -24,16 +24,16 @@ const LATENCY_MAX: Duration = Duration::from_secs(60);
 pub(crate) struct Volume {
     pub(crate) records: u64,
     pub(crate) bytes: u64,
-    pub(crate) took: Duration,
+    pub(crate) elapsed: Duration,
 }
 
 impl Volume {
     pub(crate) fn megabytes_per_second(&self) -> f64 {
-        self.bytes as f64 / 1e6 / self.took.as_secs_f64()
+        self.bytes as f64 / 1e6 / self.elapsed.as_secs_f64()
     }
 
     pub(crate) fn records_per_second(&self) -> f64 {
-        self.records as f64 / self.took.as_secs_f64()
+        self.records as f64 / self.elapsed.as_secs_f64()
     }
 
     /// Divides `used` by the gigabytes of record data.
@@ -44,14 +44,14 @@ impl Volume {
 
 /// A closed loop: each connection keeps `depth` requests in flight until `bytes` are acknowledged
 /// in total.
-pub(crate) fn flat_out(
+pub(crate) fn saturate(
     address: SocketAddr,
     requests: &[Prepared],
     connections: usize,
     depth: usize,
     bytes: u64,
 ) -> Result<Volume> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let share = bytes.div_ceil(u64::try_from(connections)?);
     let volumes = thread::scope(|scope| {
         let spawn = |number: usize| {
@@ -59,7 +59,7 @@ pub(crate) fn flat_out(
             let mut requests = requests.to_vec();
             let first = number * requests.len() / connections;
             requests.rotate_left(first);
-            scope.spawn(move || one_flat_out(address, requests, depth, share))
+            scope.spawn(move || saturate_connection(address, requests, depth, share))
         };
         (0..connections).map(spawn).collect::<Vec<_>>().into_iter().map(join).collect::<Vec<_>>()
     });
@@ -69,10 +69,10 @@ pub(crate) fn flat_out(
         total.records += volume.records;
         total.bytes += volume.bytes;
     }
-    Ok(Volume { took: begun.elapsed(), ..total })
+    Ok(Volume { elapsed: started_at.elapsed(), ..total })
 }
 
-fn one_flat_out(
+fn saturate_connection(
     address: SocketAddr,
     mut requests: Vec<Prepared>,
     depth: usize,
@@ -105,21 +105,21 @@ pub(crate) fn one_by_one(
     address: SocketAddr,
     requests: &[Prepared],
     producers: usize,
-    lasts: Duration,
+    duration: Duration,
 ) -> Result<Latencies> {
-    let ends = Instant::now() + lasts;
+    let deadline = Instant::now() + duration;
     let produce = |number: usize| -> Result<Latencies> {
         let mut request = requests[number % requests.len()].clone();
         let mut connection = Connection::open(address)?;
         let mut latencies = Latencies::default();
         for id in 0.. {
-            let begun = Instant::now();
+            let started_at = Instant::now();
             connection.sender.write_all(request.bytes(id)).context("sending a batch")?;
             let frame = connection.receiver.next().context("waiting for an acknowledgement")?;
-            if Instant::now() > ends {
+            if Instant::now() > deadline {
                 break;
             }
-            latencies.record(begun);
+            latencies.record(started_at);
             check_response(frame, id)?;
         }
         Ok(latencies)
@@ -141,7 +141,7 @@ pub(crate) fn paced(
     address: SocketAddr,
     mut requests: Vec<Prepared>,
     schedule: &Schedule,
-    begins: Instant,
+    starts_at: Instant,
 ) -> Result<Vec<Latencies>> {
     let Connection { mut sender, mut receiver, .. } = Connection::open(address)?;
     let total = schedule.requests();
@@ -151,7 +151,7 @@ pub(crate) fn paced(
             let mut next = (0..requests.len()).cycle();
             for number in 0..total {
                 let (due, _) = schedule.due(number).expect("request is within the schedule");
-                sleep_until(begins + due);
+                sleep_until(starts_at + due);
                 let request = &mut requests[next.next().expect("at least one request")];
                 let id = i32::try_from(number).context("too many requests")?;
                 sender.write_all(request.bytes(id)).context("sending a batch")?;
@@ -165,7 +165,7 @@ pub(crate) fn paced(
             if latencies.len() <= phase {
                 latencies.resize_with(phase + 1, Latencies::default);
             }
-            latencies[phase].record(begins + due);
+            latencies[phase].record(starts_at + due);
             check_response(frame, i32::try_from(number).context("too many requests")?)?;
         }
         join(sending)?;
@@ -175,14 +175,14 @@ pub(crate) fn paced(
 
 /// Fetches until the lag of every partition is zero.
 pub(crate) fn read_all(fetcher: &mut Fetcher) -> Result<Volume> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let mut volume = Volume::default();
     loop {
         let fetched = fetcher.poll(100)?;
         volume.records += fetched.records;
         volume.bytes += fetched.bytes;
-        if fetched.behind == 0 {
-            return Ok(Volume { took: begun.elapsed(), ..volume });
+        if fetched.lag == 0 {
+            return Ok(Volume { elapsed: started_at.elapsed(), ..volume });
         }
     }
 }
@@ -204,8 +204,8 @@ impl Latencies {
         self.0.saturating_record(u64::try_from(nanos).unwrap_or(u64::MAX));
     }
 
-    pub(crate) fn add(&mut self, others: &Self) {
-        self.0.add(&others.0).expect("histograms have the same bounds");
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.0.add(&other.0).expect("histograms have the same bounds");
     }
 
     pub(crate) fn count(&self) -> u64 {
@@ -225,9 +225,9 @@ pub(crate) fn sleep_precisely() {
 }
 
 pub(crate) fn sleep_until(instant: Instant) {
-    let left = instant.saturating_duration_since(Instant::now());
-    if !left.is_zero() {
-        thread::sleep(left);
+    let remaining = instant.saturating_duration_since(Instant::now());
+    if !remaining.is_zero() {
+        thread::sleep(remaining);
     }
 }
 
@@ -237,7 +237,7 @@ pub(crate) fn join<T>(handle: ScopedJoinHandle<'_, Result<T>>) -> Result<T> {
 
 #[cfg(test)]
 mod tests {
-    use super::{DEPTH, flat_out, paced, read_all};
+    use super::{DEPTH, paced, read_all, saturate};
     use crate::fetcher::Fetcher;
     use crate::prepared::Shape;
     use crate::schedule::{Phase, Schedule};
@@ -254,13 +254,13 @@ mod tests {
         let address = (Ipv4Addr::LOCALHOST, port).into();
         let shape = Shape { batch_bytes: 10_000, ..Shape::default() };
 
-        let sent = flat_out(address, &shape.requests(), 3, DEPTH, 1_000_000).unwrap();
+        let sent = saturate(address, &shape.requests(), 3, DEPTH, 1_000_000).unwrap();
         assert!((1_000_000..1_100_000).contains(&sent.bytes), "{sent:?}");
         assert_eq!(sent.bytes, sent.records * 1000);
 
         let single = Shape { batch_bytes: 0, ..shape };
-        let phase = Phase { per_second: 1000, lasts: Duration::from_millis(50) };
-        let schedule = Schedule::of(&[phase, phase]);
+        let phase = Phase { per_second: 1000, duration: Duration::from_millis(50) };
+        let schedule = Schedule::new(&[phase, phase]);
         let latencies = paced(address, single.requests(), &schedule, Instant::now()).unwrap();
         assert_eq!(latencies.iter().map(|phase| phase.count()).collect::<Vec<_>>(), [50, 50]);
 

@@ -16,7 +16,7 @@ pub(crate) struct Machine {
 
 impl Machine {
     /// `directory` is where the brokers keep their data.
-    pub(crate) fn look(directory: &Path) -> Result<Self> {
+    pub(crate) fn detect(directory: &Path) -> Result<Self> {
         let read = |path: &str| std::fs::read_to_string(path).with_context(|| path.to_owned());
         let memory = kilobytes_in(&read("/proc/meminfo")?, "MemTotal")
             .context("no MemTotal in /proc/meminfo")?;
@@ -56,13 +56,13 @@ fn processor_in(cpuinfo: &str) -> String {
 
 /// The filesystem type of the longest mount point that contains `directory`.
 fn filesystem_in(mounts: &str, directory: &str) -> String {
-    let of_line = |line: &'_ str| {
+    let parse_mount = |line: &'_ str| {
         let mut fields = line.split(' ').skip(1);
         let (point, kind) = (fields.next()?.to_owned(), fields.next()?.to_owned());
         let below = directory.strip_prefix(point.as_str())?;
         (point == "/" || below.is_empty() || below.starts_with('/')).then_some((point.len(), kind))
     };
-    mounts.lines().filter_map(of_line).max().map_or_else(|| "unknown".into(), |(_, kind)| kind)
+    mounts.lines().filter_map(parse_mount).max().map_or_else(|| "unknown".into(), |(_, kind)| kind)
 }
 
 #[cfg(test)]

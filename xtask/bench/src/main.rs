@@ -79,9 +79,9 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         "list" => cells::list(),
         "stub" => stub::run(line)?,
         "touch" => touch(line)?,
-        "produce" => load::by_hand::produce(line)?,
-        "paced" => load::by_hand::paced(line)?,
-        "fetch" => load::by_hand::fetch(line)?,
+        "produce" => load::commands::produce(line)?,
+        "paced" => load::commands::paced(line)?,
+        "fetch" => load::commands::fetch(line)?,
         "help" | "--help" | "-h" => print!("{HELP}"),
         unknown => bail!("unknown command {unknown:?}; run `bench help` for the list"),
     }

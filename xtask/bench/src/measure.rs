@@ -11,7 +11,7 @@ pub(crate) enum Aim {
     /// At most this multiple of the ceiling.
     TimesCeiling(f64),
     /// At least this fraction of the ceiling.
-    PartOfCeiling(f64),
+    FractionOfCeiling(f64),
     AtMost(f64),
     AtLeast(f64),
 }
@@ -50,7 +50,7 @@ pub(crate) struct Verdict {
 }
 
 impl Measure {
-    pub(crate) fn of(quantity: Quantity) -> Self {
+    pub(crate) fn new(quantity: Quantity) -> Self {
         Self { quantity, ottla: Vec::new(), ceiling: Vec::new() }
     }
 
@@ -69,7 +69,7 @@ impl Measure {
         let missed_by = match self.quantity.aim {
             Aim::None => return None,
             Aim::TimesCeiling(times) => self.ratio()? / times - 1.0,
-            Aim::PartOfCeiling(part) => 1.0 - self.ratio()? / part,
+            Aim::FractionOfCeiling(fraction) => 1.0 - self.ratio()? / fraction,
             Aim::AtMost(most) => median(&self.ottla)? / most - 1.0,
             Aim::AtLeast(least) => 1.0 - median(&self.ottla)? / least,
         };
@@ -87,7 +87,7 @@ impl Measure {
             "aim": match self.quantity.aim {
                 Aim::None => Value::Null,
                 Aim::TimesCeiling(times) => json!({ "ratio_at_most": times }),
-                Aim::PartOfCeiling(part) => json!({ "ratio_at_least": part }),
+                Aim::FractionOfCeiling(fraction) => json!({ "ratio_at_least": fraction }),
                 Aim::AtMost(most) => json!({ "at_most": most }),
                 Aim::AtLeast(least) => json!({ "at_least": least }),
             },
@@ -130,9 +130,9 @@ mod tests {
         let met = Some(Verdict { met: true, missed_by: 0.0 });
         let cost = measure(Aim::TimesCeiling(1.5), &[0.3, 0.28, 9.0], &[0.2]);
         assert_eq!(cost.verdict(), met);
-        let speed = measure(Aim::PartOfCeiling(0.75), &[750.0], &[1000.0]);
+        let speed = measure(Aim::FractionOfCeiling(0.75), &[750.0], &[1000.0]);
         assert_eq!(speed.verdict(), met);
-        let slow = measure(Aim::PartOfCeiling(0.8), &[600.0], &[1000.0]).verdict().unwrap();
+        let slow = measure(Aim::FractionOfCeiling(0.8), &[600.0], &[1000.0]).verdict().unwrap();
         assert!(!slow.met && (slow.missed_by - 0.25).abs() < 1e-9);
     }
 

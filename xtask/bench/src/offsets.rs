@@ -22,8 +22,8 @@ const COMMIT_VERSION: i16 = 9;
 const FIND_VERSION: i16 = 4;
 
 /// The limit for a group to get a working coordinator.
-const PATIENCE: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+const TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Waits until every group has a coordinator, and returns the coordinators.
 pub(crate) fn coordinators(
@@ -36,7 +36,7 @@ pub(crate) fn coordinators(
         coordinator_keys: groups.iter().map(ToString::to_string).collect(),
         ..Default::default()
     };
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let response = cluster.connect()?.call(&request, FIND_VERSION)?;
         let found = response.coordinators.into_iter().map(|found| {
@@ -47,7 +47,7 @@ pub(crate) fn coordinators(
             return Ok(found);
         }
         ensure!(Instant::now() < deadline, "some groups have no coordinator");
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -72,39 +72,40 @@ pub(crate) fn commit(
 }
 
 /// Sends the commit once, and returns the first partition error, if any.
-fn refusal(to: &mut Connection, request: &OffsetCommitRequest) -> Result<Option<ErrorCode>> {
-    let response = to.call(request, COMMIT_VERSION)?;
+fn try_commit(
+    connection: &mut Connection,
+    request: &OffsetCommitRequest,
+) -> Result<Option<ErrorCode>> {
+    let response = connection.call(request, COMMIT_VERSION)?;
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
     Ok(partitions.map(|partition| partition.error_code).find(|code| !code.is_none()))
 }
 
 /// Sends the commit, retrying on retriable errors. A newly elected coordinator may not have loaded
 /// its partition yet.
-pub(crate) fn send(to: &mut Connection, request: &OffsetCommitRequest) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+pub(crate) fn send(connection: &mut Connection, request: &OffsetCommitRequest) -> Result<()> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let Some(code) = refusal(to, request)? else { return Ok(()) };
+        let Some(code) = try_commit(connection, request)? else { return Ok(()) };
         ensure!(code.is_retriable() && Instant::now() < deadline, "offset commit failed: {code}");
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
 /// Tries the commit on every node until one accepts it.
-pub(crate) fn send_once_somebody_takes_it(
-    cluster: &Cluster,
-    request: &OffsetCommitRequest,
-) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+pub(crate) fn send_to_any_node(cluster: &Cluster, request: &OffsetCommitRequest) -> Result<()> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let taken = cluster.addresses().into_iter().any(|(_, address)| {
-            let refusal = Connection::open(address).and_then(|mut to| refusal(&mut to, request));
-            refusal.is_ok_and(|code| code.is_none())
+        let accepted = cluster.addresses().into_iter().any(|(_, address)| {
+            let result = Connection::open(address)
+                .and_then(|mut connection| try_commit(&mut connection, request));
+            result.is_ok_and(|code| code.is_none())
         });
-        if taken {
+        if accepted {
             return Ok(());
         }
         ensure!(Instant::now() < deadline, "no node accepted the commit in time");
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -115,13 +116,13 @@ pub(crate) fn groups(count: usize) -> Vec<GroupId> {
 
 /// Generates group ids that all map to partition 0 of `__consumer_offsets`, by Java's string hash
 /// as in Kafka.
-pub(crate) fn groups_of_one_partition(count: usize) -> Vec<GroupId> {
+pub(crate) fn groups_in_one_partition(count: usize) -> Vec<GroupId> {
     let hash = |name: &str| {
         name.bytes().fold(0_i32, |hash, b| hash.wrapping_mul(31).wrapping_add(b.into()))
     };
     let names = (0..).map(|number| format!("group-{number}"));
-    let own = names.filter(|name| hash(name).unsigned_abs() % OFFSETS_PARTITIONS == 0);
-    own.take(count).map(|name| GroupId::from(name.as_str())).collect()
+    let matching = names.filter(|name| hash(name).unsigned_abs() % OFFSETS_PARTITIONS == 0);
+    matching.take(count).map(|name| GroupId::from(name.as_str())).collect()
 }
 
 /// Opens one connection to each coordinator.

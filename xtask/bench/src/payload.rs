@@ -2,9 +2,9 @@
 
 /// A pseudo-random generator (SplitMix64) that gives the same sequence in every run.
 #[derive(Debug, Clone)]
-struct Numbers(u64);
+struct SplitMix64(u64);
 
-impl Numbers {
+impl SplitMix64 {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -26,22 +26,22 @@ pub(crate) enum Payload {
 impl Payload {
     /// An endless sequence of values of `size` bytes each.
     pub(crate) fn values(self, size: usize) -> impl Iterator<Item = Vec<u8>> {
-        let mut numbers = Numbers(7);
+        let mut rng = SplitMix64(7);
         std::iter::repeat_with(move || match self {
-            Self::Noise => noise(&mut numbers, size),
-            Self::Json => json(&mut numbers, size),
+            Self::Noise => noise(&mut rng, size),
+            Self::Json => json(&mut rng, size),
         })
     }
 }
 
-fn noise(numbers: &mut Numbers, size: usize) -> Vec<u8> {
-    std::iter::repeat_with(|| numbers.next().to_le_bytes()).flatten().take(size).collect()
+fn noise(rng: &mut SplitMix64, size: usize) -> Vec<u8> {
+    std::iter::repeat_with(|| rng.next().to_le_bytes()).flatten().take(size).collect()
 }
 
-fn json(numbers: &mut Numbers, size: usize) -> Vec<u8> {
+fn json(rng: &mut SplitMix64, size: usize) -> Vec<u8> {
     let mut text = String::with_capacity(size + 128);
     while text.len() < size {
-        let number = numbers.next();
+        let number = rng.next();
         text.push_str(&format!(
             r#"{{"truck":"truck-{}","latitude":{:.5},"longitude":{:.5},"speed_kmh":{}}}"#,
             number % 1000,

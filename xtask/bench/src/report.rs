@@ -1,6 +1,6 @@
 //! Formats the results: every value as JSON, and the medians as a Markdown table.
 
-use crate::cell::Findings;
+use crate::cell::CellResults;
 use crate::control::Control;
 use crate::machine::Machine;
 use crate::measure::{Aim, Measure, median};
@@ -23,7 +23,7 @@ pub(crate) struct CellReport {
     /// The control measurements taken right before the cell.
     pub(crate) control: Control,
     /// The results, or the error message.
-    pub(crate) outcome: Result<Findings, String>,
+    pub(crate) outcome: Result<CellResults, String>,
 }
 
 impl Report {
@@ -69,22 +69,22 @@ impl Report {
 
     /// Describes the machine, the run and the control measurements.
     fn footer(&self) -> String {
-        let of = |value: fn(&Control) -> f64| {
+        let median_and_max = |value: fn(&Control) -> f64| {
             let values: Vec<f64> = self.cells.iter().map(|cell| value(&cell.control)).collect();
-            let most = values.iter().copied().fold(f64::NEG_INFINITY, f64::max);
-            (figure(median(&values).unwrap_or_default()), figure(most))
+            let max = values.iter().copied().fold(f64::NEG_INFINITY, f64::max);
+            (figure(median(&values).unwrap_or_default()), figure(max))
         };
-        let (round_trip, round_trip_most) = of(|control| control.round_trip_us);
-        let (sync, sync_most) = of(|control| control.fdatasync_us);
-        let (memcpy, _) = of(|control| control.memcpy_gb_per_s);
-        let (cache, cache_most) = of(|control| control.page_cache_s_per_gb);
-        let (_, load) = of(|control| control.load_average);
+        let (round_trip, round_trip_max) = median_and_max(|control| control.round_trip_us);
+        let (sync, sync_max) = median_and_max(|control| control.fdatasync_us);
+        let (memcpy, _) = median_and_max(|control| control.memcpy_gb_per_s);
+        let (cache, cache_max) = median_and_max(|control| control.page_cache_s_per_gb);
+        let (_, load) = median_and_max(|control| control.load_average);
         let kind = if self.quick { "a quick run" } else { "a run" };
         format!(
             "{}. Medians of {}, {kind} of {:.0} minutes. The machine alone, between the cells: \
-             round trip {round_trip} us (at worst {round_trip_most}), fdatasync {sync} us (at \
-             worst {sync_most}), memcpy {memcpy} GB/s, a file in the page cache \
-             {cache} s/GB (at worst {cache_most}), load average up to {load}.\n",
+             round trip {round_trip} us (at worst {round_trip_max}), fdatasync {sync} us (at \
+             worst {sync_max}), memcpy {memcpy} GB/s, a file in the page cache \
+             {cache} s/GB (at worst {cache_max}), load average up to {load}.\n",
             self.machine,
             self.repeats,
             self.seconds / 60.0,
@@ -133,7 +133,7 @@ fn row(cell: &str, measure: &Measure) -> String {
 }
 
 /// Formats one measure as a progress line.
-pub(crate) fn line(measure: &Measure) -> String {
+pub(crate) fn progress_line(measure: &Measure) -> String {
     let quantity = measure.quantity;
     let all = |values: &[f64]| values.iter().map(|&v| figure(v)).collect::<Vec<_>>().join(" ");
     let mut out = format!("{}, {}: {}", quantity.name, quantity.unit, all(&measure.ottla));
@@ -155,9 +155,9 @@ fn aim(aim: Aim) -> String {
     match aim {
         Aim::None => String::new(),
         Aim::TimesCeiling(times) => format!("ratio <= {times}"),
-        Aim::PartOfCeiling(part) => format!("ratio >= {part}"),
-        Aim::AtMost(most) => format!("<= {}", figure(most)),
-        Aim::AtLeast(least) => format!(">= {}", figure(least)),
+        Aim::FractionOfCeiling(part) => format!("ratio >= {part}"),
+        Aim::AtMost(max) => format!("<= {}", figure(max)),
+        Aim::AtLeast(min) => format!(">= {}", figure(min)),
     }
 }
 
@@ -182,7 +182,7 @@ fn figure(value: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::{CellReport, Report, figure};
-    use crate::cell::Findings;
+    use crate::cell::CellResults;
     use crate::control::Control;
     use crate::machine::Machine;
     use crate::measure::{Aim, Measure, Quantity};
@@ -195,7 +195,7 @@ mod tests {
         };
         let measures = vec![
             measure("broker CPU", "s/GB", Aim::TimesCeiling(1.5), &[0.5, 0.4], &[0.25, 0.25]),
-            measure("throughput", "MB/s", Aim::PartOfCeiling(0.7), &[1500.0], &[2000.0]),
+            measure("throughput", "MB/s", Aim::FractionOfCeiling(0.7), &[1500.0], &[2000.0]),
         ];
         let idle = vec![measure("resident", "MiB", Aim::AtMost(20.0), &[30.0], &[])];
         let control = Control {
@@ -213,12 +213,12 @@ mod tests {
         };
         let notes = vec!["A note.".to_owned()];
         Report {
-            machine: Machine::look(std::path::Path::new("/")).unwrap(),
+            machine: Machine::detect(std::path::Path::new("/")).unwrap(),
             quick: false,
             repeats: 3,
             seconds: 600.0,
             cells: vec![
-                cell("1 KB", Ok(Findings { measures, notes })),
+                cell("1 KB", Ok(CellResults { measures, notes })),
                 cell("idle", Ok(idle.into())),
                 cell("broken", Err("why".to_owned())),
             ],

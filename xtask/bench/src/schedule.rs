@@ -7,12 +7,12 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Phase {
     pub(crate) per_second: u64,
-    pub(crate) lasts: Duration,
+    pub(crate) duration: Duration,
 }
 
 impl Phase {
     pub(crate) fn requests(self) -> u64 {
-        u64::try_from(u128::from(self.per_second) * self.lasts.as_nanos() / 1_000_000_000)
+        u64::try_from(u128::from(self.per_second) * self.duration.as_nanos() / 1_000_000_000)
             .expect("request count fits in u64")
     }
 }
@@ -22,11 +22,11 @@ impl Phase {
 pub(crate) struct Schedule(Vec<Phase>);
 
 impl Schedule {
-    pub(crate) fn steady(per_second: u64, lasts: Duration) -> Self {
-        Self::of(&[Phase { per_second, lasts }])
+    pub(crate) fn steady(per_second: u64, duration: Duration) -> Self {
+        Self::new(&[Phase { per_second, duration }])
     }
 
-    pub(crate) fn of(phases: &[Phase]) -> Self {
+    pub(crate) fn new(phases: &[Phase]) -> Self {
         Self(phases.to_vec())
     }
 
@@ -37,16 +37,16 @@ impl Schedule {
     /// Returns a request's due time relative to the start, and the index of its phase.
     pub(crate) fn due(&self, request: u64) -> Option<(Duration, usize)> {
         let mut first = 0;
-        let mut begins = Duration::ZERO;
+        let mut starts_at = Duration::ZERO;
         for (number, phase) in self.0.iter().enumerate() {
             let within = request - first;
             if within < phase.requests() {
                 let nanos = u128::from(within) * 1_000_000_000 / u128::from(phase.per_second);
                 let after = Duration::from_nanos(u64::try_from(nanos).expect("below 500 years"));
-                return Some((begins + after, number));
+                return Some((starts_at + after, number));
             }
             first += phase.requests();
-            begins += phase.lasts;
+            starts_at += phase.duration;
         }
         None
     }
@@ -69,9 +69,9 @@ mod tests {
 
     #[test]
     fn each_phase_starts_when_the_previous_ends() {
-        let calm = Phase { per_second: 10, lasts: Duration::from_secs(1) };
-        let burst = Phase { per_second: 100, lasts: Duration::from_millis(500) };
-        let schedule = Schedule::of(&[calm, burst, calm]);
+        let base = Phase { per_second: 10, duration: Duration::from_secs(1) };
+        let burst = Phase { per_second: 100, duration: Duration::from_millis(500) };
+        let schedule = Schedule::new(&[base, burst, base]);
         assert_eq!(schedule.requests(), 10 + 50 + 10);
         assert_eq!(schedule.due(9), Some((Duration::from_millis(900), 0)));
         assert_eq!(schedule.due(10), Some((Duration::from_secs(1), 1)));

@@ -1,7 +1,7 @@
 //! Runs a broker, Ottla or the stub, as a child process on an empty directory.
 
 use crate::connection::Connection;
-use crate::topics::{self, Spread};
+use crate::topics::{self, TopicLayout};
 use crate::usage::{self, Memory};
 use anyhow::{Context, Result, bail, ensure};
 use protocol::TopicName;
@@ -15,10 +15,10 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-const READY_WITHIN: Duration = Duration::from_secs(60);
-const STOPPED_WITHIN: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between readiness checks, which is the resolution of measured start times.
-const LOOK_EVERY: Duration = Duration::from_micros(500);
+const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
 /// The subcommand of this program through which nodes are started; see `guarded`.
 pub(crate) const GUARDED: &str = "guarded";
@@ -116,7 +116,7 @@ impl Server {
     pub(crate) fn stop(&mut self) -> Result<()> {
         let pid = Pid::from_child(&self.child);
         kill_process(pid, Signal::TERM).context("stopping a broker")?;
-        let deadline = Instant::now() + STOPPED_WITHIN;
+        let deadline = Instant::now() + STOP_TIMEOUT;
         while self.child.try_wait().context("polling the broker process")?.is_none() {
             ensure!(Instant::now() < deadline, "the broker did not stop in time");
             thread::sleep(Duration::from_millis(1));
@@ -125,7 +125,7 @@ impl Server {
     }
 
     /// Restarts an exited node on its existing directory.
-    pub(crate) fn start_again(&mut self) -> Result<()> {
+    pub(crate) fn restart(&mut self) -> Result<()> {
         self.child = self.command.spawn(self.address, &self.directory)?;
         Ok(())
     }
@@ -137,21 +137,21 @@ impl Server {
 
     /// Waits until a Metadata response lists at least `brokers` brokers.
     pub(crate) fn wait_until_ready(&mut self, brokers: usize) -> Result<()> {
-        let deadline = Instant::now() + READY_WITHIN;
+        let deadline = Instant::now() + START_TIMEOUT;
         while !self.is_ready(brokers) {
             if let Some(status) = self.child.try_wait().context("polling the broker process")? {
                 bail!("the broker exited with {status} during startup");
             }
             ensure!(Instant::now() < deadline, "the broker was not ready in time");
-            thread::sleep(LOOK_EVERY);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
     fn is_ready(&self, brokers: usize) -> bool {
-        let asked = Connection::open(self.address)
+        let response = Connection::open(self.address)
             .and_then(|mut connection| topics::metadata(&mut connection, &[]));
-        asked.is_ok_and(|metadata| metadata.brokers.len() >= brokers)
+        response.is_ok_and(|metadata| metadata.brokers.len() >= brokers)
     }
 
     /// Creates a topic unless it exists, and waits until every partition has a leader. `configs`
@@ -162,7 +162,7 @@ impl Server {
         partitions: i32,
         configs: &[(&str, &str)],
     ) -> Result<()> {
-        topics::create_topic(self.address, topic, Spread { partitions, replicas: 1 }, configs)
+        topics::create_topic(self.address, topic, TopicLayout { partitions, replicas: 1 }, configs)
     }
 }
 
@@ -180,7 +180,7 @@ impl Restart {
         let mut command =
             Command::new(std::env::current_exe().context("locating the bench executable")?);
         command.arg(GUARDED).arg(program);
-        command.arg("start").args(own_settings(address.port(), *controller_port, directory));
+        command.arg("start").args(node_options(address.port(), *controller_port, directory));
         for setting in settings {
             command.args(["--set", setting]);
         }
@@ -203,7 +203,7 @@ impl Drop for Server {
 }
 
 /// The command-line options that set a node's listeners and log directory.
-pub(crate) fn own_settings(port: u16, controller_port: u16, directory: &Path) -> [String; 4] {
+pub(crate) fn node_options(port: u16, controller_port: u16, directory: &Path) -> [String; 4] {
     let listeners =
         format!("listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}");
     let directories = format!("log.dirs={}", directory.display());

@@ -4,17 +4,16 @@
 //! in the receive buffer, and it is written with one call. A fetch is read into a reused buffer and
 //! sent from there. The stub has no recovery, and all topic names share the same partitions.
 
-mod answer;
-mod copies;
+mod followers;
 mod partition;
+mod response_buffer;
 
 use crate::command_line::CommandLine;
 use crate::frame::Frames;
-use answer::Answer;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
-use copies::Copies;
-use partition::{Arrivals, Partition};
+use followers::Followers;
+use partition::{AppendSignal, Partition};
 use protocol::api::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use protocol::api::fetch::FetchRequest;
 use protocol::api::metadata::{
@@ -25,6 +24,7 @@ use protocol::api::produce::{
     PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
 };
 use protocol::{ApiKey, CorrelationId, ErrorCode, Message, Reader, RequestHeader, TopicName};
+use response_buffer::ResponseBuffer;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::ops::Range;
@@ -40,7 +40,7 @@ const WRAP_MIB: u64 = 256;
 pub(crate) const FETCH_VERSION: i16 = 11;
 const FETCH_VERSIONS: Range<i16> = 4..FETCH_VERSION + 1;
 
-const SELF: i32 = 0;
+const NODE_ID: i32 = 0;
 const ACKS_ALL: i16 = -1;
 
 #[derive(Debug)]
@@ -57,7 +57,7 @@ pub(crate) struct Options {
 pub(crate) struct Stub {
     copy_to: Vec<SocketAddr>,
     partitions: Vec<Partition>,
-    arrivals: Arrivals,
+    append_signal: AppendSignal,
     port: u16,
 }
 
@@ -91,8 +91,8 @@ impl Stub {
         let partitions = (0..options.partitions)
             .map(|index| Partition::create(directory, index, options))
             .collect::<Result<_>>()?;
-        let (arrivals, copy_to) = (Arrivals::default(), options.copy_to.clone());
-        let stub = Arc::new(Self { copy_to, partitions, arrivals, port });
+        let (append_signal, copy_to) = (AppendSignal::default(), options.copy_to.clone());
+        let stub = Arc::new(Self { copy_to, partitions, append_signal, port });
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let stub = Arc::clone(&stub);
@@ -109,46 +109,46 @@ impl Stub {
     fn serve(&self, mut stream: TcpStream) -> Result<()> {
         stream.set_nodelay(true).context("setting no-delay")?;
         let mut frames = Frames::new(stream.try_clone().context("cloning the socket")?);
-        let mut answer = Answer::default();
-        let mut copies = Copies::open(&self.copy_to)?;
+        let mut buffer = ResponseBuffer::default();
+        let mut followers = Followers::open(&self.copy_to)?;
         // A client disconnect is not an error.
         while let Ok(frame) = frames.next() {
             let mut reader = Reader::new(frame.clone());
             let header = RequestHeader::read(&mut reader).context("decoding a request header")?;
-            answer.start(header.correlation_id);
+            buffer.start(header.correlation_id);
             match ApiKey::try_from(header.api_key) {
                 Ok(ApiKey::Produce) => {
                     let request: ProduceRequest = read(&header, &mut reader)?;
                     let acks = request.acks;
-                    let batches = Batches::of(&request, &frame)?;
+                    let batches = Batches::locate(&request, &frame)?;
                     if acks == ACKS_ALL {
-                        copies.send(&frame)?;
+                        followers.send(&frame)?;
                     }
                     drop((request, reader, frame));
                     let response = frames.last_mut(|bytes| self.append(batches, bytes))?;
                     if acks == ACKS_ALL {
-                        copies.wait()?;
+                        followers.wait()?;
                     }
                     if acks == 0 {
                         continue;
                     }
-                    answer.message(&response, header.api_version);
+                    buffer.put_message(&response, header.api_version);
                 }
                 Ok(ApiKey::Fetch) => {
                     let request: FetchRequest = read(&header, &mut reader)?;
-                    self.fetch(&request, header.correlation_id, &mut answer)?;
+                    self.fetch(&request, header.correlation_id, &mut buffer)?;
                 }
                 Ok(ApiKey::Metadata) => {
                     let request: MetadataRequest = read(&header, &mut reader)?;
-                    answer.message(&self.metadata(&request), header.api_version);
+                    buffer.put_message(&self.metadata(&request), header.api_version);
                 }
                 Ok(ApiKey::ApiVersions) => {
                     let _: ApiVersionsRequest = read(&header, &mut reader)?;
-                    answer.message(&api_versions(), header.api_version);
+                    buffer.put_message(&api_versions(), header.api_version);
                 }
                 _ => bail!("API {} is not served", header.api_key),
             }
-            if stream.write_all(answer.finish()).is_err() {
+            if stream.write_all(buffer.finish()).is_err() {
                 break;
             }
         }
@@ -158,10 +158,10 @@ impl Stub {
     /// Appends the batches in `frame`, and builds the response with their offsets.
     fn append(&self, batches: Batches, frame: &mut [u8]) -> Result<ProduceResponse> {
         let mut responses = Vec::with_capacity(batches.0.len());
-        for (name, places) in batches.0 {
-            let mut partition_responses = Vec::with_capacity(places.len());
-            for (index, place) in places {
-                let base_offset = self.partition(index)?.append(&mut frame[place])?;
+        for (name, ranges) in batches.0 {
+            let mut partition_responses = Vec::with_capacity(ranges.len());
+            for (index, range) in ranges {
+                let base_offset = self.partition(index)?.append(&mut frame[range])?;
                 partition_responses.push(PartitionProduceResponse {
                     index: index.into(),
                     base_offset: base_offset.into(),
@@ -175,7 +175,7 @@ impl Stub {
                 ..TopicProduceResponse::default()
             });
         }
-        self.arrivals.announce();
+        self.append_signal.notify();
         Ok(ProduceResponse { responses, ..ProduceResponse::default() })
     }
 
@@ -184,14 +184,16 @@ impl Stub {
         &self,
         request: &FetchRequest,
         correlation_id: CorrelationId,
-        answer: &mut Answer,
+        buffer: &mut ResponseBuffer,
     ) -> Result<()> {
         let wait = u64::try_from(request.max_wait_ms).unwrap_or_default();
         let deadline = Instant::now() + Duration::from_millis(wait);
         loop {
-            let seen = self.arrivals.seen();
-            answer.start(correlation_id);
-            if answer.fetched(request, self)? > 0 || !self.arrivals.wait_until(deadline, seen) {
+            let seen = self.append_signal.append_count();
+            buffer.start(correlation_id);
+            if buffer.put_fetch_response(request, self)? > 0
+                || !self.append_signal.wait_until(deadline, seen)
+            {
                 return Ok(());
             }
         }
@@ -206,10 +208,10 @@ impl Stub {
         let partitions = || {
             (0..).take(self.partitions.len()).map(|index: i32| MetadataResponsePartition {
                 partition_index: index.into(),
-                leader_id: SELF.into(),
+                leader_id: NODE_ID.into(),
                 leader_epoch: 0.into(),
-                replica_nodes: vec![SELF.into()],
-                isr_nodes: vec![SELF.into()],
+                replica_nodes: vec![NODE_ID.into()],
+                isr_nodes: vec![NODE_ID.into()],
                 ..MetadataResponsePartition::default()
             })
         };
@@ -219,14 +221,14 @@ impl Stub {
             ..MetadataResponseTopic::default()
         });
         let broker = MetadataResponseBroker {
-            node_id: SELF.into(),
+            node_id: NODE_ID.into(),
             host: Ipv4Addr::LOCALHOST.to_string(),
             port: self.port.into(),
             rack: None,
         };
         MetadataResponse {
             brokers: vec![broker],
-            controller_id: SELF.into(),
+            controller_id: NODE_ID.into(),
             topics: topics.collect(),
             ..MetadataResponse::default()
         }
@@ -261,21 +263,21 @@ fn api_versions() -> ApiVersionsResponse {
 
 /// The positions of a request's batches in its frame, by topic.
 #[derive(Debug)]
-struct Batches(Vec<(TopicName, Vec<Place>)>);
+struct Batches(Vec<(TopicName, Vec<BatchRange>)>);
 
 /// A partition index and the byte range of its batch.
-type Place = (i32, Range<usize>);
+type BatchRange = (i32, Range<usize>);
 
 impl Batches {
-    fn of(request: &ProduceRequest, frame: &Bytes) -> Result<Self> {
+    fn locate(request: &ProduceRequest, frame: &Bytes) -> Result<Self> {
         let frame_at = frame.as_ptr().addr();
         let topics = request.topic_data.iter().map(|topic| {
-            let places = topic.partition_data.iter().map(|data| {
+            let ranges = topic.partition_data.iter().map(|data| {
                 let records = data.records.as_ref().context("partition has null records")?;
                 let start = records.as_ptr().addr() - frame_at;
                 Ok((data.index.0, start..start + records.len()))
             });
-            Ok((topic.name.clone(), places.collect::<Result<_>>()?))
+            Ok((topic.name.clone(), ranges.collect::<Result<_>>()?))
         });
         topics.collect::<Result<_>>().map(Self)
     }
@@ -352,9 +354,9 @@ mod tests {
 
     #[test]
     fn acks_all_batches_are_replicated_to_the_followers() {
-        let others: Vec<_> = (0..2).map(|_| start(1 << 20)).collect();
+        let followers: Vec<_> = (0..2).map(|_| start(1 << 20)).collect();
         let directory = tempfile::tempdir().unwrap();
-        let copy_to = others.iter().map(|(_, address)| *address).collect();
+        let copy_to = followers.iter().map(|(_, address)| *address).collect();
         let options = Options { partitions: 2, wrap_bytes: 1 << 20, sync: false, copy_to };
         let port = Stub::start(directory.path(), &options).unwrap();
         let leader = (Ipv4Addr::LOCALHOST, port).into();
@@ -367,8 +369,8 @@ mod tests {
         let records =
             |address| Fetcher::open(address, shape().topic, 0..1).unwrap().poll(1).unwrap().records;
         assert_eq!(records(leader), 16);
-        for (_, other) in others {
-            assert_eq!(records(other), 8, "only the acks=all batch should be replicated");
+        for (_, follower) in followers {
+            assert_eq!(records(follower), 8, "only the acks=all batch should be replicated");
         }
     }
 

@@ -21,13 +21,13 @@ const DESCRIBE_QUORUM_VERSION: i16 = 0;
 const ELECT_LEADERS_VERSION: i16 = 1;
 
 /// The limit for a metadata change to become visible.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between Metadata requests, each of which is real work for a large topic.
-const LOOK_EVERY: Duration = Duration::from_micros(500);
+const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
 /// A topic's partition count and replication factor.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Spread {
+pub(crate) struct TopicLayout {
     pub(crate) partitions: i32,
     pub(crate) replicas: i16,
 }
@@ -37,22 +37,22 @@ pub(crate) struct Spread {
 pub(crate) fn create_topic(
     address: SocketAddr,
     topic: &TopicName,
-    spread: Spread,
+    layout: TopicLayout,
     configs: &[(&str, &str)],
 ) -> Result<()> {
     let mut connection = Connection::open(address)?;
     let topics = std::slice::from_ref(topic);
-    if !is_ready(&metadata(&mut connection, topics)?, spread.partitions, is_led) {
-        create_topics(&mut connection, topics, spread, configs)?;
+    if !is_ready(&metadata(&mut connection, topics)?, layout.partitions, has_leader) {
+        create_topics(&mut connection, topics, layout, configs)?;
     }
-    wait_for_leaders(&mut connection, topics, spread)
+    wait_for_leaders(&mut connection, topics, layout)
 }
 
 /// Creates topics with one request.
 pub(crate) fn create_topics(
     connection: &mut Connection,
     topics: &[TopicName],
-    spread: Spread,
+    layout: TopicLayout,
     configs: &[(&str, &str)],
 ) -> Result<()> {
     let configs: Vec<CreatableTopicConfig> = configs
@@ -64,8 +64,8 @@ pub(crate) fn create_topics(
         .collect();
     let topics = topics.iter().map(|name| CreatableTopic {
         name: name.clone(),
-        num_partitions: spread.partitions,
-        replication_factor: spread.replicas,
+        num_partitions: layout.partitions,
+        replication_factor: layout.replicas,
         configs: configs.clone(),
         ..CreatableTopic::default()
     });
@@ -84,28 +84,28 @@ pub(crate) fn create_topics(
 pub(crate) fn wait_for_leaders(
     connection: &mut Connection,
     topics: &[TopicName],
-    spread: Spread,
+    layout: TopicLayout,
 ) -> Result<()> {
-    wait(connection, topics, spread, is_led).context("waiting for partition leaders")
+    wait(connection, topics, layout, has_leader).context("waiting for partition leaders")
 }
 
 /// Waits until all replicas of the topics are in sync.
-pub(crate) fn wait_until_in_sync(
+pub(crate) fn wait_for_full_isr(
     connection: &mut Connection,
     topics: &[TopicName],
-    spread: Spread,
+    layout: TopicLayout,
 ) -> Result<()> {
     let is_in_sync = |partition: &MetadataResponsePartition| {
-        is_led(partition) && partition.isr_nodes.len() == partition.replica_nodes.len()
+        has_leader(partition) && partition.isr_nodes.len() == partition.replica_nodes.len()
     };
-    wait(connection, topics, spread, is_in_sync).context("waiting for a full ISR")
+    wait(connection, topics, layout, is_in_sync).context("waiting for a full ISR")
 }
 
 /// Runs a preferred leader election, and waits until it takes effect.
-pub(crate) fn restore_leaders(
+pub(crate) fn elect_preferred_leaders(
     connection: &mut Connection,
     topics: &[TopicName],
-    spread: Spread,
+    layout: TopicLayout,
 ) -> Result<()> {
     let request = ElectLeadersRequest {
         election_type: ELECTION_PREFERRED,
@@ -115,9 +115,9 @@ pub(crate) fn restore_leaders(
     let response = connection.call(&request, ELECT_LEADERS_VERSION)?;
     ensure!(response.error_code.is_none(), "electing leaders: {:?}", response.error_code);
     let is_restored = |partition: &MetadataResponsePartition| {
-        is_led(partition) && partition.replica_nodes.first() == Some(&partition.leader_id)
+        has_leader(partition) && partition.replica_nodes.first() == Some(&partition.leader_id)
     };
-    wait(connection, topics, spread, is_restored).context("waiting for the preferred leaders")
+    wait(connection, topics, layout, is_restored).context("waiting for the preferred leaders")
 }
 
 /// Returns each partition's index and leader from the broker's metadata, skipping leaderless
@@ -129,7 +129,7 @@ pub(crate) fn leaders(
     let metadata = metadata(connection, std::slice::from_ref(topic))?;
     let partitions = metadata.topics.into_iter().flat_map(|topic| topic.partitions);
     Ok(partitions
-        .filter(is_led)
+        .filter(has_leader)
         .map(|partition| (partition.partition_index.0, partition.leader_id))
         .collect())
 }
@@ -167,13 +167,13 @@ pub(crate) fn metadata(
 fn wait(
     connection: &mut Connection,
     topics: &[TopicName],
-    spread: Spread,
-    wanted: impl Fn(&MetadataResponsePartition) -> bool + Copy,
+    layout: TopicLayout,
+    predicate: impl Fn(&MetadataResponsePartition) -> bool + Copy,
 ) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
-    while !is_ready(&metadata(connection, topics)?, spread.partitions, wanted) {
-        ensure!(Instant::now() < deadline, "timed out after {PATIENCE:?}");
-        thread::sleep(LOOK_EVERY);
+    let deadline = Instant::now() + TIMEOUT;
+    while !is_ready(&metadata(connection, topics)?, layout.partitions, predicate) {
+        ensure!(Instant::now() < deadline, "timed out after {TIMEOUT:?}");
+        thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }
@@ -181,14 +181,14 @@ fn wait(
 fn is_ready(
     metadata: &MetadataResponse,
     partitions: i32,
-    wanted: impl Fn(&MetadataResponsePartition) -> bool + Copy,
+    predicate: impl Fn(&MetadataResponsePartition) -> bool + Copy,
 ) -> bool {
     metadata.topics.iter().all(|topic| {
-        let ready = topic.partitions.iter().filter(|partition| wanted(partition)).count();
+        let ready = topic.partitions.iter().filter(|partition| predicate(partition)).count();
         i32::try_from(ready).is_ok_and(|ready| ready >= partitions)
     })
 }
 
-fn is_led(partition: &MetadataResponsePartition) -> bool {
+fn has_leader(partition: &MetadataResponsePartition) -> bool {
     partition.error_code == ErrorCode::None && partition.leader_id.0 >= 0
 }

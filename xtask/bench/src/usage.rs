@@ -7,16 +7,16 @@ use std::time::Duration;
 pub(crate) fn cpu(pid: u32) -> Result<Duration> {
     let text =
         std::fs::read_to_string(format!("/proc/{pid}/stat")).context("reading /proc/PID/stat")?;
-    Ok(of_ticks(ticks_in(&text, OWN).context("parsing /proc/PID/stat")?))
+    Ok(ticks_to_duration(ticks_in(&text, OWN).context("parsing /proc/PID/stat")?))
 }
 
 /// The CPU time of all child processes that have exited and been waited for.
-pub(crate) fn cpu_of_ended_children() -> Result<Duration> {
+pub(crate) fn cpu_of_exited_children() -> Result<Duration> {
     let text = std::fs::read_to_string("/proc/self/stat").context("reading /proc/self/stat")?;
-    Ok(of_ticks(ticks_in(&text, CHILDREN).context("parsing /proc/self/stat")?))
+    Ok(ticks_to_duration(ticks_in(&text, CHILDREN).context("parsing /proc/self/stat")?))
 }
 
-fn of_ticks(ticks: u64) -> Duration {
+fn ticks_to_duration(ticks: u64) -> Duration {
     let per_second = rustix::param::clock_ticks_per_second();
     Duration::from_nanos(ticks * (1_000_000_000 / per_second))
 }

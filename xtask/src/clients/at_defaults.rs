@@ -3,10 +3,10 @@
 //! These checks mostly wait for the session of a crashed member to expire, so they run concurrently
 //! with the client's other checks, on a separate cluster.
 
-use super::{CLIENT, clusters, ottla, tell_of};
+use super::{CLIENT_TIMEOUT, clusters_directory, ottla, pass_cluster};
 use crate::cluster::{self, Cluster};
-use crate::journal::finish;
-use crate::step::Stage;
+use crate::step::StepContext;
+use crate::step_log::finish;
 use anyhow::{Context, Result};
 use std::process::{Child, Command};
 
@@ -20,25 +20,25 @@ struct Checks(Child);
 
 impl AtDefaults {
     pub(super) fn start(
-        stage: &mut Stage<'_>,
+        context: &mut StepContext<'_>,
         name: &str,
         program: impl Fn() -> Command,
         adapter: &[&str],
     ) -> Result<Self> {
-        let binary = ottla(stage)?;
-        let data = clusters(stage).join(format!("{name}-at-defaults"));
+        let binary = ottla(context)?;
+        let data = clusters_directory(context).join(format!("{name}-at-defaults"));
         let cluster = Cluster::start(cluster::free_ports()?, &binary, data, &[])?;
         let mut program = program();
         program.env("AT_DEFAULTS", "");
-        tell_of(&cluster, &mut program);
-        let checks = Checks(stage.journal.start(program.args(adapter))?);
+        pass_cluster(&cluster, &mut program);
+        let checks = Checks(context.log.start(program.args(adapter))?);
         Ok(Self { checks, cluster })
     }
 
     pub(super) fn finish(mut self) -> Result<()> {
         let log = self.cluster.log();
-        let ended = finish(&mut self.checks.0, "the group checks", CLIENT);
-        ended.and_then(|()| self.cluster.stop()).with_context(|| {
+        let result = finish(&mut self.checks.0, "the group checks", CLIENT_TIMEOUT);
+        result.and_then(|()| self.cluster.stop()).with_context(|| {
             format!("group checks with default settings; the cluster's log is {}", log.display())
         })
     }

@@ -1,76 +1,76 @@
 //! Tests with Kafka's Java client and with its segment reader, `DumpLogSegments`.
 
-use super::{adapter_client, clusters, nodes};
+use super::{adapter_client, clusters_directory, nodes_directory};
 use crate::project::installed;
-use crate::step::{Outcome, Stage};
+use crate::step::{Outcome, StepContext};
 use anyhow::{Context, Result, ensure};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-const DOWNLOAD: Duration = Duration::from_secs(900);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(900);
 const DUMP: &str = "kafka.tools.DumpLogSegments";
 
 /// The number of files per invocation. Their names form one argument, which Linux limits to 128
 /// KiB.
-const FILES_AT_A_TIME: usize = 500;
+const FILES_PER_RUN: usize = 500;
 
 /// JVM options that reduce the cost of a short-lived process.
-const QUICK_STARTS: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+const FAST_START_OPTIONS: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
 /// Fragments of the output of `DumpLogSegments` that indicate a damaged file.
-const COMPLAINTS: [&str; 6] =
+const ERROR_MARKERS: [&str; 6] =
     ["ismatch", "out of order", "Non-consecutive", "isvalid: false", "Exception", "Error"];
 
 /// The start of a record key that `DumpLogSegments` has decoded.
 const DECODED_KEY: &str = r#"key: {"type":"#;
 
 /// The file extensions that `DumpLogSegments` reads.
-const KINDS: [&str; 4] = ["log", "index", "timeindex", "snapshot"];
+const EXTENSIONS: [&str; 4] = ["log", "index", "timeindex", "snapshot"];
 
-pub(crate) fn client(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let classes = match classes(stage)? {
+pub(crate) fn client(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let classes = match classes(context)? {
         Ok(classes) => classes,
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };
     // Compile the adapter once, because each group member is a separate process.
-    let compiled = stage.project.target.join("java-adapter");
+    let compiled = context.project.target.join("java-adapter");
     let mut compiler = Command::new("javac");
     compiler.args(["-cp", &classes, "-d"]).arg(&compiled);
-    stage.build(compiler.arg(stage.project.clients().join("java/Adapter.java")))?;
+    context.build(compiler.arg(context.project.clients().join("java/Adapter.java")))?;
     let classes = format!("{classes}:{}", compiled.display());
-    let java = [&["java", "java"], &QUICK_STARTS[..], &["-cp", &classes, "Adapter"]].concat();
-    adapter_client(stage, "java", &java)
+    let java = [&["java", "java"], &FAST_START_OPTIONS[..], &["-cp", &classes, "Adapter"]].concat();
+    adapter_client(context, "java", &java)
 }
 
 /// Runs Kafka's `DumpLogSegments` on every file that the client steps left behind.
-pub(crate) fn dump_log_segments(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let classes = match classes(stage)? {
+pub(crate) fn dump_log_segments(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let classes = match classes(context)? {
         Ok(classes) => classes,
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };
-    let mut files = segment_files(&nodes(stage))?;
-    for cluster in directories(&clusters(stage))? {
+    let mut files = segment_files(&nodes_directory(context))?;
+    for cluster in directories(&clusters_directory(context))? {
         files.extend(segment_files(&cluster)?);
     }
     if files.is_empty() {
         return Ok(Outcome::Skipped("no segments found: run a client step first".into()));
     }
     let count = files.len();
-    let (of_groups, others): (Vec<_>, Vec<_>) =
+    let (group_files, other_files): (Vec<_>, Vec<_>) =
         files.into_iter().partition(|file| is_in(file, "__consumer_offsets-"));
-    let (mut batches, mut understood) = (0, 0);
-    for (files, decoder) in [(&others, None), (&of_groups, Some("--offsets-decoder"))] {
-        for files in files.chunks(FILES_AT_A_TIME) {
-            let dumped = dump(stage, &classes, files, decoder)?;
-            batches += dumped.batches;
-            understood += dumped.understood;
+    let (mut batches, mut decoded) = (0, 0);
+    for (files, decoder) in [(&other_files, None), (&group_files, Some("--offsets-decoder"))] {
+        for files in files.chunks(FILES_PER_RUN) {
+            let counts = dump(context, &classes, files, decoder)?;
+            batches += counts.batches;
+            decoded += counts.decoded;
         }
     }
     ensure!(batches > 0, "{DUMP} found no batch");
-    ensure!(of_groups.is_empty() || understood > 0, "{DUMP} decoded no __consumer_offsets record");
-    let found = format!("{batches} batches in {count} files, {understood} group records");
+    ensure!(group_files.is_empty() || decoded > 0, "{DUMP} decoded no __consumer_offsets record");
+    let found = format!("{batches} batches in {count} files, {decoded} group records");
     Ok(Outcome::Passed(found))
 }
 
@@ -80,59 +80,59 @@ fn is_in(file: &Path, topic: &str) -> bool {
 }
 
 /// Counts from the output of `DumpLogSegments`.
-struct Dumped {
+struct DumpCounts {
     batches: usize,
     /// Records that the decoder could parse.
-    understood: usize,
+    decoded: usize,
 }
 
 /// Dumps `files`, and decodes their records if a `decoder` flag is given.
 fn dump(
-    stage: &mut Stage<'_>,
+    context: &mut StepContext<'_>,
     classes: &str,
     files: &[PathBuf],
     decoder: Option<&str>,
-) -> Result<Dumped> {
+) -> Result<DumpCounts> {
     let listed: Vec<String> = files.iter().map(|file| file.display().to_string()).collect();
     let mut reader = Command::new("java")
         .args(["-cp", classes, DUMP, "--deep-iteration", "--files", &listed.join(",")])
         .args(decoder)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
-        .stderr(stage.journal.output()?)
+        .stderr(context.log.output()?)
         .spawn()
         .context("starting java")?;
     let output = reader.stdout.take().context("java has no stdout")?;
-    let (mut batches, mut understood, mut complaints) = (0_usize, 0_usize, 0_usize);
+    let (mut batches, mut decoded, mut errors) = (0_usize, 0_usize, 0_usize);
     for line in BufReader::new(output).lines() {
         let line = line.context("reading java's output")?;
         batches += usize::from(line.starts_with("baseOffset:"));
-        understood += usize::from(decoder.is_some() && line.contains(DECODED_KEY));
+        decoded += usize::from(decoder.is_some() && line.contains(DECODED_KEY));
         if line.starts_with("Dumping ") {
-            stage.journal.note(&line)?;
+            context.log.note(&line)?;
         }
-        if !line.starts_with("Dumping ") && COMPLAINTS.iter().any(|word| line.contains(word)) {
-            stage.journal.note(&line)?;
-            complaints += 1;
+        if !line.starts_with("Dumping ") && ERROR_MARKERS.iter().any(|word| line.contains(word)) {
+            context.log.note(&line)?;
+            errors += 1;
         }
     }
     let status = reader.wait().context("waiting for java")?;
     ensure!(
-        status.success() && complaints == 0,
-        "{DUMP} failed: {status}, {complaints} errors, {batches} batches"
+        status.success() && errors == 0,
+        "{DUMP} failed: {status}, {errors} errors, {batches} batches"
     );
-    Ok(Dumped { batches, understood })
+    Ok(DumpCounts { batches, decoded })
 }
 
 /// The class path of Kafka's jars, or the reason why they cannot be fetched.
-fn classes(stage: &mut Stage<'_>) -> Result<Result<String, String>> {
+fn classes(context: &mut StepContext<'_>) -> Result<Result<String, String>> {
     for tool in ["javac", "mvn"] {
         if !installed(tool) {
             return Ok(Err(format!("{tool} is missing: install a JDK (17 or newer) and Maven")));
         }
     }
-    let jars = stage.project.target.join("java");
-    let pom = stage.project.clients().join("java/pom.xml");
+    let jars = context.project.target.join("java");
+    let pom = context.project.clients().join("java/pom.xml");
     // A copy of the POM is written last, so it marks a complete download.
     let stamp = jars.join("pom.xml");
     let wanted = std::fs::read(&pom).context("reading pom.xml")?;
@@ -142,7 +142,7 @@ fn classes(stage: &mut Stage<'_>) -> Result<Result<String, String>> {
     let mut maven = Command::new("mvn");
     maven.args(["--quiet", "--batch-mode", "dependency:copy-dependencies", "--file"]);
     maven.arg(&pom).arg(format!("-DoutputDirectory={}", jars.display()));
-    stage.journal.run(&mut maven, DOWNLOAD).context("fetching Kafka's jars")?;
+    context.log.run(&mut maven, DOWNLOAD_TIMEOUT).context("fetching Kafka's jars")?;
     std::fs::write(&stamp, wanted).context("marking the jars as complete")?;
     Ok(Ok(class_path(&jars)))
 }
@@ -156,10 +156,10 @@ fn segment_files(nodes: &Path) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for node in directories(nodes)? {
         for partition in directories(&node)?.into_iter().filter(|dir| is_partition(dir)) {
-            let of_partition = files_in(&partition)?;
+            let partition_files = files_in(&partition)?;
             // `DumpLogSegments` fails on the empty index of an empty log.
-            if of_partition.iter().any(|(file, size)| *size > 0 && kind(file) == "log") {
-                files.extend(of_partition.into_iter().map(|(file, _)| file));
+            if partition_files.iter().any(|(file, size)| *size > 0 && extension(file) == "log") {
+                files.extend(partition_files.into_iter().map(|(file, _)| file));
             }
         }
     }
@@ -172,14 +172,14 @@ fn files_in(partition: &Path) -> Result<Vec<(PathBuf, u64)>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(partition).context("listing a partition")? {
         let entry = entry.context("listing a partition")?;
-        if KINDS.contains(&&*kind(&entry.path())) {
+        if EXTENSIONS.contains(&&*extension(&entry.path())) {
             files.push((entry.path(), entry.metadata().context("reading a file's size")?.len()));
         }
     }
     Ok(files)
 }
 
-fn kind(file: &Path) -> String {
+fn extension(file: &Path) -> String {
     file.extension().unwrap_or_default().to_string_lossy().into_owned()
 }
 

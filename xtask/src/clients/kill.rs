@@ -2,8 +2,8 @@
 //! in order.
 
 use super::{rdkafka_program, with_node};
-use crate::journal::wait;
-use crate::step::{Level, Outcome, Stage};
+use crate::step::{Level, Outcome, StepContext};
+use crate::step_log::wait;
 use anyhow::{Context, Result, bail};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -17,30 +17,32 @@ const KILLS: u64 = 10;
 const KILLS_FULL: u64 = 50;
 
 /// The timeout for the restarted node to acknowledge the next records.
-const PROGRESS: Duration = Duration::from_secs(60);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The timeout for the last deliveries and for reading everything back.
-const JUDGEMENT: Duration = Duration::from_secs(400);
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(400);
 
-pub(crate) fn kill_under_load(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let program = match rdkafka_program(stage)? {
+pub(crate) fn kill_under_load(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let program = match rdkafka_program(context)? {
         Ok(program) => program,
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };
-    let kills = if stage.level == Level::Full { KILLS_FULL } else { KILLS };
+    let kills = if context.level == Level::Full { KILLS_FULL } else { KILLS };
     let mut acknowledged = 0;
-    with_node(stage, "kill", |stage, node| {
-        let mut load = Load::start(&program, &node.bootstrap(), stage)?;
+    with_node(context, "kill", |context, node| {
+        let mut load = Load::start(&program, &node.bootstrap(), context)?;
         for kill in 1..=kills {
             // Vary the count, so that the kills hit different phases of the node's work.
             let more = 200 + kill * 137 % 1500;
-            load.acknowledges(more).with_context(|| format!("before kill {kill}"))?;
+            load.wait_for_acks(more).with_context(|| format!("before kill {kill}"))?;
             node.kill_and_restart().with_context(|| format!("after kill {kill}"))?;
-            stage.journal.note(&format!("kill {kill}: {} acknowledged", load.so_far()))?;
+            context
+                .log
+                .note(&format!("kill {kill}: {} acknowledged", load.acknowledged_count()))?;
         }
-        load.acknowledges(1).context("after the last kill")?;
-        acknowledged = load.so_far();
-        load.end(stage)
+        load.wait_for_acks(1).context("after the last kill")?;
+        acknowledged = load.acknowledged_count();
+        load.finish(context)
     })?;
     Ok(Outcome::Passed(format!("{kills} kills, at least {acknowledged} records")))
 }
@@ -53,12 +55,12 @@ struct Load {
 }
 
 impl Load {
-    fn start(program: &Path, bootstrap: &str, stage: &Stage<'_>) -> Result<Self> {
+    fn start(program: &Path, bootstrap: &str, context: &StepContext<'_>) -> Result<Self> {
         let mut child = Command::new(program)
             .args(["load", bootstrap])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .stderr(stage.journal.output()?)
+            .stderr(context.log.output()?)
             .spawn()
             .context("starting the load")?;
         let output = child.stdout.take().context("the producer has no stdout")?;
@@ -78,20 +80,23 @@ impl Load {
         Ok(Self { child, acknowledged, reader: Some(reader) })
     }
 
-    fn so_far(&self) -> u64 {
+    fn acknowledged_count(&self) -> u64 {
         self.acknowledged.load(Ordering::SeqCst)
     }
 
     /// Waits until `more` further records are acknowledged.
-    fn acknowledges(&mut self, more: u64) -> Result<()> {
-        let goal = self.so_far() + more;
-        let deadline = Instant::now() + PROGRESS;
-        while self.so_far() < goal {
+    fn wait_for_acks(&mut self, more: u64) -> Result<()> {
+        let goal = self.acknowledged_count() + more;
+        let deadline = Instant::now() + PROGRESS_TIMEOUT;
+        while self.acknowledged_count() < goal {
             if let Some(status) = self.child.try_wait().context("polling the producer")? {
                 bail!("the producer exited with {status}");
             }
             if Instant::now() > deadline {
-                bail!("{} of {goal} records were acknowledged in {PROGRESS:?}", self.so_far());
+                bail!(
+                    "{} of {goal} records were acknowledged in {PROGRESS_TIMEOUT:?}",
+                    self.acknowledged_count()
+                );
             }
             std::thread::sleep(Duration::from_millis(2));
         }
@@ -99,17 +104,17 @@ impl Load {
     }
 
     /// Closes the producer's stdin, upon which it flushes and verifies the log.
-    fn end(mut self, stage: &mut Stage<'_>) -> Result<()> {
+    fn finish(mut self, context: &mut StepContext<'_>) -> Result<()> {
         drop(self.child.stdin.take());
-        let status = wait(&mut self.child, JUDGEMENT)?;
+        let status = wait(&mut self.child, VERIFY_TIMEOUT)?;
         let reader = self.reader.take().context("the producer's output was already read")?;
         for line in reader.join().unwrap_or_default() {
-            stage.journal.note(&line)?;
+            context.log.note(&line)?;
         }
         match status {
             Some(status) if status.success() => Ok(()),
             Some(status) => bail!("the producer's verification failed: {status}"),
-            None => bail!("the producer did not exit within {JUDGEMENT:?}"),
+            None => bail!("the producer did not exit within {VERIFY_TIMEOUT:?}"),
         }
     }
 }

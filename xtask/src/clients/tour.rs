@@ -5,7 +5,7 @@
 //! port 9092 may be in use.
 
 use super::{has_kcat, ottla, with_node};
-use crate::step::{Outcome, Stage};
+use crate::step::{Outcome, StepContext};
 use anyhow::{Context, Result, bail, ensure};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -22,14 +22,14 @@ struct Example {
     expected: Option<String>,
 }
 
-pub(crate) fn tour(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let page = std::fs::read_to_string(stage.project.root.join(PAGE))
+pub(crate) fn tour(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let page = std::fs::read_to_string(context.project.root.join(PAGE))
         .with_context(|| format!("reading {PAGE}"))?;
     let examples = parse(&page).with_context(|| format!("parsing {PAGE}"))?;
-    let binary = ottla(stage)?;
-    let has_kcat = has_kcat(stage);
+    let binary = ottla(context)?;
+    let has_kcat = has_kcat(context);
     let mut skipped = 0;
-    with_node(stage, "tour", |_, node| {
+    with_node(context, "tour", |_, node| {
         for example in &examples {
             if example.commands.contains("kcat") && !has_kcat {
                 skipped += 1;

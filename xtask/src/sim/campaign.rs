@@ -1,6 +1,6 @@
 //! A campaign runs many seeds on all cores, each in its own process.
 
-use super::seed_run::{Play, SeedRun, Violation};
+use super::seed_run::{RunOptions, SeedRun, Violation};
 use crate::project::cores;
 use anyhow::{Context, Result};
 use std::io::{IsTerminal, Write};
@@ -21,9 +21,9 @@ const PROGRESS_INTERVAL_IN_LOGS: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Until {
     /// After all seeds.
-    TheEnd,
+    LastSeed,
     /// No seed after the first failing one is started. All earlier seeds still run.
-    TheFirstViolation,
+    FirstViolation,
 }
 
 /// Runs seeds of one scenario, or of the scenario that each seed selects.
@@ -31,7 +31,7 @@ pub(crate) enum Until {
 pub(crate) struct Campaign {
     program: PathBuf,
     logs: PathBuf,
-    play: Play,
+    options: RunOptions,
 }
 
 /// The result of a campaign.
@@ -44,14 +44,14 @@ pub(crate) struct Report {
     /// Simulated seconds, summed over all runs.
     pub(crate) simulated: f64,
     /// The wall-clock duration.
-    pub(crate) took: Duration,
+    pub(crate) elapsed: Duration,
 }
 
 impl Report {
     /// Simulated seconds per second of one core.
     pub(crate) fn speed(&self) -> f64 {
         let cores = u32::try_from(cores()).map_or(1.0, f64::from);
-        self.simulated / (self.took.as_secs_f64() * cores).max(f64::EPSILON)
+        self.simulated / (self.elapsed.as_secs_f64() * cores).max(f64::EPSILON)
     }
 }
 
@@ -62,22 +62,22 @@ impl Drop for Campaign {
 }
 
 impl Campaign {
-    pub(crate) fn new(program: &Path, logs: &Path, play: Play) -> Result<Self> {
-        let logs = logs.join("seeds").join(play.name());
+    pub(crate) fn new(program: &Path, logs: &Path, options: RunOptions) -> Result<Self> {
+        let logs = logs.join("seeds").join(options.name());
         std::fs::create_dir_all(&logs).with_context(|| format!("creating {}", logs.display()))?;
         // Run a private link to the binary, because a concurrent build replaces the original.
-        let own = logs.join(format!("sim-{}", std::process::id()));
+        let private_copy = logs.join(format!("sim-{}", std::process::id()));
         // An interrupted campaign with the same process id may have left this file.
-        let _ = std::fs::remove_file(&own);
-        if std::fs::hard_link(program, &own).is_err() {
-            std::fs::copy(program, &own).context("copying the simulator binary")?;
+        let _ = std::fs::remove_file(&private_copy);
+        if std::fs::hard_link(program, &private_copy).is_err() {
+            std::fs::copy(program, &private_copy).context("copying the simulator binary")?;
         }
-        Ok(Self { program: own, logs, play })
+        Ok(Self { program: private_copy, logs, options })
     }
 
     pub(crate) fn run(&self, seeds: RangeInclusive<u64>, until: Until) -> Result<Report> {
         let (first, last) = seeds.into_inner();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let next = AtomicU64::new(first);
         let tally = Mutex::new(Tally { limit: last, ..Tally::default() });
         let progress = Progress::new(last - first + 1);
@@ -106,39 +106,39 @@ impl Campaign {
         tally.violations.retain(|(seed, _)| *seed <= tally.limit);
         tally.violations.sort_by_key(|(seed, _)| *seed);
         Ok(Report {
-            seeds: tally.played,
+            seeds: tally.completed,
             violations: tally.violations,
             simulated: tally.simulated,
-            took: begun.elapsed(),
+            elapsed: started_at.elapsed(),
         })
     }
 
     /// The command line that reproduces a seed.
     pub(crate) fn reproduce(&self, seed: u64) -> String {
-        self.play.reproduce(seed)
+        self.options.reproduce(seed)
     }
 
     fn check(&self, seed: u64, twice: bool) -> Result<SeedRun> {
-        let play = || SeedRun::play(&self.program, &self.play, seed, &self.logs);
-        let mut run = play()?;
+        let run_once = || SeedRun::run(&self.program, &self.options, seed, &self.logs);
+        let mut result = run_once()?;
         if twice {
-            let again = play()?;
-            if run.trace != again.trace {
-                let said = format!(
+            let again = run_once()?;
+            if result.trace != again.trace {
+                let message = format!(
                     "two runs of the seed have different traces: {:?}, then {:?}",
-                    run.trace, again.trace
+                    result.trace, again.trace
                 );
                 let property = Some("determinism".to_owned());
-                run.violation = Some(Violation { property, history: None, said });
+                result.violation = Some(Violation { property, history: None, message });
             }
         }
-        Ok(run)
+        Ok(result)
     }
 }
 
 #[derive(Debug, Default)]
 struct Tally {
-    played: usize,
+    completed: usize,
     simulated: f64,
     violations: Vec<(u64, Violation)>,
     /// The highest seed to run.
@@ -151,11 +151,11 @@ impl Tally {
     fn add(&mut self, seed: u64, run: Result<SeedRun>, until: Until) {
         match run {
             Ok(run) => {
-                self.played += 1;
+                self.completed += 1;
                 self.simulated += run.simulated;
                 if let Some(violation) = run.violation {
                     self.violations.push((seed, violation));
-                    if until == Until::TheFirstViolation {
+                    if until == Until::FirstViolation {
                         self.limit = self.limit.min(seed);
                     }
                 }
@@ -171,33 +171,33 @@ impl Tally {
 /// Prints a campaign's progress to stderr.
 struct Progress {
     total: u64,
-    begun: Instant,
-    shown: Mutex<Instant>,
+    started_at: Instant,
+    last_shown: Mutex<Instant>,
     is_terminal: bool,
 }
 
 impl Progress {
     fn new(total: u64) -> Self {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let is_terminal = std::io::stderr().is_terminal();
-        Self { total, begun, shown: Mutex::new(begun), is_terminal }
+        Self { total, started_at, last_shown: Mutex::new(started_at), is_terminal }
     }
 
     fn show(&self, tally: &Tally) {
-        let mut shown = self.shown.lock().expect("the progress lock is not poisoned");
+        let mut last_shown = self.last_shown.lock().expect("the progress lock is not poisoned");
         let interval = if self.is_terminal { PROGRESS_INTERVAL } else { PROGRESS_INTERVAL_IN_LOGS };
-        if shown.elapsed() < interval {
+        if last_shown.elapsed() < interval {
             return;
         }
-        *shown = Instant::now();
-        let took = self.begun.elapsed().as_secs_f64();
-        let rate = f64::from(u32::try_from(tally.played).unwrap_or(u32::MAX)) / took;
+        *last_shown = Instant::now();
+        let elapsed = self.started_at.elapsed().as_secs_f64();
+        let rate = f64::from(u32::try_from(tally.completed).unwrap_or(u32::MAX)) / elapsed;
         let line = format!(
             "{} of {} seeds, {} failures, {rate:.1} seeds/s, {:.0} simulated s/s",
-            tally.played,
+            tally.completed,
             self.total,
             tally.violations.len(),
-            tally.simulated / took
+            tally.simulated / elapsed
         );
         if self.is_terminal {
             eprint!("\r\x1b[K{line}");

@@ -3,7 +3,7 @@
 //! alarms.
 
 use super::campaign::{Campaign, Until};
-use super::seed_run::Play;
+use super::seed_run::RunOptions;
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,7 +14,7 @@ use std::process::{Command, ExitCode};
 const BLIND_SEEDS: u64 = 20;
 
 /// The bugs that `cargo xtask test` plants without `--full`: the canary, and those that are detected soonest.
-pub(crate) const SLICE: [&str; 9] = [
+pub(crate) const QUICK_BUGS: [&str; 9] = [
     "AckBeforeReplication",
     "TruncateToHighWatermark",
     "ShrinkIsrBeforeCommit",
@@ -28,7 +28,7 @@ pub(crate) const SLICE: [&str; 9] = [
 
 /// A planted bug, parsed from one tab-separated line of the simulator's `sim bugs`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Exhibit {
+pub(crate) struct PlantedBug {
     pub(crate) name: String,
     tier: String,
     /// The number of seeds within which it must be detected.
@@ -41,8 +41,8 @@ pub(crate) struct Exhibit {
     title: String,
 }
 
-impl Exhibit {
-    fn read(line: &str) -> Option<Self> {
+impl PlantedBug {
+    fn parse(line: &str) -> Option<Self> {
         let mut fields = line.split('\t').map(str::to_owned);
         Some(Self {
             name: fields.next()?,
@@ -54,136 +54,141 @@ impl Exhibit {
         })
     }
 
-    fn play(&self) -> Play {
+    fn run_options(&self) -> RunOptions {
         let (bug, scenario) = (Some(self.name.clone()), Some(self.scenario.clone()));
-        Play { bug, scenario, ..Play::default() }
+        RunOptions { bug, scenario, ..RunOptions::default() }
     }
 }
 
 /// The result of running seeds with a bug enabled.
 #[derive(Debug)]
-pub(crate) struct Hunt {
-    exhibit: Exhibit,
-    caught: Option<Caught>,
+pub(crate) struct Detection {
+    bug: PlantedBug,
+    failed_seed: Option<FailedSeed>,
 }
 
 #[derive(Debug)]
-struct Caught {
+struct FailedSeed {
     seed: u64,
     property: String,
 }
 
 /// The anomalies that the client history of a seed revealed.
 #[derive(Debug)]
-struct Seen {
+struct HistoryAnomalies {
     seed: u64,
     anomalies: String,
 }
 
-impl fmt::Display for Seen {
+impl fmt::Display for HistoryAnomalies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.seed, self.anomalies)
     }
 }
 
 /// Lists the simulator's planted bugs.
-pub(crate) fn exhibits(program: &Path) -> Result<Vec<Exhibit>> {
+pub(crate) fn list(program: &Path) -> Result<Vec<PlantedBug>> {
     let listed = Command::new(program).arg("bugs").output().context("running `sim bugs`")?;
     if !listed.status.success() {
         bail!("`sim bugs` failed: {}", String::from_utf8_lossy(&listed.stderr).trim_end());
     }
     let text = String::from_utf8_lossy(&listed.stdout);
-    let read = |line| {
-        Exhibit::read(line).with_context(|| format!("malformed line from `sim bugs`: {line}"))
+    let parse = |line| {
+        PlantedBug::parse(line).with_context(|| format!("malformed line from `sim bugs`: {line}"))
     };
-    text.lines().map(read).collect()
+    text.lines().map(parse).collect()
 }
 
 /// Runs seeds with the bug enabled, up to its seed limit, until an expected property is violated.
 /// Any other failure does not count as a detection; the first one is reported if there is no
 /// detection.
-pub(crate) fn hunt(program: &Path, logs: &Path, exhibit: &Exhibit) -> Result<Hunt> {
-    let campaign = Campaign::new(program, logs, exhibit.play())?;
-    let (mut from, mut by_others) = (1, None);
+pub(crate) fn detect(program: &Path, logs: &Path, exhibit: &PlantedBug) -> Result<Detection> {
+    let campaign = Campaign::new(program, logs, exhibit.run_options())?;
+    let (mut from, mut unexpected) = (1, None);
     while from <= exhibit.seeds {
-        let report = campaign.run(from..=exhibit.seeds, Until::TheFirstViolation)?;
+        let report = campaign.run(from..=exhibit.seeds, Until::FirstViolation)?;
         let Some((seed, violation)) = report.violations.into_iter().next() else { break };
         let property = violation.property.unwrap_or_else(|| "-".to_owned());
-        let hunt = Hunt { exhibit: exhibit.clone(), caught: Some(Caught { seed, property }) };
-        if hunt.is_caught() {
-            return Ok(hunt);
+        let detection =
+            Detection { bug: exhibit.clone(), failed_seed: Some(FailedSeed { seed, property }) };
+        if detection.is_detected() {
+            return Ok(detection);
         }
-        by_others.get_or_insert(hunt);
+        unexpected.get_or_insert(detection);
         from = seed + 1;
     }
-    Ok(by_others.unwrap_or_else(|| Hunt { exhibit: exhibit.clone(), caught: None }))
+    Ok(unexpected.unwrap_or_else(|| Detection { bug: exhibit.clone(), failed_seed: None }))
 }
 
-impl Hunt {
+impl Detection {
     /// Whether one of the expected properties was violated.
-    pub(crate) fn is_caught(&self) -> bool {
-        let expected = &self.exhibit.properties;
-        self.caught.as_ref().is_some_and(|caught| expected.contains(&caught.property))
+    pub(crate) fn is_detected(&self) -> bool {
+        let expected = &self.bug.properties;
+        self.failed_seed
+            .as_ref()
+            .is_some_and(|failed_seed| expected.contains(&failed_seed.property))
     }
 
     /// Checks only the client history, for the seed that detected the bug and the following ones.
-    fn ask_clients(&self, program: &Path, logs: &Path) -> Result<Option<Seen>> {
-        let Some(Caught { seed: first, .. }) = self.caught else { return Ok(None) };
-        let last = self.exhibit.seeds.min(first + BLIND_SEEDS - 1);
-        let play = Play { is_blind: true, ..self.exhibit.play() };
+    fn check_history(&self, program: &Path, logs: &Path) -> Result<Option<HistoryAnomalies>> {
+        let Some(FailedSeed { seed: first, .. }) = self.failed_seed else { return Ok(None) };
+        let last = self.bug.seeds.min(first + BLIND_SEEDS - 1);
+        let options = RunOptions { is_blind: true, ..self.bug.run_options() };
         let report =
-            Campaign::new(program, logs, play)?.run(first..=last, Until::TheFirstViolation)?;
-        let mut seen = report.violations.into_iter();
-        Ok(seen.find_map(|(seed, violation)| Some(Seen { seed, anomalies: violation.history? })))
+            Campaign::new(program, logs, options)?.run(first..=last, Until::FirstViolation)?;
+        let mut anomalies = report.violations.into_iter();
+        Ok(anomalies.find_map(|(seed, violation)| {
+            Some(HistoryAnomalies { seed, anomalies: violation.history? })
+        }))
     }
 
     /// The last seed that ran.
     fn last_seed(&self) -> u64 {
-        let caught = self.caught.as_ref().filter(|_| self.is_caught());
-        caught.map_or(self.exhibit.seeds, |caught| caught.seed)
+        let failed_seed = self.failed_seed.as_ref().filter(|_| self.is_detected());
+        failed_seed.map_or(self.bug.seeds, |failed_seed| failed_seed.seed)
     }
 
-    fn row(&self, seen: Option<&Seen>) -> [String; 6] {
-        let Exhibit { name, tier, seeds, properties, title, .. } = &self.exhibit;
-        let (found, by) = match &self.caught {
-            Some(Caught { seed, property }) if properties.contains(property) => {
+    fn row(&self, anomalies: Option<&HistoryAnomalies>) -> [String; 6] {
+        let PlantedBug { name, tier, seeds, properties, title, .. } = &self.bug;
+        let (found, by) = match &self.failed_seed {
+            Some(FailedSeed { seed, property }) if properties.contains(property) => {
                 (seed.to_string(), property.clone())
             }
-            Some(Caught { seed, property }) => {
+            Some(FailedSeed { seed, property }) => {
                 (seed.to_string(), format!("{property}, not {}", properties.join(" ")))
             }
             None => (format!("none of {seeds}"), String::new()),
         };
-        let seen = match (&self.caught, seen) {
-            (_, Some(seen)) => seen.to_string(),
+        let anomalies = match (&self.failed_seed, anomalies) {
+            (_, Some(anomalies)) => anomalies.to_string(),
             (Some(_), None) => "nothing".to_owned(),
             (None, None) => String::new(),
         };
-        [name.clone(), title.clone(), tier.clone(), found, by, seen]
+        [name.clone(), title.clone(), tier.clone(), found, by, anomalies]
     }
 }
 
 /// `cargo xtask sim bugs`: prints a row for every bug, then runs the same seeds without a bug.
-pub(crate) fn tour(program: &Path, logs: &Path) -> Result<ExitCode> {
-    let exhibits = exhibits(program)?;
-    let table = Table::of(&exhibits);
-    table.begin();
-    let (mut missed, mut played) = (Vec::new(), BTreeMap::<String, u64>::new());
-    for exhibit in exhibits {
-        let hunt = hunt(program, logs, &exhibit)?;
-        let seen = hunt.ask_clients(program, logs)?;
-        table.add(&hunt.row(seen.as_ref()));
-        let last = played.entry(exhibit.scenario).or_default();
-        *last = hunt.last_seed().max(*last);
-        if !hunt.is_caught() {
-            missed.push(exhibit.name);
+pub(crate) fn check_all(program: &Path, logs: &Path) -> Result<ExitCode> {
+    let bugs = list(program)?;
+    let table = Table::new(&bugs);
+    table.print_header();
+    let (mut missed, mut last_seeds) = (Vec::new(), BTreeMap::<String, u64>::new());
+    for bug in bugs {
+        let detection = detect(program, logs, &bug)?;
+        let anomalies = detection.check_history(program, logs)?;
+        table.print_row(&detection.row(anomalies.as_ref()));
+        let last = last_seeds.entry(bug.scenario).or_default();
+        *last = detection.last_seed().max(*last);
+        if !detection.is_detected() {
+            missed.push(bug.name);
         }
     }
     let mut false_alarms = 0;
-    for (scenario, last) in played {
-        let play = Play { scenario: Some(scenario.clone()), ..Play::default() };
-        let control = Campaign::new(program, logs, play)?;
-        let report = control.run(1..=last, Until::TheEnd)?;
+    for (scenario, last) in last_seeds {
+        let options = RunOptions { scenario: Some(scenario.clone()), ..RunOptions::default() };
+        let control = Campaign::new(program, logs, options)?;
+        let report = control.run(1..=last, Until::LastSeed)?;
         false_alarms += report.violations.len();
         println!(
             "\nnothing armed, seeds 1..{last} of {scenario}: {} failures",
@@ -197,8 +202,8 @@ pub(crate) fn tour(program: &Path, logs: &Path) -> Result<ExitCode> {
     if !missed.is_empty() {
         println!("not caught: {}", missed.join(", "));
     }
-    let is_fine = missed.is_empty() && false_alarms == 0;
-    Ok(if is_fine { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let passed = missed.is_empty() && false_alarms == 0;
+    Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// A Markdown table that is printed row by row, because a full run takes long.
@@ -207,13 +212,13 @@ struct Table {
 }
 
 impl Table {
-    const HEADS: [&str; 6] =
+    const HEADERS: [&str; 6] =
         ["bug", "what it does", "tier", "first seed", "property", "clients alone, at seed"];
 
-    fn of(exhibits: &[Exhibit]) -> Self {
-        let mut widths = Self::HEADS.map(str::len);
-        for exhibit in exhibits {
-            let known = [&exhibit.name, &exhibit.title, &exhibit.tier];
+    fn new(bugs: &[PlantedBug]) -> Self {
+        let mut widths = Self::HEADERS.map(str::len);
+        for bug in bugs {
+            let known = [&bug.name, &bug.title, &bug.tier];
             for (width, text) in widths.iter_mut().zip(known) {
                 *width = text.len().max(*width);
             }
@@ -221,12 +226,12 @@ impl Table {
         Self { widths }
     }
 
-    fn begin(&self) {
-        self.add(&Self::HEADS.map(str::to_owned));
+    fn print_header(&self) {
+        self.print_row(&Self::HEADERS.map(str::to_owned));
         println!("|{}|", self.widths.map(|width| "-".repeat(width + 2)).join("|"));
     }
 
-    fn add(&self, row: &[String; 6]) {
+    fn print_row(&self, row: &[String; 6]) {
         println!("{}", self.line(row));
     }
 
@@ -240,31 +245,32 @@ impl Table {
 mod tests {
     use super::*;
 
-    fn exhibit() -> Exhibit {
-        Exhibit::read("LostVote\tA\t50\tswarm\tmin-isr,isr-rules\tA vote is lost").unwrap()
+    fn bug() -> PlantedBug {
+        PlantedBug::parse("LostVote\tA\t50\tswarm\tmin-isr,isr-rules\tA vote is lost").unwrap()
     }
 
     #[test]
     fn parses_a_line_of_the_bug_list() {
-        assert_eq!(exhibit().seeds, 50);
-        assert_eq!(exhibit().play().name(), "LostVote-swarm");
-        assert_eq!(Exhibit::read("LostVote A min-isr"), None);
+        assert_eq!(bug().seeds, 50);
+        assert_eq!(bug().run_options().name(), "LostVote-swarm");
+        assert_eq!(PlantedBug::parse("LostVote A min-isr"), None);
     }
 
     #[test]
     fn row_shows_the_property_and_the_history_anomalies() {
-        let row = |caught, seen: Option<&Seen>| {
-            let hunt = Hunt { exhibit: exhibit(), caught };
-            Table { widths: [0; 6] }.line(&hunt.row(seen))
+        let row = |failed_seed, anomalies: Option<&HistoryAnomalies>| {
+            let detection = Detection { bug: bug(), failed_seed };
+            Table { widths: [0; 6] }.line(&detection.row(anomalies))
         };
-        let caught = |property: &str| Some(Caught { seed: 3, property: property.to_owned() });
-        let seen = Seen { seed: 5, anomalies: "lost-write".to_owned() };
+        let failed_seed =
+            |property: &str| Some(FailedSeed { seed: 3, property: property.to_owned() });
+        let anomalies = HistoryAnomalies { seed: 5, anomalies: "lost-write".to_owned() };
         assert_eq!(
-            row(caught("isr-rules"), Some(&seen)),
+            row(failed_seed("isr-rules"), Some(&anomalies)),
             "| LostVote | A vote is lost | A | 3 | isr-rules | 5: lost-write |"
         );
         assert_eq!(
-            row(caught("log-order"), None),
+            row(failed_seed("log-order"), None),
             "| LostVote | A vote is lost | A | 3 | log-order, not min-isr isr-rules | nothing |"
         );
         assert_eq!(row(None, None), "| LostVote | A vote is lost | A | none of 50 |  |  |");

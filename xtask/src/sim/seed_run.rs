@@ -6,7 +6,7 @@
 //! Either may add `seed N history: ANOMALIES` or `seed N history: nothing`. A blind run fails only
 //! if the client history has an anomaly.
 
-use crate::journal::wait;
+use crate::step_log::wait;
 use anyhow::{Context, Result};
 use std::fmt;
 use std::fs::File;
@@ -22,7 +22,7 @@ const TAIL: usize = 12;
 
 /// The options shared by all runs of a campaign.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Play {
+pub(crate) struct RunOptions {
     /// The scenario to run, instead of the one that the seed selects.
     pub(crate) scenario: Option<String>,
     /// The planted bug to enable.
@@ -33,7 +33,7 @@ pub(crate) struct Play {
     pub(crate) is_blind: bool,
 }
 
-impl Play {
+impl RunOptions {
     /// The command that runs one seed with these options.
     pub(crate) fn command(&self, program: &Path, seed: u64) -> Command {
         let mut command = Command::new(program);
@@ -83,21 +83,26 @@ pub(crate) struct Violation {
     /// The anomalies in the client history, if any.
     pub(crate) history: Option<String>,
     /// The reason for the failure, with the last lines of the output.
-    pub(crate) said: String,
+    pub(crate) message: String,
 }
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.said)
+        f.write_str(&self.message)
     }
 }
 
 impl SeedRun {
     /// Runs a seed, and writes its output to a file in `logs`.
-    pub(crate) fn play(program: &Path, play: &Play, seed: u64, logs: &Path) -> Result<Self> {
+    pub(crate) fn run(
+        program: &Path,
+        options: &RunOptions,
+        seed: u64,
+        logs: &Path,
+    ) -> Result<Self> {
         let log = logs.join(format!("{seed}.log"));
         let output = File::create(&log).with_context(|| format!("creating {}", log.display()))?;
-        let mut child = play
+        let mut child = options
             .command(program, seed)
             .stdin(Stdio::null())
             .stdout(output.try_clone().context("duplicating the log file handle")?)
@@ -111,21 +116,21 @@ impl SeedRun {
             Some(status) => Some(status.to_string()),
             None => Some(format!("timed out after {TIME_MAX:?}")),
         };
-        Ok(Self::read(&text, seed, reason, &log))
+        Ok(Self::parse(&text, seed, reason, &log))
     }
 
-    fn read(text: &str, seed: u64, mut failure: Option<String>, log: &Path) -> Self {
-        let line = |what: &str| said(text, seed, what);
+    fn parse(text: &str, seed: u64, mut failure: Option<String>, log: &Path) -> Self {
+        let line = |what: &str| line_suffix(text, seed, what);
         let trace = line("trace ").map(str::to_owned);
         if trace.is_none() && failure.is_none() {
             failure = Some("the simulator printed no trace hash".to_owned());
         }
         let violation = failure.map(|reason| Violation {
-            property: line("violates ").map(|rest| word(rest).to_owned()),
+            property: line("violates ").map(|rest| first_word(rest).to_owned()),
             history: line("history: ").filter(|found| *found != "nothing").map(str::to_owned),
-            said: format!("{reason}: {}\nfull output: {}", tail(text), log.display()),
+            message: format!("{reason}: {}\nfull output: {}", tail(text), log.display()),
         });
-        let simulated = line("simulated ").and_then(|seconds| word(seconds).parse().ok());
+        let simulated = line("simulated ").and_then(|seconds| first_word(seconds).parse().ok());
         Self {
             trace: if violation.is_none() { trace } else { None },
             simulated: simulated.unwrap_or(0.0),
@@ -135,12 +140,12 @@ impl SeedRun {
 }
 
 /// The rest of the last line that starts with `seed {seed} {what}`.
-fn said<'a>(text: &'a str, seed: u64, what: &str) -> Option<&'a str> {
+fn line_suffix<'a>(text: &'a str, seed: u64, what: &str) -> Option<&'a str> {
     let prefix = format!("seed {seed} {what}");
     text.lines().rev().find_map(|line| line.strip_prefix(&prefix)).map(str::trim)
 }
 
-fn word(text: &str) -> &str {
+fn first_word(text: &str) -> &str {
     text.split([' ', ':']).next().unwrap_or(text)
 }
 
@@ -153,36 +158,43 @@ fn tail(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn read(text: &str, failure: Option<&str>) -> SeedRun {
-        SeedRun::read(text, 7, failure.map(str::to_owned), Path::new("7.log"))
+    fn parse(text: &str, failure: Option<&str>) -> SeedRun {
+        SeedRun::parse(text, 7, failure.map(str::to_owned), Path::new("7.log"))
     }
 
     #[test]
     fn parses_the_trace_of_its_own_seed() {
-        let run = read("starting\nseed 7 trace 00ff\nseed 7 simulated 61.5\n", None);
+        let run = parse("starting\nseed 7 trace 00ff\nseed 7 simulated 61.5\n", None);
         assert_eq!(run.trace.as_deref(), Some("00ff"));
         assert_eq!((run.simulated, run.violation), (61.5, None));
-        assert!(read("seed 8 trace 00ff\n", None).violation.is_some());
+        assert!(parse("seed 8 trace 00ff\n", None).violation.is_some());
     }
 
     #[test]
     fn parses_the_property_and_the_history_anomalies() {
         let text =
             "seed 7 violates acked-durable (L1): offset 3 is gone\nseed 7 history: lost-write\n";
-        let violation = read(text, Some("exit status: 1")).violation.unwrap();
+        let violation = parse(text, Some("exit status: 1")).violation.unwrap();
         assert_eq!(violation.property.as_deref(), Some("acked-durable"));
         assert_eq!(violation.history.as_deref(), Some("lost-write"));
         let text = "seed 7 failed: a panic\nseed 7 history: nothing\n";
-        let violation = read(text, Some("exit status: 1")).violation.unwrap();
+        let violation = parse(text, Some("exit status: 1")).violation.unwrap();
         assert_eq!((violation.property, violation.history), (None, None));
     }
 
     #[test]
     fn reproduce_line_includes_all_options() {
-        let play = Play { scenario: Some("crash".to_owned()), ..Play::default() };
-        assert_eq!(play.reproduce(3), "reproduce: cargo xtask sim --seed 3 --scenario crash");
-        let play = Play { bug: Some("LostVote".to_owned()), is_blind: true, ..Play::default() };
-        assert_eq!(play.reproduce(3), "reproduce: cargo xtask sim --seed 3 --bug LostVote --blind");
-        assert_eq!(play.name(), "LostVote-blind");
+        let options = RunOptions { scenario: Some("crash".to_owned()), ..RunOptions::default() };
+        assert_eq!(options.reproduce(3), "reproduce: cargo xtask sim --seed 3 --scenario crash");
+        let options = RunOptions {
+            bug: Some("LostVote".to_owned()),
+            is_blind: true,
+            ..RunOptions::default()
+        };
+        assert_eq!(
+            options.reproduce(3),
+            "reproduce: cargo xtask sim --seed 3 --bug LostVote --blind"
+        );
+        assert_eq!(options.name(), "LostVote-blind");
     }
 }

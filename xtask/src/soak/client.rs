@@ -2,7 +2,7 @@
 //! histories, and finish when their stdin closes.
 
 use super::{PARTITIONS, Soak, TOPIC};
-use crate::journal::wait;
+use crate::step_log::wait;
 use anyhow::{Context, Result, bail};
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
@@ -17,16 +17,16 @@ const RATE: u32 = 1500;
 
 /// The delivery timeout in seconds of the `hasty` producer. A failover may take longer, so some of
 /// its sends fail.
-const PATIENCE: &str = "1";
+const SHORT_DELIVERY_TIMEOUT: &str = "1";
 
 /// The timeout for every client to make its first progress.
-const WORKS_WITHIN: Duration = Duration::from_secs(60);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The timeout for the last deliveries, including librdkafka's retries, and for the last reads.
-const ENDS_WITHIN: Duration = Duration::from_secs(900);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// The size of each client's range of Jepsen process ids.
-const PROCESSES: u32 = 100_000_000;
+const PROCESS_IDS_PER_CLIENT: u32 = 100_000_000;
 
 #[derive(Debug)]
 pub(super) struct Clients {
@@ -39,14 +39,14 @@ impl Clients {
     /// library.
     pub(super) fn start(soak: &Soak, bootstrap: &str) -> Result<Self> {
         let producers: [(&str, &[&str]); 2] =
-            [("patient", &[]), ("hasty", &["--patience", PATIENCE])];
+            [("patient", &[]), ("hasty", &["--patience", SHORT_DELIVERY_TIMEOUT])];
         let consumers = ["confluent-kafka", "kafka-python"];
         let mut first_process = 0;
         let mut start = |name: &str, mut program: Command| {
             program.args(["--bootstrap", bootstrap, "--topic", TOPIC]);
             program.args(["--partitions", &PARTITIONS.to_string()]);
             program.args(["--first-process", &first_process.to_string()]);
-            first_process += PROCESSES;
+            first_process += PROCESS_IDS_PER_CLIENT;
             Client::start(soak, name, program)
         };
         let mut clients = Self { producers: Vec::new(), consumers: Vec::new() };
@@ -66,12 +66,12 @@ impl Clients {
         Ok(clients)
     }
 
-    pub(super) fn until_all_work(&mut self) -> Result<()> {
-        let deadline = Instant::now() + WORKS_WITHIN;
+    pub(super) fn wait_for_progress(&mut self) -> Result<()> {
+        let deadline = Instant::now() + STARTUP_TIMEOUT;
         while self.all().any(|client| client.progress.count() == 0) {
-            self.watch()?;
+            self.ensure_running()?;
             if Instant::now() > deadline {
-                bail!("a client made no progress within {WORKS_WITHIN:?}");
+                bail!("a client made no progress within {STARTUP_TIMEOUT:?}");
             }
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -80,7 +80,7 @@ impl Clients {
     }
 
     /// Fails if a client has exited, which none does before its stdin closes.
-    pub(super) fn watch(&mut self) -> Result<()> {
+    pub(super) fn ensure_running(&mut self) -> Result<()> {
         for client in self.producers.iter_mut().chain(&mut self.consumers) {
             if let Some(status) = client.child.try_wait().context("polling a client")? {
                 bail!("{} exited with {status}: see {}", client.name, client.log.display());
@@ -106,12 +106,12 @@ impl Clients {
 
     /// Stops the producers and then the consumers, so that the consumers read every record. Returns
     /// the history files.
-    pub(super) fn end(self) -> Result<Vec<PathBuf>> {
+    pub(super) fn finish(self) -> Result<Vec<PathBuf>> {
         let mut histories = Vec::new();
         for mut clients in [self.producers, self.consumers] {
-            clients.iter_mut().for_each(Client::ask_to_end);
+            clients.iter_mut().for_each(Client::close_stdin);
             for client in clients {
-                histories.push(client.end()?);
+                histories.push(client.finish()?);
             }
         }
         Ok(histories)
@@ -138,7 +138,7 @@ impl Progress {
     }
 
     /// Parses a progress line: a count, followed for producers by the failures and a gap.
-    fn note(&self, line: &str) {
+    fn update(&self, line: &str) {
         let mut numbers = line.split_whitespace().map_while(|word| word.parse().ok());
         if let Some(count) = numbers.next() {
             self.count.store(count, Ordering::Relaxed);
@@ -173,24 +173,24 @@ impl Client {
             .with_context(|| format!("starting {name}"))?;
         let output = child.stdout.take().context("the client has no stdout")?;
         let progress = Arc::new(Progress::default());
-        let told = Arc::clone(&progress);
+        let shared = Arc::clone(&progress);
         // The thread ends with the process.
         let reader = std::thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
-                told.note(&line);
+                shared.update(&line);
             }
         });
         let (name, log) = (name.to_owned(), soak.file(&format!("{name}.log")));
         Ok(Self { name, child, progress, reader: Some(reader), history, log })
     }
 
-    fn ask_to_end(&mut self) {
+    fn close_stdin(&mut self) {
         drop(self.child.stdin.take());
     }
 
     /// Waits for the client to exit, and returns its history file.
-    fn end(mut self) -> Result<PathBuf> {
-        let status = wait(&mut self.child, ENDS_WITHIN)?;
+    fn finish(mut self) -> Result<PathBuf> {
+        let status = wait(&mut self.child, EXIT_TIMEOUT)?;
         if let Some(reader) = self.reader.take() {
             reader.join().ok().context("reading a client's output")?;
         }
@@ -199,7 +199,7 @@ impl Client {
             Some(status) => {
                 bail!("{} exited with {status}: see {}", self.name, self.log.display())
             }
-            None => bail!("{} did not exit within {ENDS_WITHIN:?}", self.name),
+            None => bail!("{} did not exit within {EXIT_TIMEOUT:?}", self.name),
         }
     }
 }
@@ -221,7 +221,7 @@ mod tests {
     fn progress_keeps_the_longest_gap() {
         let progress = Progress::default();
         for line in ["10 0 20", "30 2 900", "40 2 10", "no numbers"] {
-            progress.note(line);
+            progress.update(line);
         }
         assert_eq!(progress.count(), 40);
         assert_eq!(progress.failed.load(Ordering::Relaxed), 2);

@@ -12,21 +12,21 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// The timeout for a killed node to restart and rejoin the ISR.
-const MENDED_WITHIN: Duration = Duration::from_secs(120);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
 
-const GLANCE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
 pub(super) struct Killer {
-    dice: Dice,
-    begun: Instant,
-    until: Instant,
+    rng: SplitMix,
+    started_at: Instant,
+    deadline: Instant,
     kills: u32,
 }
 
 /// One round of kills.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Blow {
+enum Fault {
     /// One node is killed.
     Once(u16),
     /// A second node is killed shortly after the first, which may still be restarting.
@@ -37,8 +37,8 @@ enum Blow {
 }
 
 impl Killer {
-    pub(super) fn new(seed: u64, until: Instant) -> Self {
-        Self { dice: Dice(seed), begun: Instant::now(), until, kills: 0 }
+    pub(super) fn new(seed: u64, deadline: Instant) -> Self {
+        Self { rng: SplitMix(seed), started_at: Instant::now(), deadline, kills: 0 }
     }
 
     pub(super) fn kills(&self) -> u32 {
@@ -51,83 +51,83 @@ impl Killer {
         &mut self,
         nodes: &Nodes,
         clients: &mut Clients,
-        say: &mut dyn FnMut(&str),
+        report: &mut dyn FnMut(&str),
     ) -> Result<Duration> {
-        say(&Line::HEADER.to_string());
+        report(&Line::HEADER.to_string());
         let mut longest_gap = clients.longest_gap();
-        let mut goes_on = self.pause(clients)?;
-        while goes_on {
+        let mut has_time = self.pause(clients)?;
+        while has_time {
             let controller = nodes.active_controller();
-            let blow = self.draw(controller);
+            let fault = self.draw(controller);
             let at = Instant::now();
-            self.strike(blow, nodes)?;
+            self.inject(fault, nodes)?;
             // Sometimes skip the wait, so that the next fault hits replicas that are still catching
             // up.
-            let waits = !self.dice.one_in(5);
+            let waits = !self.rng.one_in(5);
             if waits {
-                nodes.until_whole(MENDED_WITHIN, clients)?;
+                nodes.wait_until_healthy(RECOVERY_TIMEOUT, clients)?;
             }
-            let mended = waits.then(|| at.elapsed());
-            goes_on = self.pause(clients)?;
+            let recovered = waits.then(|| at.elapsed());
+            has_time = self.pause(clients)?;
             let gap = clients.longest_gap();
             longest_gap = longest_gap.max(gap);
-            let killed = match controller.filter(|node| blow.hits(*node)) {
-                Some(node) => format!("{blow}; {node} was the active controller"),
-                None => blow.to_string(),
+            let killed = match controller.filter(|node| fault.hits(*node)) {
+                Some(node) => format!("{fault}; {node} was the active controller"),
+                None => fault.to_string(),
             };
             let line = Line {
-                time: seconds(at - self.begun),
+                time: seconds(at - self.started_at),
                 killed,
-                mended: mended.map_or_else(|| "-".to_owned(), seconds),
+                recovered: recovered.map_or_else(|| "-".to_owned(), seconds),
                 gap: seconds(gap),
                 acknowledged: clients.acknowledged().to_string(),
                 failed: clients.failed().to_string(),
             };
-            say(&line.to_string());
+            report(&line.to_string());
         }
         Ok(longest_gap)
     }
 
     /// Waits for a random time. Returns whether the deadline allows another fault.
     fn pause(&mut self, clients: &mut Clients) -> Result<bool> {
-        let until = Instant::now() + self.dice.between_ms(200, 5000);
-        while Instant::now() < until.min(self.until) {
-            clients.watch()?;
-            sleep(GLANCE);
+        let until = Instant::now() + self.rng.between_ms(200, 5000);
+        while Instant::now() < until.min(self.deadline) {
+            clients.ensure_running()?;
+            sleep(POLL_INTERVAL);
         }
-        Ok(Instant::now() < self.until)
+        Ok(Instant::now() < self.deadline)
     }
 
-    fn draw(&mut self, controller: Option<u16>) -> Blow {
-        let mut node = 1 + self.dice.below(NODES);
+    fn draw(&mut self, controller: Option<u16>) -> Fault {
+        let mut node = 1 + self.rng.below(NODES);
         if let Some(controller) = controller
-            && self.dice.one_in(4)
+            && self.rng.one_in(4)
         {
             node = controller;
         }
-        match self.dice.below(10) {
-            0..6 => Blow::Once(node),
+        match self.rng.below(10) {
+            0..6 => Fault::Once(node),
             6..8 => {
-                let other = 1 + (node + self.dice.below(NODES - 1)) % NODES;
-                Blow::Both(node, other, self.dice.between_ms(0, 3000))
+                let other = 1 + (node + self.rng.below(NODES - 1)) % NODES;
+                Fault::Both(node, other, self.rng.between_ms(0, 3000))
             }
-            _ => Blow::Down(node, self.dice.between_ms(2000, 12_000)),
+            _ => Fault::Down(node, self.rng.between_ms(2000, 12_000)),
         }
     }
 
-    fn strike(&mut self, blow: Blow, nodes: &Nodes) -> Result<()> {
-        match blow {
-            Blow::Once(node) => self.kill(node, nodes),
-            Blow::Both(node, other, pause) => {
+    fn inject(&mut self, fault: Fault, nodes: &Nodes) -> Result<()> {
+        match fault {
+            Fault::Once(node) => self.kill(node, nodes),
+            Fault::Both(node, other, pause) => {
                 self.kill(node, nodes)?;
                 sleep(pause);
                 self.kill(other, nodes)
             }
-            Blow::Down(node, time) => {
+            Fault::Down(node, time) => {
                 let until = Instant::now() + time;
                 while Instant::now() < until {
                     self.kill(node, nodes)?;
-                    sleep(GLANCE);
+                    sleep(POLL_INTERVAL);
                 }
                 Ok(())
             }
@@ -140,7 +140,7 @@ impl Killer {
     }
 }
 
-impl Blow {
+impl Fault {
     fn hits(self, node: u16) -> bool {
         match self {
             Self::Once(one) | Self::Down(one, _) => node == one,
@@ -149,7 +149,7 @@ impl Blow {
     }
 }
 
-impl fmt::Display for Blow {
+impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Once(node) => write!(f, "node {node}"),
@@ -171,7 +171,7 @@ fn seconds(time: Duration) -> String {
 struct Line<T> {
     time: T,
     killed: T,
-    mended: T,
+    recovered: T,
     gap: T,
     acknowledged: T,
     failed: T,
@@ -181,7 +181,7 @@ impl Line<&str> {
     const HEADER: Self = Self {
         time: "at",
         killed: "killed",
-        mended: "in sync after",
+        recovered: "in sync after",
         gap: "longest gap",
         acknowledged: "acknowledged",
         failed: "failed",
@@ -190,16 +190,16 @@ impl Line<&str> {
 
 impl<T: fmt::Display> fmt::Display for Line<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { time, killed, mended, gap, acknowledged, failed } = self;
-        write!(f, "{time:>8}  {killed:<50}{mended:>14}{gap:>13}{acknowledged:>14}{failed:>8}")
+        let Self { time, killed, recovered, gap, acknowledged, failed } = self;
+        write!(f, "{time:>8}  {killed:<50}{recovered:>14}{gap:>13}{acknowledged:>14}{failed:>8}")
     }
 }
 
 /// A seeded pseudo-random number generator (splitmix64).
 #[derive(Debug)]
-struct Dice(u64);
+struct SplitMix(u64);
 
-impl Dice {
+impl SplitMix {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -216,31 +216,31 @@ impl Dice {
         self.below(n) == 0
     }
 
-    fn between_ms(&mut self, least: u16, most: u16) -> Duration {
-        Duration::from_millis(u64::from(least + self.below(most - least)))
+    fn between_ms(&mut self, min: u16, max: u16) -> Duration {
+        Duration::from_millis(u64::from(min + self.below(max - min)))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Blow, Killer};
+    use super::{Fault, Killer};
     use std::time::Instant;
 
     #[test]
     fn draws_every_fault_kind_and_every_node() {
         let mut killer = Killer::new(1, Instant::now());
-        let blows: Vec<Blow> = (0..200).map(|_| killer.draw(Some(2))).collect();
+        let faults: Vec<Fault> = (0..200).map(|_| killer.draw(Some(2))).collect();
         for node in 1..=3 {
-            assert!(blows.contains(&Blow::Once(node)));
-            assert!(blows.iter().any(|blow| matches!(blow, Blow::Down(it, _) if *it == node)));
+            assert!(faults.contains(&Fault::Once(node)));
+            assert!(faults.iter().any(|fault| matches!(fault, Fault::Down(it, _) if *it == node)));
         }
-        let pair = |blow: &Blow| match blow {
-            Blow::Both(node, other, _) => Some((*node, *other)),
+        let pair = |fault: &Fault| match fault {
+            Fault::Both(node, other, _) => Some((*node, *other)),
             _ => None,
         };
-        assert!(blows.iter().filter_map(pair).count() > 20);
+        assert!(faults.iter().filter_map(pair).count() > 20);
         let valid =
             |(node, other)| node != other && (1..=3).contains(&node) && (1..=3).contains(&other);
-        assert!(blows.iter().filter_map(pair).all(valid));
+        assert!(faults.iter().filter_map(pair).all(valid));
     }
 }

@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-const GLANCE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The timeout of one `ottla` command. It is short, so that a retry can reach another node.
-const ANSWER_SECONDS: &str = "2";
+const COMMAND_TIMEOUT_SECONDS: &str = "2";
 
 #[derive(Debug)]
 pub(super) struct Nodes {
@@ -67,45 +67,46 @@ impl Nodes {
 
     /// The id of the active controller, if there is one.
     pub(super) fn active_controller(&self) -> Option<u16> {
-        let text = self.ask(&["cluster", "quorum"])?;
+        let text = self.query(&["cluster", "quorum"])?;
         text.lines()
             .find_map(|line| line.strip_prefix("controller ")?.split(' ').next()?.parse().ok())
     }
 
     /// How often a node was fenced, according to the cluster's recent events.
     pub(super) fn times_fenced(&self, node: u16) -> Result<usize> {
-        let events = self.ask(&["cluster", "events", "--limit", "1000", "--output", "json"]);
+        let events = self.query(&["cluster", "events", "--limit", "1000", "--output", "json"]);
         let events = events.context("`ottla cluster events` failed")?;
         count_fenced(&events, node)
     }
 
     /// Whether all nodes serve clients and all replicas are in the ISR.
-    pub(super) fn are_whole(&self) -> bool {
+    pub(super) fn are_healthy(&self) -> bool {
         // A node that was just killed is still in the ISR. It serves again only after it was
         // removed from the ISR, so check that first.
         if self.ports.iter().any(|port| listed_brokers(*port) == 0) {
             return false;
         }
-        let described = self.ask(&["topic", "describe", self.topic]);
+        let described = self.query(&["topic", "describe", self.topic]);
         described.is_some_and(|table| are_in_sync(&table, usize::from(NODES)))
     }
 
     /// Waits until [`Self::are_healthy`] holds.
-    pub(super) fn until_whole(&self, limit: Duration, clients: &mut Clients) -> Result<()> {
+    pub(super) fn wait_until_healthy(&self, limit: Duration, clients: &mut Clients) -> Result<()> {
         let deadline = Instant::now() + limit;
-        while !self.are_whole() {
-            clients.watch()?;
+        while !self.are_healthy() {
+            clients.ensure_running()?;
             if Instant::now() > deadline {
                 bail!("not all replicas are back in the ISR after {limit:?}");
             }
-            std::thread::sleep(GLANCE);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
-    fn ask(&self, words: &[&str]) -> Option<String> {
-        let answer = self.command(words).args(["--timeout", ANSWER_SECONDS]).output().ok()?;
-        answer.status.success().then(|| String::from_utf8_lossy(&answer.stdout).into_owned())
+    fn query(&self, words: &[&str]) -> Option<String> {
+        let output =
+            self.command(words).args(["--timeout", COMMAND_TIMEOUT_SECONDS]).output().ok()?;
+        output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     fn command(&self, words: &[&str]) -> Command {

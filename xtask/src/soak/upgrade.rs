@@ -4,10 +4,10 @@
 use super::client::Clients;
 use super::nodes::Nodes;
 use super::verdict::Verdict;
-use super::{PARTITIONS, Soak, TOPIC, WHOLE_WITHIN, clients_python};
-use crate::cluster::{self, CONTROLLERS_ABOVE, NODES};
-use crate::node::{stop, until_listed};
-use crate::step::{Outcome, Stage};
+use super::{PARTITIONS, RECOVERY_TIMEOUT, Soak, TOPIC, clients_python};
+use crate::cluster::{self, CONTROLLER_PORT_OFFSET, NODES};
+use crate::node::{stop, wait_for_brokers};
+use crate::step::{Outcome, StepContext};
 use crate::{clients, released};
 use anyhow::{Context, Result, ensure};
 use std::path::{Path, PathBuf};
@@ -22,47 +22,48 @@ const PHASE_TIMEOUT: Duration = Duration::from_secs(120);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(crate) fn rolling_upgrade(stage: &mut Stage<'_>) -> Result<Outcome> {
-    let python = match clients_python(stage.project) {
+pub(crate) fn rolling_upgrade(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let python = match clients_python(context.project) {
         Ok(python) => python,
-        Err(error) => return Outcome::without(error),
+        Err(error) => return Outcome::skip_if_missing(error),
     };
-    let released = match released::binary(stage)? {
+    let released = match released::binary(context)? {
         Ok(binary) => binary,
         Err(reason) => return Ok(Outcome::Skipped(reason)),
     };
     let soak = Soak {
-        ottla: clients::ottla(stage)?,
+        ottla: clients::ottla(context)?,
         port: cluster::free_ports()?,
         python,
-        programs: stage.project.clients().join("soak"),
-        directory: stage.project.target.join("clusters/upgrade"),
+        programs: context.project.clients().join("soak"),
+        directory: context.project.target.join("clusters/upgrade"),
         // No node is killed at random.
         seed: 0,
-        lasts: Duration::ZERO,
+        duration: Duration::ZERO,
     };
-    let verdict = upgrade(stage, &soak, &released).with_context(|| soak.remains())?;
-    stage.journal.note(&verdict.to_string())?;
-    ensure!(verdict.is_valid(), "the history has anomalies; {}", soak.remains());
+    let verdict = upgrade(context, &soak, &released).with_context(|| soak.files_hint())?;
+    context.log.note(&verdict.to_string())?;
+    ensure!(verdict.is_valid(), "the history has anomalies; {}", soak.files_hint());
     Ok(Outcome::Passed(format!("{NODES} nodes, {} records", verdict.acknowledged)))
 }
 
-fn upgrade(stage: &mut Stage<'_>, soak: &Soak, released: &Path) -> Result<Verdict> {
+fn upgrade(context: &mut StepContext<'_>, soak: &Soak, released: &Path) -> Result<Verdict> {
     soak.empty_directory()?;
     let mut processes = Vec::new();
     for id in 1..=NODES {
         let config = write_config(soak, id)?;
         let mut format = Command::new(released);
-        stage.build(format.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(config))?;
+        context
+            .build(format.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(config))?;
         processes.push(Process::start(soak, released, id, "released")?);
     }
     for (port, process) in (soak.port..).zip(&mut processes) {
-        until_listed(&mut process.0, port, NODES.into())?;
+        wait_for_brokers(&mut process.0, port, NODES.into())?;
     }
     let nodes = Nodes::new(&soak.ottla, soak.port, std::process::id(), TOPIC);
     nodes.create_topic(PARTITIONS)?;
     let mut clients = Clients::start(soak, nodes.bootstrap())?;
-    clients.until_all_work()?;
+    clients.wait_for_progress()?;
     await_progress(&mut clients).context("before the upgrade")?;
 
     // The active controller is second: it first leads an upgraded follower, and then a released
@@ -75,21 +76,21 @@ fn upgrade(stage: &mut Stage<'_>, soak: &Soak, released: &Path) -> Result<Verdic
         stop(&mut process.0).with_context(|| format!("stopping node {id}"))?;
         await_progress(&mut clients).with_context(|| format!("while node {id} is stopped"))?;
         *process = Process::start(soak, &soak.ottla, id, "upgraded")?;
-        until_listed(&mut process.0, soak.port + id - 1, NODES.into())
-            .and_then(|()| nodes.until_whole(WHOLE_WITHIN, &mut clients))
+        wait_for_brokers(&mut process.0, soak.port + id - 1, NODES.into())
+            .and_then(|()| nodes.wait_until_healthy(RECOVERY_TIMEOUT, &mut clients))
             .and_then(|()| await_progress(&mut clients))
             .with_context(|| format!("after the upgrade of node {id}"))?;
         let acknowledged = clients.acknowledged();
-        stage.journal.note(&format!("node {id} upgraded: {acknowledged} records acknowledged"))?;
+        context.log.note(&format!("node {id} upgraded: {acknowledged} records acknowledged"))?;
     }
-    Verdict::on(&clients.end()?)
+    Verdict::from_files(&clients.finish()?)
 }
 
 fn await_progress(clients: &mut Clients) -> Result<()> {
     let goal = clients.acknowledged() + RECORDS_PER_PHASE;
     let deadline = Instant::now() + PHASE_TIMEOUT;
     while clients.acknowledged() < goal {
-        clients.watch()?;
+        clients.ensure_running()?;
         ensure!(
             Instant::now() < deadline,
             "fewer than {RECORDS_PER_PHASE} records were acknowledged in {PHASE_TIMEOUT:?}"
@@ -106,7 +107,7 @@ fn config_file(soak: &Soak, id: u16) -> PathBuf {
 /// Writes the configuration that both builds of a node start with.
 fn write_config(soak: &Soak, id: u16) -> Result<PathBuf> {
     let broker = |id: u16| format!("127.0.0.1:{}", soak.port + id - 1);
-    let controller = |id: u16| format!("127.0.0.1:{}", soak.port + CONTROLLERS_ABOVE + id - 1);
+    let controller = |id: u16| format!("127.0.0.1:{}", soak.port + CONTROLLER_PORT_OFFSET + id - 1);
     let voters: Vec<_> = (1..=NODES).map(|id| format!("{id}@{}", controller(id))).collect();
     let lines = [
         format!("node.id={id}"),

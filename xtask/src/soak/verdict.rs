@@ -15,7 +15,7 @@ pub(super) struct Verdict {
     /// Records whose delivery failed.
     failed: usize,
     /// Failed records that were nevertheless read from the log.
-    failed_but_there: usize,
+    failed_but_written: usize,
     read: usize,
     valid: bool,
     findings: String,
@@ -23,11 +23,11 @@ pub(super) struct Verdict {
 
 impl Verdict {
     /// Checks the history files. The caller fills in `kills` and `longest_gap`.
-    pub(super) fn on(histories: &[PathBuf]) -> Result<Self> {
-        Self::of(&histories.iter().map(|path| read(path)).collect::<Result<Vec<_>>>()?)
+    pub(super) fn from_files(histories: &[PathBuf]) -> Result<Self> {
+        Self::from_texts(&histories.iter().map(|path| read(path)).collect::<Result<Vec<_>>>()?)
     }
 
-    fn of(texts: &[String]) -> Result<Self> {
+    fn from_texts(texts: &[String]) -> Result<Self> {
         let history =
             History::from_json(&merged(texts)?).context("parsing the clients' history")?;
         let facts = Facts::of(&history);
@@ -35,23 +35,23 @@ impl Verdict {
             let ops = history.outcomes().filter(move |op| op.kind == kind);
             ops.flat_map(|op| op.sends().map(|(key, value, _)| (key, value)))
         };
-        let is_there =
+        let is_written =
             |(key, value): &(_, Value)| facts.partition(*key).is_some_and(|it| it.is_read(*value));
         // The default options fit: the consumers use manual assignment, and no real anomaly is
         // tolerated.
-        let mut judged = analysis(&history, &Options::default());
+        let mut result = analysis(&history, &Options::default());
         // Two producers interleave on each partition, which causes allowed findings. Omit those
         // from the report.
-        judged.allowed.clear();
+        result.allowed.clear();
         Ok(Self {
             kills: 0,
             longest_gap: Duration::ZERO,
             acknowledged: sent(Kind::Ok).count(),
             failed: sent(Kind::Info).count(),
-            failed_but_there: sent(Kind::Info).filter(is_there).count(),
+            failed_but_written: sent(Kind::Info).filter(is_written).count(),
             read: history.outcomes().map(|op| op.reads().count()).sum(),
-            valid: judged.valid(),
-            findings: judged.to_string(),
+            valid: result.valid(),
+            findings: result.to_string(),
         })
     }
 
@@ -59,21 +59,21 @@ impl Verdict {
         self.valid
     }
 
-    pub(super) fn in_short(&self) -> String {
+    pub(super) fn summary(&self) -> String {
         format!("{} kills, {} records", self.kills, self.acknowledged)
     }
 }
 
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { kills, acknowledged, failed, failed_but_there, read, findings, .. } = self;
+        let Self { kills, acknowledged, failed, failed_but_written, read, findings, .. } = self;
         let gap = self.longest_gap.as_secs_f64();
         writeln!(
             f,
             "{kills} kills; longest time without an acknowledgement on a partition: {gap:.2} s"
         )?;
         writeln!(f, "{acknowledged} records acknowledged, {read} reads")?;
-        writeln!(f, "{failed} sends failed, of which {failed_but_there} are in the log")?;
+        writeln!(f, "{failed} sends failed, of which {failed_but_written} are in the log")?;
         f.write_str(findings)
     }
 }
@@ -118,7 +118,7 @@ mod tests {
             r#"{{"time":2,"type":"invoke","process":200,"f":"poll","value":[["poll"]]}}
 {{"time":9,"type":"ok","process":200,"f":"poll","value":[["poll",{{"0":[{polled}]}}]]}}"#
         );
-        Verdict::of(&[PRODUCER.trim().to_owned(), consumer]).unwrap()
+        Verdict::from_texts(&[PRODUCER.trim().to_owned(), consumer]).unwrap()
     }
 
     #[test]
@@ -138,9 +138,9 @@ mod tests {
 
     #[test]
     fn failed_send_may_appear_once() {
-        let there = verdict("[0,1],[1,2],[2,3],[3,4]");
-        assert!(there.is_valid());
-        assert_eq!((there.acknowledged, there.failed, there.failed_but_there), (3, 1, 1));
+        let written = verdict("[0,1],[1,2],[2,3],[3,4]");
+        assert!(written.is_valid());
+        assert_eq!((written.acknowledged, written.failed, written.failed_but_written), (3, 1, 1));
         assert!(!verdict("[0,1],[1,2],[2,3],[3,4],[4,4]").is_valid());
     }
 

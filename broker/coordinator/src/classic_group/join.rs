@@ -9,11 +9,11 @@ use protocol::{
 };
 
 use super::{
-    ClassicGroup, Member, PENDING_PATIENCE, Pending,
-    member::{Waiting, join_error, timeout},
+    ClassicGroup, Member, PENDING_MEMBER_REBALANCE_TIMEOUT, PendingMember,
+    member::{PendingRequest, join_error, timeout},
     rebalance::State,
 };
-use crate::{Response, Ticket, effects::Turn};
+use crate::{RequestId, Response, effects::EffectsBuilder};
 
 /// How long a new member may wait for its first generation. It can't heartbeat until then, so
 /// without this limit a dead client would hold up one rebalance after another.
@@ -21,7 +21,7 @@ const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The sender of a JoinGroup or ConsumerGroupHeartbeat request.
 #[derive(Clone, Debug)]
-pub struct Joiner {
+pub struct ClientContext {
     /// The request's version.
     pub api_version: i16,
     /// The `client.id` from the request header.
@@ -36,9 +36,9 @@ pub struct Joiner {
 /// group's record, which must fit the offsets topic's `max.message.bytes` (1 MB by default).
 const METADATA_BYTES_MAX: usize = 4 << 20;
 
-impl Joiner {
+impl ClientContext {
     /// A new unique member id.
-    pub(crate) fn new_id(&self) -> MemberId {
+    pub(crate) fn new_member_id(&self) -> MemberId {
         MemberId::from(self.random.to_string())
     }
 }
@@ -47,10 +47,10 @@ impl ClassicGroup {
     /// Handles a JoinGroup from a new or an existing member.
     pub(crate) fn join(
         &mut self,
-        ticket: Ticket,
-        joiner: &Joiner,
+        request_id: RequestId,
+        context: &ClientContext,
         mut request: JoinGroupRequest,
-        turn: &mut Turn,
+        effects: &mut EffectsBuilder,
     ) {
         let member_id = request.member_id.clone();
         // Copy the metadata, so that it doesn't keep the whole request buffer alive.
@@ -59,22 +59,23 @@ impl ClassicGroup {
         }
         let bytes: usize = request.protocols.iter().map(|protocol| protocol.metadata.len()).sum();
         if bytes > METADATA_BYTES_MAX {
-            turn.answer(ticket, join_error(member_id, ErrorCode::UnknownServerError));
-        } else if !self.has_room_for(&member_id, turn.config.max_size) {
-            self.remove(&member_id, turn);
+            effects.respond(request_id, join_error(member_id, ErrorCode::UnknownServerError));
+        } else if !self.accepts_joining_member(&member_id, effects.config.max_size) {
+            self.remove(&member_id, effects);
             let error = join_error(MemberId::default(), ErrorCode::GroupMaxSizeReached);
-            turn.answer(ticket, error);
-            self.complete_join_if_all_joined(turn);
-        } else if !self.supports(&request.protocol_type, &request.protocols) {
-            turn.answer(ticket, join_error(member_id, ErrorCode::InconsistentGroupProtocol));
+            effects.respond(request_id, error);
+            self.maybe_complete_join(effects);
+        } else if !self.supports_protocols(&request.protocol_type, &request.protocols) {
+            effects
+                .respond(request_id, join_error(member_id, ErrorCode::InconsistentGroupProtocol));
         } else if member_id.as_str().is_empty() {
-            self.join_as_new_member(ticket, joiner, request, turn);
+            self.join_as_new_member(request_id, context, request, effects);
         } else if request.group_instance_id.is_none() && self.is_pending(&member_id) {
-            self.add_member(member_id, ticket, joiner, request, turn);
+            self.add_member(member_id, request_id, context, request, effects);
         } else {
             match self.check_member(&member_id, request.group_instance_id.as_ref()) {
-                Ok(()) => self.join_again(ticket, request, turn),
-                Err(error) => turn.answer(ticket, join_error(member_id, error)),
+                Ok(()) => self.rejoin(request_id, request, effects),
+                Err(error) => effects.respond(request_id, join_error(member_id, error)),
             }
         }
     }
@@ -85,7 +86,7 @@ impl ClassicGroup {
 
     /// Checks `group.max.size`. During a rebalance only members that have rejoined count, so the
     /// last to arrive are rejected.
-    fn has_room_for(&self, member_id: &MemberId, max_size: usize) -> bool {
+    fn accepts_joining_member(&self, member_id: &MemberId, max_size: usize) -> bool {
         let member = self.members.get(member_id);
         match self.state {
             State::Empty => true,
@@ -99,64 +100,80 @@ impl ClassicGroup {
 
     fn join_as_new_member(
         &mut self,
-        ticket: Ticket,
-        joiner: &Joiner,
+        request_id: RequestId,
+        context: &ClientContext,
         request: JoinGroupRequest,
-        turn: &mut Turn,
+        effects: &mut EffectsBuilder,
     ) {
         let instance = request.group_instance_id.as_ref();
-        let name = instance.map_or(joiner.client_id.as_str(), |instance| instance.as_str());
-        let member_id = MemberId::from(format!("{name}-{}", joiner.random));
-        if let Some(twin) = instance.and_then(|instance| self.static_member(instance)).cloned() {
-            self.replace_twin(twin, member_id, ticket, joiner, request, turn);
-        } else if instance.is_none() && joiner.api_version >= 4 {
+        let name = instance.map_or(context.client_id.as_str(), |instance| instance.as_str());
+        let member_id = MemberId::from(format!("{name}-{}", context.random));
+        if let Some(old_member_id) =
+            instance.and_then(|instance| self.static_member(instance)).cloned()
+        {
+            self.replace_static_member(
+                old_member_id,
+                member_id,
+                request_id,
+                context,
+                request,
+                effects,
+            );
+        } else if instance.is_none() && context.api_version >= 4 {
             // KIP-394: the client must rejoin with this id, so a lost response leaves no orphaned
             // member.
             let session = timeout(request.session_timeout_ms);
-            let pending = Pending {
-                until: turn.now.elapsed + session,
-                awaited_until: Some(turn.now.elapsed + session.min(PENDING_PATIENCE)),
+            let pending = PendingMember {
+                expires_at: effects.now.elapsed + session,
+                blocks_rebalance_until: Some(
+                    effects.now.elapsed + session.min(PENDING_MEMBER_REBALANCE_TIMEOUT),
+                ),
             };
             self.pending_members.insert(member_id.clone(), pending);
-            turn.answer(ticket, join_error(member_id, ErrorCode::MemberIdRequired));
+            effects.respond(request_id, join_error(member_id, ErrorCode::MemberIdRequired));
         } else {
-            self.add_member(member_id, ticket, joiner, request, turn);
+            self.add_member(member_id, request_id, context, request, effects);
         }
     }
 
     fn add_member(
         &mut self,
         member_id: MemberId,
-        ticket: Ticket,
-        joiner: &Joiner,
+        request_id: RequestId,
+        context: &ClientContext,
         request: JoinGroupRequest,
-        turn: &mut Turn,
+        effects: &mut EffectsBuilder,
     ) {
-        self.wait_for_others(turn);
+        self.extend_initial_delay(effects);
         if self.members.is_empty() {
             self.protocol_type = Some(request.protocol_type);
             self.leader = Some(member_id.clone());
         }
         let member = Member {
             group_instance_id: request.group_instance_id,
-            client_id: joiner.client_id.clone(),
-            client_host: joiner.client_host.clone(),
+            client_id: context.client_id.clone(),
+            client_host: context.client_host.clone(),
             rebalance_timeout_ms: request.rebalance_timeout_ms,
             session_timeout_ms: request.session_timeout_ms,
             protocols: request.protocols,
             assignment: Bytes::new(),
-            session_until: turn.now.elapsed + NEW_MEMBER_JOIN_TIMEOUT,
+            session_deadline: effects.now.elapsed + NEW_MEMBER_JOIN_TIMEOUT,
             is_new: true,
             has_synced: false,
-            waiting: Some(Waiting::Join(ticket)),
+            pending_request: Some(PendingRequest::Join(request_id)),
         };
         self.pending_members.remove(&member_id);
         self.members.insert(member_id, member);
-        self.rebalance(turn);
+        self.rebalance(effects);
     }
 
     /// Handles a JoinGroup from an existing member.
-    fn join_again(&mut self, ticket: Ticket, request: JoinGroupRequest, turn: &mut Turn) {
+    fn rejoin(
+        &mut self,
+        request_id: RequestId,
+        request: JoinGroupRequest,
+        effects: &mut EffectsBuilder,
+    ) {
         let member_id = request.member_id.clone();
         let is_leader = self.is_leader(&member_id);
         let member = self.members.get_mut(&member_id).expect("the member was validated");
@@ -169,16 +186,16 @@ impl ClassicGroup {
             _ => false,
         };
         if changes_nothing {
-            turn.answer(ticket, self.joined(&member_id));
+            effects.respond(request_id, self.join_response(&member_id));
         } else {
             member.update(request);
-            member.wait(Waiting::Join(ticket), turn);
-            self.rebalance(turn);
+            member.park_request(PendingRequest::Join(request_id), effects);
+            self.rebalance(effects);
         }
     }
 
     /// The JoinGroup response for a member of the current generation.
-    pub(super) fn joined(&self, member_id: &MemberId) -> Response {
+    pub(super) fn join_response(&self, member_id: &MemberId) -> Response {
         let to_response = |(member_id, member): (&MemberId, &Member)| JoinGroupResponseMember {
             member_id: member_id.clone(),
             group_instance_id: member.group_instance_id.clone(),

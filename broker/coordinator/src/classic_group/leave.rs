@@ -6,19 +6,20 @@ use protocol::{
 };
 
 use super::{ClassicGroup, Member};
-use crate::effects::Turn;
+use crate::effects::EffectsBuilder;
 
 impl ClassicGroup {
     /// Removes members, and starts a rebalance if any was in the group.
     pub(crate) fn leave(
         &mut self,
         members: Vec<MemberIdentity>,
-        turn: &mut Turn,
+        effects: &mut EffectsBuilder,
     ) -> Vec<MemberResponse> {
         let mut has_left = false;
         let mut responses = Vec::with_capacity(members.len());
         for member in members {
-            let result = self.check_leave(&member).map(|member_id| self.remove(&member_id, turn));
+            let result =
+                self.check_leave(&member).map(|member_id| self.remove(&member_id, effects));
             has_left |= result.is_ok();
             responses.push(MemberResponse {
                 member_id: member.member_id,
@@ -27,7 +28,7 @@ impl ClassicGroup {
             });
         }
         if has_left && !self.is_empty() {
-            self.rebalance(turn);
+            self.rebalance(effects);
         }
         responses
     }
@@ -47,10 +48,10 @@ impl ClassicGroup {
     }
 
     /// Removes a member or a pending member. Its pending request, if any, gets UNKNOWN_MEMBER_ID.
-    pub(super) fn remove(&mut self, member_id: &MemberId, turn: &mut Turn) {
+    pub(super) fn remove(&mut self, member_id: &MemberId, effects: &mut EffectsBuilder) {
         self.pending_members.remove(member_id);
         if let Some(mut member) = self.members.remove(member_id) {
-            member.dismiss(MemberId::default(), ErrorCode::UnknownMemberId, turn);
+            member.fail_pending_request(MemberId::default(), ErrorCode::UnknownMemberId, effects);
         }
         if self.is_leader(member_id) {
             self.leader = self.members.keys().next().cloned();
@@ -58,11 +59,15 @@ impl ClassicGroup {
     }
 
     /// Removes the members that match `predicate`, and returns whether there were any.
-    pub(super) fn remove_all(&mut self, sort: impl Fn(&Member) -> bool, turn: &mut Turn) -> bool {
-        let members = self.members.iter().filter(|(_, member)| sort(member));
+    pub(super) fn remove_members_if(
+        &mut self,
+        predicate: impl Fn(&Member) -> bool,
+        effects: &mut EffectsBuilder,
+    ) -> bool {
+        let members = self.members.iter().filter(|(_, member)| predicate(member));
         let member_ids: Vec<MemberId> = members.map(|(member_id, _)| member_id.clone()).collect();
         for member_id in &member_ids {
-            self.remove(member_id, turn);
+            self.remove(member_id, effects);
         }
         !member_ids.is_empty()
     }

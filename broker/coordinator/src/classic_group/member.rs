@@ -9,13 +9,13 @@ use protocol::{
     api::sync_group::SyncGroupResponse,
 };
 
-use crate::{Response, Ticket, effects::Turn};
+use crate::{RequestId, Response, effects::EffectsBuilder};
 
 /// A member's request whose response waits for other members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Waiting {
-    Join(Ticket),
-    Sync(Ticket),
+pub(super) enum PendingRequest {
+    Join(RequestId),
+    Sync(RequestId),
 }
 
 /// One member of a classic group.
@@ -31,12 +31,12 @@ pub(super) struct Member {
     /// The assignment from the leader, opaque to the coordinator.
     pub(super) assignment: Bytes,
     /// When the session expires.
-    pub(super) session_until: Duration,
+    pub(super) session_deadline: Duration,
     /// Whether the member awaits its first generation, and so can't heartbeat yet.
     pub(super) is_new: bool,
     /// Whether the member has sent SyncGroup in this generation.
     pub(super) has_synced: bool,
-    pub(super) waiting: Option<Waiting>,
+    pub(super) pending_request: Option<PendingRequest>,
 }
 
 /// Converts a request's timeout; a negative value becomes zero.
@@ -57,10 +57,10 @@ impl Member {
     }
 
     pub(super) fn is_joining(&self) -> bool {
-        matches!(self.waiting, Some(Waiting::Join(_)))
+        matches!(self.pending_request, Some(PendingRequest::Join(_)))
     }
 
-    pub(super) fn speaks(&self, protocol_name: &str) -> bool {
+    pub(super) fn supports_protocol(&self, protocol_name: &str) -> bool {
         self.protocols.iter().any(|protocol| protocol.name == protocol_name)
     }
 
@@ -71,22 +71,35 @@ impl Member {
     }
 
     /// Restarts the session timeout.
-    pub(super) fn touch(&mut self, now: Duration) {
-        self.session_until = now + timeout(self.session_timeout_ms);
+    pub(super) fn renew_session(&mut self, now: Duration) {
+        self.session_deadline = now + timeout(self.session_timeout_ms);
     }
 
     /// Parks a request. A member has one connection at a time, so it must have abandoned any
     /// earlier pending request, which gets REBALANCE_IN_PROGRESS.
-    pub(super) fn wait(&mut self, waiting: Waiting, turn: &mut Turn) {
-        self.dismiss(MemberId::default(), ErrorCode::RebalanceInProgress, turn);
-        self.waiting = Some(waiting);
+    pub(super) fn park_request(
+        &mut self,
+        pending_request: PendingRequest,
+        effects: &mut EffectsBuilder,
+    ) {
+        self.fail_pending_request(MemberId::default(), ErrorCode::RebalanceInProgress, effects);
+        self.pending_request = Some(pending_request);
     }
 
     /// Fails the member's pending request, if it has one.
-    pub(super) fn dismiss(&mut self, member_id: MemberId, error: ErrorCode, turn: &mut Turn) {
-        match self.waiting.take() {
-            Some(Waiting::Join(ticket)) => turn.answer(ticket, join_error(member_id, error)),
-            Some(Waiting::Sync(ticket)) => turn.answer(ticket, sync_error(error)),
+    pub(super) fn fail_pending_request(
+        &mut self,
+        member_id: MemberId,
+        error: ErrorCode,
+        effects: &mut EffectsBuilder,
+    ) {
+        match self.pending_request.take() {
+            Some(PendingRequest::Join(request_id)) => {
+                effects.respond(request_id, join_error(member_id, error))
+            }
+            Some(PendingRequest::Sync(request_id)) => {
+                effects.respond(request_id, sync_error(error))
+            }
             None => {}
         }
     }

@@ -11,7 +11,7 @@ pub(crate) const PROTOCOLS_MAX: usize = 100;
 impl ClassicGroup {
     /// Whether a joining member shares the protocol type and at least one protocol with all
     /// members.
-    pub(super) fn supports(
+    pub(super) fn supports_protocols(
         &self,
         protocol_type: &str,
         protocols: &[JoinGroupRequestProtocol],
@@ -23,11 +23,11 @@ impl ClassicGroup {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
         self.protocol_type.as_deref() == Some(protocol_type)
-            && protocols.iter().any(|protocol| self.all_speak(&protocol.name))
+            && protocols.iter().any(|protocol| self.all_members_support(&protocol.name))
     }
 
-    fn all_speak(&self, protocol_name: &str) -> bool {
-        self.members.values().all(|member| member.speaks(protocol_name))
+    fn all_members_support(&self, protocol_name: &str) -> bool {
+        self.members.values().all(|member| member.supports_protocol(protocol_name))
     }
 
     /// Each member votes for its first protocol that all members support. Ties go to the first name
@@ -36,7 +36,7 @@ impl ClassicGroup {
         let first = self.members.values().next()?;
         let names = first.protocols.iter().map(|protocol| protocol.name.as_str());
         let mut candidates: Vec<(&str, usize)> =
-            names.filter(|name| self.all_speak(name)).map(|name| (name, 0)).collect();
+            names.filter(|name| self.all_members_support(name)).map(|name| (name, 0)).collect();
         candidates.sort_unstable();
         for member in self.members.values() {
             let names = member.protocols.iter().map(|protocol| protocol.name.as_str());

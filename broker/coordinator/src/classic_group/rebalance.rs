@@ -14,11 +14,11 @@ use bytes::Bytes;
 use protocol::{ErrorCode, GenerationId, MemberId};
 
 use super::{
-    ClassicGroup, Member, Pending,
-    member::{Waiting, timeout},
-    static_member::Twin,
+    ClassicGroup, Member, PendingMember,
+    member::{PendingRequest, timeout},
+    static_member::StaticMemberReplacement,
 };
-use crate::{Ticket, effects::Turn, group::Group};
+use crate::{RequestId, effects::EffectsBuilder, group::Group};
 
 /// The group's state, with Kafka's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,16 +28,16 @@ pub(super) enum State {
     /// Members must rejoin; their JoinGroup responses wait until all have.
     PreparingRebalance {
         /// Dynamic members that haven't rejoined by then are removed.
-        until: Duration,
+        deadline: Duration,
         /// Set for the first rebalance of an empty group. Each new member extends the initial
         /// delay, up to this time.
-        initial_until_at_most: Option<Duration>,
+        initial_deadline_max: Option<Duration>,
     },
     /// The members have their generation; their SyncGroup responses wait for the leader's
     /// assignment.
     CompletingRebalance {
         /// The leader's SyncGroup, once it has arrived and while its record is uncommitted.
-        assigned_by: Option<Ticket>,
+        assigned_by: Option<RequestId>,
     },
     /// The assignment is committed.
     Stable,
@@ -46,104 +46,111 @@ pub(super) enum State {
 /// A state change that completes when the group's record is committed, or is undone if the append
 /// fails.
 #[derive(Clone, Debug)]
-pub(crate) enum Purpose {
+pub(crate) enum PendingChange {
     /// The group is new, or replaces an empty consumer group.
     Creation { before: Option<Box<Group>> },
     /// The leader's assignment, to be sent to the members.
-    Assignment { ticket: Ticket },
+    Assignment { request_id: RequestId },
     /// A static member continues under a new member id.
-    Rejoin(Box<Twin>),
+    StaticRejoin(Box<StaticMemberReplacement>),
 }
 
 /// The minimum wait for a member that can become leader, even if the rebalance timeouts are zero.
-const LEADER_PAUSE: Duration = Duration::from_millis(500);
+const LEADER_WAIT_MIN: Duration = Duration::from_millis(500);
 
 impl ClassicGroup {
     /// Starts or continues a rebalance after a membership change.
-    pub(super) fn rebalance(&mut self, turn: &mut Turn) {
+    pub(super) fn rebalance(&mut self, effects: &mut EffectsBuilder) {
         match self.state {
-            State::PreparingRebalance { .. } => self.complete_join_if_all_joined(turn),
-            _ => self.prepare_rebalance(turn),
+            State::PreparingRebalance { .. } => self.maybe_complete_join(effects),
+            _ => self.prepare_rebalance(effects),
         }
     }
 
     /// Enters PreparingRebalance, in which all members must rejoin.
-    pub(super) fn prepare_rebalance(&mut self, turn: &mut Turn) {
+    pub(super) fn prepare_rebalance(&mut self, effects: &mut EffectsBuilder) {
         if let State::CompletingRebalance { .. } = self.state {
-            self.take_back_assignment(ErrorCode::RebalanceInProgress, turn);
+            self.reset_assignment(ErrorCode::RebalanceInProgress, effects);
         }
-        self.sync_until = None;
-        let now = turn.now.elapsed;
-        let rebalance_until = now + self.rebalance_timeout();
+        self.sync_deadline = None;
+        let now = effects.now.elapsed;
+        let rebalance_deadline = now + self.rebalance_timeout();
         if self.is_empty() {
-            let until = now + turn.config.initial_rebalance_delay;
-            let initial_until_at_most = Some(rebalance_until.max(until));
-            self.enter(State::PreparingRebalance { until, initial_until_at_most }, turn);
+            let deadline = now + effects.config.initial_rebalance_delay;
+            let initial_deadline_max = Some(rebalance_deadline.max(deadline));
+            self.transition_to(
+                State::PreparingRebalance { deadline, initial_deadline_max },
+                effects,
+            );
         } else {
-            let until = rebalance_until;
-            self.enter(State::PreparingRebalance { until, initial_until_at_most: None }, turn);
-            self.complete_join_if_all_joined(turn);
+            let deadline = rebalance_deadline;
+            self.transition_to(
+                State::PreparingRebalance { deadline, initial_deadline_max: None },
+                effects,
+            );
+            self.maybe_complete_join(effects);
         }
     }
 
     /// Completes the join phase once every member has rejoined. An initial rebalance always waits
     /// for its delay, since consumers tend to start together.
-    pub(super) fn complete_join_if_all_joined(&mut self, turn: &mut Turn) {
+    pub(super) fn maybe_complete_join(&mut self, effects: &mut EffectsBuilder) {
         let is_initial =
-            !matches!(self.state, State::PreparingRebalance { initial_until_at_most: None, .. });
+            !matches!(self.state, State::PreparingRebalance { initial_deadline_max: None, .. });
         let have_all_joined = self.members.values().all(Member::is_joining);
-        let is_awaited = |pending: &Pending| pending.awaited_until.is_some();
-        if !is_initial && have_all_joined && !self.pending_members.values().any(is_awaited) {
-            self.complete_join(turn);
+        let blocks_rebalance = |pending: &PendingMember| pending.blocks_rebalance_until.is_some();
+        if !is_initial && have_all_joined && !self.pending_members.values().any(blocks_rebalance) {
+            self.complete_join(effects);
         }
     }
 
     /// Restarts `group.initial.rebalance.delay.ms` when a new member joins. Kafka instead checks
     /// for new members when the delay ends, and then waits for a whole further period.
-    pub(super) fn wait_for_others(&mut self, turn: &Turn) {
-        if let State::PreparingRebalance { until, initial_until_at_most: Some(at_most) } =
+    pub(super) fn extend_initial_delay(&mut self, effects: &EffectsBuilder) {
+        if let State::PreparingRebalance { deadline, initial_deadline_max: Some(deadline_max) } =
             &mut self.state
         {
-            *until = (*at_most).min(turn.now.elapsed + turn.config.initial_rebalance_delay);
+            *deadline =
+                (*deadline_max).min(effects.now.elapsed + effects.config.initial_rebalance_delay);
         }
     }
 
     /// Starts the next generation with the members that have rejoined.
-    pub(super) fn complete_join(&mut self, turn: &mut Turn) {
+    pub(super) fn complete_join(&mut self, effects: &mut EffectsBuilder) {
         // KIP-345: a static member stays in the group until its session expires.
         let is_absent = |member: &Member| !member.is_joining() && !member.is_static();
-        self.remove_all(is_absent, turn);
+        self.remove_members_if(is_absent, effects);
         if !self.members.is_empty() && !self.elect_leader() {
-            let until = turn.now.elapsed + self.rebalance_timeout().max(LEADER_PAUSE);
-            self.state = State::PreparingRebalance { until, initial_until_at_most: None };
+            let deadline = effects.now.elapsed + self.rebalance_timeout().max(LEADER_WAIT_MIN);
+            self.state = State::PreparingRebalance { deadline, initial_deadline_max: None };
             return;
         }
         self.generation_id = GenerationId(self.generation_id.0 + 1);
         self.protocol_name = self.select_protocol();
         if self.members.is_empty() {
-            self.enter(State::Empty, turn);
-            turn.append(self.to_record());
+            self.transition_to(State::Empty, effects);
+            effects.append(self.to_record());
             return;
         }
-        self.enter(State::CompletingRebalance { assigned_by: None }, turn);
-        self.sync_until = Some(turn.now.elapsed + self.rebalance_timeout());
-        self.answer_joins(turn);
+        self.transition_to(State::CompletingRebalance { assigned_by: None }, effects);
+        self.sync_deadline = Some(effects.now.elapsed + self.rebalance_timeout());
+        self.respond_to_joins(effects);
     }
 
-    fn answer_joins(&mut self, turn: &mut Turn) {
+    fn respond_to_joins(&mut self, effects: &mut EffectsBuilder) {
         let member_ids: Vec<MemberId> = self.members.keys().cloned().collect();
         for member_id in member_ids {
-            let response = self.joined(&member_id);
+            let response = self.join_response(&member_id);
             let member = self.members.get_mut(&member_id).expect("the member exists");
-            if let Some(Waiting::Join(ticket)) = member.waiting.take() {
+            if let Some(PendingRequest::Join(request_id)) = member.pending_request.take() {
                 // The member's JoinGroup reported its owned partitions, and the new generation has
                 // no assignment yet.
                 member.assignment = Bytes::new();
-                turn.answer(ticket, response);
+                effects.respond(request_id, response);
             }
             member.is_new = false;
             member.has_synced = false;
-            member.touch(turn.now.elapsed);
+            member.renew_session(effects.now.elapsed);
         }
     }
 
@@ -165,45 +172,63 @@ impl ClassicGroup {
         timeouts.max().unwrap_or_default()
     }
 
-    pub(super) fn enter(&mut self, state: State, turn: &Turn) {
+    pub(super) fn transition_to(&mut self, state: State, effects: &EffectsBuilder) {
         self.state = state;
-        self.state_since = turn.now.timestamp;
+        self.state_since = effects.now.timestamp;
     }
 
     /// Completes a change whose record was committed.
-    pub(crate) fn committed(&mut self, purpose: Purpose, turn: &mut Turn) {
-        match purpose {
-            Purpose::Creation { .. } => {}
+    pub(crate) fn committed(&mut self, change: PendingChange, effects: &mut EffectsBuilder) {
+        match change {
+            PendingChange::Creation { .. } => {}
             // A membership change may have started another rebalance in the meantime.
-            Purpose::Assignment { ticket } if self.is_assigned_by(ticket) => self.hand_out(turn),
-            Purpose::Assignment { .. } => {}
-            Purpose::Rejoin(twin) => self.rejoined(&twin, turn),
+            PendingChange::Assignment { request_id } if self.is_assigned_by(request_id) => {
+                self.propagate_assignment(effects)
+            }
+            PendingChange::Assignment { .. } => {}
+            PendingChange::StaticRejoin(replacement) => {
+                self.complete_static_rejoin(&replacement, effects)
+            }
         }
     }
 
     /// Undoes a change whose record could not be appended.
-    pub(crate) fn refused(&mut self, purpose: Purpose, error: ErrorCode, turn: &mut Turn) {
-        match purpose {
-            Purpose::Creation { .. } => self.dismiss_all(error, turn),
-            Purpose::Assignment { .. } => self.timed_out(purpose, error, turn),
-            Purpose::Rejoin(twin) => self.rejoin_refused(*twin, error, turn),
+    pub(crate) fn append_failed(
+        &mut self,
+        change: PendingChange,
+        error: ErrorCode,
+        effects: &mut EffectsBuilder,
+    ) {
+        match change {
+            PendingChange::Creation { .. } => self.fail_pending_requests(error, effects),
+            PendingChange::Assignment { .. } => self.timed_out(change, error, effects),
+            PendingChange::StaticRejoin(replacement) => {
+                self.revert_static_rejoin(*replacement, error, effects)
+            }
         }
     }
 
     /// Abandons a change whose record was appended but not committed in time. Waiting members get
     /// `error` and retry; a later commit of the record triggers nothing.
-    pub(crate) fn timed_out(&mut self, purpose: Purpose, error: ErrorCode, turn: &mut Turn) {
-        match purpose {
-            Purpose::Assignment { ticket } if self.is_assigned_by(ticket) => {
-                self.take_back_assignment(error, turn);
-                self.prepare_rebalance(turn);
+    pub(crate) fn timed_out(
+        &mut self,
+        change: PendingChange,
+        error: ErrorCode,
+        effects: &mut EffectsBuilder,
+    ) {
+        match change {
+            PendingChange::Assignment { request_id } if self.is_assigned_by(request_id) => {
+                self.reset_assignment(error, effects);
+                self.prepare_rebalance(effects);
             }
-            Purpose::Rejoin(twin) => self.rejoin_timed_out(&twin, error, turn),
-            Purpose::Creation { .. } | Purpose::Assignment { .. } => {}
+            PendingChange::StaticRejoin(replacement) => {
+                self.static_rejoin_timed_out(&replacement, error, effects)
+            }
+            PendingChange::Creation { .. } | PendingChange::Assignment { .. } => {}
         }
     }
 
-    fn is_assigned_by(&self, ticket: Ticket) -> bool {
-        self.state == State::CompletingRebalance { assigned_by: Some(ticket) }
+    fn is_assigned_by(&self, request_id: RequestId) -> bool {
+        self.state == State::CompletingRebalance { assigned_by: Some(request_id) }
     }
 }

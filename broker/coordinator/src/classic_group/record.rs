@@ -10,7 +10,7 @@ use protocol::{
 };
 
 use super::{ClassicGroup, Member, rebalance::State};
-use crate::effects::Turn;
+use crate::effects::EffectsBuilder;
 
 impl ClassicGroup {
     /// The record of the group's current state.
@@ -61,9 +61,13 @@ impl ClassicGroup {
 
     /// The classic group that results from a downgrade. Its members must rejoin; none has a pending
     /// request.
-    pub(crate) fn downgraded(id: GroupId, value: &GroupMetadataValue, turn: &mut Turn) -> Self {
+    pub(crate) fn downgraded(
+        id: GroupId,
+        value: &GroupMetadataValue,
+        effects: &mut EffectsBuilder,
+    ) -> Self {
         let mut group = Self::from_record(id, value);
-        group.loaded(turn);
+        group.on_loaded(effects);
         group
     }
 
@@ -89,10 +93,10 @@ impl ClassicGroup {
                     metadata: metadata.subscription.clone(),
                 }],
                 assignment: metadata.assignment.clone(),
-                session_until: Duration::ZERO,
+                session_deadline: Duration::ZERO,
                 is_new: false,
                 has_synced: true,
-                waiting: None,
+                pending_request: None,
             };
             (metadata.member_id.clone(), member)
         };

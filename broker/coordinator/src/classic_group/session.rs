@@ -3,18 +3,18 @@
 use protocol::{ErrorCode, MemberId, api::heartbeat::HeartbeatRequest};
 
 use super::{ClassicGroup, rebalance::State};
-use crate::effects::Turn;
+use crate::effects::EffectsBuilder;
 
 impl ClassicGroup {
     /// Renews a member's session. Returns REBALANCE_IN_PROGRESS if the member must rejoin.
     pub(crate) fn heartbeat(
         &mut self,
         request: &HeartbeatRequest,
-        turn: &Turn,
+        effects: &EffectsBuilder,
     ) -> Result<(), ErrorCode> {
         self.check_member(&request.member_id, request.group_instance_id.as_ref())?;
         self.check_generation(request.generation_id)?;
-        self.touch(&request.member_id, turn);
+        self.renew_session(&request.member_id, effects);
         match self.state {
             State::PreparingRebalance { .. } => Err(ErrorCode::RebalanceInProgress),
             _ => Ok(()),
@@ -22,58 +22,62 @@ impl ClassicGroup {
     }
 
     /// Restarts a member's session timeout.
-    pub(crate) fn touch(&mut self, member_id: &MemberId, turn: &Turn) {
+    pub(crate) fn renew_session(&mut self, member_id: &MemberId, effects: &EffectsBuilder) {
         if let Some(member) = self.members.get_mut(member_id) {
-            member.touch(turn.now.elapsed);
+            member.renew_session(effects.now.elapsed);
         }
     }
 
     /// Starts all sessions after the group was loaded.
-    pub(crate) fn loaded(&mut self, turn: &mut Turn) {
-        self.excuse_silence(turn);
+    pub(crate) fn on_loaded(&mut self, effects: &mut EffectsBuilder) {
+        self.reset_sessions(effects);
         // A downgraded consumer group has members but no leader.
         let had_no_leader = !self.members.is_empty() && self.leader.is_none();
         // `group.max.size` may have been lowered; the rebalance rejects the last members to rejoin.
-        if had_no_leader || self.members.len() > turn.config.max_size {
-            self.prepare_rebalance(turn);
+        if had_no_leader || self.members.len() > effects.config.max_size {
+            self.prepare_rebalance(effects);
         }
     }
 
     /// Restarts the session timeouts of the members.
-    pub(crate) fn excuse_silence(&mut self, turn: &Turn) {
+    pub(crate) fn reset_sessions(&mut self, effects: &EffectsBuilder) {
         // A new member can't heartbeat yet, and has the longer join timeout instead.
         for member in self.members.values_mut().filter(|member| !member.is_new) {
-            member.touch(turn.now.elapsed);
+            member.renew_session(effects.now.elapsed);
         }
     }
 
     /// Removes expired members, and advances a rebalance whose deadline has passed.
-    pub(crate) fn time_passed(&mut self, turn: &mut Turn) {
-        let now = turn.now.elapsed;
+    pub(crate) fn process_timeouts(&mut self, effects: &mut EffectsBuilder) {
+        let now = effects.now.elapsed;
         for member in self.members.values_mut() {
             // A member with a pending request can't heartbeat. New members still expire, since the
             // client may have given up.
-            if member.session_until <= now && member.waiting.is_some() && !member.is_new {
-                member.touch(now);
+            if member.session_deadline <= now && member.pending_request.is_some() && !member.is_new
+            {
+                member.renew_session(now);
             }
         }
-        if self.remove_all(|member| member.session_until <= now, turn) {
-            self.rebalance(turn);
+        if self.remove_members_if(|member| member.session_deadline <= now, effects) {
+            self.rebalance(effects);
         }
-        self.pending_members.retain(|_, pending| pending.until > now);
+        self.pending_members.retain(|_, pending| pending.expires_at > now);
         for pending in self.pending_members.values_mut() {
-            pending.awaited_until = pending.awaited_until.filter(|until| *until > now);
+            pending.blocks_rebalance_until =
+                pending.blocks_rebalance_until.filter(|deadline| *deadline > now);
         }
         if let State::PreparingRebalance { .. } = self.state {
-            self.complete_join_if_all_joined(turn);
+            self.maybe_complete_join(effects);
         }
         match self.state {
-            State::PreparingRebalance { until, .. } if until <= now => self.complete_join(turn),
-            _ if self.sync_until.is_some_and(|until| until <= now) => {
-                self.sync_until = None;
+            State::PreparingRebalance { deadline, .. } if deadline <= now => {
+                self.complete_join(effects)
+            }
+            _ if self.sync_deadline.is_some_and(|deadline| deadline <= now) => {
+                self.sync_deadline = None;
                 // Remove the members that joined this generation but never sent SyncGroup.
-                if self.remove_all(|member| !member.has_synced, turn) {
-                    self.prepare_rebalance(turn);
+                if self.remove_members_if(|member| !member.has_synced, effects) {
+                    self.prepare_rebalance(effects);
                 }
             }
             _ => {}

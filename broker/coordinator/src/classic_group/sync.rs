@@ -9,33 +9,38 @@ use protocol::{
 };
 
 use super::{
-    ClassicGroup, Member, Purpose,
-    member::{Waiting, sync_error},
+    ClassicGroup, Member, PendingChange,
+    member::{PendingRequest, sync_error},
     rebalance::State,
 };
-use crate::{Response, Ticket, effects::Turn};
+use crate::{RequestId, Response, effects::EffectsBuilder};
 
 impl ClassicGroup {
     /// Responds with the member's assignment as soon as it is committed.
-    pub(crate) fn sync(&mut self, ticket: Ticket, request: SyncGroupRequest, turn: &mut Turn) {
+    pub(crate) fn sync(
+        &mut self,
+        request_id: RequestId,
+        request: SyncGroupRequest,
+        effects: &mut EffectsBuilder,
+    ) {
         if let Err(error) = self.check_sync(&request) {
-            return turn.answer(ticket, sync_error(error));
+            return effects.respond(request_id, sync_error(error));
         }
         let member = self.members.get_mut(&request.member_id).expect("the member was validated");
         match self.state {
             State::Stable => {
                 member.has_synced = true;
-                turn.answer(ticket, self.synced(&self.members[&request.member_id]));
+                effects.respond(request_id, self.sync_response(&self.members[&request.member_id]));
             }
             State::CompletingRebalance { assigned_by } => {
                 member.has_synced = true;
-                member.wait(Waiting::Sync(ticket), turn);
+                member.park_request(PendingRequest::Sync(request_id), effects);
                 // A generation has one assignment, so ignore a second one from a retrying leader.
                 if self.is_leader(&request.member_id) && assigned_by.is_none() {
-                    self.assign(ticket, request, turn);
+                    self.append_assignment(request_id, request, effects);
                 }
             }
-            _ => turn.answer(ticket, sync_error(ErrorCode::RebalanceInProgress)),
+            _ => effects.respond(request_id, sync_error(ErrorCode::RebalanceInProgress)),
         }
     }
 
@@ -45,8 +50,8 @@ impl ClassicGroup {
             return Err(ErrorCode::IllegalGeneration);
         }
         // KIP-559: the request's protocol type and name must match the group's.
-        let differs = |theirs: &Option<String>, ours: &Option<String>| {
-            theirs.is_some() && ours.is_some() && theirs != ours
+        let differs = |requested: &Option<String>, current: &Option<String>| {
+            requested.is_some() && current.is_some() && requested != current
         };
         if differs(&request.protocol_type, &self.protocol_type)
             || differs(&request.protocol_name, &self.protocol_name)
@@ -57,20 +62,32 @@ impl ClassicGroup {
     }
 
     /// Appends the leader's assignment. Members receive it only after it is committed.
-    fn assign(&mut self, ticket: Ticket, request: SyncGroupRequest, turn: &mut Turn) {
-        let mut assignments: BTreeMap<MemberId, Bytes> =
-            request.assignments.into_iter().map(|part| (part.member_id, part.assignment)).collect();
+    fn append_assignment(
+        &mut self,
+        request_id: RequestId,
+        request: SyncGroupRequest,
+        effects: &mut EffectsBuilder,
+    ) {
+        let mut assignments: BTreeMap<MemberId, Bytes> = request
+            .assignments
+            .into_iter()
+            .map(|entry| (entry.member_id, entry.assignment))
+            .collect();
         for (member_id, member) in &mut self.members {
             // Copy the assignment, so that it doesn't keep the whole request buffer alive.
             let assignment = assignments.remove(member_id).unwrap_or_default();
             member.assignment = Bytes::copy_from_slice(&assignment);
         }
-        self.state = State::CompletingRebalance { assigned_by: Some(ticket) };
-        turn.append_for(Purpose::Assignment { ticket }, self.id.clone(), self.to_record());
+        self.state = State::CompletingRebalance { assigned_by: Some(request_id) };
+        effects.append_with_change(
+            PendingChange::Assignment { request_id },
+            self.id.clone(),
+            self.to_record(),
+        );
     }
 
     /// The SyncGroup response with a member's assignment.
-    fn synced(&self, member: &Member) -> Response {
+    fn sync_response(&self, member: &Member) -> Response {
         Response::SyncGroup(SyncGroupResponse {
             protocol_type: self.protocol_type.clone(),
             protocol_name: self.protocol_name.clone(),
@@ -80,32 +97,32 @@ impl ClassicGroup {
     }
 
     /// Sends the committed assignment to the waiting members.
-    pub(super) fn hand_out(&mut self, turn: &mut Turn) {
+    pub(super) fn propagate_assignment(&mut self, effects: &mut EffectsBuilder) {
         for member in self.members.values() {
-            if let Some(Waiting::Sync(ticket)) = member.waiting {
-                turn.answer(ticket, self.synced(member));
+            if let Some(PendingRequest::Sync(request_id)) = member.pending_request {
+                effects.respond(request_id, self.sync_response(member));
             }
         }
-        self.end_wait_for_assignment(turn);
-        self.enter(State::Stable, turn);
+        self.clear_pending_syncs(effects);
+        self.transition_to(State::Stable, effects);
     }
 
     /// Discards the generation's assignment and fails the pending SyncGroup requests.
-    pub(super) fn take_back_assignment(&mut self, error: ErrorCode, turn: &mut Turn) {
+    pub(super) fn reset_assignment(&mut self, error: ErrorCode, effects: &mut EffectsBuilder) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();
-            if let Some(Waiting::Sync(ticket)) = member.waiting {
-                turn.answer(ticket, sync_error(error));
+            if let Some(PendingRequest::Sync(request_id)) = member.pending_request {
+                effects.respond(request_id, sync_error(error));
             }
         }
-        self.end_wait_for_assignment(turn);
+        self.clear_pending_syncs(effects);
     }
 
-    fn end_wait_for_assignment(&mut self, turn: &Turn) {
+    fn clear_pending_syncs(&mut self, effects: &EffectsBuilder) {
         for member in self.members.values_mut() {
-            if let Some(Waiting::Sync(_)) = member.waiting {
-                member.waiting = None;
-                member.touch(turn.now.elapsed);
+            if let Some(PendingRequest::Sync(_)) = member.pending_request {
+                member.pending_request = None;
+                member.renew_session(effects.now.elapsed);
             }
         }
     }

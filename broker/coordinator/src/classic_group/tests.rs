@@ -30,18 +30,18 @@ fn stay_alive(group: &mut Scenario, members: &[&Client], time: Duration) {
         members.iter().for_each(|member| {
             group.heartbeat(member);
         });
-        group.after(SECOND);
+        group.advance_time(SECOND);
     }
 }
 
 #[test]
 fn heartbeat_error_reflects_the_group_state() {
     let (mut group, mut a, mut b) = two_members();
-    let nobody = Client { member_id: "nobody".into(), ..a.clone() };
-    let late = Client { generation_id: GenerationId(0), ..a.clone() };
+    let unknown = Client { member_id: "nobody".into(), ..a.clone() };
+    let stale = Client { generation_id: GenerationId(0), ..a.clone() };
     assert_eq!(group.heartbeat(&a), ErrorCode::None);
-    assert_eq!(group.heartbeat(&nobody), ErrorCode::UnknownMemberId);
-    assert_eq!(group.heartbeat(&late), ErrorCode::IllegalGeneration);
+    assert_eq!(group.heartbeat(&unknown), ErrorCode::UnknownMemberId);
+    assert_eq!(group.heartbeat(&stale), ErrorCode::IllegalGeneration);
 
     let join = group.join(&a);
     assert_eq!(
@@ -51,8 +51,8 @@ fn heartbeat_error_reflects_the_group_state() {
     );
     let rejoin = group.join(&b);
     assert_eq!(group.heartbeat(&b), ErrorCode::IllegalGeneration, "the generation has advanced");
-    group.joined(&mut a, join);
-    group.joined(&mut b, rejoin);
+    group.take_join_response(&mut a, join);
+    group.take_join_response(&mut b, rejoin);
     assert_eq!(group.heartbeat(&b), ErrorCode::None, "heartbeats succeed in CompletingRebalance");
 }
 
@@ -66,7 +66,7 @@ fn member_is_removed_when_its_session_expires() {
     assert_eq!(group.heartbeat(&b), ErrorCode::UnknownMemberId);
 
     let join = group.join(&a);
-    let joined = group.joined(&mut a, join);
+    let joined = group.take_join_response(&mut a, join);
     assert_eq!(joined.members.len(), 1, "the rebalance does not wait for the expired member");
     assert_eq!(a.generation_id, GenerationId(2));
 }
@@ -77,6 +77,6 @@ fn offset_commits_renew_the_session() {
     for offset in 0..30 {
         assert_eq!(group.heartbeat(&b), ErrorCode::None);
         assert_eq!(group.commit(&a, "orders", offset), ErrorCode::None);
-        group.after(SECOND);
+        group.advance_time(SECOND);
     }
 }

@@ -19,7 +19,10 @@ pub(super) fn by_topic(assignment: &Assignment) -> BTreeMap<TopicId, Vec<Partiti
     topics
 }
 
-fn of_topic(id: TopicId, partitions: &[PartitionIndex]) -> impl Iterator<Item = Partition> {
+fn topic_partitions_of(
+    id: TopicId,
+    partitions: &[PartitionIndex],
+) -> impl Iterator<Item = Partition> {
     partitions.iter().map(move |partition| (id, *partition))
 }
 
@@ -33,7 +36,7 @@ pub(super) fn to_record(assignment: &Assignment) -> Vec<group_record::TopicParti
 }
 
 pub(super) fn from_record(topics: &[group_record::TopicPartitions]) -> Assignment {
-    topics.iter().flat_map(|topic| of_topic(topic.topic_id, &topic.partitions)).collect()
+    topics.iter().flat_map(|topic| topic_partitions_of(topic.topic_id, &topic.partitions)).collect()
 }
 
 pub(super) fn to_response(assignment: &Assignment) -> consumer_group_heartbeat::Assignment {
@@ -44,5 +47,5 @@ pub(super) fn to_response(assignment: &Assignment) -> consumer_group_heartbeat::
 }
 
 pub(super) fn from_request(topics: &[consumer_group_heartbeat::TopicPartitions]) -> Assignment {
-    topics.iter().flat_map(|topic| of_topic(topic.topic_id, &topic.partitions)).collect()
+    topics.iter().flat_map(|topic| topic_partitions_of(topic.topic_id, &topic.partitions)).collect()
 }

@@ -29,8 +29,8 @@ use super::{
     update::Update,
 };
 use crate::{
-    GroupConfig, Joiner, Now, Topics, classic_group::PROTOCOLS_MAX, consumer_group::Rejection,
-    topics::metadata_hash,
+    ClientContext, GroupConfig, Now, Topics, classic_group::PROTOCOLS_MAX,
+    consumer_group::Rejection, topics::metadata_hash,
 };
 
 /// The protocol type that classic members must use.
@@ -41,7 +41,7 @@ impl ConsumerGroup {
     /// committed.
     pub(crate) fn join(
         &mut self,
-        joiner: &Joiner,
+        context: &ClientContext,
         request: &JoinGroupRequest,
         topics: &dyn Topics,
         config: &GroupConfig,
@@ -61,18 +61,18 @@ impl ConsumerGroup {
         let subscription = self.check_protocols(request);
         let subscription = subscription.map_err(|code| error(code, &request.member_id))?;
         let is_new = request.member_id.as_str().is_empty();
-        if is_new && instance.is_none() && joiner.api_version >= 4 {
-            return Err(error(ErrorCode::MemberIdRequired, &joiner.new_id()));
+        if is_new && instance.is_none() && context.api_version >= 4 {
+            return Err(error(ErrorCode::MemberIdRequired, &context.new_member_id()));
         }
-        let sender = self.classic_sender(joiner, request).map_err(rejected)?;
+        let sender = self.resolve_classic_member(context, request).map_err(rejected)?;
         let changes_protocol = sender.replaces.is_some() && sender.member.classic().is_none();
 
-        let metadata = metadata(&sender.member.metadata, joiner, request, &subscription);
-        let owned = with_ids(&subscription.owned_partitions, topics);
+        let metadata = metadata(&sender.member.metadata, context, request, &subscription);
+        let owned = resolve_topic_ids(&subscription.owned_partitions, topics);
         let mut update = Update::new(self, topics, sender);
-        update.change_metadata(metadata, now).map_err(rejected)?;
-        update.change_epoch(config.consumer_assignors);
-        update.change_target_assignment(config.consumer_assignors);
+        update.update_member_metadata(metadata, now).map_err(rejected)?;
+        update.maybe_bump_group_epoch(config.consumer_assignors);
+        update.maybe_update_target_assignment(config.consumer_assignors);
         update.reconcile(Some(&owned));
         let Update { mut records, member, member_id, .. } = update;
         if changes_protocol {
@@ -81,8 +81,8 @@ impl ConsumerGroup {
         }
 
         if let Some(known) = self.members.get_mut(&member_id) {
-            known.touch(now.elapsed, config);
-            known.act_until = Some(now.elapsed + member.rebalance_timeout());
+            known.renew_session(now.elapsed, config);
+            known.rebalance_deadline = Some(now.elapsed + member.rebalance_timeout());
         }
         let response = JoinGroupResponse {
             generation_id: GenerationId(member.current.epoch.0),
@@ -101,7 +101,7 @@ impl ConsumerGroup {
         request: &JoinGroupRequest,
     ) -> Result<ConsumerProtocolSubscription, ErrorCode> {
         let others = || self.members.values().filter_map(Member::classic);
-        let is_common = |name: &str| others().all(|other| speaks(other, name));
+        let is_common = |name: &str| others().all(|other| supports_protocol(other, name));
         let first = request.protocols.first().ok_or(ErrorCode::InconsistentGroupProtocol)?;
         if request.protocol_type != PROTOCOL_TYPE
             || request.protocols.len() > PROTOCOLS_MAX
@@ -113,21 +113,21 @@ impl ConsumerGroup {
         subscription.map_err(|_| ErrorCode::InconsistentGroupProtocol)
     }
 
-    fn classic_sender(
+    fn resolve_classic_member(
         &self,
-        joiner: &Joiner,
+        context: &ClientContext,
         request: &JoinGroupRequest,
     ) -> Result<Sender, Rejection> {
         let instance = request.group_instance_id.as_ref();
         let member_id = request.member_id.clone();
         if member_id.as_str().is_empty() {
-            return self.admit(joiner.new_id(), instance, true);
+            return self.get_or_create_member(context.new_member_id(), instance, true);
         }
         if instance.is_some() {
             let member = self.member(&member_id, instance)?.clone();
             return Ok(Sender { member_id, member, replaces: None });
         }
-        self.admit(member_id, None, true)
+        self.get_or_create_member(member_id, None, true)
     }
 
     /// SyncGroup: returns the member's current assignment.
@@ -142,8 +142,8 @@ impl ConsumerGroup {
         let member = self.classic_member(&request.member_id, instance, request.generation_id)?;
         let protocols = member.classic().map(|classic| &classic.supported_protocols);
         let first = protocols.and_then(|protocols| protocols.first());
-        let differs = |said: &Option<String>, known: Option<&str>| {
-            said.as_deref().is_some_and(|said| Some(said) != known)
+        let differs = |requested: &Option<String>, known: Option<&str>| {
+            requested.as_deref().is_some_and(|requested| Some(requested) != known)
         };
         if differs(&request.protocol_type, Some(PROTOCOL_TYPE))
             || differs(&request.protocol_name, first.map(|protocol| protocol.name.as_str()))
@@ -157,11 +157,11 @@ impl ConsumerGroup {
         let assignment = classic_assignment(member, &member.current.assigned, topics);
         let member = self.members.get_mut(&request.member_id).expect("the member was validated");
         if has_to_join {
-            member.await_join(now);
+            member.schedule_join_timeout(now);
             return Err(ErrorCode::RebalanceInProgress);
         }
-        member.act_until = None;
-        member.touch(now.elapsed, config);
+        member.rebalance_deadline = None;
+        member.renew_session(now.elapsed, config);
         Ok(SyncGroupResponse {
             protocol_type: request.protocol_type.clone(),
             protocol_name: request.protocol_name.clone(),
@@ -193,9 +193,9 @@ impl ConsumerGroup {
             }
         };
         let member = self.members.get_mut(member_id).expect("the member was validated");
-        member.touch(now.elapsed, config);
+        member.renew_session(now.elapsed, config);
         if has_to_join {
-            member.await_join(now);
+            member.schedule_join_timeout(now);
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())
@@ -265,20 +265,20 @@ impl ConsumerGroup {
 
 impl Member {
     /// Starts the rejoin deadline, unless it is already running.
-    fn await_join(&mut self, now: Now) {
-        let until = now.elapsed + self.rebalance_timeout();
-        self.act_until.get_or_insert(until);
+    fn schedule_join_timeout(&mut self, now: Now) {
+        let deadline = now.elapsed + self.rebalance_timeout();
+        self.rebalance_deadline.get_or_insert(deadline);
     }
 }
 
-pub(super) fn speaks(member: &ClassicMemberMetadata, protocol_name: &str) -> bool {
+pub(super) fn supports_protocol(member: &ClassicMemberMetadata, protocol_name: &str) -> bool {
     member.supported_protocols.iter().any(|protocol| protocol.name == protocol_name)
 }
 
 /// The member's metadata, updated from a JoinGroup.
 fn metadata(
     before: &ConsumerGroupMemberMetadataValue,
-    joiner: &Joiner,
+    context: &ClientContext,
     request: &JoinGroupRequest,
     subscription: &ConsumerProtocolSubscription,
 ) -> ConsumerGroupMemberMetadataValue {
@@ -294,8 +294,8 @@ fn metadata(
     ConsumerGroupMemberMetadataValue {
         instance_id: request.group_instance_id.clone().or_else(|| before.instance_id.clone()),
         rack_id: subscription.rack_id.clone().or_else(|| before.rack_id.clone()),
-        client_id: joiner.client_id.clone(),
-        client_host: joiner.client_host.clone(),
+        client_id: context.client_id.clone(),
+        client_host: context.client_host.clone(),
         subscribed_topic_names: names.into_iter().collect(),
         subscribed_topic_regex: None,
         rebalance_timeout_ms: request.rebalance_timeout_ms,
@@ -305,7 +305,7 @@ fn metadata(
 }
 
 /// Converts the classic protocol's partitions, which use topic names, to topic ids.
-pub(super) fn with_ids(
+pub(super) fn resolve_topic_ids(
     topic_partitions: &[consumer_protocol::TopicPartitions],
     topics: &dyn Topics,
 ) -> Assignment {

@@ -63,7 +63,7 @@ impl ConsumerGroup {
                 },
             }
         };
-        let assignor = target_assignment::preferred(self.members.values(), assignors);
+        let assignor = target_assignment::preferred_assignor(self.members.values(), assignors);
         DescribedGroup {
             group_id: self.id.clone(),
             group_state: self.state_name().to_owned(),

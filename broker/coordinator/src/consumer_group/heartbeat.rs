@@ -13,10 +13,12 @@ use protocol::{
 use super::{
     ConsumerGroup, Rejection,
     assignment::{from_request, to_response},
-    member::{JOINS, LEAVES, LEAVES_FOR_A_WHILE, Member},
+    member::{
+        JOIN_GROUP_MEMBER_EPOCH, LEAVE_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH, Member,
+    },
     update::Update,
 };
-use crate::{GroupConfig, Joiner, Now, topics::Topics};
+use crate::{ClientContext, GroupConfig, Now, topics::Topics};
 
 /// The longest string that a record key can hold.
 const NAME_BYTES_MAX: usize = i16::MAX as usize;
@@ -34,7 +36,9 @@ pub(crate) fn check_heartbeat(
     let regex = request.subscribed_topic_regex.as_deref();
     // KIP-1082: since version 1 the client generates its member id, so a lost response leaves no
     // orphaned member.
-    if (api_version >= 1 || epoch != JOINS) && is_blank(request.member_id.as_str()) {
+    if (api_version >= 1 || epoch != JOIN_GROUP_MEMBER_EPOCH)
+        && is_blank(request.member_id.as_str())
+    {
         return invalid("MemberId can't be empty.");
     }
     if is_blank(request.group_id.as_str()) {
@@ -52,7 +56,7 @@ pub(crate) fn check_heartbeat(
             "GroupId, MemberId and SubscribedTopicRegex can't be longer than {NAME_BYTES_MAX} bytes."
         ));
     }
-    if epoch == JOINS {
+    if epoch == JOIN_GROUP_MEMBER_EPOCH {
         if request.rebalance_timeout_ms == -1 {
             return invalid("RebalanceTimeoutMs must be set when joining.");
         }
@@ -66,10 +70,10 @@ pub(crate) fn check_heartbeat(
             );
         }
     }
-    if epoch == LEAVES_FOR_A_WHILE && instance.is_none() {
+    if epoch == LEAVE_GROUP_STATIC_MEMBER_EPOCH && instance.is_none() {
         return invalid("InstanceId must be set when MemberEpoch is -2.");
     }
-    if epoch < LEAVES_FOR_A_WHILE {
+    if epoch < LEAVE_GROUP_STATIC_MEMBER_EPOCH {
         return invalid("MemberEpoch can't be below -2.");
     }
     match &request.server_assignor {
@@ -101,26 +105,27 @@ impl ConsumerGroup {
     /// Handles a validated heartbeat.
     pub(crate) fn heartbeat(
         &mut self,
-        joiner: &Joiner,
+        context: &ClientContext,
         request: &ConsumerGroupHeartbeatRequest,
         topics: &dyn Topics,
         config: &GroupConfig,
         now: Now,
     ) -> Outcome {
-        if request.member_epoch < JOINS {
+        if request.member_epoch < JOIN_GROUP_MEMBER_EPOCH {
             return self.leave(request, topics, config, now);
         }
-        let sender = self.sender(joiner, request, config)?;
-        let had = sender.member.current.assigned.clone();
+        let sender = self.resolve_member(context, request, config)?;
+        let previous_assignment = sender.member.current.assigned.clone();
         let owned = request.topic_partitions.as_deref().map(from_request);
         // A retry with the previous epoch gets the lost response again. A further step would drop
         // that epoch from the record, and a second lost response would then fence the member.
-        let is_retry = ![JOINS, sender.member.current.epoch].contains(&request.member_epoch);
+        let is_retry =
+            ![JOIN_GROUP_MEMBER_EPOCH, sender.member.current.epoch].contains(&request.member_epoch);
 
         let mut update = Update::new(self, topics, sender);
-        update.change_metadata(metadata(&update.member.metadata, joiner, request), now)?;
-        update.change_epoch(config.consumer_assignors);
-        update.change_target_assignment(config.consumer_assignors);
+        update.update_member_metadata(metadata(&update.member.metadata, context, request), now)?;
+        update.maybe_bump_group_epoch(config.consumer_assignors);
+        update.maybe_update_target_assignment(config.consumer_assignors);
         if !is_retry || bug!(RetriedHeartbeatAdvancesEpoch) {
             update.reconcile(owned.as_ref());
         }
@@ -130,10 +135,11 @@ impl ConsumerGroup {
             self.known_topics_version = Some(topics.version());
         }
         if let Some(member) = self.members.get_mut(&member_id) {
-            member.touch(now.elapsed, config);
+            member.renew_session(now.elapsed, config);
         }
         let current = &member.current;
-        let sends_assignment = current.assigned != had || is_retry || is_full(request);
+        let sends_assignment =
+            current.assigned != previous_assignment || is_retry || is_full_request(request);
         let response = ConsumerGroupHeartbeatResponse {
             member_id: Some(member_id),
             member_epoch: current.epoch,
@@ -146,18 +152,19 @@ impl ConsumerGroup {
     }
 
     /// Looks up the heartbeat's member, or admits a joining one.
-    fn sender(
+    fn resolve_member(
         &self,
-        joiner: &Joiner,
+        context: &ClientContext,
         request: &ConsumerGroupHeartbeatRequest,
         config: &GroupConfig,
     ) -> Result<Sender, Rejection> {
         let member_id = request.member_id.clone();
         let instance = request.instance_id.as_ref();
         self.check_max_size(&member_id, instance, config)?;
-        if request.member_epoch == JOINS {
-            let member_id = if member_id.as_str().is_empty() { joiner.new_id() } else { member_id };
-            return self.admit(member_id, instance, false);
+        if request.member_epoch == JOIN_GROUP_MEMBER_EPOCH {
+            let member_id =
+                if member_id.as_str().is_empty() { context.new_member_id() } else { member_id };
+            return self.get_or_create_member(member_id, instance, false);
         }
         let member = self.member(&member_id, instance)?.clone();
         check_epoch(&member, request)?;
@@ -186,27 +193,30 @@ impl ConsumerGroup {
 
     /// Admits a member of either protocol. A repeated join after a lost response resolves to the
     /// same member, and a static member's replacement inherits its predecessor's state.
-    pub(super) fn admit(
+    pub(super) fn get_or_create_member(
         &self,
         member_id: MemberId,
         instance: Option<&GroupInstanceId>,
         is_classic: bool,
     ) -> Result<Sender, Rejection> {
-        let twin = instance.and_then(|instance| self.static_member(instance));
-        let twin = twin.filter(|twin| **twin != member_id);
-        let mut member = self.members.get(twin.unwrap_or(&member_id)).cloned().unwrap_or_default();
-        let has_left = member.current.epoch == LEAVES_FOR_A_WHILE;
-        if let Some(twin) = twin
+        let predecessor = instance.and_then(|instance| self.static_member(instance));
+        let predecessor = predecessor.filter(|predecessor| **predecessor != member_id);
+        let mut member =
+            self.members.get(predecessor.unwrap_or(&member_id)).cloned().unwrap_or_default();
+        let has_left = member.current.epoch == LEAVE_GROUP_STATIC_MEMBER_EPOCH;
+        if let Some(predecessor) = predecessor
             && !(has_left || is_classic || member.classic().is_some())
         {
-            let message =
-                format!("The instance id is still owned by member {twin}, which must leave first.");
+            let message = format!(
+                "The instance id is still owned by member {predecessor}, which must leave first."
+            );
             return Err(Rejection::new(ErrorCode::UnreleasedInstanceId, message));
         }
-        if has_left || twin.is_some() {
-            (member.current.epoch, member.current.previous_epoch) = (JOINS, JOINS);
+        if has_left || predecessor.is_some() {
+            (member.current.epoch, member.current.previous_epoch) =
+                (JOIN_GROUP_MEMBER_EPOCH, JOIN_GROUP_MEMBER_EPOCH);
         }
-        Ok(Sender { member_id, member, replaces: twin.cloned() })
+        Ok(Sender { member_id, member, replaces: predecessor.cloned() })
     }
 
     /// Handles a leave: permanent (epoch -1), or a static member's temporary leave (epoch -2).
@@ -220,8 +230,8 @@ impl ConsumerGroup {
         let member_id = &request.member_id;
         let member = self.member(member_id, request.instance_id.as_ref())?;
         let records = match request.member_epoch {
-            LEAVES => self.remove([member_id].into(), topics, config, now),
-            _ => vec![self.leave_for_a_while(member_id, member)],
+            LEAVE_GROUP_MEMBER_EPOCH => self.remove([member_id].into(), topics, config, now),
+            _ => vec![self.static_leave_record(member_id, member)],
         };
         let response = ConsumerGroupHeartbeatResponse {
             member_id: Some(member_id.clone()),
@@ -236,17 +246,19 @@ impl ConsumerGroup {
 /// the response with the new epoch may have been lost.
 fn check_epoch(member: &Member, request: &ConsumerGroupHeartbeatRequest) -> Result<(), Rejection> {
     let current = &member.current;
-    let MemberEpoch(said) = request.member_epoch;
-    let has_missed_answer = || {
+    let MemberEpoch(received_epoch) = request.member_epoch;
+    let has_missed_response = || {
         let owned = request.topic_partitions.as_deref().map(from_request);
         request.member_epoch == current.previous_epoch
             && owned.is_some_and(|owned| owned.is_subset(&current.assigned))
     };
-    if request.member_epoch == current.epoch || (said < current.epoch.0 && has_missed_answer()) {
+    if request.member_epoch == current.epoch
+        || (received_epoch < current.epoch.0 && has_missed_response())
+    {
         return Ok(());
     }
     let message = format!(
-        "The member epoch {said} does not match the current member epoch {}. The member must \
+        "The member epoch {received_epoch} does not match the current member epoch {}. The member must \
          abandon all its partitions and rejoin.",
         current.epoch
     );
@@ -255,21 +267,21 @@ fn check_epoch(member: &Member, request: &ConsumerGroupHeartbeatRequest) -> Resu
 
 /// Whether this is a full request, which a member sends on joining or after an error. The response
 /// must then include the assignment.
-fn is_full(request: &ConsumerGroupHeartbeatRequest) -> bool {
-    let says_topics =
+fn is_full_request(request: &ConsumerGroupHeartbeatRequest) -> bool {
+    let has_subscription =
         request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
-    request.rebalance_timeout_ms != -1 && says_topics && request.topic_partitions.is_some()
+    request.rebalance_timeout_ms != -1 && has_subscription && request.topic_partitions.is_some()
 }
 
 /// The member's metadata, updated from a heartbeat. Null fields are unchanged.
 fn metadata(
     before: &ConsumerGroupMemberMetadataValue,
-    joiner: &Joiner,
+    context: &ClientContext,
     request: &ConsumerGroupHeartbeatRequest,
 ) -> ConsumerGroupMemberMetadataValue {
     let mut metadata = ConsumerGroupMemberMetadataValue {
-        client_id: joiner.client_id.clone(),
-        client_host: joiner.client_host.clone(),
+        client_id: context.client_id.clone(),
+        client_host: context.client_host.clone(),
         instance_id: request.instance_id.clone().or_else(|| before.instance_id.clone()),
         rack_id: request.rack_id.clone().or_else(|| before.rack_id.clone()),
         server_assignor: request.server_assignor.clone().or_else(|| before.server_assignor.clone()),

@@ -8,30 +8,32 @@ use super::{
     ConsumerGroup,
     assignment::Assignment,
     current_assignment::CurrentAssignment,
-    member::{JOINS, LEAVES_FOR_A_WHILE, Member},
+    member::{JOIN_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH, Member},
 };
 use crate::topics::{Topics, metadata_hash};
 
 impl ConsumerGroup {
     /// The records that remove members. Their partitions become free, and the next heartbeat of any
     /// member reassigns them.
-    pub(super) fn without(
+    pub(super) fn removal_records(
         &self,
         leaving: &BTreeSet<&MemberId>,
         topics: &dyn Topics,
     ) -> Vec<GroupRecord> {
         let mut records: Vec<GroupRecord> =
             leaving.iter().flat_map(|member_id| self.member_tombstones(member_id)).collect();
-        let left = || {
+        let remaining = || {
             let members = self.members.iter();
             members.filter(|(member_id, _)| !leaving.contains(member_id)).map(|(_, member)| member)
         };
-        records
-            .extend(self.unused_patterns(left()).map(|pattern| self.pattern_record(pattern, None)));
-        let names = left().flat_map(|member| self.regular_expressions.topics_of(member)).collect();
+        records.extend(
+            self.unused_patterns(remaining()).map(|pattern| self.pattern_record(pattern, None)),
+        );
+        let names =
+            remaining().flat_map(|member| self.regular_expressions.topics_of(member)).collect();
         let epoch = GroupEpoch(self.epoch.0 + 1);
         records.push(self.epoch_record(epoch, metadata_hash(&names, topics)));
-        if left().next().is_none() {
+        if remaining().next().is_none() {
             // No heartbeat will compute the target assignment of an empty group.
             records.push(self.assignment_epoch_record(epoch));
         }
@@ -50,12 +52,17 @@ impl ConsumerGroup {
 
     /// The record for a static member's temporary leave. Its partitions stay reserved for its
     /// replacement until the session expires.
-    pub(super) fn leave_for_a_while(&self, member_id: &MemberId, member: &Member) -> GroupRecord {
+    pub(super) fn static_leave_record(&self, member_id: &MemberId, member: &Member) -> GroupRecord {
         let current = CurrentAssignment {
-            epoch: LEAVES_FOR_A_WHILE,
+            epoch: LEAVE_GROUP_STATIC_MEMBER_EPOCH,
             pending_revocation: Assignment::new(),
             // The next process rejoins in epoch 0, and holds these partitions from then on.
-            assignment_epochs: member.current.assigned.iter().map(|at| (*at, JOINS)).collect(),
+            assignment_epochs: member
+                .current
+                .assigned
+                .iter()
+                .map(|at| (*at, JOIN_GROUP_MEMBER_EPOCH))
+                .collect(),
             ..member.current.clone()
         };
         self.current_assignment_record(member_id, &current)

@@ -13,11 +13,11 @@ use super::{
 };
 
 /// The member epoch in a join request.
-pub(super) const JOINS: MemberEpoch = MemberEpoch(0);
+pub(super) const JOIN_GROUP_MEMBER_EPOCH: MemberEpoch = MemberEpoch(0);
 /// The member epoch in a leave request.
-pub(super) const LEAVES: MemberEpoch = MemberEpoch(-1);
+pub(super) const LEAVE_GROUP_MEMBER_EPOCH: MemberEpoch = MemberEpoch(-1);
 /// The member epoch of a static member that leaves temporarily and will be replaced.
-pub(super) const LEAVES_FOR_A_WHILE: MemberEpoch = MemberEpoch(-2);
+pub(super) const LEAVE_GROUP_STATIC_MEMBER_EPOCH: MemberEpoch = MemberEpoch(-2);
 
 /// One member of a consumer group.
 #[derive(Clone, Debug, Default)]
@@ -28,10 +28,10 @@ pub(super) struct Member {
     pub(super) target: Assignment,
     pub(super) current: CurrentAssignment,
     /// When the session expires.
-    pub(super) session_until: Duration,
+    pub(super) session_deadline: Duration,
     /// The rebalance timeout: the member is removed unless by then it has revoked its partitions
     /// or, for a classic member, rejoined and synced.
-    pub(super) act_until: Option<Duration>,
+    pub(super) rebalance_deadline: Option<Duration>,
 }
 
 impl Member {
@@ -69,6 +69,7 @@ impl Member {
 
     /// The member's earliest timeout.
     pub(super) fn deadline(&self) -> Duration {
-        self.act_until.map_or(self.session_until, |until| until.min(self.session_until))
+        self.rebalance_deadline
+            .map_or(self.session_deadline, |deadline| deadline.min(self.session_deadline))
     }
 }

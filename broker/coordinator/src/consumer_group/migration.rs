@@ -15,7 +15,7 @@ use protocol::{
 use super::{
     ConsumerGroup, Rejection,
     assignment::Assignment,
-    classic_member::{PROTOCOL_TYPE, classic_assignment, speaks, with_ids},
+    classic_member::{PROTOCOL_TYPE, classic_assignment, resolve_topic_ids, supports_protocol},
     current_assignment::{CurrentAssignment, State},
     member::Member,
 };
@@ -70,13 +70,13 @@ pub(crate) fn upgrade(
     topics: &dyn Topics,
     config: &GroupConfig,
 ) -> Result<Vec<GroupRecord>, Rejection> {
-    let refuse = |reason: &str| {
+    let reject = |reason: &str| {
         let message =
             format!("Cannot upgrade classic group {group_id} to a consumer group: {reason}.");
         Rejection::new(ErrorCode::GroupIdNotFound, message)
     };
     if !config.consumer_migration_policy.allows_upgrade() {
-        return Err(refuse("group.consumer.migration.policy doesn't allow it"));
+        return Err(reject("group.consumer.migration.policy doesn't allow it"));
     }
     let value = group.to_upgrade().ok_or_else(|| {
         Rejection::new(
@@ -85,22 +85,23 @@ pub(crate) fn upgrade(
         )
     })?;
     if value.protocol_type != PROTOCOL_TYPE {
-        return Err(refuse("its protocol type is not consumer"));
+        return Err(reject("its protocol type is not consumer"));
     }
     if value.members.len() > config.consumer_max_size {
         let (size, max) = (value.members.len(), config.consumer_max_size);
-        return Err(refuse(&format!(
+        return Err(reject(&format!(
             "it has {size} members, and group.consumer.max.size is {max}"
         )));
     }
-    let members = value.members.iter().map(|metadata| Classic::read(metadata, &value, topics));
-    let members: Result<Option<Vec<Classic>>, DecodeError> = members.collect();
+    let members =
+        value.members.iter().map(|metadata| ClassicMember::read(metadata, &value, topics));
+    let members: Result<Option<Vec<ClassicMember>>, DecodeError> = members.collect();
     let Ok(Some(members)) = members else {
-        return Err(refuse("its members use a custom assignor or an unsupported metadata format"));
+        return Err(reject("its members use a custom assignor or an unsupported metadata format"));
     };
     let new = ConsumerGroup::new(group_id.clone());
     let mut records = vec![group.tombstone()];
-    let members = share_out(members).ok_or_else(|| refuse("a partition has two owners"))?;
+    let members = convert_members(members).ok_or_else(|| reject("a partition has two owners"))?;
     for (member_id, member) in &members {
         records.push(new.metadata_record(member_id, &member.metadata));
         records.push(new.target_assignment_record(member_id, &member.target));
@@ -117,7 +118,7 @@ pub(crate) fn upgrade(
 ///
 /// KIP-429: a cooperative member revokes partitions and then rejoins. Until it does, it may still
 /// own the partitions reported in its last join, whatever it was assigned since.
-fn share_out(mut members: Vec<Classic>) -> Option<Vec<(MemberId, Member)>> {
+fn convert_members(mut members: Vec<ClassicMember>) -> Option<Vec<(MemberId, Member)>> {
     let mut taken = Assignment::new();
     for partition in members.iter().flat_map(|member| member.assigned.iter().flatten()) {
         if !taken.insert(*partition) {
@@ -126,11 +127,11 @@ fn share_out(mut members: Vec<Classic>) -> Option<Vec<(MemberId, Member)>> {
     }
     // KIP-792: if two members claim a partition, the one with the later generation owns it.
     members.sort_by_key(|member| Reverse(member.generation_id));
-    let to_member = |Classic { member_id, metadata, epoch, assigned, had, .. }| {
-        let still_has: Assignment = had.into_iter().filter(|at| taken.insert(*at)).collect();
+    let to_member = |ClassicMember { member_id, metadata, epoch, assigned, owned, .. }| {
+        let still_owned: Assignment = owned.into_iter().filter(|at| taken.insert(*at)).collect();
         let (assigned, pending_revocation) = match assigned {
-            Some(assigned) => (assigned, still_has),
-            None => (still_has, Assignment::new()),
+            Some(assigned) => (assigned, still_owned),
+            None => (still_owned, Assignment::new()),
         };
         let state = match pending_revocation.is_empty() {
             true => State::Stable,
@@ -152,18 +153,18 @@ fn share_out(mut members: Vec<Classic>) -> Option<Vec<(MemberId, Member)>> {
 }
 
 /// A member of the classic group being upgraded.
-struct Classic {
+struct ClassicMember {
     member_id: MemberId,
     metadata: ConsumerGroupMemberMetadataValue,
     epoch: MemberEpoch,
     /// The assignment since the member's last join, if there is one.
     assigned: Option<Assignment>,
     /// The owned partitions reported in the last join, as of `generation_id`.
-    had: Assignment,
+    owned: Assignment,
     generation_id: GenerationId,
 }
 
-impl Classic {
+impl ClassicMember {
     /// Parses a member of the group's record. `None` if its assignment has user data, which only a
     /// custom assignor understands.
     fn read(
@@ -203,8 +204,9 @@ impl Classic {
             member_id: member.member_id.clone(),
             metadata,
             epoch: MemberEpoch(group.generation.0),
-            assigned: assignment.map(|given| with_ids(&given.assigned_partitions, topics)),
-            had: with_ids(&subscription.owned_partitions, topics),
+            assigned: assignment
+                .map(|assignment| resolve_topic_ids(&assignment.assigned_partitions, topics)),
+            owned: resolve_topic_ids(&subscription.owned_partitions, topics),
             generation_id: subscription.generation_id,
         }))
     }
@@ -221,7 +223,7 @@ impl ConsumerGroup {
         now: Now,
     ) -> Vec<GroupRecord> {
         let downgraded = self.downgrade(&leaving, topics, config, now);
-        downgraded.unwrap_or_else(|| self.without(&leaving, topics))
+        downgraded.unwrap_or_else(|| self.removal_records(&leaving, topics))
     }
 
     /// The records that downgrade the group if `records` leave it with classic members only: a static
@@ -245,19 +247,21 @@ impl ConsumerGroup {
         config: &GroupConfig,
         now: Now,
     ) -> Option<Vec<GroupRecord>> {
-        let left: Vec<(&MemberId, &Member)> =
+        let remaining: Vec<(&MemberId, &Member)> =
             self.members.iter().filter(|(member_id, _)| !leaving.contains(member_id)).collect();
-        let (_, first) = left.first()?;
-        if !config.consumer_migration_policy.allows_downgrade() || left.len() > config.max_size {
+        let (_, first) = remaining.first()?;
+        if !config.consumer_migration_policy.allows_downgrade() || remaining.len() > config.max_size
+        {
             return None;
         }
         let classic: Option<Vec<&ClassicMemberMetadata>> =
-            left.iter().map(|(_, member)| member.classic()).collect();
+            remaining.iter().map(|(_, member)| member.classic()).collect();
         let classic = classic?;
         let mut names = first.classic()?.supported_protocols.iter().map(|protocol| &protocol.name);
-        let protocol = names.find(|name| classic.iter().all(|member| speaks(member, name)))?;
+        let protocol =
+            names.find(|name| classic.iter().all(|member| supports_protocol(member, name)))?;
 
-        let members = left.iter().map(|(member_id, member)| {
+        let members = remaining.iter().map(|(member_id, member)| {
             to_classic(member_id, member, protocol, topics)
                 .expect("all remaining members support the protocol")
         });

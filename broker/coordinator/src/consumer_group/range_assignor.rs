@@ -23,16 +23,16 @@ pub(super) fn assign(
     let mut assignments: BTreeMap<MemberId, Assignment> =
         subscribers.keys().map(|member_id| ((*member_id).clone(), Assignment::new())).collect();
     for (topic_id, size) in topics {
-        let readers =
+        let topic_subscribers =
             in_order.iter().filter(|(_, subscriber)| subscriber.topics.contains(topic_id));
-        let mut left = i32::try_from(readers.clone().count()).unwrap_or(i32::MAX);
+        let mut remaining = i32::try_from(topic_subscribers.clone().count()).unwrap_or(i32::MAX);
         let mut start = 0;
-        for (member_id, _) in readers {
+        for (member_id, _) in topic_subscribers {
             // The first members take the remainder.
-            let end = start + (size - start + left - 1) / left;
+            let end = start + (size - start + remaining - 1) / remaining;
             let range = (start..end).map(|partition| (*topic_id, PartitionIndex(partition)));
             assignments.get_mut(*member_id).expect("every member has an entry").extend(range);
-            (start, left) = (end, left - 1);
+            (start, remaining) = (end, remaining - 1);
         }
     }
     assignments

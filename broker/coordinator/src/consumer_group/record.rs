@@ -52,7 +52,7 @@ impl ConsumerGroup {
             GroupRecord::ConsumerGroupMemberMetadata(key, Some(value)) => {
                 let member = self.members.entry(key.member_id.clone()).or_default();
                 member.metadata = value.clone();
-                member.touch(now, config);
+                member.renew_session(now, config);
             }
             GroupRecord::ConsumerGroupMemberMetadata(key, None) => {
                 self.replay_current_assignment(&key.member_id, CurrentAssignment::default(), now);
@@ -94,7 +94,7 @@ impl ConsumerGroup {
             self.owners.insert(*partition, member_id.clone());
         }
         member.current = current;
-        member.await_revocation(now);
+        member.schedule_revocation_timeout(now);
     }
 
     pub(super) fn epoch_record(&self, epoch: GroupEpoch, metadata_hash: i64) -> GroupRecord {
@@ -142,11 +142,11 @@ impl ConsumerGroup {
     pub(super) fn pattern_record(
         &self,
         pattern: &str,
-        found: Option<ConsumerGroupRegularExpressionValue>,
+        resolved: Option<ConsumerGroupRegularExpressionValue>,
     ) -> GroupRecord {
         let (group_id, regular_expression) = (self.id.clone(), pattern.to_owned());
         let key = ConsumerGroupRegularExpressionKey { group_id, regular_expression };
-        GroupRecord::ConsumerGroupRegularExpression(key, found)
+        GroupRecord::ConsumerGroupRegularExpression(key, resolved)
     }
 
     /// The records that delete a member.

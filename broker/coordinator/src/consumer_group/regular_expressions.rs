@@ -29,7 +29,7 @@ impl RegularExpressions {
     ) -> impl Iterator<Item = &'a TopicName> {
         let pattern = member.metadata.subscribed_topic_regex.as_ref();
         let matching = pattern.and_then(|pattern| self.0.get(pattern));
-        let matching = matching.into_iter().flat_map(|found| &found.topics);
+        let matching = matching.into_iter().flat_map(|resolved| &resolved.topics);
         member.metadata.subscribed_topic_names.iter().chain(matching)
     }
 
@@ -43,16 +43,20 @@ impl RegularExpressions {
 
     /// The patterns to resolve again because the topics have changed.
     pub(super) fn outdated(&self, version: i64, now: Timestamp) -> impl Iterator<Item = &String> {
-        let is_outdated = move |found: &ConsumerGroupRegularExpressionValue| {
+        let is_outdated = move |resolved: &ConsumerGroupRegularExpressionValue| {
             // Use the absolute difference: the writer's clock may have been ahead.
-            let age_ms = now.0.abs_diff(found.timestamp.0);
-            found.version != version && u128::from(age_ms) >= REFRESH_INTERVAL_MIN.as_millis()
+            let age_ms = now.0.abs_diff(resolved.timestamp.0);
+            resolved.version != version && u128::from(age_ms) >= REFRESH_INTERVAL_MIN.as_millis()
         };
-        self.0.iter().filter(move |(_, found)| is_outdated(found)).map(|(pattern, _)| pattern)
+        self.0.iter().filter(move |(_, resolved)| is_outdated(resolved)).map(|(pattern, _)| pattern)
     }
 
-    pub(super) fn insert(&mut self, pattern: String, found: ConsumerGroupRegularExpressionValue) {
-        self.0.insert(pattern, found);
+    pub(super) fn insert(
+        &mut self,
+        pattern: String,
+        resolved: ConsumerGroupRegularExpressionValue,
+    ) {
+        self.0.insert(pattern, resolved);
     }
 
     pub(super) fn remove(&mut self, pattern: &str) {
@@ -61,7 +65,7 @@ impl RegularExpressions {
 }
 
 /// Resolves a pattern to the topics that match it.
-pub(super) fn look_up(
+pub(super) fn resolve(
     pattern: &str,
     topics: &dyn Topics,
     now: Timestamp,
@@ -78,7 +82,7 @@ pub(super) fn look_up(
 /// Compiles a pattern to match whole names. As in RE2, character classes are ASCII and matching
 /// takes linear time.
 fn compile(pattern: &str) -> Result<Regex, Rejection> {
-    let pattern = &unquoted(pattern);
+    let pattern = &expand_quotes(pattern);
     let build = |pattern: &str| {
         RegexBuilder::new(pattern).unicode(false).size_limit(COMPILED_BYTES_MAX).build()
     };
@@ -92,7 +96,7 @@ fn compile(pattern: &str) -> Result<Regex, Rejection> {
 
 /// Replaces each `\Q..\E` section with escaped characters. Java's `Pattern.quote` produces this
 /// syntax, and the `regex` crate doesn't support it.
-fn unquoted(mut pattern: &str) -> String {
+fn expand_quotes(mut pattern: &str) -> String {
     let mut escaped = String::with_capacity(pattern.len());
     while let Some(at) = pattern.find('\\') {
         let (before, rest) = pattern.split_at(at);

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use protocol::MemberId;
 
 use super::{ConsumerGroup, current_assignment::State, member::Member};
-use crate::{GroupConfig, effects::Turn, topics::Topics};
+use crate::{GroupConfig, effects::EffectsBuilder, topics::Topics};
 
 /// The delay before retrying a member's removal, in case the append fails.
 const REMOVAL_BACKOFF: Duration = Duration::from_millis(500);
@@ -18,34 +18,34 @@ const REMOVED_AT_ONCE_MAX: usize = 200;
 const REMOVED_BYTES_MAX: usize = 32 << 10;
 
 /// Member metadata, current assignment and target assignment.
-const TOMBSTONES_OF_A_MEMBER: usize = 3;
+const TOMBSTONES_PER_MEMBER: usize = 3;
 
 impl Member {
     /// Restarts the session timeout.
-    pub(super) fn touch(&mut self, now: Duration, config: &GroupConfig) {
+    pub(super) fn renew_session(&mut self, now: Duration, config: &GroupConfig) {
         let classic = self.classic().map(|classic| classic.session_timeout_ms);
         let timeout = classic.and_then(|timeout_ms| u64::try_from(timeout_ms).ok());
-        self.session_until =
+        self.session_deadline =
             now + timeout.map_or(config.consumer_session_timeout, Duration::from_millis);
     }
 
     /// Starts the rebalance timeout if the member has partitions to revoke, and cancels it
     /// otherwise. Classic members use the join timeout instead.
-    pub(super) fn await_revocation(&mut self, now: Duration) {
+    pub(super) fn schedule_revocation_timeout(&mut self, now: Duration) {
         if self.classic().is_none() {
             let has_to_revoke = self.current.state == State::UnrevokedPartitions;
-            self.act_until = has_to_revoke.then(|| now + self.rebalance_timeout());
+            self.rebalance_deadline = has_to_revoke.then(|| now + self.rebalance_timeout());
         }
     }
 }
 
 impl ConsumerGroup {
     /// Starts all sessions after the group was loaded.
-    pub(crate) fn loaded(&mut self, turn: &Turn) {
-        let now = turn.now.elapsed;
+    pub(crate) fn on_loaded(&mut self, effects: &EffectsBuilder) {
+        let now = effects.now.elapsed;
         for member in self.members.values_mut() {
-            member.touch(now, &turn.config);
-            member.await_revocation(now);
+            member.renew_session(now, &effects.config);
+            member.schedule_revocation_timeout(now);
         }
     }
 
@@ -55,27 +55,29 @@ impl ConsumerGroup {
     }
 
     /// Removes the members whose session or rebalance timeout has expired.
-    pub(crate) fn time_passed(&mut self, topics: &dyn Topics, turn: &mut Turn) {
-        let now = turn.now.elapsed;
-        let is_late = |(_, member): &(&MemberId, &Member)| member.deadline() <= now;
-        let late = self.members.iter().filter(is_late).map(|(member_id, _)| member_id);
+    pub(crate) fn process_timeouts(&mut self, topics: &dyn Topics, effects: &mut EffectsBuilder) {
+        let now = effects.now.elapsed;
+        let is_expired = |(_, member): &(&MemberId, &Member)| member.deadline() <= now;
+        let expired = self.members.iter().filter(is_expired).map(|(member_id, _)| member_id);
         let mut bytes = 0;
         let fits = |member_id: &&MemberId| {
-            let is_room = bytes < REMOVED_BYTES_MAX;
-            bytes += TOMBSTONES_OF_A_MEMBER * (self.id.as_str().len() + member_id.as_str().len());
-            is_room
+            let has_space = bytes < REMOVED_BYTES_MAX;
+            bytes += TOMBSTONES_PER_MEMBER * (self.id.as_str().len() + member_id.as_str().len());
+            has_space
         };
-        let late: BTreeSet<&MemberId> = late.take(REMOVED_AT_ONCE_MAX).take_while(fits).collect();
-        if late.is_empty() {
+        let expired: BTreeSet<&MemberId> =
+            expired.take(REMOVED_AT_ONCE_MAX).take_while(fits).collect();
+        if expired.is_empty() {
             return;
         }
-        self.remove(late, topics, &turn.config, turn.now)
+        self.remove(expired, topics, &effects.config, effects.now)
             .into_iter()
-            .for_each(|record| turn.append(record));
+            .for_each(|record| effects.append(record));
         for member in self.members.values_mut().filter(|member| member.deadline() <= now) {
             let next = now + REMOVAL_BACKOFF;
-            member.session_until = member.session_until.max(next);
-            member.act_until = member.act_until.map(|until| until.max(next));
+            member.session_deadline = member.session_deadline.max(next);
+            member.rebalance_deadline =
+                member.rebalance_deadline.map(|deadline| deadline.max(next));
         }
     }
 }

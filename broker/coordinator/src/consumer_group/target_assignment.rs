@@ -36,11 +36,11 @@ pub(super) fn assign(
         };
         subscribers.insert(*member_id, subscriber);
     }
-    preferred(members.values().copied(), assignors).assign(&subscribers, &sizes)
+    preferred_assignor(members.values().copied(), assignors).assign(&subscribers, &sizes)
 }
 
 /// The assignor that most members request. Ties go to the first one configured.
-pub(super) fn preferred<'a>(
+pub(super) fn preferred_assignor<'a>(
     members: impl Iterator<Item = &'a Member>,
     assignors: &[Assignor],
 ) -> Assignor {

@@ -15,8 +15,8 @@ use super::{
     current_assignment::State,
     heartbeat::Sender,
     member::Member,
-    regular_expressions::{RegularExpressions, look_up},
-    target_assignment::{self, preferred},
+    regular_expressions::{RegularExpressions, resolve},
+    target_assignment::{self, preferred_assignor},
 };
 use crate::{
     Now,
@@ -34,9 +34,9 @@ pub(super) struct Update<'a> {
     pub(super) epoch: GroupEpoch,
     assignment_epoch: GroupEpoch,
     /// Whether the member's subscription has changed, by name or by pattern.
-    reads_others: bool,
+    subscription_changed: bool,
     /// Whether the member's `server_assignor` has changed.
-    has_other_assignor: bool,
+    assignor_changed: bool,
     pub(super) records: Vec<GroupRecord>,
 }
 
@@ -44,8 +44,8 @@ impl<'a> Update<'a> {
     pub(super) fn new(group: &'a ConsumerGroup, topics: &'a dyn Topics, sender: Sender) -> Self {
         let Sender { member_id, member, replaces } = sender;
         let mut records = Vec::new();
-        if let Some(twin) = &replaces {
-            records.extend(group.member_tombstones(twin));
+        if let Some(predecessor) = &replaces {
+            records.extend(group.member_tombstones(predecessor));
             records.push(group.metadata_record(&member_id, &member.metadata));
             records.push(group.target_assignment_record(&member_id, &member.target));
             records.push(group.current_assignment_record(&member_id, &member.current));
@@ -59,8 +59,8 @@ impl<'a> Update<'a> {
             regular_expressions: Cow::Borrowed(&group.regular_expressions),
             epoch: group.epoch,
             assignment_epoch: group.assignment_epoch,
-            reads_others: false,
-            has_other_assignor: false,
+            subscription_changed: false,
+            assignor_changed: false,
             records,
         }
     }
@@ -75,22 +75,22 @@ impl<'a> Update<'a> {
     }
 
     /// Applies the member's new metadata and subscription.
-    pub(super) fn change_metadata(
+    pub(super) fn update_member_metadata(
         &mut self,
         metadata: ConsumerGroupMemberMetadataValue,
         now: Now,
     ) -> Result<(), Rejection> {
         let before = std::mem::replace(&mut self.member.metadata, metadata);
         let metadata = &self.member.metadata;
-        let has_other_regex = metadata.subscribed_topic_regex != before.subscribed_topic_regex;
-        self.reads_others =
-            has_other_regex || metadata.subscribed_topic_names != before.subscribed_topic_names;
-        self.has_other_assignor = metadata.server_assignor != before.server_assignor;
+        let regex_changed = metadata.subscribed_topic_regex != before.subscribed_topic_regex;
+        self.subscription_changed =
+            regex_changed || metadata.subscribed_topic_names != before.subscribed_topic_names;
+        self.assignor_changed = metadata.server_assignor != before.server_assignor;
         if *metadata != before {
             self.records.push(self.group.metadata_record(&self.member_id, metadata));
         }
-        self.look_up_patterns(now)?;
-        if has_other_regex {
+        self.resolve_patterns(now)?;
+        if regex_changed {
             let members = self.members().map(|(_, member)| member);
             let unused: Vec<String> = self.group.unused_patterns(members).cloned().collect();
             for pattern in unused {
@@ -102,26 +102,26 @@ impl<'a> Update<'a> {
     }
 
     /// Resolves the member's pattern if it is new, and refreshes the outdated ones.
-    fn look_up_patterns(&mut self, now: Now) -> Result<(), Rejection> {
+    fn resolve_patterns(&mut self, now: Now) -> Result<(), Rejection> {
         let known = &self.group.regular_expressions;
         let is_new = |pattern: &&String| !known.contains(pattern);
         let new = self.member.metadata.subscribed_topic_regex.iter().filter(is_new);
         let outdated = known.outdated(self.topics.version(), now.timestamp);
         let patterns: Vec<String> = new.chain(outdated).cloned().collect();
         for pattern in patterns {
-            let found = look_up(&pattern, self.topics, now.timestamp)?;
-            self.records.push(self.group.pattern_record(&pattern, Some(found.clone())));
-            self.regular_expressions.to_mut().insert(pattern, found);
+            let resolved = resolve(&pattern, self.topics, now.timestamp)?;
+            self.records.push(self.group.pattern_record(&pattern, Some(resolved.clone())));
+            self.regular_expressions.to_mut().insert(pattern, resolved);
         }
         Ok(())
     }
 
     /// Bumps the group epoch if a subscription, a subscribed topic or the group's assignor changed.
-    pub(super) fn change_epoch(&mut self, assignors: &[Assignor]) {
+    pub(super) fn maybe_bump_group_epoch(&mut self, assignors: &[Assignor]) {
         // The first member always bumps the epoch, also when it continues from a classic group's
         // generation.
         let is_new = self.group.epoch == GroupEpoch(0) || self.group.members.is_empty();
-        let must_bump = is_new || self.reads_others || self.changes_assignor(assignors);
+        let must_bump = is_new || self.subscription_changed || self.changes_assignor(assignors);
         let may_have_changed = self.group.known_topics_version != Some(self.topics.version())
             || matches!(self.regular_expressions, Cow::Owned(_));
         if !must_bump && !may_have_changed {
@@ -137,13 +137,13 @@ impl<'a> Update<'a> {
     }
 
     fn changes_assignor(&self, assignors: &[Assignor]) -> bool {
-        self.has_other_assignor
-            && preferred(self.members().map(|(_, member)| member), assignors)
-                != preferred(self.group.members.values(), assignors)
+        self.assignor_changed
+            && preferred_assignor(self.members().map(|(_, member)| member), assignors)
+                != preferred_assignor(self.group.members.values(), assignors)
     }
 
     /// Computes a new target assignment if the group epoch is ahead of the assignment epoch.
-    pub(super) fn change_target_assignment(&mut self, assignors: &[Assignor]) {
+    pub(super) fn maybe_update_target_assignment(&mut self, assignors: &[Assignor]) {
         if self.assignment_epoch == self.epoch {
             return;
         }
@@ -174,7 +174,7 @@ impl<'a> Update<'a> {
         let current = &self.member.current;
         let mut next = current.reconcile(target_epoch, &self.member.target, owned, is_free);
         // A revocation in progress holds back the target assignment, but not an unsubscription.
-        if self.reads_others && next.state == State::UnrevokedPartitions {
+        if self.subscription_changed && next.state == State::UnrevokedPartitions {
             let names = self.regular_expressions.topics_of(&self.member);
             let topic_ids = names.filter_map(|name| Some(self.topics.by_name(name)?.id));
             next.revoke_unsubscribed(&topic_ids.collect());

@@ -12,9 +12,9 @@ use protocol::{
 
 use super::Groups;
 use crate::{
-    Effects, Joiner, Now, Response, Ticket,
-    classic_group::{ClassicGroup, Purpose, join_error, sync_error},
-    effects::Turn,
+    ClientContext, Effects, Now, RequestId, Response,
+    classic_group::{ClassicGroup, PendingChange, join_error, sync_error},
+    effects::EffectsBuilder,
     group::Group,
 };
 
@@ -22,52 +22,52 @@ impl Groups {
     /// JoinGroup. The response may wait until all members have joined.
     pub fn join_group(
         &mut self,
-        ticket: Ticket,
-        joiner: &Joiner,
+        request_id: RequestId,
+        context: &ClientContext,
         mut request: JoinGroupRequest,
         now: Now,
     ) -> Effects {
-        let mut turn = Turn::new(now, self.config);
+        let mut effects = EffectsBuilder::new(now, self.config);
         if let Err(error) = self.check_join(&request) {
-            turn.answer(ticket, join_error(request.member_id, error));
-            return turn.into_effects();
+            effects.respond(request_id, join_error(request.member_id, error));
+            return effects.build();
         }
-        if joiner.api_version == 0 {
+        if context.api_version == 0 {
             request.rebalance_timeout_ms = request.session_timeout_ms;
         }
         let group_id = request.group_id.clone();
         if let Some(Group::Consumer(group)) = self.groups.get_mut(&group_id)
             && !group.is_empty()
         {
-            match group.join(joiner, &request, &*self.topics, &turn.config, now) {
+            match group.join(context, &request, &*self.topics, &effects.config, now) {
                 Ok((records, response)) => {
-                    records.into_iter().for_each(|record| turn.append(record));
-                    turn.answer_when_committed(ticket, Response::JoinGroup(response));
+                    records.into_iter().for_each(|record| effects.append(record));
+                    effects.respond_when_committed(request_id, Response::JoinGroup(response));
                 }
-                Err(response) => turn.answer(ticket, Response::JoinGroup(response)),
+                Err(response) => effects.respond(request_id, Response::JoinGroup(response)),
             }
             self.reschedule(&group_id);
-            return turn.into_effects();
+            return effects.build();
         }
         let (mut group, replaced) = match self.groups.remove(&group_id) {
             Some(Group::Classic(group)) => (group, None),
             Some(Group::Consumer(empty)) => {
-                let group = ClassicGroup::after(&empty, group_id.clone(), now.timestamp);
+                let group = ClassicGroup::replacing(&empty, group_id.clone(), now.timestamp);
                 (group, Some(Some(Group::Consumer(empty))))
             }
             None => (ClassicGroup::new(group_id.clone(), now.timestamp), Some(None)),
         };
         let created = replaced.map(|before| (before, group.to_record()));
-        group.join(ticket, joiner, request, &mut turn);
+        group.join(request_id, context, request, &mut effects);
         self.groups.insert(group_id.clone(), Group::Classic(group));
         if let Some((before, record)) = created {
             let tombstones = before.iter().flat_map(Group::tombstones);
-            tombstones.for_each(|record| turn.append(record));
-            let purpose = Purpose::Creation { before: before.map(Box::new) };
-            turn.append_for(purpose, group_id.clone(), record);
+            tombstones.for_each(|record| effects.append(record));
+            let change = PendingChange::Creation { before: before.map(Box::new) };
+            effects.append_with_change(change, group_id.clone(), record);
         }
         self.reschedule(&group_id);
-        turn.into_effects()
+        effects.build()
     }
 
     fn check_join(&self, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
@@ -87,37 +87,42 @@ impl Groups {
     }
 
     /// SyncGroup. The response waits until the leader's assignment is committed.
-    pub fn sync_group(&mut self, ticket: Ticket, request: SyncGroupRequest, now: Now) -> Effects {
-        let mut turn = Turn::new(now, self.config);
+    pub fn sync_group(
+        &mut self,
+        request_id: RequestId,
+        request: SyncGroupRequest,
+        now: Now,
+    ) -> Effects {
+        let mut effects = EffectsBuilder::new(now, self.config);
         let group_id = request.group_id.clone();
         match (check_group_id(&group_id), self.groups.get_mut(&group_id)) {
-            (Err(error), _) => turn.answer(ticket, sync_error(error)),
+            (Err(error), _) => effects.respond(request_id, sync_error(error)),
             (Ok(()), Some(Group::Classic(group))) => {
-                group.sync(ticket, request, &mut turn);
+                group.sync(request_id, request, &mut effects);
                 self.reschedule(&group_id);
             }
             (Ok(()), Some(Group::Consumer(group))) => {
-                match group.sync(&request, &*self.topics, &turn.config, now) {
+                match group.sync(&request, &*self.topics, &effects.config, now) {
                     Ok(response) => {
-                        turn.answer_when_committed(ticket, Response::SyncGroup(response));
+                        effects.respond_when_committed(request_id, Response::SyncGroup(response));
                     }
-                    Err(error) => turn.answer(ticket, sync_error(error)),
+                    Err(error) => effects.respond(request_id, sync_error(error)),
                 }
                 self.reschedule(&group_id);
             }
-            (Ok(()), None) => turn.answer(ticket, sync_error(ErrorCode::UnknownMemberId)),
+            (Ok(()), None) => effects.respond(request_id, sync_error(ErrorCode::UnknownMemberId)),
         }
-        turn.into_effects()
+        effects.build()
     }
 
     /// Heartbeat.
     pub fn heartbeat(&mut self, request: &HeartbeatRequest, now: Now) -> HeartbeatResponse {
-        let turn = Turn::new(now, self.config);
+        let effects = EffectsBuilder::new(now, self.config);
         let result = check_group_id(&request.group_id).and_then(|()| {
             match self.groups.get_mut(&request.group_id) {
-                Some(Group::Classic(group)) => group.heartbeat(request, &turn),
+                Some(Group::Classic(group)) => group.heartbeat(request, &effects),
                 Some(Group::Consumer(group)) => {
-                    group.classic_heartbeat(request, &*self.topics, &turn.config, now)
+                    group.classic_heartbeat(request, &*self.topics, &effects.config, now)
                 }
                 None => Err(ErrorCode::UnknownMemberId),
             }
@@ -133,16 +138,16 @@ impl Groups {
     /// LeaveGroup. Starts a rebalance of the remaining members immediately.
     pub fn leave_group(
         &mut self,
-        ticket: Ticket,
+        request_id: RequestId,
         api_version: i16,
         request: LeaveGroupRequest,
         now: Now,
     ) -> Effects {
-        let mut turn = Turn::new(now, self.config);
+        let mut effects = EffectsBuilder::new(now, self.config);
         if let Err(error_code) = check_group_id(&request.group_id) {
             let response = LeaveGroupResponse { error_code, ..Default::default() };
-            turn.answer(ticket, Response::LeaveGroup(response));
-            return turn.into_effects();
+            effects.respond(request_id, Response::LeaveGroup(response));
+            return effects.build();
         }
         let LeaveGroupRequest { group_id, member_id, mut members } = request;
         if api_version < 3 {
@@ -150,17 +155,17 @@ impl Groups {
         }
         let members = match self.groups.get_mut(&group_id) {
             Some(Group::Classic(group)) => {
-                let members = group.leave(members, &mut turn);
+                let members = group.leave(members, &mut effects);
                 self.reschedule(&group_id);
                 members
             }
             Some(Group::Consumer(group)) => {
                 let (records, members) =
-                    group.leave_classic(members, &*self.topics, &turn.config, now);
-                records.into_iter().for_each(|record| turn.append(record));
+                    group.leave_classic(members, &*self.topics, &effects.config, now);
+                records.into_iter().for_each(|record| effects.append(record));
                 members
             }
-            None => members.into_iter().map(unknown).collect(),
+            None => members.into_iter().map(unknown_member_response).collect(),
         };
         // Before version 3 the single member's error is the top-level error.
         let response = match members.first() {
@@ -169,12 +174,12 @@ impl Groups {
             }
             _ => LeaveGroupResponse { members, ..Default::default() },
         };
-        turn.answer_when_committed(ticket, Response::LeaveGroup(response));
-        turn.into_effects()
+        effects.respond_when_committed(request_id, Response::LeaveGroup(response));
+        effects.build()
     }
 }
 
-fn unknown(member: MemberIdentity) -> MemberResponse {
+fn unknown_member_response(member: MemberIdentity) -> MemberResponse {
     MemberResponse {
         member_id: member.member_id,
         group_instance_id: member.group_instance_id,

@@ -12,9 +12,9 @@ use protocol::{
 
 use super::{Groups, classic::check_group_id};
 use crate::{
-    Effects, Joiner, Now, Response, Ticket, Topics,
+    ClientContext, Effects, Now, RequestId, Response, Topics,
     consumer_group::{ConsumerGroup, Rejection, check_heartbeat, upgrade},
-    effects::Turn,
+    effects::EffectsBuilder,
     group::Group,
 };
 
@@ -28,46 +28,47 @@ impl Groups {
     /// ConsumerGroupHeartbeat. The caller must already have authorized the subscribed topics.
     pub fn consumer_group_heartbeat(
         &mut self,
-        ticket: Ticket,
-        joiner: &Joiner,
+        request_id: RequestId,
+        context: &ClientContext,
         request: &ConsumerGroupHeartbeatRequest,
         now: Now,
     ) -> Effects {
-        let mut turn = Turn::new(now, self.config);
-        match self.heartbeat_in_consumer_group(joiner, request, &mut turn) {
+        let mut effects = EffectsBuilder::new(now, self.config);
+        match self.heartbeat_in_consumer_group(context, request, &mut effects) {
             Ok(response) => {
-                turn.answer_when_committed(ticket, Response::ConsumerGroupHeartbeat(response));
+                effects
+                    .respond_when_committed(request_id, Response::ConsumerGroupHeartbeat(response));
             }
             Err(rejection) => {
                 let response = Response::ConsumerGroupHeartbeat(rejection.into_response());
-                turn.answer(ticket, response);
+                effects.respond(request_id, response);
             }
         }
-        turn.into_effects()
+        effects.build()
     }
 
     fn heartbeat_in_consumer_group(
         &mut self,
-        joiner: &Joiner,
+        context: &ClientContext,
         request: &ConsumerGroupHeartbeatRequest,
-        turn: &mut Turn,
+        effects: &mut EffectsBuilder,
     ) -> Result<ConsumerGroupHeartbeatResponse, Rejection> {
-        check_heartbeat(joiner.api_version, request, &turn.config)?;
+        check_heartbeat(context.api_version, request, &effects.config)?;
         let mut new = ConsumerGroup::new(request.group_id.clone());
-        let joins = request.member_epoch == MemberEpoch(0);
+        let is_joining = request.member_epoch == MemberEpoch(0);
         let mut records = Vec::new();
         let group = match self.groups.get_mut(&request.group_id) {
             Some(Group::Consumer(group)) => group,
-            None if joins => &mut new,
-            Some(Group::Classic(classic)) if joins && classic.is_empty() => {
+            None if is_joining => &mut new,
+            Some(Group::Classic(classic)) if is_joining && classic.is_empty() => {
                 records.push(classic.tombstone());
-                new = ConsumerGroup::after(classic, request.group_id.clone());
+                new = ConsumerGroup::replacing(classic, request.group_id.clone());
                 &mut new
             }
-            Some(Group::Classic(classic)) if joins => {
-                records = upgrade(&request.group_id, classic, &*self.topics, &turn.config)?;
-                let now = turn.now.elapsed;
-                records.iter().for_each(|record| new.replay(record, now, &turn.config));
+            Some(Group::Classic(classic)) if is_joining => {
+                records = upgrade(&request.group_id, classic, &*self.topics, &effects.config)?;
+                let now = effects.now.elapsed;
+                records.iter().for_each(|record| new.replay(record, now, &effects.config));
                 &mut new
             }
             _ => {
@@ -82,14 +83,14 @@ impl Groups {
             }
         };
         let (changes, response) =
-            group.heartbeat(joiner, request, &*self.topics, &turn.config, turn.now)?;
+            group.heartbeat(context, request, &*self.topics, &effects.config, effects.now)?;
         records.extend(changes);
         // Pending requests of the classic group fail, so that their members rejoin the upgraded
         // group.
         if let Some(Group::Classic(before)) = self.groups.get_mut(&request.group_id) {
-            before.dismiss_all(ErrorCode::RebalanceInProgress, turn);
+            before.fail_pending_requests(ErrorCode::RebalanceInProgress, effects);
         }
-        records.into_iter().for_each(|record| turn.append(record));
+        records.into_iter().for_each(|record| effects.append(record));
         Ok(response)
     }
 

@@ -10,7 +10,7 @@ use super::Groups;
 use crate::{
     Now, Topics,
     committed_offsets::{CommittedOffsets, tombstone},
-    effects::Turn,
+    effects::EffectsBuilder,
 };
 
 /// The progress of an expiration round. Each step handles one page of one group's offsets, so that
@@ -20,18 +20,18 @@ pub(super) struct ExpiryRound {
     next_at: Duration,
     /// When the next periodic round is due. Only periodic rounds delete groups: a new group without
     /// offsets may be empty just briefly, and must survive a round triggered by a topic deletion.
-    regular_at: Duration,
+    periodic_at: Duration,
     /// The last group completed in this round.
     last: Option<GroupId>,
     /// Set while a group's offsets are partly scanned.
-    within: Option<Within>,
+    cursor: Option<GroupCursor>,
     /// Deleted topics and their deletion times. Offsets committed before then are obsolete.
     deleted_topics: BTreeMap<TopicName, Timestamp>,
 }
 
 /// The position within a group's offsets.
 #[derive(Debug)]
-struct Within {
+struct GroupCursor {
     group_id: GroupId,
     after: TopicPartition,
 }
@@ -43,16 +43,16 @@ impl ExpiryRound {
     }
 
     /// Schedules a periodic round, starting from the first group.
-    pub(super) fn begin_at(&mut self, time: Duration) {
-        self.regular_at = time;
-        self.begin_early(time);
+    pub(super) fn schedule_periodic(&mut self, time: Duration) {
+        self.periodic_at = time;
+        self.schedule(time);
     }
 
     /// Schedules an extra round before the next periodic one.
-    fn begin_early(&mut self, time: Duration) {
+    fn schedule(&mut self, time: Duration) {
         self.next_at = time;
         self.last = None;
-        self.within = None;
+        self.cursor = None;
     }
 
     /// Whether an offset belongs to a deleted topic rather than a recreated one of the same name.
@@ -75,48 +75,53 @@ impl Groups {
     pub fn topics_deleted(&mut self, topics: impl IntoIterator<Item = TopicName>, now: Now) {
         let topics = topics.into_iter().map(|topic| (topic, now.timestamp));
         self.expiry_round.deleted_topics.extend(topics);
-        self.expiry_round.begin_early(now.elapsed);
+        self.expiry_round.schedule(now.elapsed);
     }
 
     /// Expires one page of the next group's offsets, or ends the round.
-    pub(super) fn expire_offsets(&mut self, offsets: &impl CommittedOffsets, turn: &mut Turn) {
-        turn.expires();
-        let now = turn.now.elapsed;
-        let is_regular = now >= self.expiry_round.regular_at;
-        let within = self.expiry_round.within.take();
+    pub(super) fn expire_offsets(
+        &mut self,
+        offsets: &impl CommittedOffsets,
+        effects: &mut EffectsBuilder,
+    ) {
+        effects.mark_expiry();
+        let now = effects.now.elapsed;
+        let is_periodic = now >= self.expiry_round.periodic_at;
+        let cursor = self.expiry_round.cursor.take();
         let last = self.expiry_round.last.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         let mut groups = self.groups.range::<GroupId, _>((last, Bound::Unbounded));
         let Some((group_id, group)) = groups.next() else {
             self.expiry_round.deleted_topics.clear();
-            return self.expiry_round.begin_at(match is_regular {
+            return self.expiry_round.schedule_periodic(match is_periodic {
                 true => now + self.config.offsets_retention_check_interval,
-                false => self.expiry_round.regular_at,
+                false => self.expiry_round.periodic_at,
             });
         };
         let expiry = group.offset_expiry();
         let retention = self.config.offsets_retention;
-        let within = within.filter(|within| within.group_id == *group_id);
-        let page = offsets.page_of_group(group_id, within.as_ref().map(|within| &within.after));
+        let cursor = cursor.filter(|cursor| cursor.group_id == *group_id);
+        let page =
+            offsets.group_offsets_page(group_id, cursor.as_ref().map(|cursor| &cursor.after));
         // Earlier pages may have gained offsets since, so a multi-page group is deleted in a later
         // round.
-        let mut may_have_offsets_left = within.is_some();
+        let mut may_have_offsets_left = cursor.is_some();
         for (partition, committed) in page.offsets {
             let topic = &partition.topic;
-            if expiry.is_expired(topic, &committed, retention, turn.now.timestamp)
+            if expiry.is_expired(topic, &committed, retention, effects.now.timestamp)
                 || self.expiry_round.is_of_deleted_topic(topic, &committed, &*self.topics)
             {
-                turn.append(tombstone(group_id, partition));
+                effects.append(tombstone(group_id, partition));
             } else {
                 may_have_offsets_left = true;
             }
         }
         if let Some(after) = page.next_after {
             let group_id = group_id.clone();
-            self.expiry_round.within = Some(Within { group_id, after });
+            self.expiry_round.cursor = Some(GroupCursor { group_id, after });
             return;
         }
-        if is_regular && !may_have_offsets_left && group.is_empty() {
-            group.tombstones().into_iter().for_each(|record| turn.append(record));
+        if is_periodic && !may_have_offsets_left && group.is_empty() {
+            group.tombstones().into_iter().for_each(|record| effects.append(record));
         }
         self.expiry_round.last = Some(group_id.clone());
     }

@@ -10,23 +10,23 @@ use protocol::{
 };
 
 use super::Groups;
-use crate::{Effects, Now, Response, Ticket, effects::Turn};
+use crate::{Effects, Now, RequestId, Response, effects::EffectsBuilder};
 
 impl Groups {
     /// OffsetCommit. The caller removes unknown and unauthorized topics, and fills in the names of
     /// the rest. The response waits until the records are committed.
     pub fn offset_commit(
         &mut self,
-        ticket: Ticket,
+        request_id: RequestId,
         api_version: i16,
         request: OffsetCommitRequest,
         now: Now,
     ) -> Effects {
-        let mut turn = Turn::new(now, self.config);
-        if let Err(error) = self.check_offset_commit(api_version, &request, &turn) {
+        let mut effects = EffectsBuilder::new(now, self.config);
+        if let Err(error) = self.check_offset_commit(api_version, &request, &effects) {
             let response = respond(&request, |_| error);
-            turn.answer(ticket, Response::OffsetCommit(response));
-            return turn.into_effects();
+            effects.respond(request_id, Response::OffsetCommit(response));
+            return effects.build();
         }
         let is_too_large = |partition: &OffsetCommitRequestPartition| {
             let metadata = partition.committed_metadata.as_deref().unwrap_or_default();
@@ -59,21 +59,21 @@ impl Groups {
                     expire_timestamp,
                     topic_id: topic.topic_id,
                 };
-                turn.append(GroupRecord::OffsetCommit(key, Some(value)));
+                effects.append(GroupRecord::OffsetCommit(key, Some(value)));
             }
         }
-        turn.answer_when_committed(ticket, Response::OffsetCommit(response));
-        turn.into_effects()
+        effects.respond_when_committed(request_id, Response::OffsetCommit(response));
+        effects.build()
     }
 
     fn check_offset_commit(
         &mut self,
         api_version: i16,
         request: &OffsetCommitRequest,
-        turn: &Turn,
+        effects: &EffectsBuilder,
     ) -> Result<(), ErrorCode> {
         match self.groups.get_mut(&request.group_id) {
-            Some(group) => group.offset_commit(api_version, request, turn),
+            Some(group) => group.validate_offset_commit(api_version, request, effects),
             // A client that isn't a member may commit offsets under any group id.
             None if request.generation_id_or_member_epoch < 0 => Ok(()),
             None if api_version >= 9 => Err(ErrorCode::GroupIdNotFound),

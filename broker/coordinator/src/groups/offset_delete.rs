@@ -10,19 +10,20 @@ use protocol::{
 
 use super::{Groups, classic::check_group_id};
 use crate::{
-    CommittedOffsets, Effects, Now, Response, Ticket, committed_offsets::tombstone, effects::Turn,
+    CommittedOffsets, Effects, Now, RequestId, Response, committed_offsets::tombstone,
+    effects::EffectsBuilder,
 };
 
 impl Groups {
     /// OffsetDelete. The caller removes unknown and unauthorized topics from the request.
     pub fn offset_delete(
         &mut self,
-        ticket: Ticket,
+        request_id: RequestId,
         request: OffsetDeleteRequest,
         offsets: &impl CommittedOffsets,
         now: Now,
     ) -> Effects {
-        let mut turn = Turn::new(now, self.config);
+        let mut effects = EffectsBuilder::new(now, self.config);
         let group = self.groups.get(&request.group_id).ok_or(ErrorCode::GroupIdNotFound);
         let subscribed = check_group_id(&request.group_id)
             .and_then(|()| group.and_then(|group| group.check_offset_delete()));
@@ -30,8 +31,8 @@ impl Groups {
             Ok(subscribed) => subscribed,
             Err(error_code) => {
                 let response = OffsetDeleteResponse { error_code, ..Default::default() };
-                turn.answer(ticket, Response::OffsetDelete(response));
-                return turn.into_effects();
+                effects.respond(request_id, Response::OffsetDelete(response));
+                return effects.build();
             }
         };
         let mut response = OffsetDeleteResponse::default();
@@ -50,12 +51,12 @@ impl Groups {
                     TopicPartition { topic: topic.name.clone(), partition: partition_index };
                 if error_code == ErrorCode::None && offsets.contains(&request.group_id, &partition)
                 {
-                    turn.append(tombstone(&request.group_id, partition));
+                    effects.append(tombstone(&request.group_id, partition));
                 }
             }
             response.topics.push(OffsetDeleteResponseTopic { name: topic.name, partitions });
         }
-        turn.answer_when_committed(ticket, Response::OffsetDelete(response));
-        turn.into_effects()
+        effects.respond_when_committed(request_id, Response::OffsetDelete(response));
+        effects.build()
     }
 }

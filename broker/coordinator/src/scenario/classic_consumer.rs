@@ -9,7 +9,7 @@ use protocol::{
 };
 
 use super::{Client, Scenario};
-use crate::{Ticket, Topics};
+use crate::{RequestId, Topics};
 
 /// A consumer of the classic protocol.
 #[derive(Clone, Debug)]
@@ -23,10 +23,10 @@ pub(crate) struct ClassicConsumer {
 #[derive(Clone, Debug)]
 enum Activity {
     Idle,
-    Joins(Ticket),
+    Joining(RequestId),
     Joined(JoinGroupResponse),
-    Syncs(Ticket),
-    Works,
+    Syncing(RequestId),
+    Consuming,
 }
 
 impl ClassicConsumer {
@@ -35,7 +35,7 @@ impl ClassicConsumer {
         Self { client, owned: BTreeSet::new(), activity: Activity::Idle }
     }
 
-    fn begin_anew(&mut self, error: ErrorCode) {
+    fn reset(&mut self, error: ErrorCode) {
         if let ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId = error {
             self.client.member_id = MemberId::default();
         }
@@ -49,28 +49,31 @@ impl Scenario {
     pub(crate) fn poll(&mut self, consumer: &mut ClassicConsumer) -> bool {
         match &consumer.activity {
             Activity::Idle => {
-                consumer.activity = Activity::Joins(self.join(&consumer.client));
+                consumer.activity = Activity::Joining(self.join(&consumer.client));
             }
-            Activity::Joins(ticket) | Activity::Syncs(ticket) if self.waiting.contains(ticket) => {}
-            Activity::Joins(ticket) => {
-                let joined = self.joined(&mut consumer.client, *ticket);
+            Activity::Joining(request_id) | Activity::Syncing(request_id)
+                if self.waiting.contains(request_id) => {}
+            Activity::Joining(request_id) => {
+                let joined = self.take_join_response(&mut consumer.client, *request_id);
                 match joined.error_code {
                     ErrorCode::None => consumer.activity = Activity::Joined(joined),
                     ErrorCode::MemberIdRequired => {
                         consumer.client.member_id = joined.member_id;
                         consumer.activity = Activity::Idle;
                     }
-                    error => consumer.begin_anew(error),
+                    error => consumer.reset(error),
                 }
             }
             Activity::Joined(joined) => {
-                let parts = self.share_out(joined);
-                consumer.activity = Activity::Syncs(self.sync_with(&consumer.client, parts));
+                let assignments = self.assign_round_robin(joined);
+                consumer.activity =
+                    Activity::Syncing(self.sync_with(&consumer.client, assignments));
             }
-            Activity::Syncs(ticket) => {
-                let synced = self.synced(*ticket).expect("the SyncGroup has a response");
+            Activity::Syncing(request_id) => {
+                let synced =
+                    self.take_sync_response(*request_id).expect("the SyncGroup has a response");
                 if synced.error_code != ErrorCode::None {
-                    consumer.begin_anew(synced.error_code);
+                    consumer.reset(synced.error_code);
                     return false;
                 }
                 let assignment = ConsumerProtocolAssignment::from_bytes(synced.assignment).unwrap();
@@ -80,18 +83,18 @@ impl Scenario {
                     named.partitions.into_iter().filter_map(move |partition| Some((id?, partition)))
                 });
                 consumer.owned = partitions.collect();
-                consumer.activity = Activity::Works;
+                consumer.activity = Activity::Consuming;
             }
-            Activity::Works => match self.heartbeat(&consumer.client) {
+            Activity::Consuming => match self.heartbeat(&consumer.client) {
                 ErrorCode::None => return true,
-                error => consumer.begin_anew(error),
+                error => consumer.reset(error),
             },
         }
         false
     }
 
     /// The leader's round-robin assignment of the partitions of `orders`.
-    fn share_out(&self, joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
+    fn assign_round_robin(&self, joined: &JoinGroupResponse) -> Vec<SyncGroupRequestAssignment> {
         let topic = TopicName::from("orders");
         let size = self.cluster.by_name(&topic).map_or(0, |topic| topic.partitions);
         let mut shares: BTreeMap<&MemberId, Vec<PartitionIndex>> =
@@ -99,7 +102,7 @@ impl Scenario {
         for (partition, member) in (0..size).zip(joined.members.iter().cycle()) {
             shares.entry(&member.member_id).or_default().push(PartitionIndex(partition));
         }
-        let to_part = |(member_id, partitions): (&MemberId, _)| {
+        let to_entry = |(member_id, partitions): (&MemberId, _)| {
             let assigned_partitions = vec![TopicPartitions { topic: topic.clone(), partitions }];
             let assignment = ConsumerProtocolAssignment { assigned_partitions, user_data: None };
             SyncGroupRequestAssignment {
@@ -107,6 +110,6 @@ impl Scenario {
                 assignment: assignment.to_bytes(0),
             }
         };
-        shares.into_iter().map(to_part).collect()
+        shares.into_iter().map(to_entry).collect()
     }
 }

@@ -48,7 +48,7 @@ impl Client {
     pub(crate) fn owning(mut self, partitions: &[i32]) -> Self {
         let subscription = ConsumerProtocolSubscription {
             topics: vec!["orders".into()],
-            owned_partitions: of_orders(partitions),
+            owned_partitions: orders_partitions(partitions),
             ..Default::default()
         };
         let name = "cooperative-sticky".to_owned();
@@ -74,11 +74,11 @@ pub(crate) fn subscription(protocol_name: &str, topic: &str) -> JoinGroupRequest
 
 /// The encoded assignment of these partitions of `orders`.
 pub(crate) fn assignment(partitions: &[i32]) -> Bytes {
-    let assigned_partitions = of_orders(partitions);
+    let assigned_partitions = orders_partitions(partitions);
     ConsumerProtocolAssignment { assigned_partitions, user_data: None }.to_bytes(3)
 }
 
-fn of_orders(partitions: &[i32]) -> Vec<TopicPartitions> {
+fn orders_partitions(partitions: &[i32]) -> Vec<TopicPartitions> {
     let partitions = partitions.iter().copied().map(PartitionIndex).collect();
     vec![TopicPartitions { topic: "orders".into(), partitions }]
 }

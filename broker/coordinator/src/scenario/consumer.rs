@@ -11,7 +11,7 @@ use protocol::{
 };
 
 use super::{Client, GROUP, Scenario};
-use crate::{Joiner, Response, Ticket};
+use crate::{ClientContext, RequestId, Response};
 
 /// A member's subscription, and its last epoch and assignment.
 #[derive(Clone, Debug, Default)]
@@ -87,7 +87,7 @@ impl Consumer {
     }
 
     /// Applies a response. A fenced or unknown member drops its partitions and rejoins.
-    pub(crate) fn hear(&mut self, response: &ConsumerGroupHeartbeatResponse) {
+    pub(crate) fn apply_response(&mut self, response: &ConsumerGroupHeartbeatResponse) {
         match response.error_code {
             ErrorCode::None => {
                 self.epoch = response.member_epoch;
@@ -126,35 +126,39 @@ impl Scenario {
         &mut self,
         api_version: i16,
         request: &ConsumerGroupHeartbeatRequest,
-    ) -> Ticket {
-        let ticket = self.ticket();
-        let joiner = Joiner {
+    ) -> RequestId {
+        let request_id = self.next_request_id();
+        let context = ClientContext {
             api_version,
             client_id: "client".to_owned(),
             client_host: "/127.0.0.1".to_owned(),
-            random: Uuid([u8::try_from(ticket.0 % 251).unwrap(); 16]),
+            random: Uuid([u8::try_from(request_id.0 % 251).unwrap(); 16]),
         };
-        let effects = self.groups.consumer_group_heartbeat(ticket, &joiner, request, self.now);
+        let effects = self.groups.consumer_group_heartbeat(request_id, &context, request, self.now);
         self.apply(effects);
-        ticket
+        request_id
     }
 
-    pub(crate) fn heard(&mut self, ticket: Ticket) -> Option<ConsumerGroupHeartbeatResponse> {
-        match self.answer(ticket)? {
+    pub(crate) fn take_heartbeat_response(
+        &mut self,
+        request_id: RequestId,
+    ) -> Option<ConsumerGroupHeartbeatResponse> {
+        match self.take_response(request_id)? {
             Response::ConsumerGroupHeartbeat(response) => Some(response),
             other => panic!("expected a ConsumerGroupHeartbeat response, got {other:?}"),
         }
     }
 
     /// Sends a heartbeat and applies the response.
-    pub(crate) fn beat(&mut self, consumer: &mut Consumer) -> ErrorCode {
+    pub(crate) fn consumer_heartbeat(&mut self, consumer: &mut Consumer) -> ErrorCode {
         let request = match consumer.epoch {
             MemberEpoch(0) => consumer.full_request(),
             _ => consumer.request(),
         };
-        let ticket = self.send_heartbeat(1, &request);
-        let response = self.heard(ticket).expect("the heartbeat has a response");
-        consumer.hear(&response);
+        let request_id = self.send_heartbeat(1, &request);
+        let response =
+            self.take_heartbeat_response(request_id).expect("the heartbeat has a response");
+        consumer.apply_response(&response);
         response.error_code
     }
 
@@ -162,7 +166,12 @@ impl Scenario {
     pub(crate) fn reconcile(&mut self, consumers: &mut [&mut Consumer]) {
         for _ in 0..4 {
             for consumer in &mut *consumers {
-                assert_eq!(self.beat(consumer), ErrorCode::None, "{:?}", consumer.member_id);
+                assert_eq!(
+                    self.consumer_heartbeat(consumer),
+                    ErrorCode::None,
+                    "{:?}",
+                    consumer.member_id
+                );
             }
         }
         assert_eq!(self.state(), "Stable");
@@ -174,12 +183,12 @@ impl Scenario {
     }
 
     /// Sends a heartbeat with a leave epoch: -1 or -2.
-    pub(crate) fn depart(&mut self, consumer: &Consumer, epoch: i32) -> ErrorCode {
+    pub(crate) fn leave_with_epoch(&mut self, consumer: &Consumer, epoch: i32) -> ErrorCode {
         let request = ConsumerGroupHeartbeatRequest {
             member_epoch: MemberEpoch(epoch),
             ..consumer.request()
         };
-        let ticket = self.send_heartbeat(1, &request);
-        self.heard(ticket).expect("the heartbeat has a response").error_code
+        let request_id = self.send_heartbeat(1, &request);
+        self.take_heartbeat_response(request_id).expect("the heartbeat has a response").error_code
     }
 }

@@ -15,15 +15,15 @@ pub(super) struct Follower {
     pub(super) log_start_offset: Option<Offset>,
     last_fetch: Option<LastFetch>,
     /// The arrival time of the second-to-last fetch.
-    followed_at: Option<Duration>,
+    confirmed_at: Option<Duration>,
     /// The last time at which the follower had reached the leader's log end offset.
     caught_up_at: Option<Duration>,
     /// Whether the follower has fetched since the controller last removed it from the ISR or
     /// rejected it. Rejoining takes a new fetch, even if the high watermark hasn't moved since.
-    pub(super) may_return: bool,
+    pub(super) may_rejoin: bool,
     /// Whether the follower is keeping up. The high watermark then waits for it even outside the
     /// ISR, so that it can join.
-    pub(super) is_awaited: bool,
+    pub(super) is_isr_candidate: bool,
     /// The offset that it has reported it cannot get past. Only progress clears this, so a follower whose disk
     /// stays full does not rejoin the ISR, even while the high watermark stands still at that offset.
     stalled_at: Option<Offset>,
@@ -47,7 +47,7 @@ impl Follower {
     /// Records a fetch. Under steady load no fetch reaches the leader's current log end offset, so
     /// a follower that reaches the end offset of its previous fetch counts as caught up as of that
     /// fetch.
-    pub(super) fn fetched(
+    pub(super) fn update_fetch_state(
         &mut self,
         broker_epoch: BrokerEpoch,
         offset: Offset,
@@ -61,10 +61,10 @@ impl Follower {
             last.map(|last| last.at)
         };
         self.stalled_at = self.stalled_at.filter(|at| *at == offset && offset < leader_end_offset);
-        self.is_awaited = caught_up_at.is_some() && !self.is_stalled();
-        self.may_return = true;
+        self.is_isr_candidate = caught_up_at.is_some() && !self.is_stalled();
+        self.may_rejoin = true;
         self.caught_up_at = self.caught_up_at.max(caught_up_at);
-        self.followed_at = self.fetched_at();
+        self.confirmed_at = self.fetched_at();
         self.last_fetch = Some(LastFetch { at: now, leader_end_offset });
         self.broker_epoch = broker_epoch;
         self.log_end_offset = Some(offset);
@@ -72,13 +72,13 @@ impl Follower {
 
     /// The controller removed the follower from the ISR or rejected it. Until its next fetch, it
     /// neither holds back the high watermark nor appears in a proposal.
-    pub(super) fn was_left_out(&mut self) {
-        (self.may_return, self.is_awaited) = (false, false);
+    pub(super) fn on_excluded_from_isr(&mut self) {
+        (self.may_rejoin, self.is_isr_candidate) = (false, false);
     }
 
     /// Records that the follower cannot append at this offset.
-    pub(super) fn stalled(&mut self, offset: Offset) {
-        (self.stalled_at, self.is_awaited) = (Some(offset), false);
+    pub(super) fn mark_stalled(&mut self, offset: Offset) {
+        (self.stalled_at, self.is_isr_candidate) = (Some(offset), false);
     }
 
     pub(super) fn is_stalled(&self) -> bool {
@@ -91,8 +91,8 @@ impl Follower {
 
     /// The latest time at which the follower certainly followed this leader. The last fetch doesn't
     /// count: it may have been queued while this process was paused.
-    pub(super) fn followed_at(&self) -> Option<Duration> {
-        self.followed_at
+    pub(super) fn confirmed_at(&self) -> Option<Duration> {
+        self.confirmed_at
     }
 
     /// Whether the follower is at the leader's log end offset, or was within
@@ -119,17 +119,17 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    fn fetched(follower: &mut Follower, offset: i64, leader_end: i64, ms: u64) {
-        follower.fetched(BrokerEpoch(1), Offset(offset), Offset(leader_end), at(ms));
+    fn fetch(follower: &mut Follower, offset: i64, leader_end: i64, ms: u64) {
+        follower.update_fetch_state(BrokerEpoch(1), Offset(offset), Offset(leader_end), at(ms));
     }
 
     #[test]
     fn reaching_the_previous_end_offset_counts_as_caught_up_at_that_fetch() {
         let mut follower = Follower::default();
-        fetched(&mut follower, 0, 10, 1000);
+        fetch(&mut follower, 0, 10, 1000);
         assert!(!follower.is_caught_up(Offset(20), at(1000), LAG));
-        fetched(&mut follower, 10, 20, 1080);
-        assert!(follower.is_awaited);
+        fetch(&mut follower, 10, 20, 1080);
+        assert!(follower.is_isr_candidate);
         assert!(follower.is_caught_up(Offset(30), at(1100), LAG));
         assert!(!follower.is_caught_up(Offset(30), at(1101), LAG), "last caught up at 1000 ms");
     }
@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn follower_at_the_log_end_never_lags() {
         let mut follower = Follower::default();
-        fetched(&mut follower, 5, 5, 0);
+        fetch(&mut follower, 5, 5, 0);
         assert!(follower.is_caught_up(Offset(5), at(9000), LAG));
         assert!(!follower.is_caught_up(Offset(6), at(9000), LAG));
     }
@@ -147,9 +147,9 @@ mod tests {
         let mut follower = Follower::in_sync(at(0));
         for round in 0_u32..10 {
             let leader_end = i64::from(round + 1) * 100;
-            fetched(&mut follower, leader_end - 150, leader_end, u64::from(round) * 50);
+            fetch(&mut follower, leader_end - 150, leader_end, u64::from(round) * 50);
         }
-        assert!(!follower.is_awaited);
+        assert!(!follower.is_isr_candidate);
         assert!(!follower.is_caught_up(Offset(1100), at(500), LAG));
     }
 }

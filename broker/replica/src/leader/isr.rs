@@ -24,7 +24,7 @@ pub struct IsrProposal {
 
 /// How the leader treats a proposal for which AlterPartition returned an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum IsrRefusal {
+pub enum IsrRejection {
     /// No controller can have committed the proposal, so the leader drops it.
     Definite,
     /// The controller has newer partition state, which may be this proposal. The proposal stays
@@ -34,10 +34,10 @@ pub enum IsrRefusal {
     Unknown,
 }
 
-impl IsrRefusal {
+impl IsrRejection {
     /// Classifies the error code of an AlterPartition response.
     #[must_use]
-    pub fn of(error: ErrorCode) -> Self {
+    pub fn from_error(error: ErrorCode) -> Self {
         match error {
             // No duplicate of the proposal can be committed later: the replica cannot return with
             // the same broker epoch, or the partition epoch has been bumped.
@@ -55,14 +55,14 @@ impl IsrRefusal {
 
 impl Leader {
     /// The ISR to propose. `None` if it equals the current ISR, or if a proposal is pending.
-    pub(crate) fn wanted_isr(
+    pub(crate) fn target_isr(
         &self,
         log_end_offset: Offset,
         high_watermark: Offset,
         active: &ActiveBrokers,
         (now, lag_time_max): (Duration, Duration),
     ) -> Option<BTreeMap<BrokerId, BrokerEpoch>> {
-        if self.proposed_isr.is_some() {
+        if self.pending_isr.is_some() {
             return None;
         }
         let mut isr = self.isr.clone();
@@ -82,7 +82,8 @@ impl Leader {
         (now, lag_time_max): (Duration, Duration),
     ) {
         isr.retain(|broker| {
-            *broker == self.local || !self.lags(*broker, log_end_offset, (now, lag_time_max))
+            *broker == self.local
+                || !self.is_follower_out_of_sync(*broker, log_end_offset, (now, lag_time_max))
         });
     }
 
@@ -94,7 +95,9 @@ impl Leader {
         active: &ActiveBrokers,
     ) {
         let followers = self.followers.keys().copied();
-        isr.extend(followers.filter(|broker| self.may_join(*broker, high_watermark, active)));
+        isr.extend(
+            followers.filter(|broker| self.needs_expand_isr(*broker, high_watermark, active)),
+        );
     }
 
     /// Whether a follower qualifies for the ISR. It must:
@@ -103,7 +106,7 @@ impl Leader {
     /// - have fetched in this leader epoch, and since its last removal from the ISR;
     /// - not be stalled;
     /// - be on an active broker, with the broker epoch in which it fetched (KIP-841, KIP-903).
-    pub(crate) fn may_join(
+    pub(crate) fn needs_expand_isr(
         &self,
         broker: BrokerId,
         high_watermark: Offset,
@@ -112,38 +115,47 @@ impl Leader {
         let Some(follower) = self.followers.get(&broker) else { return false };
         let Some(end) = follower.log_end_offset else { return false };
         !self.isr.contains(&broker)
-            && self.proposed_isr.is_none()
-            && follower.may_return
+            && self.pending_isr.is_none()
+            && follower.may_rejoin
             && !follower.is_stalled()
             && end >= high_watermark
-            && (end >= self.epoch_start || bug!(ExpandIsrBeforeEpochStart))
+            && (end >= self.epoch_start_offset || bug!(ExpandIsrBeforeEpochStart))
             && !self.is_ineligible(broker, active)
     }
 
-    pub(crate) fn may_anyone_join(&self, high_watermark: Offset, active: &ActiveBrokers) -> bool {
+    pub(crate) fn any_follower_needs_expand_isr(
+        &self,
+        high_watermark: Offset,
+        active: &ActiveBrokers,
+    ) -> bool {
         let mut followers = self.followers.keys();
-        followers.any(|broker| self.may_join(*broker, high_watermark, active))
+        followers.any(|broker| self.needs_expand_isr(*broker, high_watermark, active))
     }
 
     /// Whether local metadata shows that the controller would reject a follower: its broker is
     /// fenced, is shutting down, or has registered again since the fetch.
     pub(crate) fn is_ineligible(&self, broker: BrokerId, active: &ActiveBrokers) -> bool {
-        let fetched_in = self.followers.get(&broker).map(|follower| follower.broker_epoch);
-        active.get(&broker).copied() != fetched_in
+        let fetch_broker_epoch = self.followers.get(&broker).map(|follower| follower.broker_epoch);
+        active.get(&broker).copied() != fetch_broker_epoch
     }
 
     /// Stops the high watermark from waiting for the ISR candidates that match the predicate.
-    pub(crate) fn stop_awaiting(&mut self, is_hopeless: impl Fn(&Self, BrokerId) -> bool) {
-        let awaited = self.followers.iter().filter(|(_, follower)| follower.is_awaited);
-        let hopeless: Vec<_> =
-            awaited.map(|(broker, _)| *broker).filter(|at| is_hopeless(self, *at)).collect();
-        for broker in hopeless {
-            self.followers.entry(broker).and_modify(|follower| follower.is_awaited = false);
+    pub(crate) fn remove_isr_candidates(
+        &mut self,
+        should_remove: impl Fn(&Self, BrokerId) -> bool,
+    ) {
+        let candidates = self.followers.iter().filter(|(_, follower)| follower.is_isr_candidate);
+        let removed: Vec<_> = candidates
+            .map(|(broker, _)| *broker)
+            .filter(|broker| should_remove(self, *broker))
+            .collect();
+        for broker in removed {
+            self.followers.entry(broker).and_modify(|follower| follower.is_isr_candidate = false);
         }
     }
 
     /// Whether a follower is not caught up within `replica.lag.time.max.ms`.
-    pub(crate) fn lags(
+    pub(crate) fn is_follower_out_of_sync(
         &self,
         broker: BrokerId,
         log_end_offset: Offset,
@@ -156,30 +168,30 @@ impl Leader {
     pub(crate) fn propose_isr(&mut self, isr: BTreeSet<BrokerId>) {
         assert!(isr.contains(&self.local), "the ISR must contain the leader");
         // A second proposal would lose track of replicas that the first may have added.
-        assert!(self.proposed_isr.is_none(), "an ISR proposal is already pending");
-        self.proposed_isr = Some(isr);
+        assert!(self.pending_isr.is_none(), "an ISR proposal is already pending");
+        self.pending_isr = Some(isr);
     }
 
     /// Drops a rejected proposal. The controller doesn't name the ineligible replica, so every
     /// proposed addition must fetch again first. A dead follower then cannot block the others from
     /// joining.
-    pub(crate) fn withdraw_isr(&mut self) {
-        let refused = self.proposed_isr.take().unwrap_or_default();
-        for broker in refused.difference(&self.isr) {
-            self.followers.entry(*broker).and_modify(Follower::was_left_out);
+    pub(crate) fn clear_pending_isr(&mut self) {
+        let rejected = self.pending_isr.take().unwrap_or_default();
+        for broker in rejected.difference(&self.isr) {
+            self.followers.entry(*broker).and_modify(Follower::on_excluded_from_isr);
         }
     }
 
     /// The replicas that may be elected leader: the committed ISR plus the pending one, which the
     /// controller may have committed already (KIP-497).
     pub(super) fn maximal_isr(&self) -> impl Iterator<Item = BrokerId> {
-        let proposed = self.proposed_isr.as_ref();
-        let decided = self.isr.iter().filter(move |broker| {
+        let proposed = self.pending_isr.as_ref();
+        let committed = self.isr.iter().filter(move |broker| {
             let stays = proposed.is_none_or(|proposed| proposed.contains(broker));
             stays || !bug!(ShrinkIsrBeforeCommit)
         });
         let joining =
             proposed.into_iter().flatten().filter(|_| !bug!(HighWatermarkIgnoresPendingIsr));
-        decided.chain(joining).copied()
+        committed.chain(joining).copied()
     }
 }

@@ -9,7 +9,7 @@ use protocol::{
 
 /// The number of batches retained per producer: the largest `max.in.flight.requests.per.connection`
 /// that Kafka's clients allow an idempotent producer.
-pub const BATCHES_REMEMBERED: usize = 5;
+pub const NUM_BATCHES_TO_RETAIN: usize = 5;
 
 /// The sequences and offsets of an appended batch, like Kafka's `BatchMetadata`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct BatchSequence {
 }
 
 impl BatchSequence {
-    fn of(header: &BatchHeader) -> Self {
+    fn from_header(header: &BatchHeader) -> Self {
         Self {
             last_sequence: header.last_sequence(),
             last_offset: header.last_offset(),
@@ -75,12 +75,12 @@ impl Default for Producer {
 impl Producer {
     /// Applies a snapshot entry: the next batch of the same epoch, or the first of a new epoch.
     pub(super) fn restore(&mut self, entry: &ProducerStateEntry) {
-        self.enter_epoch(entry.producer_epoch);
+        self.maybe_update_epoch(entry.producer_epoch);
         self.coordinator_epoch = entry.coordinator_epoch;
         self.last_timestamp = entry.timestamp;
         self.transaction_first_offset = entry.current_txn_first_offset;
         if entry.last_offset >= Offset(0) {
-            self.remember(BatchSequence {
+            self.add_batch(BatchSequence {
                 last_sequence: entry.last_sequence,
                 last_offset: entry.last_offset,
                 offset_delta: entry.offset_delta,
@@ -94,7 +94,7 @@ impl Producer {
         &self,
         producer_id: ProducerId,
     ) -> impl Iterator<Item = ProducerStateEntry> {
-        let none = ProducerStateEntry {
+        let template = ProducerStateEntry {
             producer_id,
             producer_epoch: self.epoch,
             last_sequence: Sequence::default(),
@@ -106,15 +106,15 @@ impl Producer {
         };
         let last = self.batches.len().checked_sub(1);
         let entries =
-            self.batches.iter().enumerate().map(move |(place, batch)| ProducerStateEntry {
+            self.batches.iter().enumerate().map(move |(index, batch)| ProducerStateEntry {
                 last_sequence: batch.last_sequence,
                 last_offset: batch.last_offset,
                 offset_delta: batch.offset_delta,
                 // A marker may have followed the last batch; expiry counts from the marker.
-                timestamp: if Some(place) == last { none.timestamp } else { batch.timestamp },
-                ..none
+                timestamp: if Some(index) == last { template.timestamp } else { batch.timestamp },
+                ..template
             });
-        self.batches.is_empty().then_some(none).into_iter().chain(entries)
+        self.batches.is_empty().then_some(template).into_iter().chain(entries)
     }
 
     /// The last sequence of this epoch, if it has any batch.
@@ -128,7 +128,7 @@ impl Producer {
     }
 
     /// The retained batch with the same epoch and sequence range as `header`.
-    pub(super) fn duplicate(&self, header: &BatchHeader) -> Option<BatchSequence> {
+    pub(super) fn find_duplicate_batch(&self, header: &BatchHeader) -> Option<BatchSequence> {
         if header.producer_epoch != self.epoch {
             return None;
         }
@@ -140,13 +140,13 @@ impl Producer {
     }
 
     pub(super) fn replay_batch(&mut self, header: &BatchHeader) {
-        self.enter_epoch(header.producer_epoch);
-        self.remember(BatchSequence::of(header));
+        self.maybe_update_epoch(header.producer_epoch);
+        self.add_batch(BatchSequence::from_header(header));
         self.last_timestamp = header.max_timestamp;
     }
 
-    fn remember(&mut self, batch: BatchSequence) {
-        if self.batches.len() == BATCHES_REMEMBERED || bug!(OnlyLastProducerBatchCached) {
+    fn add_batch(&mut self, batch: BatchSequence) {
+        if self.batches.len() == NUM_BATCHES_TO_RETAIN || bug!(OnlyLastProducerBatchCached) {
             self.batches.pop_front();
         }
         self.batches.push_back(batch);
@@ -158,13 +158,13 @@ impl Producer {
         header: &BatchHeader,
         marker: EndTransactionMarker,
     ) -> Option<Offset> {
-        self.enter_epoch(header.producer_epoch);
+        self.maybe_update_epoch(header.producer_epoch);
         self.coordinator_epoch = marker.coordinator_epoch;
         self.last_timestamp = header.max_timestamp;
         self.transaction_first_offset.take()
     }
 
-    fn enter_epoch(&mut self, epoch: ProducerEpoch) {
+    fn maybe_update_epoch(&mut self, epoch: ProducerEpoch) {
         if self.epoch != epoch {
             self.epoch = epoch;
             self.batches.clear();

@@ -44,7 +44,7 @@ fn marker(committed: bool) -> Option<EndTransactionMarker> {
 }
 
 /// The state after replaying these batches.
-fn after(batches: &[BatchHeader]) -> ProducerStates {
+fn replayed(batches: &[BatchHeader]) -> ProducerStates {
     let mut states = ProducerStates::new();
     for header in batches {
         assert_eq!(states.replay(header, None), None);
@@ -76,7 +76,7 @@ fn batch_without_producer_id_is_always_accepted() {
 #[test]
 fn duplicate_of_the_last_five_batches_returns_the_original_offset() {
     let log: Vec<_> = (0..7).map(|n| batch(10 * i64::from(n), 1, 0, 2 * n, 2)).collect();
-    let states = after(&log);
+    let states = replayed(&log);
     for (index, header) in log.iter().enumerate() {
         let expected = match index {
             0 | 1 => Err(ErrorCode::OutOfOrderSequenceNumber),
@@ -88,14 +88,14 @@ fn duplicate_of_the_last_five_batches_returns_the_original_offset() {
 
 #[test]
 fn duplicate_must_match_the_last_sequence() {
-    let states = after(&[batch(0, 1, 0, 0, 3)]);
+    let states = replayed(&[batch(0, 1, 0, 0, 3)]);
     let shorter = check(&states, batch(0, 1, 0, 0, 2));
     assert_eq!(shorter, Err(ErrorCode::OutOfOrderSequenceNumber));
 }
 
 #[test]
 fn sequence_gap_is_rejected() {
-    let states = after(&[batch(0, 1, 0, 0, 3)]);
+    let states = replayed(&[batch(0, 1, 0, 0, 3)]);
     assert_eq!(check(&states, batch(0, 1, 0, 3, 1)), NEXT);
     for base_sequence in [1, 2, 4, 100, i32::MAX] {
         let refused = check(&states, batch(0, 1, 0, base_sequence, 1));
@@ -105,11 +105,11 @@ fn sequence_gap_is_rejected() {
 
 #[test]
 fn sequence_wraps_to_zero() {
-    let states = after(&[batch(0, 1, 0, i32::MAX, 1)]);
+    let states = replayed(&[batch(0, 1, 0, i32::MAX, 1)]);
     assert_eq!(check(&states, batch(0, 1, 0, 0, 1)), NEXT);
     // A batch that spans the wraparound: MAX - 1, MAX, 0, 1.
     let across = batch(10, 2, 0, i32::MAX - 1, 4);
-    let states = after(&[across]);
+    let states = replayed(&[across]);
     assert_eq!(check(&states, across), Ok(Some(Offset(10))));
     assert_eq!(check(&states, batch(0, 2, 0, 2, 1)), NEXT);
     let gap = check(&states, batch(0, 2, 0, 3, 1));
@@ -118,30 +118,30 @@ fn sequence_wraps_to_zero() {
 
 #[test]
 fn older_epoch_is_rejected() {
-    let states = after(&[batch(0, 1, 3, 0, 1)]);
+    let states = replayed(&[batch(0, 1, 3, 0, 1)]);
     assert_eq!(check(&states, batch(0, 1, 2, 0, 1)), Err(ErrorCode::InvalidProducerEpoch));
 }
 
 #[test]
 fn newer_epoch_starts_at_sequence_zero() {
-    let states = after(&[batch(0, 1, 3, 0, 1)]);
+    let states = replayed(&[batch(0, 1, 3, 0, 1)]);
     assert_eq!(check(&states, batch(0, 1, 4, 0, 1)), NEXT);
     let refused = check(&states, batch(0, 1, 4, 1, 1));
     assert_eq!(refused, Err(ErrorCode::OutOfOrderSequenceNumber));
-    let states = after(&[batch(0, 1, 3, 0, 1), batch(1, 1, 4, 0, 1)]);
+    let states = replayed(&[batch(0, 1, 3, 0, 1), batch(1, 1, 4, 0, 1)]);
     assert_eq!(check(&states, batch(0, 1, 4, 0, 1)), Ok(Some(Offset(1))));
     assert_eq!(check(&states, batch(0, 1, 4, 1, 1)), NEXT);
 }
 
 #[test]
 fn unknown_producer_may_start_at_any_sequence() {
-    let states = after(&[batch(0, 1, 0, 0, 1)]);
+    let states = replayed(&[batch(0, 1, 0, 0, 1)]);
     assert_eq!(check(&states, batch(0, 2, 5, 4711, 1)), NEXT);
 }
 
 #[test]
 fn idle_producer_expires() {
-    let mut states = after(&[batch(0, 1, 0, 0, 1), batch(1, 2, 0, 0, 1)]);
+    let mut states = replayed(&[batch(0, 1, 0, 0, 1), batch(1, 2, 0, 0, 1)]);
     states.expire(Timestamp(1000 + DAY_MS), DAY_MS, Offset(0));
     assert_eq!(states.len(), 2, "both producers wrote recently");
     states.expire(Timestamp(1000 + DAY_MS), DAY_MS, Offset(2));
@@ -152,7 +152,7 @@ fn idle_producer_expires() {
 
 #[test]
 fn producer_with_open_transaction_does_not_expire() {
-    let mut states = after(&[in_transaction(batch(0, 1, 0, 0, 1))]);
+    let mut states = replayed(&[in_transaction(batch(0, 1, 0, 0, 1))]);
     states.expire(Timestamp(i64::MAX), DAY_MS, Offset(2));
     assert_eq!(states.len(), 1);
     states.replay(&control(1, 1, 0), marker(true)).unwrap();
@@ -162,14 +162,14 @@ fn producer_with_open_transaction_does_not_expire() {
 
 #[test]
 fn non_transactional_batch_in_open_transaction_is_rejected() {
-    let states = after(&[in_transaction(batch(0, 1, 0, 0, 1))]);
+    let states = replayed(&[in_transaction(batch(0, 1, 0, 0, 1))]);
     assert_eq!(check(&states, batch(0, 1, 0, 1, 1)), Err(ErrorCode::InvalidTxnState));
     assert_eq!(check(&states, in_transaction(batch(0, 1, 0, 1, 1))), NEXT);
 }
 
 #[test]
 fn first_open_transaction_bounds_the_last_stable_offset() {
-    let mut states = after(&[
+    let mut states = replayed(&[
         in_transaction(batch(0, 1, 0, 0, 1)),
         in_transaction(batch(1, 2, 0, 0, 1)),
         in_transaction(batch(2, 1, 0, 1, 1)),
@@ -187,13 +187,13 @@ fn first_open_transaction_bounds_the_last_stable_offset() {
     );
     assert_eq!(states.last_stable_offset(&completed), Offset(1));
     // The marker is at offset 3, so it is replicated once the high watermark reaches 4.
-    states.high_watermark_moved(Offset(3));
+    states.on_high_watermark_updated(Offset(3));
     assert_eq!(states.first_unstable_offset(), Some(Offset(0)));
-    states.high_watermark_moved(Offset(4));
+    states.on_high_watermark_updated(Offset(4));
     assert_eq!(states.first_unstable_offset(), Some(Offset(1)));
     let completed = states.replay(&control(4, 2, 0), marker(true)).unwrap();
     assert_eq!(states.last_stable_offset(&completed), Offset(5));
-    states.high_watermark_moved(Offset(5));
+    states.on_high_watermark_updated(Offset(5));
     assert_eq!(states.first_unstable_offset(), None);
 }
 
@@ -214,7 +214,7 @@ fn marker_without_transaction_completes_nothing() {
 
 #[test]
 fn epoch_bump_by_marker_fences_the_older_epoch() {
-    let mut states = after(&[in_transaction(batch(0, 1, 0, 0, 1))]);
+    let mut states = replayed(&[in_transaction(batch(0, 1, 0, 0, 1))]);
     states.replay(&control(1, 1, 1), marker(false)).unwrap();
     let zombie = check(&states, in_transaction(batch(2, 1, 0, 1, 1)));
     assert_eq!(zombie, Err(ErrorCode::InvalidProducerEpoch));
@@ -223,7 +223,7 @@ fn epoch_bump_by_marker_fences_the_older_epoch() {
 
 #[test]
 fn compacted_control_batch_changes_nothing() {
-    let mut states = after(&[in_transaction(batch(0, 1, 0, 0, 1))]);
+    let mut states = replayed(&[in_transaction(batch(0, 1, 0, 0, 1))]);
     let before = states.clone();
     assert_eq!(states.replay(&control(1, 1, 0), None), None);
     assert_eq!(states, before);
@@ -234,9 +234,9 @@ enum Step {
     /// The producer's next batch.
     Next { id: usize, records: i32 },
     /// A retry of a batch in the log, `back` batches from the end.
-    Again { back: usize },
+    Retry { back: usize },
     /// A batch whose sequence is off by `by`.
-    Off { id: usize, by: i32 },
+    SkewedSequence { id: usize, by: i32 },
     /// A batch whose producer epoch is off by `by`.
     Epoch { id: usize, by: i16, base_sequence: i32 },
     /// The open transaction ends.
@@ -255,8 +255,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     let id = || 0..PRODUCERS;
     let step = prop_oneof![
         8 => (id(), 1..4).prop_map(|(id, records)| Step::Next { id, records }),
-        4 => (0_usize..12).prop_map(|back| Step::Again { back }),
-        2 => (id(), -8..8).prop_map(|(id, by)| Step::Off { id, by }),
+        4 => (0_usize..12).prop_map(|back| Step::Retry { back }),
+        2 => (id(), -8..8).prop_map(|(id, by)| Step::SkewedSequence { id, by }),
         1 => (id(), -1_i16..=1, 0..2).prop_map(|(id, by, base_sequence)| {
             Step::Epoch { id, by, base_sequence }
         }),
@@ -283,7 +283,7 @@ impl Model {
         self.log.last().map_or(0, |(header, _)| header.next_offset().0)
     }
 
-    fn of(&self, id: ProducerId) -> impl DoubleEndedIterator<Item = (usize, &BatchHeader)> {
+    fn batches_of(&self, id: ProducerId) -> impl DoubleEndedIterator<Item = (usize, &BatchHeader)> {
         let log = self.log.iter().enumerate();
         log.filter(move |(_, (header, _))| header.producer_id == id)
             .map(|(index, (header, _))| (index, header))
@@ -291,8 +291,8 @@ impl Model {
 
     /// The producer's data batches of its latest epoch, newest first.
     fn known_batches(&self, id: ProducerId) -> Vec<BatchHeader> {
-        let Some((_, last)) = self.of(id).next_back() else { return Vec::new() };
-        self.of(id)
+        let Some((_, last)) = self.batches_of(id).next_back() else { return Vec::new() };
+        self.batches_of(id)
             .rev()
             .take_while(|(_, header)| header.producer_epoch == last.producer_epoch)
             .filter(|(_, header)| !header.attributes.is_control())
@@ -310,15 +310,17 @@ impl Model {
                 first
             }
         };
-        self.of(id).fold(None, |first, (_, header)| open(first, header))
+        self.batches_of(id).fold(None, |first, (_, header)| open(first, header))
     }
 
     /// The result that Kafka's rules give for a batch.
     fn check(&self, header: &BatchHeader) -> Result<Option<Offset>, ErrorCode> {
-        let Some((_, last)) = self.of(header.producer_id).next_back() else { return Ok(None) };
+        let Some((_, last)) = self.batches_of(header.producer_id).next_back() else {
+            return Ok(None);
+        };
         let known = self.known_batches(header.producer_id);
         let same_epoch = header.producer_epoch == last.producer_epoch;
-        let duplicate = known.iter().take(BATCHES_REMEMBERED).find(|batch| {
+        let duplicate = known.iter().take(NUM_BATCHES_TO_RETAIN).find(|batch| {
             batch.base_sequence == header.base_sequence
                 && batch.last_offset_delta == header.last_offset_delta
         });
@@ -350,16 +352,16 @@ impl Model {
 
     /// The producer's next batch, with its sequence shifted by `skew`. Epoch 0 starts just below
     /// the wraparound.
-    fn sent(&self, id: usize, off: i32, records: i32) -> BatchHeader {
+    fn next_batch(&self, id: usize, skew: i32, records: i32) -> BatchHeader {
         let producer_id = i64::try_from(id).unwrap();
         let known = self.known_batches(ProducerId(producer_id));
         let epoch = self
-            .of(ProducerId(producer_id))
+            .batches_of(ProducerId(producer_id))
             .next_back()
             .map_or(0, |(_, last)| last.producer_epoch.0);
         let first = if epoch == 0 { Sequence(i32::MAX - 9) } else { Sequence(0) };
         let next = known.first().map_or(first, |batch| batch.last_sequence().plus(1));
-        let header = batch(self.log_end_offset(), producer_id, epoch, next.plus(off).0, records);
+        let header = batch(self.log_end_offset(), producer_id, epoch, next.plus(skew).0, records);
         // One of the producers is transactional.
         if id == 0 { in_transaction(header) } else { header }
     }
@@ -372,22 +374,22 @@ proptest! {
         let mut states = ProducerStates::new();
         for step in steps {
             let header = match step {
-                Step::Next { id, records } => Some(model.sent(id, 0, records)),
-                Step::Off { id, by } => Some(model.sent(id, by, 1)),
-                Step::Again { back } => {
+                Step::Next { id, records } => Some(model.next_batch(id, 0, records)),
+                Step::SkewedSequence { id, by } => Some(model.next_batch(id, by, 1)),
+                Step::Retry { back } => {
                     let sent = model.log.iter().rev().filter(|(header, _)| {
                         !header.attributes.is_control()
                     });
                     sent.map(|(header, _)| *header).nth(back)
                 }
                 Step::Epoch { id, by, base_sequence } => {
-                    let mut header = model.sent(id, 0, 1);
+                    let mut header = model.next_batch(id, 0, 1);
                     header.producer_epoch.0 = (header.producer_epoch.0 + by).max(0);
                     header.base_sequence = Sequence(base_sequence);
                     Some(header)
                 }
                 Step::EndTransaction { id } => {
-                    let last = model.sent(id, 0, 1);
+                    let last = model.next_batch(id, 0, 1);
                     let header = control(model.log_end_offset(), last.producer_id.0, last.producer_epoch.0);
                     let open = model.open_transaction(last.producer_id);
                     let completed = states.replay(&header, marker(true));
@@ -416,16 +418,16 @@ proptest! {
                 }
             };
             if let Some(mut header) = header {
-                let answer = check(&states, header);
-                prop_assert_eq!(answer, model.check(&header));
-                if answer == NEXT {
+                let result = check(&states, header);
+                prop_assert_eq!(result, model.check(&header));
+                if result == NEXT {
                     header.base_offset = Offset(model.log_end_offset());
                     prop_assert_eq!(states.replay(&header, None), None);
                     model.log.push((header, None));
                 }
             }
 
-            states.high_watermark_moved(Offset(model.log_end_offset()));
+            states.on_high_watermark_updated(Offset(model.log_end_offset()));
             prop_assert_eq!(states.first_unstable_offset(), model.first_open_offset());
 
             // A rebuilt state has the same snapshot entries as one replayed from the whole log,
@@ -435,8 +437,8 @@ proptest! {
             for (header, marker) in &model.log {
                 live.replay(header, *marker);
             }
-            let timeless = |entry| ProducerStateEntry { timestamp: Timestamp(0), ..entry };
-            prop_assert!(states.entries().map(timeless).eq(live.entries().map(timeless)));
+            let without_timestamp = |entry| ProducerStateEntry { timestamp: Timestamp(0), ..entry };
+            prop_assert!(states.entries().map(without_timestamp).eq(live.entries().map(without_timestamp)));
         }
     }
 

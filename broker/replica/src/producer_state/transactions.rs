@@ -41,7 +41,7 @@ impl Transactions {
         self.unreplicated.insert(completed.first_offset, completed.last_offset);
     }
 
-    pub(super) fn high_watermark_moved(&mut self, high_watermark: Offset) {
+    pub(super) fn on_high_watermark_updated(&mut self, high_watermark: Offset) {
         self.unreplicated.retain(|_, last_offset| *last_offset >= high_watermark);
     }
 

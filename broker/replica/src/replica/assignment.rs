@@ -78,23 +78,24 @@ impl Replica {
     /// Applies partition state from the controller. Late and duplicate assignments are ignored, by
     /// partition epoch. `now` is monotonic time, with the same origin in all calls.
     pub fn assign(&mut self, assignment: &Assignment, now: Duration) -> Assigned {
-        let known = self.partition_epoch.is_some_and(|epoch| assignment.partition_epoch <= epoch);
-        if known || self.role == Role::Offline {
+        let is_stale =
+            self.partition_epoch.is_some_and(|epoch| assignment.partition_epoch <= epoch);
+        if is_stale || self.role == Role::Offline {
             return Assigned { transition: Transition::None, advance: None };
         }
-        let before = self.visible();
+        let before = self.visible_offsets();
         let leader_epoch = assignment.leader_epoch;
-        let elected = leader_epoch != self.leader_epoch;
+        let is_new_leader_epoch = leader_epoch != self.leader_epoch;
         assert!(leader_epoch >= self.leader_epoch, "the leader epoch must not decrease");
         self.partition_epoch = Some(assignment.partition_epoch);
         self.leader_epoch = leader_epoch;
 
         let transition = if assignment.leader == self.local {
-            self.lead(assignment, elected, now)
+            self.make_leader(assignment, is_new_leader_epoch, now)
         } else {
             let leader = (assignment.leader >= BrokerId(0)).then_some(assignment.leader);
             let role = Role::Follower { leader };
-            let unchanged = !elected && self.role == role;
+            let unchanged = !is_new_leader_epoch && self.role == role;
             self.role = role;
             if unchanged {
                 Transition::None
@@ -102,14 +103,19 @@ impl Replica {
                 Transition::Following { leader, leader_epoch }
             }
         };
-        Assigned { transition, advance: self.advance(before) }
+        Assigned { transition, advance: self.maybe_increment_high_watermark(before) }
     }
 
-    fn lead(&mut self, assignment: &Assignment, elected: bool, now: Duration) -> Transition {
+    fn make_leader(
+        &mut self,
+        assignment: &Assignment,
+        is_new_leader_epoch: bool,
+        now: Duration,
+    ) -> Transition {
         let start_offset = self.log.log_end_offset;
         match &mut self.role {
-            Role::Leader(leader) if !elected => {
-                leader.reassign(assignment);
+            Role::Leader(leader) if !is_new_leader_epoch => {
+                leader.update_assignment(assignment);
                 Transition::ReplicasChanged
             }
             // Follower progress from an earlier leader epoch is not valid in this one (KIP-320).
@@ -121,7 +127,7 @@ impl Replica {
     }
 
     /// Takes the replica offline after a disk failure or an inconsistency, until it is reopened.
-    pub fn failed(&mut self) {
+    pub fn mark_offline(&mut self) {
         self.role = Role::Offline;
     }
 }

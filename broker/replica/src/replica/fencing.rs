@@ -21,11 +21,11 @@ impl Replica {
     /// Whether the response to a fetch from `position` may still be applied. A leader election or a
     /// truncation since the request makes it stale (KAFKA-13266).
     #[must_use]
-    pub fn may_take(&self, asked: &FetchPosition) -> bool {
+    pub fn can_apply_fetch_response(&self, position: &FetchPosition) -> bool {
         let Role::Follower { leader } = self.role else { return false };
-        let is_same = leader == Some(asked.leader)
-            && self.leader_epoch == asked.leader_epoch
-            && self.truncations == asked.truncations;
-        (is_same || bug!(AppendStaleFetchResponse)) && self.log.log_end_offset == asked.offset
+        let is_same = leader == Some(position.leader)
+            && self.leader_epoch == position.leader_epoch
+            && self.truncations == position.truncations;
+        (is_same || bug!(AppendStaleFetchResponse)) && self.log.log_end_offset == position.offset
     }
 }

@@ -5,30 +5,32 @@ use super::*;
 impl Replica {
     /// On a leader, advances the high watermark as far as the ISR allows. Called after any of its
     /// inputs changed. Returns the visible offsets if they differ from `before`.
-    pub(super) fn advance(&mut self, before: Advance) -> Option<Advance> {
+    pub(super) fn maybe_increment_high_watermark(&mut self, before: Advance) -> Option<Advance> {
         if let Role::Leader(leader) = &self.role {
             let min_insync_replicas = self.config.min_insync_replicas;
-            if let Some(end) = leader.replicated_end(self.acknowledged_end(), min_insync_replicas) {
+            if let Some(end) =
+                leader.high_watermark_candidate(self.acknowledged_end(), min_insync_replicas)
+            {
                 self.raise_high_watermark(end);
             }
         }
-        self.check();
-        let after = self.visible();
+        self.assert_invariants();
+        let after = self.visible_offsets();
         (after != before).then_some(after)
     }
 
     /// Applies the leader's high watermark from a fetch response, after its records were appended.
     /// Has no effect unless this replica is a follower.
-    pub fn leader_high_watermark(&mut self, high_watermark: Offset) -> Option<Advance> {
+    pub fn update_high_watermark_from_leader(&mut self, high_watermark: Offset) -> Option<Advance> {
         if !matches!(self.role, Role::Follower { .. }) {
             return None;
         }
-        let before = self.visible();
+        let before = self.visible_offsets();
         self.raise_high_watermark(high_watermark.min(self.log.log_end_offset));
-        self.advance(before)
+        self.maybe_increment_high_watermark(before)
     }
 
-    pub(super) fn visible(&self) -> Advance {
+    pub(super) fn visible_offsets(&self) -> Advance {
         Advance {
             high_watermark: self.high_watermark,
             last_stable_offset: self.last_stable_offset(),
@@ -39,7 +41,7 @@ impl Replica {
     fn raise_high_watermark(&mut self, high_watermark: Offset) {
         if high_watermark > self.high_watermark {
             self.high_watermark = high_watermark;
-            self.producers.high_watermark_moved(high_watermark);
+            self.producers.on_high_watermark_updated(high_watermark);
         }
     }
 }

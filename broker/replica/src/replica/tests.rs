@@ -10,7 +10,7 @@ use super::*;
 
 const LOCAL: BrokerId = BrokerId(1);
 const NOW: Duration = Duration::ZERO;
-const OTHERS: [BrokerId; 2] = [BrokerId(2), BrokerId(3)];
+const FOLLOWERS: [BrokerId; 2] = [BrokerId(2), BrokerId(3)];
 
 fn header(records: i32, options: BatchOptions) -> BatchHeader {
     let mut builder = BatchBuilder::new();
@@ -45,7 +45,7 @@ fn assignment(epoch: i32, leader: BrokerId, isr: &[i32]) -> Assignment {
         partition_epoch: PartitionEpoch(epoch),
         leader_epoch: LeaderEpoch(epoch),
         leader,
-        replicas: vec![LOCAL, OTHERS[0], OTHERS[1]],
+        replicas: vec![LOCAL, FOLLOWERS[0], FOLLOWERS[1]],
         isr: isr.iter().copied().map(BrokerId).collect(),
         is_recovering: false,
     }
@@ -96,10 +96,10 @@ fn high_watermark_waits_for_every_isr_member() {
     let mut replica = leader(1, &[1, 2, 3]);
     let wait = produce(&mut replica, plain(3), Acks::All).unwrap();
     assert_eq!(replica.completion(&wait), None);
-    assert_eq!(fetch(&mut replica, OTHERS[0], 3), None);
-    assert_eq!(fetch(&mut replica, OTHERS[1], 2), Some(Offset(2)));
+    assert_eq!(fetch(&mut replica, FOLLOWERS[0], 3), None);
+    assert_eq!(fetch(&mut replica, FOLLOWERS[1], 2), Some(Offset(2)));
     assert_eq!(replica.completion(&wait), None);
-    assert_eq!(fetch(&mut replica, OTHERS[1], 3), Some(Offset(3)));
+    assert_eq!(fetch(&mut replica, FOLLOWERS[1], 3), Some(Offset(3)));
     assert_eq!(replica.completion(&wait), Some(Ok(())));
 }
 
@@ -117,7 +117,7 @@ fn acks_one_does_not_wait_for_followers() {
 fn flush_messages_one_acknowledges_only_synced_records() {
     let mut replica = leader(1, &[1]);
     let config = ReplicaConfig { min_insync_replicas: 1, acknowledge_synced: true };
-    assert_eq!(replica.configured(config), None);
+    assert_eq!(replica.update_config(config), None);
     let one = produce(&mut replica, plain(2), Acks::Leader).unwrap();
     let all = produce(&mut replica, plain(2), Acks::All).unwrap();
     assert_eq!(replica.completion(&one), None);
@@ -152,7 +152,7 @@ fn min_isr_is_capped_at_the_replication_factor() {
 fn min_isr_is_rechecked_when_a_produce_completes() {
     let mut replica = leader(2, &[1, 2]);
     let wait = produce(&mut replica, plain(1), Acks::All).unwrap();
-    assert!(fetch(&mut replica, OTHERS[0], 1).is_some());
+    assert!(fetch(&mut replica, FOLLOWERS[0], 1).is_some());
     let shrunk = Assignment { leader_epoch: LeaderEpoch(1), ..assignment(2, LOCAL, &[1]) };
     assert_eq!(replica.assign(&shrunk, NOW).transition, Transition::ReplicasChanged);
     assert_eq!(replica.completion(&wait), Some(Err(ErrorCode::NotEnoughReplicasAfterAppend)));
@@ -165,18 +165,18 @@ fn isr_shrink_takes_effect_only_once_committed() {
     assert_eq!(replica.isr_proposed([LOCAL].into()), Ok(None));
     assert_eq!(replica.synced(Offset(1)), None);
     assert_eq!(replica.completion(&wait), None);
-    let decided = Assignment { leader_epoch: LeaderEpoch(1), ..assignment(2, LOCAL, &[1]) };
-    assert_eq!(replica.assign(&decided, NOW).advance.unwrap().high_watermark, Offset(1));
+    let committed = Assignment { leader_epoch: LeaderEpoch(1), ..assignment(2, LOCAL, &[1]) };
+    assert_eq!(replica.assign(&committed, NOW).advance.unwrap().high_watermark, Offset(1));
 }
 
 #[test]
 fn pending_isr_expansion_holds_back_the_high_watermark() {
     let mut replica = leader(1, &[1]);
-    assert_eq!(fetch(&mut replica, OTHERS[0], 0), None);
-    assert_eq!(replica.isr_proposed([LOCAL, OTHERS[0]].into()), Ok(None));
+    assert_eq!(fetch(&mut replica, FOLLOWERS[0], 0), None);
+    assert_eq!(replica.isr_proposed([LOCAL, FOLLOWERS[0]].into()), Ok(None));
     let wait = produce(&mut replica, plain(1), Acks::All).unwrap();
     assert_eq!(replica.completion(&wait), None);
-    let refused = replica.isr_refused(LeaderEpoch(1), PartitionEpoch(1));
+    let refused = replica.isr_rejected(LeaderEpoch(1), PartitionEpoch(1));
     assert_eq!(refused.unwrap().high_watermark, Offset(1));
 }
 
@@ -184,7 +184,7 @@ fn pending_isr_expansion_holds_back_the_high_watermark() {
 fn produce_is_not_acknowledged_in_a_later_leader_epoch() {
     let mut replica = leader(1, &[1, 2]);
     let wait = produce(&mut replica, plain(2), Acks::All).unwrap();
-    let _ = replica.assign(&assignment(2, OTHERS[0], &[1, 2]), NOW);
+    let _ = replica.assign(&assignment(2, FOLLOWERS[0], &[1, 2]), NOW);
     assert_eq!(replica.completion(&wait), Some(Err(ErrorCode::NotLeaderOrFollower)));
     replica.truncated(LogOffsets::default(), ProducerStates::new());
     let _ = replica.assign(&assignment(3, LOCAL, &[1]), NOW);
@@ -197,18 +197,18 @@ fn produce_is_not_acknowledged_in_a_later_leader_epoch() {
 fn new_leader_epoch_resets_follower_progress() {
     let mut replica = leader(1, &[1, 2]);
     produce(&mut replica, plain(1), Acks::All).unwrap();
-    assert!(fetch(&mut replica, OTHERS[0], 1).is_some());
+    assert!(fetch(&mut replica, FOLLOWERS[0], 1).is_some());
     let _ = replica.assign(&assignment(2, LOCAL, &[1, 2]), NOW);
     let leader = replica.leader().unwrap();
-    assert_eq!(leader.follower_end_offset(OTHERS[0]), None);
+    assert_eq!(leader.follower_end_offset(FOLLOWERS[0]), None);
 }
 
 #[test]
 fn fetch_with_stale_broker_epoch_is_rejected() {
     let mut replica = leader(1, &[1, 2]);
     produce(&mut replica, plain(4), Acks::All).unwrap();
-    let _ = replica.follower_fetched(OTHERS[0], BrokerEpoch(5), Offset(0), NOW).unwrap();
-    let stale = replica.follower_fetched(OTHERS[0], BrokerEpoch(4), Offset(4), NOW);
+    let _ = replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(5), Offset(0), NOW).unwrap();
+    let stale = replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(4), Offset(4), NOW);
     assert_eq!(stale, Err(ErrorCode::NotLeaderOrFollower));
     assert_eq!(replica.high_watermark(), Offset(0));
 }
@@ -216,9 +216,9 @@ fn fetch_with_stale_broker_epoch_is_rejected() {
 #[test]
 fn fetch_from_unknown_replica_or_beyond_the_log_end_is_rejected() {
     let mut replica = leader(1, &[1, 2]);
-    let stranger = replica.follower_fetched(BrokerId(9), BrokerEpoch(1), Offset(0), NOW);
-    assert_eq!(stranger, Err(ErrorCode::UnknownLeaderEpoch));
-    let beyond = replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(1), NOW);
+    let unassigned = replica.follower_fetched(BrokerId(9), BrokerEpoch(1), Offset(0), NOW);
+    assert_eq!(unassigned, Err(ErrorCode::UnknownLeaderEpoch));
+    let beyond = replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(1), NOW);
     assert_eq!(beyond, Err(ErrorCode::OffsetOutOfRange));
 }
 
@@ -237,10 +237,10 @@ fn only_the_leader_accepts_appends() {
     let mut replica = replica(ReplicaConfig::default());
     let refused = replica.append(&plain(1), Acks::Leader);
     assert_eq!(refused, Err(ErrorCode::NotLeaderOrFollower));
-    let _ = replica.assign(&assignment(1, OTHERS[0], &[1, 2]), NOW);
+    let _ = replica.assign(&assignment(1, FOLLOWERS[0], &[1, 2]), NOW);
     let refused = replica.append(&plain(1), Acks::Leader);
     assert_eq!(refused, Err(ErrorCode::NotLeaderOrFollower));
-    replica.failed();
+    replica.mark_offline();
     assert_eq!(replica.append(&plain(1), Acks::Leader), Err(ErrorCode::KafkaStorageError));
     let late = replica.assign(&assignment(2, LOCAL, &[1]), NOW);
     assert_eq!(late.transition, Transition::None);
@@ -249,10 +249,10 @@ fn only_the_leader_accepts_appends() {
 #[test]
 fn stale_assignment_is_ignored() {
     let mut replica = leader(1, &[1]);
-    let _ = replica.assign(&assignment(3, OTHERS[0], &[2]), NOW);
+    let _ = replica.assign(&assignment(3, FOLLOWERS[0], &[2]), NOW);
     let old = replica.assign(&assignment(2, LOCAL, &[1]), NOW);
     assert_eq!(old.transition, Transition::None);
-    assert_eq!(replica.role(), &Role::Follower { leader: Some(OTHERS[0]) });
+    assert_eq!(replica.role(), &Role::Follower { leader: Some(FOLLOWERS[0]) });
     let leaderless = replica.assign(&assignment(4, BrokerId(-1), &[2]), NOW);
     let leader_epoch = LeaderEpoch(4);
     assert_eq!(leaderless.transition, Transition::Following { leader: None, leader_epoch });
@@ -278,7 +278,7 @@ fn read_bounds_follow_the_isolation_level() {
     produce(&mut replica, transactional(0), Acks::All).unwrap();
     produce(&mut replica, plain(2), Acks::All).unwrap();
     let advance =
-        replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(3), NOW).unwrap().unwrap();
+        replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(3), NOW).unwrap().unwrap();
     assert_eq!(advance, Advance { high_watermark: Offset(3), last_stable_offset: Offset(1) });
     for (up_to, end) in
         [(ReadUpTo::LogEnd, 4), (ReadUpTo::HighWatermark, 3), (ReadUpTo::LastStableOffset, 1)]
@@ -302,21 +302,24 @@ fn transaction_is_stable_once_its_marker_is_replicated() {
     control.partition_leader_epoch = LeaderEpoch(1);
     let completed = replica.appended(&control, Some(marker)).completed.unwrap();
     assert_eq!((completed.first_offset, completed.last_offset), (Offset(0), Offset(1)));
-    let _ = replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(1), NOW);
+    let _ = replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(1), NOW);
     assert_eq!(replica.high_watermark(), Offset(1));
     assert_eq!(replica.last_stable_offset(), Offset(0));
-    let _ = replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(2), NOW);
+    let _ = replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(2), NOW);
     assert_eq!(replica.last_stable_offset(), Offset(2));
 }
 
 #[test]
 fn follower_adopts_the_leaders_high_watermark() {
     let mut replica = replica(ReplicaConfig::default());
-    let _ = replica.assign(&assignment(1, OTHERS[0], &[1, 2]), NOW);
+    let _ = replica.assign(&assignment(1, FOLLOWERS[0], &[1, 2]), NOW);
     let header = BatchHeader { base_offset: Offset(3), ..plain(2) };
     assert_eq!(replica.appended(&header, None).advance, None);
-    assert_eq!(replica.leader_high_watermark(Offset(9)).unwrap().high_watermark, Offset(5));
-    assert_eq!(replica.leader_high_watermark(Offset(4)), None);
+    assert_eq!(
+        replica.update_high_watermark_from_leader(Offset(9)).unwrap().high_watermark,
+        Offset(5)
+    );
+    assert_eq!(replica.update_high_watermark_from_leader(Offset(4)), None);
     assert_eq!(replica.high_watermark(), Offset(5));
 }
 
@@ -327,7 +330,7 @@ fn checkpointed_high_watermark_is_clamped_to_the_log() {
         log_end_offset: Offset(20),
         synced_end: Offset(20),
     };
-    for (checkpoint, fitted) in [(0, 10), (15, 15), (30, 20)] {
+    for (checkpoint, clamped) in [(0, 10), (15, 15), (30, 20)] {
         let replica = Replica::open(
             LOCAL,
             ReplicaConfig::default(),
@@ -335,7 +338,7 @@ fn checkpointed_high_watermark_is_clamped_to_the_log() {
             Offset(checkpoint),
             ProducerStates::new(),
         );
-        assert_eq!(replica.high_watermark(), Offset(fitted));
+        assert_eq!(replica.high_watermark(), Offset(clamped));
     }
 }
 
@@ -351,7 +354,7 @@ fn active(epochs: &[(i32, i64)]) -> Arc<ActiveBrokers> {
 }
 
 /// The ISR that the leader would propose, if it differs from the current one.
-fn wanted(replica: &Replica, ms: u64) -> Option<Vec<i32>> {
+fn proposed_isr(replica: &Replica, ms: u64) -> Option<Vec<i32>> {
     let change = replica.isr_change(at(ms), LAG)?;
     Some(change.isr.keys().map(|broker| broker.0).collect())
 }
@@ -360,35 +363,35 @@ fn wanted(replica: &Replica, ms: u64) -> Option<Vec<i32>> {
 fn fetches_from_the_whole_isr_confirm_leadership() {
     let mut replica = leader(2, &[1, 2, 3]);
     let second = Duration::from_secs(1);
-    let is_followed = |replica: &Replica, then, min_insync_replicas| {
-        replica.leader().unwrap().was_followed_since(then, min_insync_replicas)
+    let is_confirmed = |replica: &Replica, then, min_insync_replicas| {
+        replica.leader().unwrap().is_confirmed_since(then, min_insync_replicas)
     };
     let fetch_twice = |replica: &mut Replica, broker| {
         fetch(replica, broker, 0);
         fetch(replica, broker, 0);
     };
-    fetch_twice(&mut replica, OTHERS[0]);
-    assert!(!is_followed(&replica, NOW, 2), "the other follower may have been elected");
-    fetch(&mut replica, OTHERS[1], 0);
-    assert!(!is_followed(&replica, NOW, 2), "a single fetch may have been queued for long");
-    fetch(&mut replica, OTHERS[1], 0);
-    assert!(is_followed(&replica, NOW, 2));
-    assert!(!is_followed(&replica, second, 2), "no follower has fetched since");
+    fetch_twice(&mut replica, FOLLOWERS[0]);
+    assert!(!is_confirmed(&replica, NOW, 2), "the other follower may have been elected");
+    fetch(&mut replica, FOLLOWERS[1], 0);
+    assert!(!is_confirmed(&replica, NOW, 2), "a single fetch may have been queued for long");
+    fetch(&mut replica, FOLLOWERS[1], 0);
+    assert!(is_confirmed(&replica, NOW, 2));
+    assert!(!is_confirmed(&replica, second, 2), "no follower has fetched since");
     let mut alone = leader(2, &[1]);
-    fetch_twice(&mut alone, OTHERS[0]);
-    assert!(!is_followed(&alone, NOW, 2), "an eligible leader replica may have been elected");
-    assert!(is_followed(&alone, NOW, 1));
+    fetch_twice(&mut alone, FOLLOWERS[0]);
+    assert!(!is_confirmed(&alone, NOW, 2), "an eligible leader replica may have been elected");
+    assert!(is_confirmed(&alone, NOW, 1));
 }
 
 #[test]
 fn isr_shrinks_when_a_follower_lags() {
     let mut replica = leader(1, &[1, 2, 3]);
     produce(&mut replica, plain(5), Acks::All).unwrap();
-    replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(5), at(90)).unwrap();
-    assert_eq!(wanted(&replica, 100), None, "broker 3's lag counts from the election");
-    assert_eq!(wanted(&replica, 101), Some(vec![1, 2]));
-    let _ = replica.isr_proposed([LOCAL, OTHERS[0]].into()).unwrap();
-    assert_eq!(wanted(&replica, 101), None, "a proposal is already pending");
+    replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(5), at(90)).unwrap();
+    assert_eq!(proposed_isr(&replica, 100), None, "broker 3's lag counts from the election");
+    assert_eq!(proposed_isr(&replica, 101), Some(vec![1, 2]));
+    let _ = replica.isr_proposed([LOCAL, FOLLOWERS[0]].into()).unwrap();
+    assert_eq!(proposed_isr(&replica, 101), None, "a proposal is already pending");
 }
 
 fn stall(replica: &mut Replica, broker: BrokerId, offset: i64) -> Option<Advance> {
@@ -398,13 +401,13 @@ fn stall(replica: &mut Replica, broker: BrokerId, offset: i64) -> Option<Advance
 #[test]
 fn stalled_follower_leaves_the_isr_as_soon_as_it_lacks_a_record() {
     let mut replica = leader(2, &[1, 2, 3]);
-    fetch(&mut replica, OTHERS[1], 0);
-    assert_eq!(stall(&mut replica, OTHERS[1], 0), None);
-    assert_eq!(wanted(&replica, 0), None, "the follower is at the log end");
+    fetch(&mut replica, FOLLOWERS[1], 0);
+    assert_eq!(stall(&mut replica, FOLLOWERS[1], 0), None);
+    assert_eq!(proposed_isr(&replica, 0), None, "the follower is at the log end");
     let wait = produce(&mut replica, plain(5), Acks::All).unwrap();
-    fetch(&mut replica, OTHERS[0], 5);
-    assert_eq!(wanted(&replica, 0), Some(vec![1, 2]));
-    let _ = replica.isr_proposed([LOCAL, OTHERS[0]].into()).unwrap();
+    fetch(&mut replica, FOLLOWERS[0], 5);
+    assert_eq!(proposed_isr(&replica, 0), Some(vec![1, 2]));
+    let _ = replica.isr_proposed([LOCAL, FOLLOWERS[0]].into()).unwrap();
     assert_eq!(replica.completion(&wait), None, "the controller has not committed the shrink");
 }
 
@@ -413,23 +416,23 @@ fn stalled_follower_leaves_the_isr_as_soon_as_it_lacks_a_record() {
 #[test]
 fn stalled_follower_rejoins_the_isr_only_after_progress() {
     let mut replica = leader(2, &[1]);
-    let _ = replica.brokers_changed(active(&[(1, 1), (2, 1), (3, 1)]));
+    let _ = replica.update_active_brokers(active(&[(1, 1), (2, 1), (3, 1)]));
     produce(&mut replica, plain(5), Acks::Leader).unwrap();
-    assert_eq!(stall(&mut replica, OTHERS[0], 0), None);
-    fetch(&mut replica, OTHERS[0], 0);
-    assert_eq!(wanted(&replica, 0), None);
-    fetch(&mut replica, OTHERS[0], 5);
-    assert_eq!(wanted(&replica, 0), Some(vec![1, 2]));
+    assert_eq!(stall(&mut replica, FOLLOWERS[0], 0), None);
+    fetch(&mut replica, FOLLOWERS[0], 0);
+    assert_eq!(proposed_isr(&replica, 0), None);
+    fetch(&mut replica, FOLLOWERS[0], 5);
+    assert_eq!(proposed_isr(&replica, 0), Some(vec![1, 2]));
 }
 
 #[test]
 fn stall_from_an_older_leader_epoch_or_broker_epoch_is_ignored() {
     let mut replica = leader(1, &[1, 2]);
-    fetch(&mut replica, OTHERS[0], 0);
+    fetch(&mut replica, FOLLOWERS[0], 0);
     produce(&mut replica, plain(5), Acks::All).unwrap();
-    let _ = replica.follower_stalled(OTHERS[0], BrokerEpoch(1), LeaderEpoch(0), Offset(0));
-    let _ = replica.follower_stalled(OTHERS[0], BrokerEpoch(0), LeaderEpoch(1), Offset(0));
-    assert_eq!(wanted(&replica, 0), None);
+    let _ = replica.follower_stalled(FOLLOWERS[0], BrokerEpoch(1), LeaderEpoch(0), Offset(0));
+    let _ = replica.follower_stalled(FOLLOWERS[0], BrokerEpoch(0), LeaderEpoch(1), Offset(0));
+    assert_eq!(proposed_isr(&replica, 0), None);
 }
 
 #[test]
@@ -437,110 +440,110 @@ fn isr_expansion_requires_the_high_watermark_and_the_epoch_start_offset() {
     let log = LogOffsets { log_end_offset: Offset(10), ..LogOffsets::default() };
     let config = ReplicaConfig::default();
     let mut replica = Replica::open(LOCAL, config, log, Offset(4), ProducerStates::new());
-    let _ = replica.brokers_changed(active(&[(1, 1), (2, 7), (3, 1)]));
+    let _ = replica.update_active_brokers(active(&[(1, 1), (2, 7), (3, 1)]));
     let _ = replica.assign(&assignment(1, LOCAL, &[1, 3]), NOW);
     for (offset, may_join) in [(3, false), (4, false), (9, false), (10, true)] {
-        replica.follower_fetched(OTHERS[0], BrokerEpoch(7), Offset(offset), NOW).unwrap();
-        assert_eq!(replica.may_join_isr(OTHERS[0]), may_join, "{offset}");
+        replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(7), Offset(offset), NOW).unwrap();
+        assert_eq!(replica.needs_expand_isr(FOLLOWERS[0]), may_join, "{offset}");
     }
     let change = replica.isr_change(NOW, LAG).unwrap();
-    assert_eq!(change.isr[&OTHERS[0]], BrokerEpoch(7));
-    assert_eq!(change.isr[&OTHERS[1]], BrokerEpoch(-1), "no fetch in this leader epoch");
+    assert_eq!(change.isr[&FOLLOWERS[0]], BrokerEpoch(7));
+    assert_eq!(change.isr[&FOLLOWERS[1]], BrokerEpoch(-1), "no fetch in this leader epoch");
 }
 
 #[test]
 fn fenced_or_reregistered_broker_cannot_join_the_isr() {
     let mut replica = leader(1, &[1, 3]);
-    replica.follower_fetched(OTHERS[0], BrokerEpoch(7), Offset(0), NOW).unwrap();
+    replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(7), Offset(0), NOW).unwrap();
     for (epochs, may_join) in [(&[(2, 8)][..], false), (&[(3, 7)], false), (&[(2, 7)], true)] {
-        let _ = replica.brokers_changed(active(epochs));
-        assert_eq!(replica.may_anyone_join_isr(), may_join, "{epochs:?}");
+        let _ = replica.update_active_brokers(active(epochs));
+        assert_eq!(replica.any_follower_needs_expand_isr(), may_join, "{epochs:?}");
     }
 }
 
 #[test]
 fn high_watermark_waits_for_an_isr_candidate_until_it_lags_or_is_fenced() {
     let mut replica = leader(1, &[1]);
-    let _ = replica.brokers_changed(active(&[(1, 1), (2, 1)]));
-    replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(0), at(10)).unwrap();
+    let _ = replica.update_active_brokers(active(&[(1, 1), (2, 1)]));
+    replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(0), at(10)).unwrap();
     produce(&mut replica, plain(3), Acks::All).unwrap();
     assert_eq!(replica.high_watermark(), Offset(0));
-    assert_eq!(replica.time_passed(at(110), LAG), None);
-    assert_eq!(replica.time_passed(at(111), LAG).unwrap().high_watermark, Offset(3));
-    assert_eq!(wanted(&replica, 111), None, "the follower is now below the high watermark");
+    assert_eq!(replica.expire_isr_candidates(at(110), LAG), None);
+    assert_eq!(replica.expire_isr_candidates(at(111), LAG).unwrap().high_watermark, Offset(3));
+    assert_eq!(proposed_isr(&replica, 111), None, "the follower is now below the high watermark");
 
-    replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(3), at(120)).unwrap();
+    replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(3), at(120)).unwrap();
     produce(&mut replica, plain(1), Acks::All).unwrap();
     assert_eq!(replica.high_watermark(), Offset(3));
-    let fenced = replica.brokers_changed(active(&[(1, 1)]));
+    let fenced = replica.update_active_brokers(active(&[(1, 1)]));
     assert_eq!(fenced.unwrap().high_watermark, Offset(4));
 }
 
 #[test]
 fn removed_follower_must_fetch_before_rejoining_the_isr() {
     let mut replica = leader(2, &[1, 2]);
-    let _ = replica.brokers_changed(active(&[(1, 1), (2, 1)]));
-    replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(0), at(10)).unwrap();
+    let _ = replica.update_active_brokers(active(&[(1, 1), (2, 1)]));
+    replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(0), at(10)).unwrap();
     produce(&mut replica, plain(5), Acks::All).unwrap();
-    assert_eq!(wanted(&replica, 200), Some(vec![1]));
+    assert_eq!(proposed_isr(&replica, 200), Some(vec![1]));
     let dropped = Assignment { partition_epoch: PartitionEpoch(2), ..assignment(1, LOCAL, &[1]) };
     let _ = replica.assign(&dropped, at(200));
     // Below the minimum ISR nothing was committed, so the follower is at the high watermark. It may
     // be dead, though.
     assert_eq!(replica.high_watermark(), Offset(0));
-    assert!(!replica.may_anyone_join_isr());
-    assert_eq!(wanted(&replica, 201), None);
-    replica.follower_fetched(OTHERS[0], BrokerEpoch(1), Offset(0), at(210)).unwrap();
-    assert!(replica.may_join_isr(OTHERS[0]));
-    assert_eq!(wanted(&replica, 210), Some(vec![1, 2]));
+    assert!(!replica.any_follower_needs_expand_isr());
+    assert_eq!(proposed_isr(&replica, 201), None);
+    replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(0), at(210)).unwrap();
+    assert!(replica.needs_expand_isr(FOLLOWERS[0]));
+    assert_eq!(proposed_isr(&replica, 210), Some(vec![1, 2]));
 }
 
 #[test]
 fn rejected_follower_does_not_block_other_isr_expansions() {
     let mut replica = leader(1, &[1]);
-    let _ = replica.brokers_changed(active(&[(1, 1), (2, 1), (3, 1)]));
-    for follower in OTHERS {
+    let _ = replica.update_active_brokers(active(&[(1, 1), (2, 1), (3, 1)]));
+    for follower in FOLLOWERS {
         fetch(&mut replica, follower, 0);
     }
-    assert_eq!(wanted(&replica, 0), Some(vec![1, 2, 3]));
-    let _ = replica.isr_proposed([LOCAL, OTHERS[0], OTHERS[1]].into()).unwrap();
-    let _ = replica.isr_refused(LeaderEpoch(1), PartitionEpoch(1));
-    assert_eq!(wanted(&replica, 0), None, "the same proposal would be rejected again");
-    fetch(&mut replica, OTHERS[1], 0);
-    assert_eq!(wanted(&replica, 0), Some(vec![1, 3]));
+    assert_eq!(proposed_isr(&replica, 0), Some(vec![1, 2, 3]));
+    let _ = replica.isr_proposed([LOCAL, FOLLOWERS[0], FOLLOWERS[1]].into()).unwrap();
+    let _ = replica.isr_rejected(LeaderEpoch(1), PartitionEpoch(1));
+    assert_eq!(proposed_isr(&replica, 0), None, "the same proposal would be rejected again");
+    fetch(&mut replica, FOLLOWERS[1], 0);
+    assert_eq!(proposed_isr(&replica, 0), Some(vec![1, 3]));
     produce(&mut replica, plain(1), Acks::All).unwrap();
-    assert_eq!(fetch(&mut replica, OTHERS[1], 1), Some(Offset(1)));
+    assert_eq!(fetch(&mut replica, FOLLOWERS[1], 1), Some(Offset(1)));
 }
 
 #[test]
 fn rejection_applies_only_to_the_matching_epochs() {
     let mut replica = leader(1, &[1]);
-    let _ = replica.isr_proposed([LOCAL, OTHERS[0]].into()).unwrap();
+    let _ = replica.isr_proposed([LOCAL, FOLLOWERS[0]].into()).unwrap();
     produce(&mut replica, plain(1), Acks::All).unwrap();
-    assert_eq!(replica.isr_refused(LeaderEpoch(1), PartitionEpoch(0)), None);
-    assert_eq!(replica.isr_refused(LeaderEpoch(0), PartitionEpoch(1)), None);
-    assert!(replica.isr_refused(LeaderEpoch(1), PartitionEpoch(1)).is_some());
+    assert_eq!(replica.isr_rejected(LeaderEpoch(1), PartitionEpoch(0)), None);
+    assert_eq!(replica.isr_rejected(LeaderEpoch(0), PartitionEpoch(1)), None);
+    assert!(replica.isr_rejected(LeaderEpoch(1), PartitionEpoch(1)).is_some());
 }
 
 #[test]
 fn stale_fetch_response_is_discarded() {
     let mut replica = replica(ReplicaConfig::default());
     assert_eq!(replica.fetch_position(), None, "the partition has no leader");
-    let _ = replica.assign(&assignment(1, OTHERS[0], &[1, 2]), NOW);
-    let asked = replica.fetch_position().unwrap();
-    assert_eq!((asked.leader, asked.offset), (OTHERS[0], Offset(0)));
-    assert!(replica.may_take(&asked));
+    let _ = replica.assign(&assignment(1, FOLLOWERS[0], &[1, 2]), NOW);
+    let position = replica.fetch_position().unwrap();
+    assert_eq!((position.leader, position.offset), (FOLLOWERS[0], Offset(0)));
+    assert!(replica.can_apply_fetch_response(&position));
 
     let _ = replica.appended(&plain(2), None);
-    assert!(!replica.may_take(&asked), "the log end offset changed");
+    assert!(!replica.can_apply_fetch_response(&position), "the log end offset changed");
     replica.truncated(LogOffsets::default(), ProducerStates::new());
-    assert!(!replica.may_take(&asked), "the log was truncated");
-    let asked = replica.fetch_position().unwrap();
-    let _ = replica.assign(&assignment(2, OTHERS[0], &[1, 2]), NOW);
-    assert!(!replica.may_take(&asked), "the leader epoch changed");
-    let asked = replica.fetch_position().unwrap();
+    assert!(!replica.can_apply_fetch_response(&position), "the log was truncated");
+    let position = replica.fetch_position().unwrap();
+    let _ = replica.assign(&assignment(2, FOLLOWERS[0], &[1, 2]), NOW);
+    assert!(!replica.can_apply_fetch_response(&position), "the leader epoch changed");
+    let position = replica.fetch_position().unwrap();
     let _ = replica.assign(&assignment(3, LOCAL, &[1, 2]), NOW);
-    assert!(!replica.may_take(&asked), "the replica became leader");
+    assert!(!replica.can_apply_fetch_response(&position), "the replica became leader");
     assert_eq!(replica.fetch_position(), None);
 }
 
@@ -548,7 +551,7 @@ fn stale_fetch_response_is_discarded() {
 fn follower_does_not_fetch_past_unsynced_records() {
     let config = ReplicaConfig { min_insync_replicas: 1, acknowledge_synced: true };
     let mut replica = replica(config);
-    let _ = replica.assign(&assignment(1, OTHERS[0], &[1, 2]), NOW);
+    let _ = replica.assign(&assignment(1, FOLLOWERS[0], &[1, 2]), NOW);
     let _ = replica.appended(&plain(2), None);
     assert_eq!(replica.fetch_position(), None);
     let _ = replica.synced(Offset(2));
@@ -561,30 +564,30 @@ enum Step {
     Fetch(usize, i64),
     Sync,
     Propose(Vec<bool>),
-    Refuse,
-    Decide(Vec<bool>),
+    Reject,
+    Commit(Vec<bool>),
     Elect(Vec<bool>),
     Configure(usize, bool),
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let others = || vec(any::<bool>(), 2);
+    let followers = || vec(any::<bool>(), 2);
     let step = prop_oneof![
         4 => (1..4).prop_map(Step::Produce),
         8 => (0_usize..2, 0_i64..4).prop_map(|(follower, behind)| Step::Fetch(follower, behind)),
         2 => Just(Step::Sync),
-        1 => others().prop_map(Step::Propose),
-        1 => Just(Step::Refuse),
-        1 => others().prop_map(Step::Decide),
-        1 => others().prop_map(Step::Elect),
+        1 => followers().prop_map(Step::Propose),
+        1 => Just(Step::Reject),
+        1 => followers().prop_map(Step::Commit),
+        1 => followers().prop_map(Step::Elect),
         1 => (1_usize..4, any::<bool>()).prop_map(|(min, synced)| Step::Configure(min, synced)),
     ];
     vec(step, 1..60)
 }
 
-fn chosen(others: &[bool]) -> Vec<i32> {
-    let others = OTHERS.iter().zip(others).filter(|(_, chosen)| **chosen);
-    [LOCAL.0].into_iter().chain(others.map(|(broker, _)| broker.0)).collect()
+fn isr_with(followers: &[bool]) -> Vec<i32> {
+    let followers = FOLLOWERS.iter().zip(followers).filter(|(_, chosen)| **chosen);
+    [LOCAL.0].into_iter().chain(followers.map(|(broker, _)| broker.0)).collect()
 }
 
 proptest! {
@@ -610,34 +613,34 @@ proptest! {
                 }
                 Step::Fetch(follower, behind) => {
                     let offset = Offset((end.0 - behind).max(0));
-                    replica.follower_fetched(OTHERS[follower], BrokerEpoch(1), offset, NOW).unwrap()
+                    replica.follower_fetched(FOLLOWERS[follower], BrokerEpoch(1), offset, NOW).unwrap()
                 }
                 Step::Sync => replica.synced(end),
-                Step::Propose(others) if proposed.is_none() => {
-                    let isr = chosen(&others);
+                Step::Propose(followers) if proposed.is_none() => {
+                    let isr = isr_with(&followers);
                     let set = isr.iter().copied().map(BrokerId).collect();
                     proposed = Some(isr);
                     replica.isr_proposed(set).unwrap()
                 }
                 Step::Propose(_) => None,
-                Step::Refuse => {
+                Step::Reject => {
                     proposed = None;
-                    replica.isr_refused(replica.leader_epoch(), PartitionEpoch(epoch))
+                    replica.isr_rejected(replica.leader_epoch(), PartitionEpoch(epoch))
                 }
-                Step::Decide(others) => {
+                Step::Commit(followers) => {
                     epoch += 1;
-                    let isr = proposed.take().unwrap_or_else(|| chosen(&others));
+                    let isr = proposed.take().unwrap_or_else(|| isr_with(&followers));
                     let leader_epoch = replica.leader_epoch();
-                    let decided = Assignment { leader_epoch, ..assignment(epoch, LOCAL, &isr) };
-                    replica.assign(&decided, NOW).advance
+                    let committed = Assignment { leader_epoch, ..assignment(epoch, LOCAL, &isr) };
+                    replica.assign(&committed, NOW).advance
                 }
-                Step::Elect(others) => {
+                Step::Elect(followers) => {
                     epoch += 1;
                     proposed = None;
-                    replica.assign(&assignment(epoch, LOCAL, &chosen(&others)), NOW).advance
+                    replica.assign(&assignment(epoch, LOCAL, &isr_with(&followers)), NOW).advance
                 }
                 Step::Configure(min_insync_replicas, acknowledge_synced) => {
-                    replica.configured(ReplicaConfig { min_insync_replicas, acknowledge_synced })
+                    replica.update_config(ReplicaConfig { min_insync_replicas, acknowledge_synced })
                 }
             };
             let after = (replica.high_watermark(), replica.last_stable_offset());

@@ -26,7 +26,7 @@ struct Node {
     /// The number of records that survive a power failure.
     synced: usize,
     /// The index of the next assignment that this node will apply.
-    heard: usize,
+    next_assignment: usize,
     broker_epoch: BrokerEpoch,
     alive: bool,
     /// Whether the controller has fenced the broker for missing heartbeats.
@@ -97,14 +97,14 @@ fn one_record() -> BatchHeader {
 
 #[derive(Clone, Debug)]
 enum Message {
-    Fetch { from: usize, broker_epoch: BrokerEpoch, asked: FetchPosition, last: LeaderEpoch },
-    Fetched { to: usize, asked: FetchPosition, answer: Answer },
-    Alter { from: usize, proposal: IsrProposal },
-    Altered { to: usize, proposal: IsrProposal, decision: Option<usize> },
+    Fetch { from: usize, broker_epoch: BrokerEpoch, position: FetchPosition, last: LeaderEpoch },
+    FetchResponse { to: usize, position: FetchPosition, result: FetchResult },
+    AlterPartition { from: usize, proposal: IsrProposal },
+    AlterPartitionResponse { to: usize, proposal: IsrProposal, decision: Option<usize> },
 }
 
 #[derive(Clone, Debug)]
-enum Answer {
+enum FetchResult {
     Records(Vec<Record>, Offset),
     Diverging(LeaderEpoch, Offset),
 }
@@ -115,16 +115,16 @@ enum Step {
     Produce(usize, bool),
     Fetch(usize),
     Deliver(Index),
-    Repeat(Index),
+    Duplicate(Index),
     Lose(Index),
-    Hear(usize),
-    Look(usize),
+    UpdateMetadata(usize),
+    CheckIsr(usize),
     Sync(usize),
     Crash(usize),
     LosePower(usize),
     Restart(usize),
-    FallSilent(usize),
-    Speak(usize),
+    Fence(usize),
+    Unfence(usize),
     MoveLeader(usize),
     Wait(u64),
 }
@@ -133,13 +133,13 @@ struct Cluster {
     nodes: Vec<Node>,
     network: Vec<Message>,
     /// The assignments that the controller has committed, in order.
-    decisions: Vec<Assignment>,
+    assignments: Vec<Assignment>,
     elr: BTreeSet<BrokerId>,
     next_broker_epoch: i64,
     next_value: u32,
     acknowledged: Vec<(usize, u32)>,
     /// Brokers that lost power and haven't registered again yet.
-    damaged: BTreeSet<BrokerId>,
+    unclean_shutdowns: BTreeSet<BrokerId>,
     now: Duration,
 }
 
@@ -156,7 +156,7 @@ impl Cluster {
             ),
             log: Vec::new(),
             synced: 0,
-            heard: 0,
+            next_assignment: 0,
             broker_epoch: BrokerEpoch(0),
             alive: true,
             fenced: false,
@@ -173,32 +173,32 @@ impl Cluster {
         Self {
             nodes: NODES.iter().map(node).collect(),
             network: Vec::new(),
-            decisions: vec![first],
+            assignments: vec![first],
             elr: BTreeSet::new(),
             next_broker_epoch: 1,
             next_value: 0,
             acknowledged: Vec::new(),
-            damaged: BTreeSet::new(),
+            unclean_shutdowns: BTreeSet::new(),
             now: Duration::ZERO,
         }
     }
 
-    fn decided(&self) -> &Assignment {
-        self.decisions.last().unwrap()
+    fn current_assignment(&self) -> &Assignment {
+        self.assignments.last().unwrap()
     }
 
     fn node_of(&self, id: BrokerId) -> Option<&Node> {
-        NODES.iter().position(|node| *node == id).map(|place| &self.nodes[place])
+        NODES.iter().position(|node| *node == id).map(|index| &self.nodes[index])
     }
 
-    fn is_in_service(&self, id: BrokerId) -> bool {
+    fn is_active(&self, id: BrokerId) -> bool {
         self.node_of(id).is_some_and(|node| node.alive && !node.fenced)
     }
 
     /// Commits an ISR, and elects a new leader if one is preferred or the current one is
     /// unavailable.
-    fn decide(&mut self, isr: Vec<BrokerId>, prefers: Option<BrokerId>) {
-        let before = self.decided().clone();
+    fn commit_isr(&mut self, isr: Vec<BrokerId>, preferred_leader: Option<BrokerId>) {
+        let before = self.current_assignment().clone();
         // KIP-966: a replica that leaves an ISR below the minimum has every committed record.
         let left = before.isr.iter().filter(|broker| !isr.contains(broker));
         self.elr.extend(left);
@@ -207,12 +207,13 @@ impl Cluster {
         }
         self.elr.retain(|broker| !isr.contains(broker));
         let mut isr = isr;
-        let stays = isr.contains(&before.leader) && self.is_in_service(before.leader);
+        let stays = isr.contains(&before.leader) && self.is_active(before.leader);
         let preferred =
-            prefers.filter(|broker| isr.contains(broker) && self.is_in_service(*broker));
+            preferred_leader.filter(|broker| isr.contains(broker) && self.is_active(*broker));
         let leader = preferred.or_else(|| stays.then_some(before.leader)).or_else(|| {
             let mut candidates = isr.iter().chain(&self.elr).copied();
-            candidates.find(|broker| self.is_in_service(*broker) && !self.damaged.contains(broker))
+            candidates
+                .find(|broker| self.is_active(*broker) && !self.unclean_shutdowns.contains(broker))
         });
         if let Some(leader) = leader
             && self.elr.remove(&leader)
@@ -221,7 +222,7 @@ impl Cluster {
         }
         let leader = leader.unwrap_or(BrokerId(-1));
         let elected = leader != before.leader;
-        self.decisions.push(Assignment {
+        self.assignments.push(Assignment {
             partition_epoch: PartitionEpoch(before.partition_epoch.0 + 1),
             leader_epoch: LeaderEpoch(before.leader_epoch.0 + i32::from(elected)),
             leader,
@@ -232,115 +233,120 @@ impl Cluster {
 
     /// Fences a broker, which removes it from the ISR.
     fn fence(&mut self, id: BrokerId) {
-        let isr = self.decided().isr.iter().copied().filter(|broker| *broker != id).collect();
-        self.decide(isr, None);
+        let isr =
+            self.current_assignment().isr.iter().copied().filter(|broker| *broker != id).collect();
+        self.commit_isr(isr, None);
     }
 
     fn send_fetch(&mut self, from: usize) {
         let node = &self.nodes[from];
-        if let (true, Some(asked)) = (node.alive, node.replica.fetch_position()) {
+        if let (true, Some(position)) = (node.alive, node.replica.fetch_position()) {
             let last = node.log.last().map_or(LeaderEpoch(-1), |(epoch, _)| *epoch);
             let broker_epoch = node.broker_epoch;
-            self.network.push(Message::Fetch { from, broker_epoch, asked, last });
+            self.network.push(Message::Fetch { from, broker_epoch, position, last });
         }
     }
 
     fn deliver(&mut self, message: Message) {
         match message {
-            Message::Fetch { from, broker_epoch, asked, last } => {
-                self.answer_fetch(from, broker_epoch, asked, last);
+            Message::Fetch { from, broker_epoch, position, last } => {
+                self.handle_fetch(from, broker_epoch, position, last);
             }
-            Message::Fetched { to, asked, answer } => self.take(to, &asked, answer),
-            Message::Alter { from, proposal } => self.alter(from, proposal),
-            Message::Altered { to, proposal, decision } => {
+            Message::FetchResponse { to, position, result } => {
+                self.handle_fetch_response(to, &position, result)
+            }
+            Message::AlterPartition { from, proposal } => {
+                self.handle_alter_partition(from, proposal)
+            }
+            Message::AlterPartitionResponse { to, proposal, decision } => {
                 let node = &mut self.nodes[to];
                 if let Some(decision) = decision {
-                    let _ = node.replica.assign(&self.decisions[decision], self.now);
+                    let _ = node.replica.assign(&self.assignments[decision], self.now);
                 } else {
                     let (epoch, partition_epoch) =
                         (proposal.leader_epoch, proposal.partition_epoch);
-                    let _ = node.replica.isr_refused(epoch, partition_epoch);
+                    let _ = node.replica.isr_rejected(epoch, partition_epoch);
                 }
             }
         }
     }
 
     /// Handles a fetch on the leader, with the checks in the same order as in the broker.
-    fn answer_fetch(
+    fn handle_fetch(
         &mut self,
         from: usize,
         broker_epoch: BrokerEpoch,
-        asked: FetchPosition,
+        position: FetchPosition,
         last: LeaderEpoch,
     ) {
-        let Some(at) = NODES.iter().position(|id| *id == asked.leader) else { return };
+        let Some(at) = NODES.iter().position(|id| *id == position.leader) else { return };
         let node = &mut self.nodes[at];
-        let current = node.replica.check_leader_epoch(asked.leader_epoch);
+        let current = node.replica.check_leader_epoch(position.leader_epoch);
         if !node.alive || current.is_err() || node.replica.leader().is_err() {
             return;
         }
         let diverging = (last >= LeaderEpoch(0)).then(|| node.epoch_end(last).unwrap());
-        let diverging = diverging.filter(|(epoch, end)| *epoch < last || *end < asked.offset);
-        let answer = if let Some((epoch, end)) = diverging {
-            Answer::Diverging(epoch, end)
+        let diverging = diverging.filter(|(epoch, end)| *epoch < last || *end < position.offset);
+        let result = if let Some((epoch, end)) = diverging {
+            FetchResult::Diverging(epoch, end)
         } else {
             let fetched =
-                node.replica.follower_fetched(NODES[from], broker_epoch, asked.offset, self.now);
+                node.replica.follower_fetched(NODES[from], broker_epoch, position.offset, self.now);
             if fetched.is_err() {
                 return;
             }
-            let records = node.log[len(asked.offset)..].to_vec();
-            Answer::Records(records, node.replica.high_watermark())
+            let records = node.log[len(position.offset)..].to_vec();
+            FetchResult::Records(records, node.replica.high_watermark())
         };
-        self.network.push(Message::Fetched { to: from, asked, answer });
+        self.network.push(Message::FetchResponse { to: from, position, result });
     }
 
-    fn take(&mut self, to: usize, asked: &FetchPosition, answer: Answer) {
+    fn handle_fetch_response(&mut self, to: usize, position: &FetchPosition, result: FetchResult) {
         let node = &mut self.nodes[to];
-        if !node.alive || !node.replica.may_take(asked) {
+        if !node.alive || !node.replica.can_apply_fetch_response(position) {
             return;
         }
-        match answer {
-            Answer::Records(records, high_watermark) => {
+        match result {
+            FetchResult::Records(records, high_watermark) => {
                 for record in records {
                     let _ = node.append(record);
                 }
-                let _ = node.replica.leader_high_watermark(high_watermark);
+                let _ = node.replica.update_high_watermark_from_leader(high_watermark);
             }
-            Answer::Diverging(epoch, end) => {
+            FetchResult::Diverging(epoch, end) => {
                 let own = node.epoch_end(epoch).filter(|_| !node.log.is_empty());
-                let cut = truncation_offset((epoch, end), own, asked.offset);
-                assert!(cut < asked.offset, "each diverging epoch must shorten the log");
-                node.truncate(cut);
+                let truncate_to = truncation_offset((epoch, end), own, position.offset);
+                assert!(truncate_to < position.offset, "each diverging epoch must shorten the log");
+                node.truncate(truncate_to);
             }
         }
     }
 
     /// The controller's rules for AlterPartition.
-    fn alter(&mut self, from: usize, proposal: IsrProposal) {
-        let decided = self.decided();
-        if decided.leader != NODES[from]
-            || decided.leader_epoch != proposal.leader_epoch
-            || decided.partition_epoch != proposal.partition_epoch
+    fn handle_alter_partition(&mut self, from: usize, proposal: IsrProposal) {
+        let current_assignment = self.current_assignment();
+        if current_assignment.leader != NODES[from]
+            || current_assignment.leader_epoch != proposal.leader_epoch
+            || current_assignment.partition_epoch != proposal.partition_epoch
         {
             return; // The sender will receive the newer assignment.
         }
         let is_eligible = |(broker, epoch): (&BrokerId, &BrokerEpoch)| {
             let known = self.node_of(*broker).unwrap();
             let is_known = *epoch == known.broker_epoch || *epoch == BrokerEpoch(-1);
-            is_known && self.is_in_service(*broker)
+            is_known && self.is_active(*broker)
         };
-        let decision = proposal.isr.iter().all(is_eligible).then_some(self.decisions.len());
+        let decision = proposal.isr.iter().all(is_eligible).then_some(self.assignments.len());
         // A rejection also bumps the partition epoch, so that no duplicate is accepted later.
         let isr = match decision {
             Some(_) => proposal.isr.keys().copied().collect(),
-            None => self.decided().isr.clone(),
+            None => self.current_assignment().isr.clone(),
         };
-        self.decide(isr, None);
-        self.network.push(Message::Altered { to: from, proposal, decision });
+        self.commit_isr(isr, None);
+        self.network.push(Message::AlterPartitionResponse { to: from, proposal, decision });
     }
 
-    fn take_step(&mut self, step: &Step) {
+    fn apply_step(&mut self, step: &Step) {
         match *step {
             Step::Produce(at, all) => self.produce(at, if all { Acks::All } else { Acks::Leader }),
             Step::Fetch(at) => self.send_fetch(at),
@@ -348,20 +354,20 @@ impl Cluster {
                 let message = self.network.swap_remove(which.index(self.network.len()));
                 self.deliver(message);
             }
-            Step::Repeat(which) if !self.network.is_empty() => {
+            Step::Duplicate(which) if !self.network.is_empty() => {
                 let message = which.get(&self.network).clone();
                 // A duplicated request gets a second response, but responses to AlterPartition are
                 // not duplicated.
-                if !matches!(message, Message::Altered { .. }) {
+                if !matches!(message, Message::AlterPartitionResponse { .. }) {
                     self.deliver(message);
                 }
             }
             Step::Lose(which) if !self.network.is_empty() => {
                 self.network.swap_remove(which.index(self.network.len()));
             }
-            Step::Deliver(_) | Step::Repeat(_) | Step::Lose(_) => {}
-            Step::Hear(at) => self.hear(at),
-            Step::Look(at) => self.look(at),
+            Step::Deliver(_) | Step::Duplicate(_) | Step::Lose(_) => {}
+            Step::UpdateMetadata(at) => self.update_metadata(at),
+            Step::CheckIsr(at) => self.check_isr(at),
             Step::Sync(at) => {
                 let node = &mut self.nodes[at];
                 node.synced = node.log.len();
@@ -370,15 +376,15 @@ impl Cluster {
             Step::Crash(at) => self.crash(at),
             Step::LosePower(at) => self.lose_power(at),
             Step::Restart(at) => self.restart(at),
-            Step::FallSilent(at) if self.is_in_service(NODES[at]) => {
+            Step::Fence(at) if self.is_active(NODES[at]) => {
                 self.nodes[at].fenced = true;
                 self.fence(NODES[at]);
             }
-            Step::Speak(at) => self.speak(at),
-            Step::FallSilent(_) => {}
+            Step::Unfence(at) => self.unfence(at),
+            Step::Fence(_) => {}
             Step::MoveLeader(at) => {
-                if self.decided().isr.contains(&NODES[at]) && self.is_in_service(NODES[at]) {
-                    self.decide(self.decided().isr.clone(), Some(NODES[at]));
+                if self.current_assignment().isr.contains(&NODES[at]) && self.is_active(NODES[at]) {
+                    self.commit_isr(self.current_assignment().isr.clone(), Some(NODES[at]));
                 }
             }
             Step::Wait(ms) => self.now += Duration::from_millis(ms),
@@ -398,25 +404,25 @@ impl Cluster {
     }
 
     /// Delivers the active brokers and the next assignment to a broker.
-    fn hear(&mut self, at: usize) {
-        let in_service = NODES.iter().zip(&self.nodes).filter(|(id, _)| self.is_in_service(**id));
-        let active = Arc::new(in_service.map(|(id, node)| (*id, node.broker_epoch)).collect());
+    fn update_metadata(&mut self, at: usize) {
+        let active_nodes = NODES.iter().zip(&self.nodes).filter(|(id, _)| self.is_active(**id));
+        let active = Arc::new(active_nodes.map(|(id, node)| (*id, node.broker_epoch)).collect());
         let node = &mut self.nodes[at];
-        let _ = node.replica.brokers_changed(active);
-        if let (true, Some(decision)) = (node.alive, self.decisions.get(node.heard)) {
+        let _ = node.replica.update_active_brokers(active);
+        if let (true, Some(decision)) = (node.alive, self.assignments.get(node.next_assignment)) {
             let _ = node.replica.assign(decision, self.now);
-            node.heard += 1;
+            node.next_assignment += 1;
         }
     }
 
-    fn look(&mut self, at: usize) {
+    fn check_isr(&mut self, at: usize) {
         let node = &mut self.nodes[at];
-        let _ = node.replica.time_passed(self.now, LAG_TIME_MAX);
+        let _ = node.replica.expire_isr_candidates(self.now, LAG_TIME_MAX);
         if let (true, Some(proposal)) =
             (node.alive, node.replica.isr_change(self.now, LAG_TIME_MAX))
         {
             node.replica.isr_proposed(proposal.isr.keys().copied().collect()).unwrap();
-            self.network.push(Message::Alter { from: at, proposal });
+            self.network.push(Message::AlterPartition { from: at, proposal });
         }
     }
 
@@ -426,8 +432,10 @@ impl Cluster {
             self.nodes[at].waits.clear();
             // Responses to the crashed broker are dropped. Its requests may still arrive.
             self.network.retain(|message| match message {
-                Message::Fetched { to, .. } | Message::Altered { to, .. } => *to != at,
-                Message::Fetch { .. } | Message::Alter { .. } => true,
+                Message::FetchResponse { to, .. } | Message::AlterPartitionResponse { to, .. } => {
+                    *to != at
+                }
+                Message::Fetch { .. } | Message::AlterPartition { .. } => true,
             });
             self.fence(NODES[at]);
         }
@@ -435,12 +443,13 @@ impl Cluster {
 
     /// Loses power, unless no other electable replica with a complete log would remain (KIP-966).
     fn lose_power(&mut self, at: usize) {
-        let electable = self.decided().isr.iter().chain(&self.elr);
-        let mut others = electable.filter(|id| **id != NODES[at] && !self.damaged.contains(id));
+        let electable = self.current_assignment().isr.iter().chain(&self.elr);
+        let mut others =
+            electable.filter(|id| **id != NODES[at] && !self.unclean_shutdowns.contains(id));
         if others.next().is_none() {
             return;
         }
-        self.damaged.insert(NODES[at]);
+        self.unclean_shutdowns.insert(NODES[at]);
         self.crash(at);
         let node = &mut self.nodes[at];
         node.log.truncate(node.synced);
@@ -450,13 +459,13 @@ impl Cluster {
         if self.nodes[at].alive {
             return;
         }
-        if self.damaged.remove(&NODES[at]) {
+        if self.unclean_shutdowns.remove(&NODES[at]) {
             self.elr.remove(&NODES[at]);
         }
         let node = &mut self.nodes[at];
         node.alive = true;
         // A restarted broker skips the assignments from before its registration.
-        node.heard = self.decisions.len() - 1;
+        node.next_assignment = self.assignments.len() - 1;
         node.broker_epoch = BrokerEpoch(self.next_broker_epoch);
         self.next_broker_epoch += 1;
         node.synced = node.log.len();
@@ -464,14 +473,14 @@ impl Cluster {
         let high_watermark = node.replica.high_watermark();
         let (offsets, producers) = (node.offsets(), ProducerStates::new());
         node.replica = Replica::open(NODES[at], config, offsets, high_watermark, producers);
-        self.speak(at);
+        self.unfence(at);
     }
 
     /// Unfences a broker, and holds an election if the partition has no leader.
-    fn speak(&mut self, at: usize) {
+    fn unfence(&mut self, at: usize) {
         self.nodes[at].fenced = false;
-        if self.decided().leader < BrokerId(0) {
-            self.decide(self.decided().isr.clone(), None);
+        if self.current_assignment().leader < BrokerId(0) {
+            self.commit_isr(self.current_assignment().isr.clone(), None);
         }
     }
 
@@ -491,10 +500,10 @@ impl Cluster {
 
     fn check(&self) {
         // The elected leader has every acknowledged record.
-        if let Some(leader) = self.node_of(self.decided().leader) {
-            for (place, value) in &self.acknowledged {
-                let found = leader.log.get(*place).map(|(_, value)| value);
-                assert_eq!(found, Some(value), "acknowledged record lost at offset {place}");
+        if let Some(leader) = self.node_of(self.current_assignment().leader) {
+            for (index, value) in &self.acknowledged {
+                let found = leader.log.get(*index).map(|(_, value)| value);
+                assert_eq!(found, Some(value), "acknowledged record lost at offset {index}");
             }
         }
         for (a, b) in [(0, 1), (0, 2), (1, 2)] {
@@ -517,16 +526,16 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         12 => (at(), any::<bool>()).prop_map(|(at, all)| Step::Produce(at, all)),
         30 => at().prop_map(Step::Fetch),
         60 => any::<Index>().prop_map(Step::Deliver),
-        4 => any::<Index>().prop_map(Step::Repeat),
+        4 => any::<Index>().prop_map(Step::Duplicate),
         4 => any::<Index>().prop_map(Step::Lose),
-        30 => at().prop_map(Step::Hear),
-        12 => at().prop_map(Step::Look),
+        30 => at().prop_map(Step::UpdateMetadata),
+        12 => at().prop_map(Step::CheckIsr),
         3 => at().prop_map(Step::Sync),
         2 => at().prop_map(Step::Crash),
         2 => at().prop_map(Step::LosePower),
         8 => at().prop_map(Step::Restart),
-        2 => at().prop_map(Step::FallSilent),
-        6 => at().prop_map(Step::Speak),
+        2 => at().prop_map(Step::Fence),
+        6 => at().prop_map(Step::Unfence),
         2 => at().prop_map(Step::MoveLeader),
         6 => (1_u64..200).prop_map(Step::Wait),
     ];
@@ -540,7 +549,7 @@ proptest! {
     fn acknowledged_records_survive_and_logs_match(steps in steps()) {
         let mut cluster = Cluster::new();
         for step in &steps {
-            cluster.take_step(step);
+            cluster.apply_step(step);
             cluster.acknowledge();
             cluster.check();
         }
@@ -552,10 +561,10 @@ fn model_cluster_makes_progress() {
     let mut cluster = Cluster::new();
     for round in 0..200 {
         for at in 0..3 {
-            cluster.take_step(&Step::Hear(at));
-            cluster.take_step(&Step::Produce(at, true));
-            cluster.take_step(&Step::Fetch(at));
-            cluster.take_step(&Step::Look(at));
+            cluster.apply_step(&Step::UpdateMetadata(at));
+            cluster.apply_step(&Step::Produce(at, true));
+            cluster.apply_step(&Step::Fetch(at));
+            cluster.apply_step(&Step::CheckIsr(at));
         }
         while let Some(message) = cluster.network.pop() {
             cluster.deliver(message);
@@ -569,5 +578,5 @@ fn model_cluster_makes_progress() {
         }
     }
     assert!(cluster.acknowledged.len() > 150, "{}", cluster.acknowledged.len());
-    assert_eq!(cluster.decided().isr.len(), 3);
+    assert_eq!(cluster.current_assignment().isr.len(), 3);
 }

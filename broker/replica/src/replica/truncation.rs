@@ -6,9 +6,88 @@ use super::*;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OutOfRange {
     /// Delete the whole log and restart it at the leader's log start offset.
-    StartAnewAt(Offset),
+    TruncateFullyAndStartAt(Offset),
     /// Fetch again: the leader should then report the diverging epoch.
-    AskAgain,
+    RetryFetch,
+}
+
+/// How to truncate a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Truncation {
+    /// Remove the records from this offset on.
+    To(Offset),
+    /// Remove all records; the next one gets this offset.
+    FullyAndStartAt(Offset),
+}
+
+impl Truncation {
+    /// The truncation for a fetch response with a diverging epoch (KIP-595). `leader_end` and `own_end`
+    /// are as for [`truncation_offset`]. `None` if it would remove nothing.
+    #[must_use]
+    pub fn for_diverging_epoch(
+        log: LogOffsets,
+        leader_end: (LeaderEpoch, Offset),
+        own_end: Option<(LeaderEpoch, Offset)>,
+        leader_log_start_offset: Offset,
+    ) -> Option<Self> {
+        let offset = truncation_offset(leader_end, own_end, log.log_end_offset);
+        // An empty log can diverge only in its last epoch, which the truncation removes.
+        let is_empty = log.log_start_offset == log.log_end_offset;
+        // If the leader has deleted everything that would remain, it cannot be shown to match.
+        let is_comparable =
+            offset > leader_log_start_offset || log.log_start_offset >= leader_log_start_offset;
+        (offset < log.log_end_offset || is_empty).then_some(match is_comparable {
+            true => Self::To(offset),
+            false => Self::FullyAndStartAt(leader_log_start_offset),
+        })
+    }
+
+    /// The truncation for a fetched batch that starts before the fetch offset (KAFKA-6975).
+    ///
+    /// After DeleteRecords the leader's log can start inside a batch. A follower that is empty, or has
+    /// only records that the leader deleted, restarts at that batch. `None` for any other follower.
+    #[must_use]
+    pub fn for_overlapping_batch(
+        log: LogOffsets,
+        base_offset: Offset,
+        leader_log_start_offset: Offset,
+    ) -> Option<Self> {
+        let is_empty = log.log_start_offset == log.log_end_offset;
+        (is_empty || log.log_end_offset <= leader_log_start_offset)
+            .then_some(Self::FullyAndStartAt(base_offset))
+    }
+
+    /// The truncation to perform instead, if the log is compacted.
+    ///
+    /// Only an unclean election truncates below the high watermark. Compaction may then have dropped
+    /// records in favor of ones that are now truncated, while the leader still has the dropped ones. So
+    /// the whole log is fetched again. That also holds if only the active segment is truncated, since
+    /// it may have been copied from a leader that had compacted it.
+    #[must_use]
+    pub fn of_compacted_log(self, log_start_offset: Offset, high_watermark: Offset) -> Self {
+        match self {
+            Self::To(offset) if offset < high_watermark => {
+                Self::FullyAndStartAt(offset.min(log_start_offset))
+            }
+            truncation => truncation,
+        }
+    }
+
+    /// The offset from which records that may have been acknowledged are lost, if any are.
+    ///
+    /// Records that the leader's retention deleted are not lost. While the partition recovers from an
+    /// unclean election the whole log counts: after a crash, the high watermark may understate the commit.
+    #[must_use]
+    pub fn first_lost_offset(
+        self,
+        log: LogOffsets,
+        high_watermark: Offset,
+        is_recovering: bool,
+    ) -> Option<Offset> {
+        let (Self::To(offset) | Self::FullyAndStartAt(offset)) = self;
+        let committed_end = if is_recovering { log.log_end_offset } else { high_watermark };
+        (log.log_start_offset < log.log_end_offset && offset < committed_end).then_some(offset)
+    }
 }
 
 impl Replica {
@@ -19,8 +98,8 @@ impl Replica {
         self.log = log;
         self.producers = producers;
         self.high_watermark = self.high_watermark.min(log.log_end_offset).max(log.log_start_offset);
-        self.producers.high_watermark_moved(self.high_watermark);
-        self.check();
+        self.producers.on_high_watermark_updated(self.high_watermark);
+        self.assert_invariants();
     }
 }
 
@@ -36,12 +115,12 @@ pub fn truncation_offset(
     own: Option<(LeaderEpoch, Offset)>,
     log_end_offset: Offset,
 ) -> Offset {
-    let cut = match own {
+    let truncate_to = match own {
         Some((own_epoch, own_end)) if own_epoch == epoch => own_end.min(end),
         Some((_, own_end)) => own_end,
         None => end,
     };
-    cut.min(log_end_offset)
+    truncate_to.min(log_end_offset)
 }
 
 /// Decides how a follower handles OFFSET_OUT_OF_RANGE, given the leader's log start offset.
@@ -51,15 +130,18 @@ pub fn out_of_range(log: LogOffsets, leader_log_start_offset: Offset) -> OutOfRa
     if log.log_end_offset < leader_log_start_offset
         || (is_empty && log.log_end_offset != leader_log_start_offset)
     {
-        OutOfRange::StartAnewAt(leader_log_start_offset)
+        OutOfRange::TruncateFullyAndStartAt(leader_log_start_offset)
     } else {
-        OutOfRange::AskAgain
+        OutOfRange::RetryFetch
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{
+        Truncation::{FullyAndStartAt, To},
+        *,
+    };
 
     fn end(epoch: i32, offset: i64) -> (LeaderEpoch, Offset) {
         (LeaderEpoch(epoch), Offset(offset))
@@ -67,10 +149,10 @@ mod tests {
 
     #[test]
     fn truncates_to_the_smaller_end_offset_of_the_shared_epoch() {
-        for (leader, own, cut) in [(5, 7, 5), (7, 5, 5), (20, 20, 10)] {
+        for (leader, own, truncate_to) in [(5, 7, 5), (7, 5, 5), (20, 20, 10)] {
             assert_eq!(
                 truncation_offset(end(2, leader), Some(end(2, own)), Offset(10)),
-                Offset(cut),
+                Offset(truncate_to),
                 "{leader} {own}"
             );
         }
@@ -96,10 +178,64 @@ mod tests {
             log_end_offset: Offset(end),
             synced_end: Offset(end),
         };
-        let anew = |offset| OutOfRange::StartAnewAt(Offset(offset));
-        assert_eq!(out_of_range(log(0, 10), Offset(20)), anew(20), "below the leader's log start");
-        assert_eq!(out_of_range(log(30, 30), Offset(20)), anew(20), "empty, at another offset");
-        assert_eq!(out_of_range(log(0, 30), Offset(20)), OutOfRange::AskAgain);
-        assert_eq!(out_of_range(log(20, 20), Offset(20)), OutOfRange::AskAgain);
+        let restart_at = |offset| OutOfRange::TruncateFullyAndStartAt(Offset(offset));
+        assert_eq!(
+            out_of_range(log(0, 10), Offset(20)),
+            restart_at(20),
+            "below the leader's log start"
+        );
+        assert_eq!(
+            out_of_range(log(30, 30), Offset(20)),
+            restart_at(20),
+            "empty, at another offset"
+        );
+        assert_eq!(out_of_range(log(0, 30), Offset(20)), OutOfRange::RetryFetch);
+        assert_eq!(out_of_range(log(20, 20), Offset(20)), OutOfRange::RetryFetch);
+    }
+
+    fn log(start: i64, end: i64) -> LogOffsets {
+        LogOffsets {
+            log_start_offset: Offset(start),
+            log_end_offset: Offset(end),
+            synced_end: Offset(end),
+        }
+    }
+
+    #[test]
+    fn diverging_log_keeps_only_a_prefix_that_the_leader_still_has() {
+        let truncation = |log, leader_end, leader_start| {
+            let leader_end = (LeaderEpoch(1), Offset(leader_end));
+            Truncation::for_diverging_epoch(log, leader_end, None, Offset(leader_start))
+        };
+        assert_eq!(truncation(log(0, 10), 6, 2), Some(To(Offset(6))));
+        assert_eq!(truncation(log(0, 10), 6, 6), Some(FullyAndStartAt(Offset(6))));
+        assert_eq!(truncation(log(0, 10), 10, 2), None);
+        assert_eq!(truncation(log(10, 10), 10, 2), Some(To(Offset(10))));
+    }
+
+    #[test]
+    fn overlapping_batch_restarts_only_a_log_without_comparable_records() {
+        let truncation = |log| Truncation::for_overlapping_batch(log, Offset(3), Offset(5));
+        assert_eq!(truncation(log(6, 6)), Some(FullyAndStartAt(Offset(3))));
+        assert_eq!(truncation(log(0, 5)), Some(FullyAndStartAt(Offset(3))));
+        assert_eq!(truncation(log(0, 6)), None);
+    }
+
+    #[test]
+    fn compacted_log_restarts_when_truncated_below_the_high_watermark() {
+        let widened = |offset| To(Offset(offset)).of_compacted_log(Offset(2), Offset(8));
+        assert_eq!(widened(8), To(Offset(8)));
+        assert_eq!(widened(7), FullyAndStartAt(Offset(2)));
+    }
+
+    #[test]
+    fn loss_counts_from_the_high_watermark_unless_recovering() {
+        let lost = |offset, log, is_recovering| {
+            To(Offset(offset)).first_lost_offset(log, Offset(8), is_recovering)
+        };
+        assert_eq!(lost(7, log(0, 10), false), Some(Offset(7)));
+        assert_eq!(lost(8, log(0, 10), false), None);
+        assert_eq!(lost(8, log(0, 10), true), Some(Offset(8)));
+        assert_eq!(lost(7, log(8, 8), false), None);
     }
 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use controller::Controller;
-use metadata::{Candidacy, ClusterImage, record::FenceReason};
+use metadata::{ClusterImage, ElectionKind, record::FenceReason};
 
 use crate::{
     admin::{catalog, exposition::Exposition},
@@ -72,7 +72,7 @@ fn write_quorum(controller: &Controller, page: &mut Exposition) {
 /// Writes the elections and fencings that this node decided while it was the active controller.
 fn write_decisions(controller: &Controller, page: &mut Exposition) {
     let counts = controller.decision_counts();
-    let unclean = counts.elections.get(&Candidacy::Unclean).copied().unwrap_or(0);
+    let unclean = counts.elections.get(&ElectionKind::Unclean).copied().unwrap_or(0);
     page.family(&catalog::UNCLEAN_ELECTIONS).value(unclean);
     let mut family = page.family(&catalog::LEADER_ELECTIONS);
     for (kind, elected) in &counts.elections {
@@ -86,12 +86,12 @@ fn write_decisions(controller: &Controller, page: &mut Exposition) {
     page.family(&catalog::BROKER_UNFENCINGS).value(counts.unfencings);
 }
 
-fn election_label(kind: Candidacy) -> &'static str {
+fn election_label(kind: ElectionKind) -> &'static str {
     match kind {
-        Candidacy::InSync => "in_sync",
-        Candidacy::Eligible => "eligible",
-        Candidacy::LastKnownLeader => "last_known_leader",
-        Candidacy::Unclean => "unclean",
+        ElectionKind::InSync => "in_sync",
+        ElectionKind::Eligible => "eligible",
+        ElectionKind::LastKnownLeader => "last_known_leader",
+        ElectionKind::Unclean => "unclean",
     }
 }
 

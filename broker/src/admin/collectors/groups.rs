@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use client::{Admin, Cluster, ClusterOptions, Endpoint, Isolation, Place};
+use client::{Admin, Cluster, ClusterOptions, Endpoint, Isolation, OffsetSpec};
 use protocol::{ErrorCode, GroupId, Offset, TopicPartition, api::list_groups::ListGroupsRequest};
 use tokio::{sync::OnceCell, time::timeout};
 use tracing::{debug, error};
@@ -49,7 +49,7 @@ impl EndOffsetClient {
         partitions: BTreeSet<TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, Offset>, client::Error> {
         let admin = self.0.get_or_try_init(|| connect(broker)).await?;
-        let specs = partitions.into_iter().map(|partition| (partition, Place::End)).collect();
+        let specs = partitions.into_iter().map(|partition| (partition, OffsetSpec::End)).collect();
         let found = admin.list_offsets(&specs, Isolation::ReadUncommitted).await?;
         Ok(found
             .into_iter()
@@ -69,10 +69,10 @@ async fn connect(broker: &Broker) -> Result<Admin, client::Error> {
         code: ErrorCode::BrokerIdNotRegistered,
         message: None,
     })?;
-    let env = client::Doors {
-        net: Arc::clone(&broker.doors.net),
-        clock: Arc::clone(&broker.doors.clock),
-        entropy: Arc::clone(&broker.doors.entropy),
+    let env = client::Env {
+        net: Arc::clone(&broker.env.net),
+        clock: Arc::clone(&broker.env.clock),
+        entropy: Arc::clone(&broker.env.entropy),
     };
     let options = ClusterOptions { allow_auto_topic_creation: false, ..ClusterOptions::default() };
     Ok(Admin::new(Cluster::connect(env, vec![bootstrap], options).await?))
@@ -130,7 +130,7 @@ impl GroupMetrics {
             let Ok((listed, view)) = listed else { continue };
             for group in listed {
                 *self.by_state.entry(group.group_state).or_default() += 1;
-                for found in view.offsets_of(&group.group_id) {
+                for found in view.offsets(&group.group_id) {
                     match found {
                         Ok((topic_partition, value)) if has_leader(&topic_partition) => {
                             committed.push((group.group_id.clone(), topic_partition, value.offset));

@@ -16,8 +16,8 @@ use crate::{
     api::Broker,
     metrics::{Counter, Traffic, count},
     replica_manager::{
-        log_dirs::RoomFor,
-        partition::{Partition, Standing},
+        log_dirs::DiskSpaceState,
+        partition::{Partition, ReplicaStatus},
     },
 };
 
@@ -67,8 +67,13 @@ impl ReplicaStats {
 
     fn add(&mut self, partition: &Arc<Partition>) {
         self.partitions += 1;
-        match partition.standing() {
-            Standing::Leader { replicas, in_sync, min_in_sync, lags } => {
+        match partition.status() {
+            ReplicaStatus::Leader {
+                replicas,
+                isr_size: in_sync,
+                min_insync_replicas: min_in_sync,
+                lags,
+            } => {
                 self.leaders += 1;
                 self.under_replicated += u64::from(in_sync < replicas);
                 self.under_min_isr += u64::from(in_sync < min_in_sync);
@@ -81,8 +86,8 @@ impl ReplicaStats {
                     }
                 }
             }
-            Standing::Follower { lag } => self.max_lag = self.max_lag.max(lag),
-            Standing::Offline => self.offline += 1,
+            ReplicaStatus::Follower { lag } => self.max_lag = self.max_lag.max(lag),
+            ReplicaStatus::Offline => self.offline += 1,
         }
     }
 }
@@ -107,7 +112,7 @@ fn write_directories(broker: &Broker, page: &mut Exposition) {
     let all = broker.replicas.log_dirs.all();
     let offline = all.iter().filter(|dir| dir.is_offline()).count();
     page.family(&catalog::OFFLINE_LOG_DIRS).value(count(offline));
-    let full = all.iter().filter(|dir| dir.has_room_for() < RoomFor::Everybody).count();
+    let full = all.iter().filter(|dir| dir.disk_space_state() < DiskSpaceState::Normal).count();
     page.family(&catalog::FULL_LOG_DIRS).value(count(full));
     let mut free = page.family(&catalog::LOG_DIR_FREE_BYTES);
     for dir in all {

@@ -9,10 +9,10 @@ use super::super::Error;
 use crate::config::{BrokerConfig, Sources};
 
 /// The offset of a node's controller port from its broker port.
-const CONTROLLER_PORTS: u16 = 1000;
+const CONTROLLER_PORT_OFFSET: u16 = 1000;
 
 /// The offset of a node's admin (metrics) port from its broker port.
-const ADMIN_PORTS: u16 = 2000;
+const ADMIN_PORT_OFFSET: u16 = 2000;
 
 /// A larger quorum tolerates more failures, which is of no use on one machine.
 const CONTROLLERS_MAX: u16 = 3;
@@ -37,29 +37,30 @@ impl Layout {
         base_port: u16,
         sets: Vec<String>,
     ) -> Result<Self, Error> {
-        let last = base_port.checked_add(ADMIN_PORTS + nodes - 1);
-        if base_port == 0 || last.is_none() || nodes > CONTROLLER_PORTS {
-            let refusal = format!(
+        let last = base_port.checked_add(ADMIN_PORT_OFFSET + nodes - 1);
+        if base_port == 0 || last.is_none() || nodes > CONTROLLER_PORT_OFFSET {
+            let message = format!(
                 "--base-port {base_port}: the cluster's ports must lie between 1 and 65535"
             );
-            return Err(Error::Usage(refusal));
+            return Err(Error::Usage(message));
         }
         Ok(Self { nodes, dir, base_port, sets })
     }
 
     /// Checks that an existing cluster in the directory has the same controllers, because the
     /// quorum's voters cannot change.
-    pub(super) fn check_number(&self) -> Result<(), Error> {
-        let is_there = |id: &u16| self.dir.join(format!("node-{id}")).exists();
+    pub(super) fn check_node_count(&self) -> Result<(), Error> {
+        let exists = |id: &u16| self.dir.join(format!("node-{id}")).exists();
         // The highest id counts: a node with a lower id may have lost its directory.
-        let known = (1..=CONTROLLER_PORTS).rev().find(is_there).unwrap_or(self.nodes);
-        if controllers_of(known) == self.controllers() {
+        let existing_count = (1..=CONTROLLER_PORT_OFFSET).rev().find(exists).unwrap_or(self.nodes);
+        if controller_ids(existing_count) == self.controllers() {
             return Ok(());
         }
         let dir = self.dir.display();
-        let refusal = format!("{dir} holds a cluster of {known} nodes, not {}", self.nodes);
-        let tip = format!("start it with -n {known}, or start a new cluster with --dir");
-        Err(Error::Usage(refusal).with_tip(tip))
+        let message =
+            format!("{dir} holds a cluster of {existing_count} nodes, not {}", self.nodes);
+        let tip = format!("start it with -n {existing_count}, or start a new cluster with --dir");
+        Err(Error::Usage(message).with_tip(tip))
     }
 
     pub(super) fn ids(&self) -> RangeInclusive<u16> {
@@ -83,7 +84,7 @@ impl Layout {
     }
 
     fn admin_address(&self, id: u16) -> String {
-        format!("127.0.0.1:{}", self.port(id) + ADMIN_PORTS)
+        format!("127.0.0.1:{}", self.port(id) + ADMIN_PORT_OFFSET)
     }
 
     fn port(&self, id: u16) -> u16 {
@@ -91,25 +92,25 @@ impl Layout {
     }
 
     fn controllers(&self) -> RangeInclusive<u16> {
-        controllers_of(self.nodes)
+        controller_ids(self.nodes)
     }
 
     /// A node's settings, as `--set` arguments.
     pub(super) fn settings(&self, id: u16) -> Vec<String> {
         let replicas = self.nodes.min(REPLICAS_MAX);
         // With three replicas, one may be down, and an acknowledged record is still on two disks.
-        let in_sync = if replicas < REPLICAS_MAX { 1 } else { replicas - 1 };
+        let min_isr = if replicas < REPLICAS_MAX { 1 } else { replicas - 1 };
         let port = self.port(id);
-        let controller_port = |id| self.port(id) + CONTROLLER_PORTS;
+        let controller_port = |id| self.port(id) + CONTROLLER_PORT_OFFSET;
         let voters: Vec<_> = self
             .controllers()
             .map(|id| format!("{id}@127.0.0.1:{}", controller_port(id)))
             .collect();
         let (roles, listeners) = if self.controllers().contains(&id) {
-            let own = controller_port(id);
+            let quorum_port = controller_port(id);
             (
                 "broker,controller",
-                format!("PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{own}"),
+                format!("PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{quorum_port}"),
             )
         } else {
             ("broker", format!("PLAINTEXT://127.0.0.1:{port}"))
@@ -123,10 +124,10 @@ impl Layout {
             format!("controller.quorum.voters={}", voters.join(",")),
             format!("log.dirs={}", self.dir.join(format!("node-{id}")).display()),
             format!("default.replication.factor={replicas}"),
-            format!("min.insync.replicas={in_sync}"),
+            format!("min.insync.replicas={min_isr}"),
             format!("offsets.topic.replication.factor={replicas}"),
             format!("transaction.state.log.replication.factor={replicas}"),
-            format!("transaction.state.log.min.isr={in_sync}"),
+            format!("transaction.state.log.min.isr={min_isr}"),
         ];
         settings.extend(self.sets.iter().cloned());
         settings
@@ -140,7 +141,7 @@ impl Layout {
 }
 
 /// The controller ids: the first node, or the first three, so that the quorum's size is odd.
-fn controllers_of(nodes: u16) -> RangeInclusive<u16> {
+fn controller_ids(nodes: u16) -> RangeInclusive<u16> {
     if nodes < CONTROLLERS_MAX { 1..=1 } else { 1..=CONTROLLERS_MAX }
 }
 

@@ -29,7 +29,7 @@ pub(super) struct NodeProcess {
     events: mpsc::Sender<Event>,
     child: Option<Child>,
     /// Whether the node has started serving since its last start.
-    pub(super) serves: bool,
+    pub(super) is_serving: bool,
     /// The time of a scheduled restart.
     pub(super) restarts_at: Option<Instant>,
 }
@@ -42,13 +42,13 @@ impl NodeProcess {
         log: Option<String>,
         events: mpsc::Sender<Event>,
     ) -> Self {
-        Self { id, settings, log, events, child: None, serves: false, restarts_at: None }
+        Self { id, settings, log, events, child: None, is_serving: false, restarts_at: None }
     }
 
     /// Spawns the node's process.
     pub(super) fn start(&mut self) -> Result<(), Error> {
         self.restarts_at = None;
-        self.serves = false;
+        self.is_serving = false;
         let mut command = Command::new(std::env::current_exe().map_err(Error::Process)?);
         command.args(["start", "--attached"]);
         if let Some(filter) = &self.log {
@@ -63,8 +63,8 @@ impl NodeProcess {
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
         let mut child = command.spawn().map_err(Error::Process)?;
         let (id, events) = (self.id, self.events.clone());
-        read(child.stderr.take(), events.clone(), move |text| Event::Line { id, text });
-        read(child.stdout.take(), events, move |text| match text.as_str() {
+        forward_lines(child.stderr.take(), events.clone(), move |text| Event::Line { id, text });
+        forward_lines(child.stdout.take(), events, move |text| match text.as_str() {
             attached::SERVING => Event::Serving { id },
             _ => Event::Line { id, text },
         });
@@ -81,7 +81,7 @@ impl NodeProcess {
     }
 
     /// Returns the exit status if the process has exited. Each exit is returned once.
-    pub(super) fn ended(&mut self) -> Result<Option<ExitStatus>, Error> {
+    pub(super) fn poll_exit(&mut self) -> Result<Option<ExitStatus>, Error> {
         let Some(child) = &mut self.child else { return Ok(None) };
         let status = child.try_wait().map_err(Error::Process)?;
         if status.is_some() {
@@ -108,7 +108,7 @@ impl NodeProcess {
 }
 
 /// Forwards each line of a pipe as an event, until the pipe closes.
-fn read(
+fn forward_lines(
     pipe: Option<impl Read + Send + 'static>,
     events: mpsc::Sender<Event>,
     event: impl Fn(String) -> Event + Send + 'static,

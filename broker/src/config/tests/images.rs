@@ -3,16 +3,16 @@
 use super::*;
 
 /// Loads an environment given as whitespace-separated `VARIABLE=value` pairs.
-fn from_environment(words: &str) -> Loaded {
-    let pairs = words.split_whitespace().map(|word| word.split_once('=').unwrap());
+fn from_environment(variables: &str) -> Loaded {
+    let pairs = variables.split_whitespace().map(|variable| variable.split_once('=').unwrap());
     let environment = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     BrokerConfig::load(&Sources { environment, hostname: "here".to_owned(), ..Sources::default() })
-        .unwrap_or_else(|error| panic!("{words}: {error}"))
+        .unwrap_or_else(|error| panic!("{variables}: {error}"))
 }
 
 /// The node's id, roles, listeners, number of voters and cluster id.
-fn summary(words: &str) -> String {
-    let config = from_environment(words).config;
+fn summary(variables: &str) -> String {
+    let config = from_environment(variables).config;
     let roles = [(config.roles.broker, "broker"), (config.roles.controller, "controller")];
     let roles: Vec<_> = roles.iter().filter(|(has, _)| *has).map(|(_, role)| *role).collect();
     format!(
@@ -71,8 +71,8 @@ fn bitnami_environments_describe_their_nodes() {
         "2 broker PLAINTEXT://:9092 voters=2 abc"
     );
     for quorum in ["VOTERS=0@kafka:9093", "VOTERS=0@:9093", "BOOTSTRAP_SERVERS=localhost:9093"] {
-        let words = format!("{combined} KAFKA_CFG_CONTROLLER_QUORUM_{quorum}");
-        assert!(from_environment(&words).config.formats_itself, "{quorum}");
+        let variables = format!("{combined} KAFKA_CFG_CONTROLLER_QUORUM_{quorum}");
+        assert!(from_environment(&variables).config.formats_itself, "{quorum}");
     }
     let directory = "u_ucTMKWRwGUGuWNYVmUTA";
     let dynamic = format!(
@@ -85,9 +85,9 @@ fn bitnami_environments_describe_their_nodes() {
 
 #[test]
 fn the_more_specific_variable_wins() {
-    let words = "KAFKA_NUM_PARTITIONS=2 KAFKA_CFG_NUM_PARTITIONS=3 KAFKA_CFG_COLOUR=red \
+    let variables = "KAFKA_NUM_PARTITIONS=2 KAFKA_CFG_NUM_PARTITIONS=3 KAFKA_CFG_COLOUR=red \
         CLUSTER_ID=a KAFKA_CLUSTER_ID=b OTTLA_CLUSTER_ID=";
-    let Loaded { config, warnings } = from_environment(words);
+    let Loaded { config, warnings } = from_environment(variables);
     assert_eq!((config.num_partitions, config.cluster_id.unwrap().id.as_str()), (3, "b"));
     assert_eq!(
         warnings,
@@ -129,7 +129,7 @@ fn defaults_follow_the_settings() {
         ("KAFKA_PROCESS_ROLES=controller", "1 controller CONTROLLER://127.0.0.1:9093 voters=1 -"),
         ("KAFKA_LISTENERS=CONTROLLER://h:1", "1 controller CONTROLLER://h:1 voters=1 -"),
     ];
-    for (words, expected) in table {
-        assert_eq!(summary(words), expected, "{words}");
+    for (variables, expected) in table {
+        assert_eq!(summary(variables), expected, "{variables}");
     }
 }

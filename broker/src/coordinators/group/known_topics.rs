@@ -27,11 +27,11 @@ impl Topics for KnownTopics {
     }
 
     fn by_name(&self, name: &TopicName) -> Option<Topic> {
-        self.image.topics().get(name.as_str()).map(known)
+        self.image.topics().get(name.as_str()).map(to_coordinator_topic)
     }
 
     fn by_id(&self, id: TopicId) -> Option<Topic> {
-        self.image.topics().by_id(id).map(known)
+        self.image.topics().by_id(id).map(to_coordinator_topic)
     }
 
     fn names(&self) -> Box<dyn Iterator<Item = &TopicName> + '_> {
@@ -39,7 +39,7 @@ impl Topics for KnownTopics {
     }
 }
 
-fn known(topic: &metadata::Topic) -> Topic {
+fn to_coordinator_topic(topic: &metadata::Topic) -> Topic {
     Topic {
         id: topic.id,
         name: topic.name.clone(),

@@ -27,7 +27,7 @@ impl OffsetsView {
     }
 
     /// A group's committed offset for a partition.
-    pub(crate) fn offset_of(
+    pub(crate) fn offset(
         &self,
         group: &GroupId,
         partition: &TopicPartition,
@@ -37,7 +37,7 @@ impl OffsetsView {
     }
 
     /// All committed offsets of a group.
-    pub(crate) fn offsets_of(
+    pub(crate) fn offsets(
         &self,
         group: &GroupId,
     ) -> impl Iterator<Item = Result<(TopicPartition, OffsetCommitValue), Error>> {
@@ -88,9 +88,9 @@ impl OffsetsView {
         &'a self,
         from: &[u8],
         until: Option<&[u8]>,
-        at_a_time: usize,
+        page_size: usize,
     ) -> impl Iterator<Item = Result<GroupRecord, Error>> + use<'a> {
-        self.0.scan(from, until, at_a_time).filter_map(|entry| {
+        self.0.scan(from, until, page_size).filter_map(|entry| {
             entry.map(|(key, value)| GroupRecord::from_bytes(key, Some(value)).ok()).transpose()
         })
     }

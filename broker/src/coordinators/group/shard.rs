@@ -3,10 +3,12 @@
 use std::{sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
-use coordinator::{GroupConfig, Groups, Now, Response, Ticket, Write};
+use coordinator::{GroupConfig, Groups, Now, RequestId, Response, Write};
 use protocol::{ErrorCode, Offset, group_record::GroupRecord};
 
-use super::{Appended, KnownTopics, OFFSETS_TOPIC, OffsetsView, uncommitted::Uncommitted};
+use super::{
+    AppendedOffsets, KnownTopics, OFFSETS_TOPIC, OffsetsView, uncommitted::UncommittedOffsets,
+};
 use crate::coordinators::runtime::{Effects, RawRecord, StateMachine, View};
 
 #[derive(Clone, Debug)]
@@ -20,7 +22,7 @@ pub(crate) struct GroupShardConfig {
 pub(crate) struct GroupShard {
     groups: Groups,
     view: OffsetsView,
-    uncommitted: Uncommitted,
+    uncommitted: UncommittedOffsets,
     topics: Arc<ArcSwap<KnownTopics>>,
 }
 
@@ -38,9 +40,9 @@ impl GroupShard {
     /// Calls the groups with all appended offsets. Fails if one of their reads from the view failed.
     pub(crate) fn decide(
         &mut self,
-        call: impl FnOnce(&mut Groups, &Appended<'_>) -> coordinator::Effects,
+        call: impl FnOnce(&mut Groups, &AppendedOffsets<'_>) -> coordinator::Effects,
     ) -> Result<Effects<Self>, store::Error> {
-        let offsets = Appended::new(&self.view, &self.uncommitted);
+        let offsets = AppendedOffsets::new(&self.view, &self.uncommitted);
         let effects = call(&mut self.groups, &offsets);
         offsets.finish().map(|()| effects.into())
     }
@@ -59,11 +61,11 @@ impl StateMachine for GroupShard {
         let view = OffsetsView(view);
         let mut groups = view.groups(config.groups)?;
         groups.topics_changed(config.topics.load_full());
-        groups.loaded(now);
+        groups.on_loaded(now);
         Ok(Self {
             groups,
             view,
-            uncommitted: Uncommitted::default(),
+            uncommitted: UncommittedOffsets::default(),
             topics: Arc::clone(&config.topics),
         })
     }
@@ -97,7 +99,7 @@ impl StateMachine for GroupShard {
     }
 
     fn refused(&mut self, write: Write, error: ErrorCode, now: Now) -> Effects<Self> {
-        self.groups.refused(write, error, now).into()
+        self.groups.append_failed(write, error, now).into()
     }
 
     fn committed(&mut self, write: Write, now: Now) -> Effects<Self> {
@@ -114,28 +116,28 @@ impl StateMachine for GroupShard {
 
     /// Members' timeouts are urgent; the search for expired offsets is not.
     fn has_urgent_timer(&self, now: Now) -> bool {
-        self.groups.is_member_due(now.elapsed)
+        self.groups.is_group_timer_due(now.elapsed)
     }
 
     fn fire_timer(&mut self, now: Now) -> Result<Effects<Self>, store::Error> {
-        self.decide(|groups, offsets| groups.time_passed(offsets, now))
+        self.decide(|groups, offsets| groups.process_timeouts(offsets, now))
     }
 
     fn requests_were_refused(&mut self, now: Now) {
-        self.groups.excuse_silence(now);
+        self.groups.reset_sessions(now);
     }
 
-    fn resign(self, pending: impl Iterator<Item = Write>) -> Vec<(Ticket, Response)> {
+    fn resign(self, pending: impl Iterator<Item = Write>) -> Vec<(RequestId, Response)> {
         responses(self.groups.resign(pending))
     }
 }
 
 impl From<coordinator::Effects> for Effects<GroupShard> {
     fn from(effects: coordinator::Effects) -> Self {
-        Self { responses: responses(effects.answers), write: effects.write }
+        Self { responses: responses(effects.responses), write: effects.write }
     }
 }
 
-fn responses(responses: Vec<coordinator::Answer>) -> Vec<(Ticket, Response)> {
-    responses.into_iter().map(|pending| (pending.ticket, pending.response)).collect()
+fn responses(responses: Vec<coordinator::AddressedResponse>) -> Vec<(RequestId, Response)> {
+    responses.into_iter().map(|pending| (pending.request_id, pending.response)).collect()
 }

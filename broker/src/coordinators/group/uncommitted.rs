@@ -9,23 +9,23 @@ use protocol::{
 
 /// The latest write for each partition of a group: its end offset in the log, and its value (`None`
 /// for a tombstone).
-type Latest = BTreeMap<TopicPartition, (Offset, Option<OffsetCommitValue>)>;
+type LatestWrites = BTreeMap<TopicPartition, (Offset, Option<OffsetCommitValue>)>;
 
 /// The overlay on the offsets view: offset commits that are still being replicated.
 #[derive(Debug, Default)]
-pub(super) struct Uncommitted {
-    by_group: BTreeMap<GroupId, Latest>,
+pub(super) struct UncommittedOffsets {
+    by_group: BTreeMap<GroupId, LatestWrites>,
 }
 
-impl Uncommitted {
+impl UncommittedOffsets {
     /// Adds the offset commits of a batch that ends at log offset `end`.
     pub(super) fn appended(&mut self, records: &[GroupRecord], end: Offset) {
         for record in records {
             if let GroupRecord::OffsetCommit(key, value) = record {
                 let partition =
                     TopicPartition { topic: key.topic.clone(), partition: key.partition };
-                let of_group = self.by_group.entry(key.group.clone()).or_default();
-                of_group.insert(partition, (end, value.clone()));
+                let group_writes = self.by_group.entry(key.group.clone()).or_default();
+                group_writes.insert(partition, (end, value.clone()));
             }
         }
     }
@@ -39,7 +39,7 @@ impl Uncommitted {
     }
 
     /// The overlay's entry for one partition, if any. `Some(None)` is a tombstone.
-    pub(super) fn of_partition(
+    pub(super) fn get(
         &self,
         group: &GroupId,
         partition: &TopicPartition,
@@ -49,7 +49,7 @@ impl Uncommitted {
     }
 
     /// The overlay's entries for a group. A `None` value is a tombstone.
-    pub(super) fn of_group(
+    pub(super) fn for_group(
         &self,
         group: &GroupId,
     ) -> impl Iterator<Item = (&TopicPartition, Option<&OffsetCommitValue>)> {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use bytes::BytesMut;
-use coordinator::{Now, Ticket};
+use coordinator::{Now, RequestId};
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, bug,
     records::{BatchBuilder, BatchOptions},
@@ -33,12 +33,12 @@ pub(super) struct ActiveCoordinator<M: StateMachine> {
     /// The view holds all records below this offset.
     applied_offset: Offset,
     waiters: Waiters<M::Response>,
-    last_request_id: Ticket,
+    last_request_id: RequestId,
     /// A store error during a request, which the shard's task has not yet seen.
     store_error: Option<store::Error>,
 }
 
-type Waiters<Response> = BTreeMap<Ticket, oneshot::Sender<Response>>;
+type Waiters<Response> = BTreeMap<RequestId, oneshot::Sender<Response>>;
 
 /// A write that is appended but not yet committed.
 #[derive(Debug)]
@@ -66,7 +66,7 @@ impl<M: StateMachine> ActiveCoordinator<M> {
             log_end_offset,
             applied_offset: log_end_offset,
             waiters: BTreeMap::new(),
-            last_request_id: Ticket(0),
+            last_request_id: RequestId(0),
             store_error: None,
         }
     }
@@ -84,7 +84,7 @@ impl<M: StateMachine> ActiveCoordinator<M> {
     pub(super) fn submit(
         &mut self,
         now: Now,
-        request: impl FnOnce(&mut M, Ticket, Now) -> Result<Effects<M>, store::Error>,
+        request: impl FnOnce(&mut M, RequestId, Now) -> Result<Effects<M>, store::Error>,
     ) -> oneshot::Receiver<M::Response> {
         let (sender, receiver) = oneshot::channel();
         self.last_request_id.0 += 1;
@@ -188,7 +188,7 @@ impl<M: StateMachine> ActiveCoordinator<M> {
     }
 }
 
-fn respond<Response>(waiters: &mut Waiters<Response>, responses: Vec<(Ticket, Response)>) {
+fn respond<Response>(waiters: &mut Waiters<Response>, responses: Vec<(RequestId, Response)>) {
     for (request_id, response) in responses {
         let waiter = waiters.remove(&request_id).expect("a request gets only one response");
         // The client may have disconnected.

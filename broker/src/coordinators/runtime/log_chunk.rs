@@ -20,11 +20,11 @@ impl LogChunk {
     /// Decodes the complete batches. Skips records before `from`, as the first batch may start
     /// earlier.
     pub(super) fn read(bytes: &Bytes, from: Offset) -> Result<Self, BatchError> {
-        let mut piece = Self::default();
+        let mut chunk = Self::default();
         for batch in Batches::new(bytes) {
             let (header, batch) = batch?;
             let (leader_epoch, offset) = (header.partition_leader_epoch, header.next_offset());
-            piece.end = Some(Stamp { leader_epoch, offset });
+            chunk.end = Some(Stamp { leader_epoch, offset });
             // The keys of control records (transaction markers) are not coordinator keys.
             if header.attributes.is_control() {
                 continue;
@@ -35,11 +35,11 @@ impl LogChunk {
             for record in batch.owned_records() {
                 let record = record?;
                 if let Some(key) = record.key.filter(|_| record.offset >= from) {
-                    piece.records.push((key, record.value));
+                    chunk.records.push((key, record.value));
                 }
             }
         }
-        Ok(piece)
+        Ok(chunk)
     }
 }
 
@@ -77,20 +77,20 @@ mod tests {
     fn chunk_spans_from_the_offset_to_the_last_complete_batch() {
         let first = batch(5, false, &[("a", Some("1")), ("b", Some("2"))]);
         let second = batch(9, false, &[("a", None)]);
-        let cut = batch(10, false, &[("c", Some("3"))]);
-        let bytes = [&first[..], &second, &cut[..cut.len() - 1]].concat().into();
-        let piece = LogChunk::read(&bytes, Offset(6)).unwrap();
-        assert_eq!(piece.records, [raw("b", Some("2")), raw("a", None)]);
+        let partial = batch(10, false, &[("c", Some("3"))]);
+        let bytes = [&first[..], &second, &partial[..partial.len() - 1]].concat().into();
+        let chunk = LogChunk::read(&bytes, Offset(6)).unwrap();
+        assert_eq!(chunk.records, [raw("b", Some("2")), raw("a", None)]);
         let end = Stamp { leader_epoch: LeaderEpoch(3), offset: Offset(10) };
-        assert_eq!(piece.end, Some(end));
+        assert_eq!(chunk.end, Some(end));
         assert_eq!(LogChunk::read(&Bytes::new(), Offset(6)).unwrap(), LogChunk::default());
     }
 
     #[test]
     fn control_batch_advances_the_end_without_records() {
         let bytes = batch(0, true, &[("a", Some("1"))]);
-        let piece = LogChunk::read(&bytes, Offset(0)).unwrap();
-        assert!(piece.records.is_empty());
-        assert_eq!(piece.end.unwrap().offset, Offset(1));
+        let chunk = LogChunk::read(&bytes, Offset(0)).unwrap();
+        assert!(chunk.records.is_empty());
+        assert_eq!(chunk.end.unwrap().offset, Offset(1));
     }
 }

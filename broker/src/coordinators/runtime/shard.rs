@@ -11,8 +11,8 @@ use std::{
     time::Duration,
 };
 
-use client::door::Clock;
-use coordinator::{Now, Ticket};
+use client::env::Clock;
+use coordinator::{Now, RequestId};
 use protocol::{ErrorCode, Offset, bug, records::BatchError};
 use storage::FirstBatch;
 use tokio::{
@@ -30,7 +30,7 @@ use super::{
 };
 use crate::{
     cluster::ActiveController,
-    replica_manager::partition::{Committed, FetchWaiter, Partition},
+    replica_manager::partition::{CommitState, FetchWaiter, Partition},
     runtime::{Shutdown, blocking},
 };
 
@@ -121,7 +121,7 @@ impl<M: StateMachine> Shard<M> {
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
     pub(crate) async fn submit(
         &self,
-        request: impl FnOnce(&mut M, Ticket, Now) -> Result<Effects<M>, store::Error>,
+        request: impl FnOnce(&mut M, RequestId, Now) -> Result<Effects<M>, store::Error>,
     ) -> Result<M::Response, ErrorCode> {
         self.check_leadership()?;
         let response = self.with_active(|coordinator, now| coordinator.submit(now, request))?;
@@ -166,7 +166,7 @@ impl<M: StateMachine> Shard<M> {
     /// An isolated leader commits nothing, but would otherwise serve stale reads forever.
     fn check_leadership(&self) -> Result<(), ErrorCode> {
         let timeout = self.context.broker_session_timeout;
-        if self.context.active_controller.has_told_all_but(timeout)
+        if self.context.active_controller.is_caught_up_within(timeout)
             || self.partition.was_followed_within(timeout)
         {
             return Ok(());
@@ -201,7 +201,7 @@ impl<M: StateMachine> Shard<M> {
         let mut applied = view.stamp()?;
         while !self.stop.is_requested() && !view.failure().is_requested() {
             let waiter = FetchWaiter::new(1);
-            let log = self.partition.committed(&waiter, (applied.leader_epoch, applied.offset));
+            let log = self.partition.commit_state(&waiter, (applied.leader_epoch, applied.offset));
             // Records that retention deleted before they were applied also invalidate the view.
             if !log.is_same_log || applied.offset < log.log_start_offset {
                 if applied.offset > Offset(0) {
@@ -248,7 +248,7 @@ impl<M: StateMachine> Shard<M> {
             Err(error) => return Err(ShardError::Log(error)),
         };
         let view = Arc::clone(view);
-        let applying = blocking::begin(move || {
+        let applying = blocking::spawn(move || {
             let LogChunk { records, end } = LogChunk::read(&bytes, from.offset)?;
             // Compaction may have left no batch below the high watermark.
             let end = end.unwrap_or(Stamp { offset: high_watermark, ..from });
@@ -262,10 +262,10 @@ impl<M: StateMachine> Shard<M> {
     fn load_or_resign(
         &self,
         view: &Arc<View>,
-        log: &Committed,
+        log: &CommitState,
         applied: Offset,
     ) -> Result<(), store::Error> {
-        let leading_epoch = log.leads.map(|(epoch, _)| epoch);
+        let leading_epoch = log.leadership.map(|(epoch, _)| epoch);
         let active_epoch = match &*self.state() {
             CoordinatorState::Active { coordinator, .. } => Some(coordinator.leader_epoch),
             _ => None,
@@ -278,7 +278,7 @@ impl<M: StateMachine> Shard<M> {
         if must_resign {
             self.transition(CoordinatorState::Inactive);
         }
-        let Some((leader_epoch, log_end_offset)) = log.leads else { return Ok(()) };
+        let Some((leader_epoch, log_end_offset)) = log.leadership else { return Ok(()) };
         if active_epoch == Some(leader_epoch) {
             return Ok(());
         }

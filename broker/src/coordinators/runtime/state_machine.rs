@@ -3,7 +3,7 @@
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use coordinator::{Now, Ticket};
+use coordinator::{Now, RequestId};
 use protocol::{ErrorCode, Offset};
 
 use super::View;
@@ -14,7 +14,7 @@ pub(crate) type RawRecord = (Bytes, Option<Bytes>);
 /// The actions that a state machine requests from the runtime.
 pub(crate) struct Effects<M: StateMachine> {
     /// Responses to send now.
-    pub(crate) responses: Vec<(Ticket, M::Response)>,
+    pub(crate) responses: Vec<(RequestId, M::Response)>,
     /// A write to append now, before the state machine is called again.
     pub(crate) write: Option<M::Write>,
 }
@@ -81,5 +81,6 @@ pub(crate) trait StateMachine: Debug + Send + Sized + 'static {
     fn requests_were_refused(&mut self, now: Now);
 
     /// Gives up the partition. Returns the responses for all requests that still wait.
-    fn resign(self, pending: impl Iterator<Item = Self::Write>) -> Vec<(Ticket, Self::Response)>;
+    fn resign(self, pending: impl Iterator<Item = Self::Write>)
+    -> Vec<(RequestId, Self::Response)>;
 }

@@ -106,7 +106,7 @@ impl View {
         &'a self,
         from: &[u8],
         until: Option<&[u8]>,
-        at_a_time: usize,
+        page_size: usize,
     ) -> impl Iterator<Item = Result<(Bytes, Bytes), Error>> + use<'a> {
         let mut from = self.key(RECORD, from);
         let until = until.map_or_else(|| self.key(END, &[]), |until| self.key(RECORD, until));
@@ -115,9 +115,9 @@ impl View {
         let mut is_last = false;
         let entries = std::iter::from_fn(move || {
             while page.len() == 0 && !is_last {
-                match self.store.scan(&from..&until, Order::Ascending, at_a_time) {
+                match self.store.scan(&from..&until, Order::Ascending, page_size) {
                     Ok(entries) => {
-                        is_last = entries.len() < at_a_time;
+                        is_last = entries.len() < page_size;
                         if let Some((last, _)) = entries.last() {
                             from = [last, &[0][..]].concat();
                         }

@@ -9,7 +9,7 @@ use crate::{
     config::{BrokerConfig, ClusterId},
     error::Error,
     node::InitialControllers,
-    runtime::Doors,
+    runtime::Env,
 };
 
 use super::{
@@ -20,7 +20,7 @@ use super::{
 /// can be formatted safely.
 pub(super) fn format_empty_directories(
     config: &BrokerConfig,
-    doors: &Doors,
+    env: &Env,
     directories: Directories,
     cluster_id: &ClusterId,
 ) -> Result<(), Error> {
@@ -35,7 +35,7 @@ pub(super) fn format_empty_directories(
             }
             Some(_) => {}
             None => {
-                check_unused(config, doors, path, id)?;
+                check_unused(config, env, path, id)?;
                 empty.insert(path.clone());
             }
         }
@@ -53,15 +53,15 @@ pub(super) fn format_empty_directories(
         let store = store_path(config);
         if config.is_quorum_of_one
             && known.is_some()
-            && format::formatted(&*doors.stores, &store)?.is_none()
+            && format::formatted(&*env.stores, &store)?.is_none()
         {
             return Err(Error::StoreLost { path: store });
         }
-        format_voter_automatically(config, doors, id)?;
+        format_voter_automatically(config, env, id)?;
     }
     drop(directories);
     // Keeps the store that was just formatted, and writes `meta.properties`.
-    format_node(config, doors, id, &initial, FormatMode::MissingOnly)?;
+    format_node(config, env, id, &initial, FormatMode::MissingOnly)?;
     for path in empty {
         let path = path.display();
         match known {
@@ -77,24 +77,24 @@ pub(super) fn format_empty_directories(
 /// has formatted is kept.
 fn format_voter_automatically(
     config: &BrokerConfig,
-    doors: &Doors,
+    env: &Env,
     cluster_id: &str,
 ) -> Result<(), Error> {
-    format_store(config, doors, cluster_id, &InitialControllers::Configured)?;
+    format_store(config, env, cluster_id, &InitialControllers::Configured)?;
     // Before `meta.properties`, so that a crash in between repeats this.
-    Ok(format::mark_automatic(&*doors.stores, &store_path(config))?)
+    Ok(format::mark_automatic(&*env.stores, &store_path(config))?)
 }
 
 /// Refuses a directory without `meta.properties` that holds partition logs, whose cluster is
 /// unknown, or the controller store of another cluster or node.
 fn check_unused(
     config: &BrokerConfig,
-    doors: &Doors,
+    env: &Env,
     path: &Path,
     cluster_id: &str,
 ) -> Result<(), Error> {
     let refuse = |reason| Err(Error::ForeignDirectory { path: path.to_owned(), reason });
-    let entries = doors.disk.list(path);
+    let entries = env.disk.list(path);
     let entries = entries.map_err(|source| storage::Error::Io { path: path.to_owned(), source })?;
     for entry in entries.iter().filter(|entry| entry.is_dir) {
         let child = path.join(&entry.name);
@@ -109,7 +109,7 @@ fn check_unused(
             ));
         }
         if entry.name == STORE_DIRECTORY
-            && let Some(found) = format::formatted(&*doors.stores, &child)?
+            && let Some(found) = format::formatted(&*env.stores, &child)?
             && (found.format.cluster_id != cluster_id || found.format.key.node_id != config.node_id)
         {
             return refuse(format!(

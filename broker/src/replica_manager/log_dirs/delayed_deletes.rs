@@ -90,7 +90,7 @@ impl DelayedDeletes {
 }
 
 async fn remove(files: DeletedFiles) {
-    if let Ok(Err(fault)) = blocking::begin(move || files.remove()).await {
-        error!(error = %fault, "failed to remove the files of deleted segments");
+    if let Ok(Err(error)) = blocking::spawn(move || files.remove()).await {
+        error!(error = %error, "failed to remove the files of deleted segments");
     }
 }

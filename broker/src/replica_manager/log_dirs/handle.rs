@@ -17,7 +17,7 @@ use tracing::{error, info, warn};
 
 use super::{
     delayed_deletes::DelayedDeletes,
-    room::{Room, RoomFor},
+    disk_space::{DiskSpace, DiskSpaceState},
 };
 use crate::{
     replica_manager::partition::Partition,
@@ -29,7 +29,7 @@ use crate::{
 const CHECKPOINT_DELAY: Duration = Duration::from_secs(1);
 
 /// The most concurrent timestamp lookups. Each may hold a decompressed batch in memory.
-const SEARCHES_MAX: usize = 4;
+const TIMESTAMP_LOOKUPS_MAX: usize = 4;
 
 /// How many logs roll at a time, so that a stalled directory cannot fill the blocking pool.
 const ROLLS_MAX: usize = 32;
@@ -39,12 +39,12 @@ const ROLLS_MAX: usize = 32;
 pub(crate) struct LogDirHandle {
     pub(super) dir: Arc<LogDir>,
     pub(super) id: DirectoryId,
-    room: Room,
+    disk_space: DiskSpace,
     space: Mutex<Option<Space>>,
     /// The partitions that requested a sync, each at most once.
-    to_sync: Mutex<BTreeMap<TopicPartition, Arc<Partition>>>,
+    sync_queue: Mutex<BTreeMap<TopicPartition, Arc<Partition>>>,
     wake: Notify,
-    searches: Semaphore,
+    timestamp_lookups: Semaphore,
     rolls: Semaphore,
     deletes: DelayedDeletes,
 }
@@ -55,10 +55,10 @@ impl LogDirHandle {
         Self {
             dir,
             id,
-            room: Room::new(free_bytes_min),
+            disk_space: DiskSpace::new(free_bytes_min),
             space: Mutex::default(),
-            to_sync: Mutex::default(),
-            searches: Semaphore::new(SEARCHES_MAX),
+            sync_queue: Mutex::default(),
+            timestamp_lookups: Semaphore::new(TIMESTAMP_LOOKUPS_MAX),
             rolls: Semaphore::new(ROLLS_MAX),
             deletes: DelayedDeletes::default(),
             wake: Notify::new(),
@@ -83,18 +83,18 @@ impl LogDirHandle {
     }
 
     /// The state of the free space, which determines the writes that are allowed.
-    pub(crate) fn has_room_for(&self) -> RoomFor {
-        self.room.is_for()
+    pub(crate) fn disk_space_state(&self) -> DiskSpaceState {
+        self.disk_space.state()
     }
 
     /// Subtracts an upcoming append from the free space estimate.
-    pub(crate) fn take_room(&self, bytes: usize) {
-        self.room.take(bytes);
+    pub(crate) fn consume_space(&self, bytes: usize) {
+        self.disk_space.consume(bytes);
     }
 
     /// Waits for a permit to look up a timestamp in a log of this directory.
-    pub(crate) async fn turn_to_search(&self) -> SemaphorePermit<'_> {
-        self.searches.acquire().await.expect("the semaphore is never closed")
+    pub(crate) async fn timestamp_lookup_permit(&self) -> SemaphorePermit<'_> {
+        self.timestamp_lookups.acquire().await.expect("the semaphore is never closed")
     }
 
     /// Waits for a permit to roll a log of this directory.
@@ -109,7 +109,7 @@ impl LogDirHandle {
 
     /// Removes the files of deleted segments when they are due, and at once while the disk is almost full.
     pub(crate) async fn delete_loop(self: Arc<Self>, shutdown: Shutdown) {
-        self.deletes.run(&shutdown, || self.has_room_for() < RoomFor::Everybody).await;
+        self.deletes.run(&shutdown, || self.disk_space_state() < DiskSpaceState::Normal).await;
     }
 
     /// The file system's total and free space at the last check.
@@ -118,27 +118,29 @@ impl LogDirHandle {
     }
 
     /// Whether the disk has enough free space for compaction. Blocks.
-    pub(crate) fn has_room_to_compact(&self) -> bool {
-        self.dir.space().is_ok_and(|space| self.room.of(space.free) >= RoomFor::Replicas)
+    pub(crate) fn has_space_to_compact(&self) -> bool {
+        self.dir
+            .space()
+            .is_ok_and(|space| self.disk_space.state_for(space.free) >= DiskSpaceState::Low)
     }
 
     /// Measures the free space, and logs a change of its state. Blocks.
-    pub(crate) fn look_for_room(&self) {
+    pub(crate) fn check_disk_space(&self) {
         let Ok(space) = self.dir.space() else { return };
         *self.space.lock().unwrap_or_else(PoisonError::into_inner) = Some(space);
         let free = space.free;
         let path = self.path().display();
-        match self.room.found(free) {
-            Some(RoomFor::Everybody) => {
+        match self.disk_space.update(free) {
+            Some(DiskSpaceState::Normal) => {
                 info!(%path, free, "log directory has free space again: accepting produce requests")
             }
-            Some(RoomFor::Replicas) => warn!(
+            Some(DiskSpaceState::Low) => warn!(
                 %path,
                 free,
                 "log directory almost full: refusing produce requests \
                  (ottla.log.dir.free.bytes.min)"
             ),
-            Some(RoomFor::Nobody) => {
+            Some(DiskSpaceState::Full) => {
                 warn!(%path, free, "log directory full: refusing all appends, including replication")
             }
             None => {}
@@ -146,9 +148,9 @@ impl LogDirHandle {
     }
 
     /// Queues a partition for the next round of the sync loop.
-    pub(crate) fn want_sync(&self, partition: Arc<Partition>) {
-        let mut to_sync = self.to_sync.lock().unwrap_or_else(PoisonError::into_inner);
-        to_sync.insert(partition.name().clone(), partition);
+    pub(crate) fn request_sync(&self, partition: Arc<Partition>) {
+        let mut sync_queue = self.sync_queue.lock().unwrap_or_else(PoisonError::into_inner);
+        sync_queue.insert(partition.name().clone(), partition);
         self.wake.notify_one();
     }
 
@@ -175,11 +177,11 @@ impl LogDirHandle {
                 () = shutdown.requested() => return,
             }
             let round = {
-                let mut to_sync = self.to_sync.lock().unwrap_or_else(PoisonError::into_inner);
-                std::mem::take(&mut *to_sync)
+                let mut sync_queue = self.sync_queue.lock().unwrap_or_else(PoisonError::into_inner);
+                std::mem::take(&mut *sync_queue)
             };
             let syncs: Vec<_> = round.values().filter_map(Partition::try_begin_sync).collect();
-            let done = blocking::begin(move || {
+            let done = blocking::spawn(move || {
                 syncs
                     .into_iter()
                     .map(|sync| {
@@ -198,21 +200,21 @@ impl LogDirHandle {
     /// Checkpoints on the blocking pool.
     pub(super) async fn checkpoint_on_pool(self: &Arc<Self>) {
         let dir = Arc::clone(self);
-        let done = blocking::begin(move || dir.checkpoint()).await;
+        let done = blocking::spawn(move || dir.checkpoint()).await;
         done.expect("a checkpoint does not panic");
     }
 
     /// Removes a partition that is about to be deleted from the sync queue.
-    pub(super) fn forget(&self, partition: &TopicPartition) {
-        let mut to_sync = self.to_sync.lock().unwrap_or_else(PoisonError::into_inner);
-        to_sync.remove(partition);
+    pub(super) fn cancel_sync(&self, partition: &TopicPartition) {
+        let mut sync_queue = self.sync_queue.lock().unwrap_or_else(PoisonError::into_inner);
+        sync_queue.remove(partition);
     }
 
     /// Makes the directory entries of new logs durable. A failure takes the directory offline.
     /// Blocks.
-    pub(super) fn sync_names(&self) {
-        if let Err(fault) = self.dir.sync_names() {
-            error!(error = %fault, "failed to sync the log directory after creating logs");
+    pub(super) fn sync_entries(&self) {
+        if let Err(error) = self.dir.sync_entries() {
+            error!(error = %error, "failed to sync the log directory after creating logs");
         }
     }
 
@@ -220,9 +222,9 @@ impl LogDirHandle {
     pub(crate) fn delete(
         &self,
         partition: &TopicPartition,
-        unique: Uuid,
+        suffix: Uuid,
     ) -> Result<Removal, storage::Error> {
-        self.dir.delete_log(partition, unique)
+        self.dir.delete_log(partition, suffix)
     }
 
     /// Like [`Self::delete`], for a log that could not be opened. Does nothing if the log belongs
@@ -230,25 +232,25 @@ impl LogDirHandle {
     pub(super) fn delete_unopened(
         &self,
         partition: &TopicPartition,
-        of: TopicId,
-        unique: Uuid,
+        expected_id: TopicId,
+        suffix: Uuid,
     ) -> Result<Option<Removal>, storage::Error> {
-        let is_its_own = self.dir.has_log(partition)?
+        let is_same_topic = self.dir.has_log(partition)?
             && match self.dir.topic_id(partition) {
-                Ok(topic_id) => topic_id.is_none_or(|topic_id| topic_id == of),
+                Ok(topic_id) => topic_id.is_none_or(|topic_id| topic_id == expected_id),
                 // A malformed topic id file may be the reason why the open failed.
                 Err(storage::Error::Malformed { .. }) => true,
-                Err(fault) => return Err(fault),
+                Err(error) => return Err(error),
             };
-        is_its_own.then(|| self.dir.delete_log(partition, unique)).transpose()
+        is_same_topic.then(|| self.dir.delete_log(partition, suffix)).transpose()
     }
 
-    pub(super) fn set_aside(
+    pub(super) fn mark_stray(
         &self,
         partition: &TopicPartition,
-        unique: Uuid,
+        suffix: Uuid,
     ) -> Result<(), storage::Error> {
-        let path = self.dir.set_aside(partition, unique)?;
+        let path = self.dir.mark_stray(partition, suffix)?;
         warn!(
             %partition,
             path = %path.display(),
@@ -259,9 +261,9 @@ impl LogDirHandle {
 
     /// Writes recovery points and log start offsets. Blocks.
     pub(crate) fn checkpoint(&self) {
-        if let Err(fault) = self.dir.checkpoint() {
+        if let Err(error) = self.dir.checkpoint() {
             error!(
-                error = %fault,
+                error = %error,
                 "failed to write the recovery point and log start offset checkpoints"
             );
         }
@@ -273,14 +275,14 @@ impl LogDirHandle {
     }
 
     /// Sets a partition's high watermark for the next checkpoint.
-    pub(crate) fn note_high_watermark(&self, partition: &TopicPartition, offset: Offset) {
-        self.dir.note_high_watermark(partition, offset);
+    pub(crate) fn set_high_watermark(&self, partition: &TopicPartition, offset: Offset) {
+        self.dir.set_high_watermark(partition, offset);
     }
 
     /// Writes the high watermark checkpoint. Blocks.
     pub(crate) fn checkpoint_high_watermarks(&self) {
-        if let Err(fault) = self.dir.checkpoint_high_watermarks() {
-            error!(error = %fault, "failed to write the high watermark checkpoint");
+        if let Err(error) = self.dir.checkpoint_high_watermarks() {
+            error!(error = %error, "failed to write the high watermark checkpoint");
         }
     }
 

@@ -11,43 +11,43 @@ use replica::{Acks, ProduceWait};
 use tokio::sync::oneshot;
 
 /// Receives the outcome of one waiting produce request.
-pub(crate) type Acknowledged = oneshot::Receiver<ErrorCode>;
+pub(crate) type PendingAck = oneshot::Receiver<ErrorCode>;
 
 /// The waiting produce requests of one partition.
 #[derive(Debug, Default)]
 pub(crate) struct AckQueue {
     /// Requests with acks=1, which wait for a sync under `flush.messages=1`.
-    by_leader: VecDeque<Waiting>,
+    acks_leader: VecDeque<Waiter>,
     /// Requests with acks=all.
-    by_all: VecDeque<Waiting>,
+    acks_all: VecDeque<Waiter>,
     /// The length at which abandoned waiters are purged. While the high watermark is stuck, the
     /// queue thus stays within twice the number of live waiters.
-    clear_at: usize,
+    purge_at: usize,
 }
 
-const CLEAR_AT_MIN: usize = 1024;
+const PURGE_AT_MIN: usize = 1024;
 
 #[derive(Debug)]
-struct Waiting {
+struct Waiter {
     wait: ProduceWait,
-    answer: oneshot::Sender<ErrorCode>,
+    sender: oneshot::Sender<ErrorCode>,
 }
 
 impl AckQueue {
     /// Adds a waiter, and returns the receiver of its outcome.
-    pub(crate) fn push(&mut self, wait: ProduceWait) -> Acknowledged {
-        if self.by_leader.len() + self.by_all.len() >= self.clear_at.max(CLEAR_AT_MIN) {
-            for queue in [&mut self.by_leader, &mut self.by_all] {
-                queue.retain(|waiting| !waiting.answer.is_closed());
+    pub(crate) fn push(&mut self, wait: ProduceWait) -> PendingAck {
+        if self.acks_leader.len() + self.acks_all.len() >= self.purge_at.max(PURGE_AT_MIN) {
+            for queue in [&mut self.acks_leader, &mut self.acks_all] {
+                queue.retain(|waiting| !waiting.sender.is_closed());
             }
-            self.clear_at = 2 * (self.by_leader.len() + self.by_all.len());
+            self.purge_at = 2 * (self.acks_leader.len() + self.acks_all.len());
         }
-        let (answer, acknowledged) = oneshot::channel();
-        let queue = if wait.acks == Acks::All { &mut self.by_all } else { &mut self.by_leader };
+        let (sender, receiver) = oneshot::channel();
+        let queue = if wait.acks == Acks::All { &mut self.acks_all } else { &mut self.acks_leader };
         // A duplicate batch waits for its original offset, which may precede other waiters.
-        let place = queue.partition_point(|waiting| waiting.wait.end <= wait.end);
-        queue.insert(place, Waiting { wait, answer });
-        acknowledged
+        let index = queue.partition_point(|waiting| waiting.wait.end <= wait.end);
+        queue.insert(index, Waiter { wait, sender });
+        receiver
     }
 
     /// Completes the waiters at the front of each queue for which `completion` has a result.
@@ -55,22 +55,21 @@ impl AckQueue {
         &mut self,
         completion: impl Fn(&ProduceWait) -> Option<Result<(), ErrorCode>>,
     ) {
-        for queue in [&mut self.by_leader, &mut self.by_all] {
+        for queue in [&mut self.acks_leader, &mut self.acks_all] {
             while let Some(waiting) = queue.front()
                 && let Some(result) = completion(&waiting.wait)
             {
-                let Waiting { answer, .. } =
-                    queue.pop_front().expect("the queue has a front entry");
+                let Waiter { sender, .. } = queue.pop_front().expect("the queue has a front entry");
                 // The request may have timed out and dropped its receiver.
-                let _ = answer.send(result.err().unwrap_or(ErrorCode::None));
+                let _ = sender.send(result.err().unwrap_or(ErrorCode::None));
             }
         }
     }
 
     /// Fails all waiters with `error`.
     pub(crate) fn fail(&mut self, error: ErrorCode) {
-        for waiting in self.by_leader.drain(..).chain(self.by_all.drain(..)) {
-            let _ = waiting.answer.send(error);
+        for waiting in self.acks_leader.drain(..).chain(self.acks_all.drain(..)) {
+            let _ = waiting.sender.send(error);
         }
     }
 }
@@ -103,9 +102,9 @@ mod tests {
     fn duplicate_batch_completes_at_its_original_offset() {
         let mut queue = AckQueue::default();
         let mut later = queue.push(wait(9, Acks::All));
-        let mut repeated = queue.push(wait(4, Acks::All));
+        let mut duplicate = queue.push(wait(4, Acks::All));
         queue.progress(reached(4));
-        assert_eq!(repeated.try_recv(), Ok(ErrorCode::None));
+        assert_eq!(duplicate.try_recv(), Ok(ErrorCode::None));
         assert!(later.try_recv().is_err());
     }
 
@@ -122,13 +121,13 @@ mod tests {
     #[test]
     fn abandoned_waiters_are_purged() {
         let mut queue = AckQueue::default();
-        let mut waits = queue.push(wait(0, Acks::All));
-        for end in 1..i64::try_from(10 * CLEAR_AT_MIN).unwrap() {
+        let mut live = queue.push(wait(0, Acks::All));
+        for end in 1..i64::try_from(10 * PURGE_AT_MIN).unwrap() {
             drop(queue.push(wait(end, Acks::All)));
         }
-        assert!(queue.by_all.len() <= CLEAR_AT_MIN);
+        assert!(queue.acks_all.len() <= PURGE_AT_MIN);
         queue.progress(reached(0));
-        assert_eq!(waits.try_recv(), Ok(ErrorCode::None));
+        assert_eq!(live.try_recv(), Ok(ErrorCode::None));
     }
 
     #[test]

@@ -6,38 +6,38 @@ use std::sync::Arc;
 use protocol::Timestamp;
 use storage::{CleanedSegment, Cleaner, CleanerStep, Log, LogToClean};
 
-use super::{Partition, State};
-use crate::runtime::witness::Event;
+use super::{Partition, PartitionState};
+use crate::runtime::observer::Event;
 
 /// The outcome of a compaction step.
 #[derive(Debug)]
-pub(crate) enum Cleaning {
+pub(crate) enum CleaningStep {
     /// More steps remain. Holds the cleaner and the number of bytes that this step read.
-    GoesOn(Box<Cleaner>, usize),
+    InProgress(Box<Cleaner>, usize),
     /// Compaction has finished or was aborted.
-    Ended,
+    Finished,
     /// The disk is too full. Compaction can be retried later.
-    NoRoom,
+    OutOfSpace,
     /// The log or the disk has a failure that needs an operator.
     Failed,
 }
 
 impl Partition {
     /// The range to compact, if compaction is due.
-    pub(crate) async fn to_clean(self: &Arc<Self>, now: Timestamp) -> Option<LogToClean> {
+    pub(crate) async fn log_to_clean(self: &Arc<Self>, now: Timestamp) -> Option<LogToClean> {
         if !self.state().config.cleanup_policy.compact {
             return None;
         }
         self.run_to_completion(async move |partition: Arc<Self>| {
-            let _upkeep = partition.upkeep.lock().await;
+            let _maintenance = partition.maintenance_lock.lock().await;
             // Compact only below the checkpointed high watermark. A crash may reset the high
             // watermark to it, and a compacted log that is truncated below its high watermark
             // restarts empty.
             let (log_dir, name) = (Arc::clone(&partition.log_dir), partition.name.clone());
             let durable = partition.on_pool(move || log_dir.durable_high_watermark(&name)).await?;
-            let find = |state: &mut State| {
+            let find = |state: &mut PartitionState| {
                 let end = state.replica.last_stable_offset().min(durable);
-                Ok((state.log.to_clean(now, end)?, state.has_all_replicas()))
+                Ok((state.log.log_to_clean(now, end)?, state.is_fully_replicated()))
             };
             let (log, has_all_replicas) =
                 partition.with_segment_ages(Log::age_lookup_for_cleaning, find).await?;
@@ -46,7 +46,7 @@ impl Partition {
                 log.keep_tombstones();
             }
             let (is_due, log) = partition.on_pool(move || (log.is_due(), log)).await?;
-            partition.or_fault(is_due)?.then_some(log)
+            partition.ok_or_report(is_due)?.then_some(log)
         })
         .await
     }
@@ -57,79 +57,81 @@ impl Partition {
         log: LogToClean,
         memory_bytes: usize,
         hash_key: [u8; 16],
-    ) -> Cleaning {
-        let begun = self.run_to_completion(async move |partition: Arc<Self>| {
-            let _upkeep = partition.upkeep.lock().await;
+    ) -> CleaningStep {
+        let started = self.run_to_completion(async move |partition: Arc<Self>| {
+            let _maintenance = partition.maintenance_lock.lock().await;
             let producers: Option<Vec<_>> = {
                 let state = partition.state();
                 state.is_in_use().then(|| state.replica.producers().entries().collect())
             };
             let start = move || {
-                let Some(producers) = producers else { return Ok(Cleaning::Ended) };
+                let Some(producers) = producers else { return Ok(CleaningStep::Finished) };
                 let cleaner = Cleaner::start(log, &producers, memory_bytes, hash_key)?;
-                Ok(Cleaning::GoesOn(Box::new(cleaner), 0))
+                Ok(CleaningStep::InProgress(Box::new(cleaner), 0))
             };
             partition.on_pool(start).await
         });
-        self.or_failed(begun.await)
+        self.cleaning_outcome(started.await)
     }
 
     /// Runs the next step, if the disk has space for it. The cleaner is dropped on the blocking
     /// pool, because it may hold the last handle of a deleted segment.
-    pub(crate) async fn clean(
+    pub(crate) async fn clean_step(
         self: &Arc<Self>,
         mut cleaner: Box<Cleaner>,
         now: Timestamp,
-    ) -> Cleaning {
+    ) -> CleaningStep {
         let step = self.run_to_completion(async move |partition: Arc<Self>| {
-            let _upkeep = partition.upkeep.lock().await;
+            let _maintenance = partition.maintenance_lock.lock().await;
             let is_in_use = partition.state().is_in_use();
             let log_dir = Arc::clone(&partition.log_dir);
             let step = move || {
                 if !is_in_use {
-                    return Ok((Cleaning::Ended, None));
+                    return Ok((CleaningStep::Finished, None));
                 }
-                if !log_dir.has_room_to_compact() {
-                    cleaner.give_up();
-                    return Ok((Cleaning::NoRoom, None));
+                if !log_dir.has_space_to_compact() {
+                    cleaner.abort();
+                    return Ok((CleaningStep::OutOfSpace, None));
                 }
                 Ok(match cleaner.step(now)? {
-                    CleanerStep::Worked(bytes) => (Cleaning::GoesOn(cleaner, bytes), None),
-                    CleanerStep::Done => (Cleaning::Ended, None),
-                    CleanerStep::Cleaned(segment) => (Cleaning::GoesOn(cleaner, 0), Some(segment)),
+                    CleanerStep::Worked(bytes) => (CleaningStep::InProgress(cleaner, bytes), None),
+                    CleanerStep::Done => (CleaningStep::Finished, None),
+                    CleanerStep::Cleaned(segment) => {
+                        (CleaningStep::InProgress(cleaner, 0), Some(segment))
+                    }
                 })
             };
             match partition.on_pool(step).await? {
-                Ok((Cleaning::GoesOn(cleaner, _), Some(segment))) => {
-                    partition.swap(cleaner, segment).await
+                Ok((CleaningStep::InProgress(cleaner, _), Some(segment))) => {
+                    partition.swap_cleaned_segment(cleaner, segment).await
                 }
                 step => Some(step.map(|(cleaning, _)| cleaning)),
             }
         });
-        self.or_failed(step.await)
+        self.cleaning_outcome(step.await)
     }
 
     /// Replaces segments with the cleaned one. The caller holds `maintenance_lock`.
-    async fn swap(
+    async fn swap_cleaned_segment(
         &self,
         cleaner: Box<Cleaner>,
         cleaned: CleanedSegment,
-    ) -> Option<Result<Cleaning, storage::Error>> {
+    ) -> Option<Result<CleaningStep, storage::Error>> {
         let job = self.state().log.begin_swap(&cleaned);
         let Some(mut job) = job else {
-            let give_up = move || {
-                cleaner.give_up();
+            let abort = move || {
+                cleaner.abort();
                 drop(cleaned);
-                Ok(Cleaning::Ended)
+                Ok(CleaningStep::Finished)
             };
-            return self.on_pool(give_up).await;
+            return self.on_pool(abort).await;
         };
         let (result, job) = self.on_pool(move || (job.run(), job)).await?;
         {
             let mut state = self.state();
             state.log.finish_swap(&job);
             if result.is_ok() {
-                state.sight.saw(&Event::Compacted { end_offset: cleaned.end_offset() });
+                state.observer.emit(&Event::Compacted { end_offset: cleaned.end_offset() });
             }
         }
         let close = move || {
@@ -137,13 +139,13 @@ impl Partition {
             job.into_deleted_files()
         };
         self.delete_later(close).await;
-        Some(result.map(|()| Cleaning::GoesOn(cleaner, 0)))
+        Some(result.map(|()| CleaningStep::InProgress(cleaner, 0)))
     }
 
     /// Maps a step's result to its outcome. `None` means that the step panicked.
-    fn or_failed(&self, step: Option<Result<Cleaning, storage::Error>>) -> Cleaning {
-        let is_full = matches!(&step, Some(Err(fault)) if fault.is_shortage());
-        let failed = if is_full { Cleaning::NoRoom } else { Cleaning::Failed };
-        step.and_then(|step| self.or_fault(step)).unwrap_or(failed)
+    fn cleaning_outcome(&self, step: Option<Result<CleaningStep, storage::Error>>) -> CleaningStep {
+        let is_full = matches!(&step, Some(Err(error)) if error.is_resource_exhausted());
+        let failed = if is_full { CleaningStep::OutOfSpace } else { CleaningStep::Failed };
+        step.and_then(|step| self.ok_or_report(step)).unwrap_or(failed)
     }
 }

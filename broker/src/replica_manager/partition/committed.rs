@@ -7,18 +7,18 @@ use bytes::{Bytes, BytesMut};
 use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use storage::FirstBatch;
 
-use super::{Acks, FetchWaiter, Partition, ProduceTerms, ProducedBatch};
-use crate::replica_manager::log_dirs::RoomFor;
+use super::{Acks, FetchWaiter, Partition, ProduceContext, ProducedBatch};
+use crate::replica_manager::log_dirs::DiskSpaceState;
 
 /// A snapshot of a replica's offsets and leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Committed {
+pub(crate) struct CommitState {
     pub(crate) log_start_offset: Offset,
     /// The records below it are committed.
     pub(crate) high_watermark: Offset,
     /// If this broker is the leader: its leader epoch, and the log end offset including queued
     /// appends.
-    pub(crate) leads: Option<(LeaderEpoch, Offset)>,
+    pub(crate) leadership: Option<(LeaderEpoch, Offset)>,
     /// Whether the log still contains the records that the caller has read.
     pub(crate) is_same_log: bool,
 }
@@ -26,22 +26,23 @@ pub(crate) struct Committed {
 impl Partition {
     /// Takes a snapshot, and registers `waiter` for later changes. `(epoch, end)` is the leader
     /// epoch of the last batch that the caller has read, and the offset after it.
-    pub(crate) fn committed(
+    pub(crate) fn commit_state(
         &self,
         waiter: &Arc<FetchWaiter>,
         (epoch, end): (LeaderEpoch, Offset),
-    ) -> Committed {
+    ) -> CommitState {
         let mut state = self.state();
-        state.consumers.enroll(waiter);
-        let leads = state.replica.leader().is_ok();
+        state.consumers.register(waiter);
+        let is_leader = state.replica.leader().is_ok();
         let log_end = state.log.log_end_offset();
         // If the log was truncated below `end` and has grown again, the new records have another
         // epoch.
         let (found, found_end) = state.epoch_end_offset(epoch);
-        Committed {
+        CommitState {
             log_start_offset: state.log.log_start_offset(),
             high_watermark: state.replica.high_watermark(),
-            leads: leads.then(|| (state.replica.leader_epoch(), state.queued.end_offset(log_end))),
+            leadership: is_leader
+                .then(|| (state.replica.leader_epoch(), state.queued.end_offset(log_end))),
             is_same_log: end == Offset(0) || (found == epoch && found_end >= end),
         }
     }
@@ -50,10 +51,10 @@ impl Partition {
     /// the last `at_most`.
     pub(crate) fn was_followed_within(&self, at_most: Duration) -> bool {
         let state = self.state();
-        let then = state.age().saturating_sub(at_most);
+        let since = state.age().saturating_sub(at_most);
         let min_insync_replicas = state.replica.effective_min_insync_replicas();
         let leader = state.replica.leader();
-        leader.is_ok_and(|leader| leader.was_followed_since(then, min_insync_replicas))
+        leader.is_ok_and(|leader| leader.is_confirmed_since(since, min_insync_replicas))
     }
 
     /// Reads complete batches from `offset`, up to `bytes_max`. Stops at the lower of the given and
@@ -71,7 +72,7 @@ impl Partition {
                 let mut state = self.state();
                 let end = high_watermark.min(state.replica.high_watermark());
                 let located = state.log.locate(offset, bytes_max, end, first);
-                located.map_err(|fault| self.fault(&mut state, &fault))?
+                located.map_err(|error| self.handle_storage_error(&mut state, &error))?
             };
             let bytes = self.read_slice(slice.clone(), offset).await?;
             // A slice of a log that was truncated meanwhile reads as empty.
@@ -79,7 +80,7 @@ impl Partition {
                 return Ok(bytes);
             }
             // Wait until the truncation is finished.
-            drop(self.rolling.lock().await);
+            drop(self.roll_lock.lock().await);
             if self.state().is_offline() {
                 return Err(ErrorCode::KafkaStorageError);
             }
@@ -100,7 +101,7 @@ impl Partition {
         batch: BytesMut,
         now: Timestamp,
     ) -> Result<Offset, ErrorCode> {
-        if self.log_dir.has_room_for() == RoomFor::Nobody {
+        if self.log_dir.disk_space_state() == DiskSpaceState::Full {
             return Err(ErrorCode::KafkaStorageError);
         }
         let config = Arc::clone(&self.state().config);
@@ -112,7 +113,7 @@ impl Partition {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         if state.queued.is_empty() {
-            let terms = ProduceTerms::default();
+            let terms = ProduceContext::default();
             let append = self.try_append(&mut state, &mut batch, Acks::All, terms, now);
             if let Some(append) = append.map_err(|refused| refused.error)? {
                 return Ok(append.appended.base_offset.plus(count.into()));

@@ -37,12 +37,12 @@ impl FetchWaiter {
     }
 
     /// Waits until the high watermark is above the one that the follower knows.
-    pub(crate) async fn outdated(&self) {
+    pub(crate) async fn wait_for_high_watermark(&self) {
         self.high_watermark_moved.notified().await;
     }
 
     /// Signals that the high watermark is above the one that the follower knows.
-    pub(crate) fn outdate(&self) {
+    pub(crate) fn notify_high_watermark(&self) {
         self.high_watermark_moved.notify_one();
     }
 
@@ -59,16 +59,16 @@ pub(crate) struct FetchWaiters {
     waiters: Vec<Weak<FetchWaiter>>,
     /// The length at which dropped waiters are purged. This keeps registration cheap, and the list
     /// within twice the number of live waiters.
-    clear_at: usize,
+    purge_at: usize,
 }
 
-const CLEAR_AT_MIN: usize = 16;
+const PURGE_AT_MIN: usize = 16;
 
 impl FetchWaiters {
-    pub(crate) fn enroll(&mut self, waiter: &Arc<FetchWaiter>) {
-        if self.waiters.len() >= self.clear_at.max(CLEAR_AT_MIN) {
+    pub(crate) fn register(&mut self, waiter: &Arc<FetchWaiter>) {
+        if self.waiters.len() >= self.purge_at.max(PURGE_AT_MIN) {
             self.waiters.retain(|waiter| waiter.strong_count() > 0);
-            self.clear_at = self.waiters.len() * 2;
+            self.purge_at = self.waiters.len() * 2;
         }
         self.waiters.push(Arc::downgrade(waiter));
     }
@@ -83,8 +83,10 @@ impl FetchWaiters {
     }
 
     /// Notifies the waiters that the high watermark moved. They stay registered.
-    pub(crate) fn outdate_all(&mut self) {
-        self.waiters.retain(|waiter| waiter.upgrade().inspect(|waiter| waiter.outdate()).is_some());
+    pub(crate) fn notify_high_watermark(&mut self) {
+        self.waiters.retain(|waiter| {
+            waiter.upgrade().inspect(|waiter| waiter.notify_high_watermark()).is_some()
+        });
     }
 
     /// Wakes and removes all waiters, after a change that each must see at once.
@@ -104,7 +106,7 @@ mod tests {
     #[test]
     fn waiter_wakes_when_min_bytes_is_reached() {
         let (mut waiters, waiter) = (FetchWaiters::default(), FetchWaiter::new(10));
-        waiters.enroll(&waiter);
+        waiters.register(&waiter);
         waiters.progress(9);
         assert!(waiter.woken().now_or_never().is_none());
         waiters.progress(1);
@@ -114,12 +116,12 @@ mod tests {
     #[test]
     fn dropped_waiters_are_purged() {
         let mut waiters = FetchWaiters::default();
-        let waits = FetchWaiter::new(10);
-        waiters.enroll(&waits);
+        let live = FetchWaiter::new(10);
+        waiters.register(&live);
         for _ in 0..1000 {
-            waiters.enroll(&FetchWaiter::new(10));
+            waiters.register(&FetchWaiter::new(10));
         }
-        assert!(waiters.waiters.len() <= 2 * CLEAR_AT_MIN);
+        assert!(waiters.waiters.len() <= 2 * PURGE_AT_MIN);
         waiters.progress(1);
         assert_eq!(waiters.waiters.len(), 1);
     }

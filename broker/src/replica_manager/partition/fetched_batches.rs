@@ -17,7 +17,7 @@ pub(crate) struct FetchedBatches {
 /// A fetched batch that cannot be appended.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid fetched batch at offset {at}: {reason}")]
-pub(crate) struct UnusableBatch {
+pub(crate) struct InvalidFetchedBatch {
     at: Offset,
     reason: String,
 }
@@ -31,24 +31,27 @@ impl FetchedBatches {
     /// Checks that each batch passes `validate`, including its CRC; that offsets ascend from the
     /// fetch offset; and that no batch has a leader epoch above that of the fetch. A partial last
     /// batch is dropped.
-    pub(crate) fn check(bytes: Bytes, asked: &FetchPosition) -> Result<Self, UnusableBatch> {
+    pub(crate) fn check(
+        bytes: Bytes,
+        position: &FetchPosition,
+    ) -> Result<Self, InvalidFetchedBatch> {
         let mut headers = Vec::new();
-        let (mut end, mut len) = (asked.offset, 0);
+        let (mut end, mut len) = (position.offset, 0);
         for batch in Batches::new(&bytes) {
-            let unusable = |reason: String| UnusableBatch { at: end, reason };
-            let (header, batch) = batch.map_err(|error| unusable(error.to_string()))?;
+            let invalid = |reason: String| InvalidFetchedBatch { at: end, reason };
+            let (header, batch) = batch.map_err(|error| invalid(error.to_string()))?;
             if !bug!(FollowerSkipsCrcCheck) {
-                validate(batch).map_err(|error| unusable(error.to_string()))?;
+                validate(batch).map_err(|error| invalid(error.to_string()))?;
             }
             if header.base_offset < end {
-                return Err(unusable(format!(
+                return Err(invalid(format!(
                     "its base offset {} is below the expected offset",
                     header.base_offset
                 )));
             }
-            if header.partition_leader_epoch > asked.leader_epoch {
+            if header.partition_leader_epoch > position.leader_epoch {
                 let epoch = header.partition_leader_epoch;
-                return Err(unusable(format!(
+                return Err(invalid(format!(
                     "its leader epoch {epoch} is above the current leader epoch"
                 )));
             }
@@ -93,7 +96,7 @@ mod tests {
 
     use super::*;
 
-    const ASKED: FetchPosition = FetchPosition {
+    const POSITION: FetchPosition = FetchPosition {
         leader: BrokerId(1),
         leader_epoch: LeaderEpoch(3),
         offset: Offset(10),
@@ -115,7 +118,7 @@ mod tests {
     fn partial_last_batch_is_dropped() {
         let mut bytes = [batch(10, 2), batch(12, 3), batch(14, 3)].concat();
         bytes.truncate(bytes.len() - 1);
-        let fetched = FetchedBatches::check(bytes.into(), &ASKED).unwrap();
+        let fetched = FetchedBatches::check(bytes.into(), &POSITION).unwrap();
         assert_eq!(fetched.headers.len(), 2);
         assert_eq!(fetched.runs(usize::MAX).count(), 1);
         let runs: Vec<_> =
@@ -125,10 +128,10 @@ mod tests {
 
     #[test]
     fn corrupt_overlapping_and_future_epoch_batches_are_rejected() {
-        let mut damaged = batch(10, 3);
-        *damaged.last_mut().unwrap() ^= 1;
-        for bytes in [damaged, batch(9, 3), [batch(10, 3), batch(11, 3)].concat(), batch(10, 4)] {
-            assert!(FetchedBatches::check(bytes.into(), &ASKED).is_err());
+        let mut corrupt = batch(10, 3);
+        *corrupt.last_mut().unwrap() ^= 1;
+        for bytes in [corrupt, batch(9, 3), [batch(10, 3), batch(11, 3)].concat(), batch(10, 4)] {
+            assert!(FetchedBatches::check(bytes.into(), &POSITION).is_err());
         }
     }
 }

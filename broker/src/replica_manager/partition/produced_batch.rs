@@ -232,10 +232,7 @@ fn to_usize(bytes: u32) -> usize {
 }
 
 /// The codec and level to store a batch with, if the topic's codec differs from the batch's.
-fn target_codec(
-    config: &TopicConfig,
-    came_with: Compression,
-) -> Option<(Compression, Option<i32>)> {
+fn target_codec(config: &TopicConfig, source: Compression) -> Option<(Compression, Option<i32>)> {
     let (codec, level) = match config.compression_type {
         CompressionType::Producer => return None,
         CompressionType::Uncompressed => (Compression::None, None),
@@ -246,7 +243,7 @@ fn target_codec(
         CompressionType::Lz4(level) => (Compression::Lz4, Some(level)),
         CompressionType::Zstd(level) => (Compression::Zstd, Some(level)),
     };
-    (codec != came_with).then_some((codec, level))
+    (codec != source).then_some((codec, level))
 }
 
 #[cfg(test)]

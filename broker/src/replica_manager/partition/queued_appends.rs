@@ -9,7 +9,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use protocol::{ErrorCode, Offset, Timestamp, records::BatchHeader};
 use tokio::time::sleep;
 
-use super::{Acks, Partition, ProduceTerms, ProducedBatch, State};
+use super::{Acks, Partition, PartitionState, ProduceContext, ProducedBatch};
 
 /// With this many bytes queued, further appends are refused.
 const QUEUED_BYTES_MAX: usize = 8 << 20;
@@ -50,7 +50,7 @@ impl Partition {
     /// Errors: REQUEST_TIMED_OUT if the queue is full, KAFKA_STORAGE_ERROR if it cannot be written.
     pub(super) fn queue_append(
         self: &Arc<Self>,
-        state: &mut State,
+        state: &mut PartitionState,
         batch: ProducedBatch,
         now: Timestamp,
     ) -> Result<Offset, ErrorCode> {
@@ -93,8 +93,8 @@ impl Partition {
         let mut state = self.state();
         while let Some((mut batch, now)) = state.queued.batches.pop_front() {
             // The minimum ISR was checked when the batch was queued.
-            let terms = ProduceTerms::default();
-            let appended = self.try_append(&mut state, &mut batch, Acks::None, terms, now);
+            let context = ProduceContext::default();
+            let appended = self.try_append(&mut state, &mut batch, Acks::None, context, now);
             if let Ok(Some(_)) = appended {
                 state.queued.bytes -= batch.bytes.len();
                 state.queued.records -= i64::from(batch.header.record_count);

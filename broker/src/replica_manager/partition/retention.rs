@@ -5,17 +5,17 @@ use std::sync::Arc;
 use protocol::{ErrorCode, Offset, Timestamp, api::delete_records::HIGH_WATERMARK};
 use tracing::info;
 
-use super::{Partition, State};
+use super::{Partition, PartitionState};
 
 impl Partition {
     /// Deletes the segments that retention or the log start offset has made obsolete.
-    pub(crate) async fn retain(self: &Arc<Self>, now: Timestamp) {
+    pub(crate) async fn delete_old_segments(self: &Arc<Self>, now: Timestamp) {
         let mut deleted = 0;
         // Records appended meanwhile may be expired too. Leaving them for the next check bounds
         // this one.
         let end = self.state().replica.high_watermark();
         // Delete a few segments at a time, so that syncs can run in between.
-        let step = async move |partition: Arc<Self>| partition.delete_some(now, end).await;
+        let step = async move |partition: Arc<Self>| partition.delete_segment_batch(now, end).await;
         while let Some(segments @ 1..) = self.run_to_completion(step).await {
             deleted += segments;
         }
@@ -25,21 +25,22 @@ impl Partition {
     }
 
     /// Deletes a few of the old segments before `end`. Returns how many it deleted.
-    async fn delete_some(self: &Arc<Self>, now: Timestamp, end: Offset) -> Option<usize> {
-        let _upkeep = self.upkeep.lock().await;
+    async fn delete_segment_batch(self: &Arc<Self>, now: Timestamp, end: Offset) -> Option<usize> {
+        let _maintenance = self.maintenance_lock.lock().await;
         let lookup = storage::Log::age_lookup_for_retention;
-        let limit = move |state: &State| state.replica.high_watermark().min(end);
-        let is_all = |state: &mut State| state.log.is_all_deletable(now, limit(state));
-        if self.with_segment_ages(lookup, is_all).await? {
+        let limit = move |state: &PartitionState| state.replica.high_watermark().min(end);
+        let is_all_deletable =
+            |state: &mut PartitionState| state.log.is_all_deletable(now, limit(state));
+        if self.with_segment_ages(lookup, is_all_deletable).await? {
             // If the roll finds the disk full, deleting the other segments frees space for it.
             let _logged = self.roll(move |state| state.begin_roll(now)).await;
         }
-        let begin = |state: &mut State| state.begin_deletion(now, limit(state));
+        let begin = |state: &mut PartitionState| state.begin_deletion(now, limit(state));
         let mut job = self.with_segment_ages(lookup, begin).await??;
         let (result, job) = self.on_pool(move || (job.run(), job)).await?;
         let count = self.state().log.finish_deletion(&job);
         self.delete_later(move || job.into_deleted_files()).await;
-        self.or_fault(result).map(|()| count)
+        self.ok_or_report(result).map(|()| count)
     }
 
     /// As the leader, moves the log start offset up to `before`; [`HIGH_WATERMARK`] stands for the high
@@ -62,8 +63,8 @@ impl Partition {
         if !(Offset(0)..=committed).contains(&before) {
             return Err(ErrorCode::OffsetOutOfRange);
         }
-        let begun = state.begin_at(before);
-        begun.map_err(|fault| self.fault(&mut state, &fault))?;
+        let result = state.advance_log_start_offset(before);
+        result.map_err(|error| self.handle_storage_error(&mut state, &error))?;
         Ok(before)
     }
 }

@@ -5,17 +5,17 @@ use std::sync::Arc;
 use protocol::{ErrorCode, Timestamp, records::BatchHeader};
 use storage::RollJob;
 
-use super::{Partition, State};
+use super::{Partition, PartitionState};
 
 impl Partition {
     /// Waits for the roll or truncation in progress, then runs the roll that `begin` returns, if any.
     /// Another append may fill the new segment first, so the caller checks again.
     pub(super) async fn roll(
         self: &Arc<Self>,
-        begin: impl FnOnce(&mut State) -> Option<RollJob> + Send + 'static,
+        begin: impl FnOnce(&mut PartitionState) -> Option<RollJob> + Send + 'static,
     ) -> Result<(), ErrorCode> {
         let rolled = self.run_to_completion(async move |partition: Arc<Self>| {
-            let _rolling = partition.rolling.lock().await;
+            let _rolling = partition.roll_lock.lock().await;
             let job = {
                 let mut state = partition.state();
                 if !state.is_writable() {
@@ -30,10 +30,10 @@ impl Partition {
             };
             let mut state = partition.state();
             state.log.finish_roll(job);
-            if state.log.has_closed_unsynced() && state.is_writable() {
-                partition.log_dir.want_sync(Arc::clone(&partition));
+            if state.log.has_unsynced_closed_segment() && state.is_writable() {
+                partition.log_dir.request_sync(Arc::clone(&partition));
             }
-            Some(result.map_err(|fault| partition.fault(&mut state, &fault)))
+            Some(result.map_err(|error| partition.handle_storage_error(&mut state, &error)))
         });
         rolled.await.unwrap_or(Err(ErrorCode::KafkaStorageError))
     }

@@ -22,7 +22,7 @@ impl Partition {
     /// As a follower: the stall, if the next fetch waits for a sync that found the disk full.
     pub(crate) fn sync_stall(&self) -> Option<Stall> {
         let state = self.state();
-        (state.holds_up_fetcher() && state.is_sync_refused()).then(|| Stall {
+        (state.is_fetch_blocked_on_sync() && state.has_sync_failed()).then(|| Stall {
             leader_epoch: state.replica.leader_epoch(),
             offset: state.replica.acknowledged_end(),
         })
@@ -33,6 +33,6 @@ impl Partition {
         let mut state = self.state();
         let (Follower { broker, epoch }, Stall { leader_epoch, offset }) = (follower, stall);
         let advance = state.replica.follower_stalled(broker, epoch, leader_epoch, offset);
-        state.advanced_by_others(advance);
+        state.on_external_advance(advance);
     }
 }

@@ -14,13 +14,13 @@ use storage::{DeletionJob, Log, LogConfig, RollJob, SyncJob};
 use tokio::{sync::Notify, time::Instant};
 
 use super::{
-    Sight, ack_queue::AckQueue, fetch_waiter::FetchWaiters, queued_appends::QueuedAppends,
-    unseen_batches::UnseenBatches,
+    ReplicaObserver, ack_queue::AckQueue, fetch_waiter::FetchWaiters,
+    queued_appends::QueuedAppends, uncommitted_batches::UncommittedBatches,
 };
-use crate::runtime::witness::Event;
+use crate::runtime::observer::Event;
 
 #[derive(Debug)]
-pub(crate) struct State {
+pub(crate) struct PartitionState {
     pub(crate) replica: Replica,
     pub(crate) log: Log,
     pub(crate) config: Arc<TopicConfig>,
@@ -29,45 +29,45 @@ pub(crate) struct State {
     /// The latest assignment that arrived during a truncation.
     pub(super) deferred_assignment: Option<Assignment>,
     pub(super) queued: QueuedAppends,
-    pub(super) sight: Sight,
+    pub(super) observer: ReplicaObserver,
     pub(super) acks: AckQueue,
     /// Consumer fetches, which wait for the high watermark to advance.
     pub(super) consumers: FetchWaiters,
     /// Follower fetches, which wait for appends and for a higher high watermark.
     pub(super) followers: FetchWaiters,
-    unseen: UnseenBatches,
+    uncommitted: UncommittedBatches,
     opened_at: Instant,
-    shown_high_watermark: Offset,
+    observed_high_watermark: Offset,
     /// On a follower: the high watermark in the leader's latest response.
     pub(super) leader_high_watermark: Option<Offset>,
     /// Notified when a sync ends, or the replica goes offline.
     sync_ended: Arc<Notify>,
     /// Whether the last sync failed, usually on a full disk.
-    is_sync_refused: bool,
+    has_sync_failed: bool,
     /// The time of the first append that no sync has started for. `flush.ms` counts from it.
     unsynced_since: Option<Instant>,
-    jitter_draw: u64,
+    jitter_seed: u64,
     /// The log end offset at the last check for expired producers.
     pub(super) producers_expired_at: Offset,
     /// Whether the log was closed or deleted. Its file names may then belong to another log.
     is_retired: bool,
 }
 
-impl State {
+impl PartitionState {
     /// `jitter_seed` is the one that was passed to [`log_config`] when the log was opened.
     pub(crate) fn new(
         replica: Replica,
         log: Log,
         config: Arc<TopicConfig>,
-        jitter_draw: u64,
-        sight: Sight,
+        jitter_seed: u64,
+        observer: ReplicaObserver,
     ) -> Self {
         let LogOffsets { log_start_offset, log_end_offset, synced_end } = replica.log();
         let high_watermark = replica.high_watermark();
-        sight.saw(&Event::Opened { log_start_offset, log_end_offset, high_watermark });
-        sight.saw(&Event::Synced { synced_end });
+        observer.emit(&Event::Opened { log_start_offset, log_end_offset, high_watermark });
+        observer.emit(&Event::Synced { synced_end });
         Self {
-            shown_high_watermark: high_watermark,
+            observed_high_watermark: high_watermark,
             leader_high_watermark: None,
             replica,
             log,
@@ -75,16 +75,16 @@ impl State {
             assignment: None,
             deferred_assignment: None,
             queued: QueuedAppends::default(),
-            sight,
+            observer,
             acks: AckQueue::default(),
             consumers: FetchWaiters::default(),
             followers: FetchWaiters::default(),
-            unseen: UnseenBatches::default(),
+            uncommitted: UncommittedBatches::default(),
             opened_at: Instant::now(),
             sync_ended: Arc::default(),
-            is_sync_refused: false,
+            has_sync_failed: false,
             unsynced_since: None,
-            jitter_draw,
+            jitter_seed,
             producers_expired_at: Offset(0),
             is_retired: false,
         }
@@ -112,7 +112,7 @@ impl State {
 
     /// Appends a producer's batch and updates the replica. [`Log::can_append`] must have allowed
     /// it.
-    pub(super) fn write(
+    pub(super) fn append_as_leader(
         &mut self,
         batch: &[u8],
         header: &BatchHeader,
@@ -121,20 +121,22 @@ impl State {
         let producers = self.replica.producers();
         self.log.append(batch, header, now, || producers.entries().collect())?;
         let appended = self.replica.appended(header, None);
-        self.saw_appended(header, true);
+        self.on_appended(header, true);
         self.unsynced_since.get_or_insert_with(Instant::now);
         self.followers.progress(batch.len());
-        self.advanced(appended.advance);
+        self.complete_delayed_requests(appended.advance);
         Ok(())
     }
 
     /// Whether the response to a fetch from this position still applies.
-    pub(super) fn may_take(&self, position: &FetchPosition) -> bool {
-        self.is_in_use() && !self.log.is_truncating() && self.replica.may_take(position)
+    pub(super) fn is_fetch_current(&self, position: &FetchPosition) -> bool {
+        self.is_in_use()
+            && !self.log.is_truncating()
+            && self.replica.can_apply_fetch_response(position)
     }
 
     /// Appends fetched batches and updates the replica. [`Log::can_append`] must have allowed them.
-    pub(super) fn write_fetched(
+    pub(super) fn append_as_follower(
         &mut self,
         bytes: &[u8],
         headers: &[BatchHeader],
@@ -144,21 +146,21 @@ impl State {
         self.log.append_fetched(bytes, headers, now, || producers.entries().collect())?;
         for header in headers {
             let appended = self.replica.appended(header, None);
-            self.saw_appended(header, false);
-            self.advanced(appended.advance);
+            self.on_appended(header, false);
+            self.complete_delayed_requests(appended.advance);
         }
         self.unsynced_since.get_or_insert_with(Instant::now);
         Ok(())
     }
 
     /// Applies the high watermark and log start offset of a fetch response, after its batches.
-    pub(super) fn take_leader_offsets(
+    pub(super) fn apply_leader_offsets(
         &mut self,
         data: &PartitionData,
     ) -> Result<(), storage::Error> {
         self.leader_high_watermark = Some(data.high_watermark);
-        let advance = self.replica.leader_high_watermark(data.high_watermark);
-        self.advanced(advance);
+        let advance = self.replica.update_high_watermark_from_leader(data.high_watermark);
+        self.complete_delayed_requests(advance);
         // Follow the leader's log start offset, but never past the local high watermark.
         let start = data.log_start_offset.min(self.replica.high_watermark());
         if start > self.log.log_start_offset() {
@@ -168,10 +170,10 @@ impl State {
         Ok(())
     }
 
-    fn saw_appended(&mut self, header: &BatchHeader, as_leader: bool) {
-        self.unseen.appended(header);
+    fn on_appended(&mut self, header: &BatchHeader, as_leader: bool) {
+        self.uncommitted.appended(header);
         let leader_epoch = self.replica.leader_epoch();
-        self.sight.saw(&Event::Appended { header, as_leader, leader_epoch });
+        self.observer.emit(&Event::Appended { header, as_leader, leader_epoch });
     }
 
     /// Returns the working copy of the log to truncate.
@@ -180,7 +182,7 @@ impl State {
             Truncation::To(offset) => offset,
             Truncation::FullyAndStartAt(_) => self.log.log_start_offset(),
         };
-        self.sight.saw(&Event::Truncating { from });
+        self.observer.emit(&Event::Truncating { from });
         self.log.begin_truncation()
     }
 
@@ -188,17 +190,20 @@ impl State {
     pub(super) fn truncated(&mut self, states: ProducerStates) {
         let start = self.replica.log().log_start_offset;
         self.replica.truncated(log_offsets(&self.log), states);
-        self.sight.saw(&Event::Truncated { log_end_offset: self.log.log_end_offset() });
+        self.observer.emit(&Event::Truncated { log_end_offset: self.log.log_end_offset() });
         let log_start_offset = self.log.log_start_offset();
         if log_start_offset != start {
-            self.sight.saw(&Event::LogStartMoved { log_start_offset });
+            self.observer.emit(&Event::LogStartMoved { log_start_offset });
         }
-        self.show_high_watermark();
+        self.emit_high_watermark();
     }
 
     /// Advances the log start offset to a committed offset. Followers learn it from their next
     /// fetch response.
-    pub(super) fn begin_at(&mut self, offset: Offset) -> Result<(), storage::Error> {
+    pub(super) fn advance_log_start_offset(
+        &mut self,
+        offset: Offset,
+    ) -> Result<(), storage::Error> {
         self.log.advance_log_start_offset(offset)?;
         self.log_start_moved();
         Ok(())
@@ -209,9 +214,9 @@ impl State {
         if log_start_offset == self.replica.log().log_start_offset {
             return;
         }
-        self.sight.saw(&Event::LogStartMoved { log_start_offset });
+        self.observer.emit(&Event::LogStartMoved { log_start_offset });
         let advance = self.replica.log_start_moved(log_start_offset);
-        self.advanced(advance);
+        self.complete_delayed_requests(advance);
     }
 
     /// Whether any appended record needs a sync before it may be acknowledged.
@@ -222,7 +227,7 @@ impl State {
 
     /// Whether the next fetch must wait, because its offset would acknowledge unsynced records.
     /// Always false on a leader, which does not fetch and may have unsynced records at any time.
-    pub(super) fn holds_up_fetcher(&self) -> bool {
+    pub(super) fn is_fetch_blocked_on_sync(&self) -> bool {
         self.replica.leader().is_err() && self.is_acknowledgement_pending()
     }
 
@@ -231,18 +236,18 @@ impl State {
     }
 
     /// Whether a sync is due: by `flush.messages`, by `flush.ms`, or for a closed segment.
-    pub(super) fn wants_sync(&self, now: Instant) -> bool {
-        let unsynced = self.log.log_end_offset().0 - self.log.synced_end().0;
+    pub(super) fn is_sync_due(&self, now: Instant) -> bool {
+        let unsynced = self.log.log_end_offset().0 - self.log.recovery_point().0;
         let too_many = self
             .config
             .flush_messages
             .is_some_and(|max| u64::try_from(unsynced).is_ok_and(|unsynced| unsynced >= max));
         // A closed segment is synced promptly, so that recovery never scans more than one segment.
-        too_many || self.log.has_closed_unsynced() || self.is_overdue(now)
+        too_many || self.log.has_unsynced_closed_segment() || self.is_flush_interval_exceeded(now)
     }
 
     /// Whether the oldest unsynced record is older than `flush.ms` allows.
-    pub(super) fn is_overdue(&self, now: Instant) -> bool {
+    pub(super) fn is_flush_interval_exceeded(&self, now: Instant) -> bool {
         let (Some(since), Some(max)) = (self.unsynced_since, self.config.flush_interval) else {
             return false;
         };
@@ -251,41 +256,41 @@ impl State {
 
     /// Whether the log has records that a power failure would lose.
     pub(super) fn has_unsynced(&self) -> bool {
-        self.log.synced_end() < self.log.log_end_offset()
+        self.log.recovery_point() < self.log.log_end_offset()
     }
 
     /// Returns the sync job, if there is anything to sync.
     pub(super) fn begin_sync(&mut self) -> Option<SyncJob> {
         self.unsynced_since = None;
-        self.is_sync_refused = false;
+        self.has_sync_failed = false;
         self.log.begin_sync()
     }
 
     /// Records a sync that failed on a full or broken disk. Wakes the waiters, because the retry
     /// may be far off.
-    pub(super) fn sync_refused(&mut self) {
+    pub(super) fn sync_failed(&mut self) {
         if !self.is_offline() {
             self.unsynced_since.get_or_insert_with(Instant::now);
         }
-        self.is_sync_refused = true;
+        self.has_sync_failed = true;
         self.sync_ended.notify_waiters();
     }
 
-    pub(super) fn is_sync_refused(&self) -> bool {
-        self.is_sync_refused
+    pub(super) fn has_sync_failed(&self) -> bool {
+        self.has_sync_failed
     }
 
     /// Updates the replica after a successful sync.
     pub(super) fn synced(&mut self) {
-        let synced_end = self.log.synced_end();
+        let synced_end = self.log.recovery_point();
         let advance = self.replica.synced(synced_end);
-        self.sight.saw(&Event::Synced { synced_end });
+        self.observer.emit(&Event::Synced { synced_end });
         self.sync_ended.notify_waiters();
-        self.advanced(advance);
+        self.complete_delayed_requests(advance);
     }
 
     /// Whether the latest assignment has all replicas in the ISR.
-    pub(super) fn has_all_replicas(&self) -> bool {
+    pub(super) fn is_fully_replicated(&self) -> bool {
         let assignment = self.assignment.as_ref();
         assignment.is_some_and(|assigned| assigned.isr.len() == assigned.replicas.len())
     }
@@ -293,13 +298,14 @@ impl State {
     /// Applies an assignment: first the role, then the leader epoch cache, before any append in the
     /// new epoch. Returns false if the assignment is not newer than the current one.
     pub(super) fn assign(&mut self, assignment: &Assignment) -> bool {
-        let (known, leader_epoch) = (self.replica.partition_epoch(), self.replica.leader_epoch());
+        let (partition_epoch, leader_epoch) =
+            (self.replica.partition_epoch(), self.replica.leader_epoch());
         let assigned = self.replica.assign(assignment, self.age());
-        if self.replica.partition_epoch() == known {
+        if self.replica.partition_epoch() == partition_epoch {
             return false;
         }
         self.assignment = Some(assignment.clone());
-        self.sight.saw(&Event::Assigned(assignment));
+        self.observer.emit(&Event::Assigned(assignment));
         if let Transition::LeaderEpochStarted { leader_epoch, start_offset } = assigned.transition {
             self.log.assign_epoch(leader_epoch, start_offset);
         }
@@ -312,15 +318,15 @@ impl State {
             self.followers.wake_all();
             self.leader_high_watermark = None;
         }
-        self.advanced(assigned.advance);
+        self.complete_delayed_requests(assigned.advance);
         true
     }
 
     pub(super) fn configure(&mut self, config: Arc<TopicConfig>) {
-        self.log.set_config(log_config(&config, self.jitter_draw));
-        let advance = self.replica.configured(replica_config(&config));
+        self.log.set_config(log_config(&config, self.jitter_seed));
+        let advance = self.replica.update_config(replica_config(&config));
         self.config = config;
-        self.advanced(advance);
+        self.complete_delayed_requests(advance);
     }
 
     /// The end offset of a leader epoch, or (-1, -1) if the log cannot determine it. The current
@@ -360,20 +366,20 @@ impl State {
 
     /// Takes the replica offline after a storage failure or a panic, until it is reopened.
     pub(super) fn take_offline(&mut self) {
-        self.end(ErrorCode::KafkaStorageError);
+        self.go_offline(ErrorCode::KafkaStorageError);
     }
 
     /// Marks the log as closed or deleted, and fails the waiting requests with `error`.
     pub(super) fn retire(&mut self, error: ErrorCode) {
         self.is_retired = true;
-        self.end(error);
+        self.go_offline(error);
     }
 
-    fn end(&mut self, error: ErrorCode) {
+    fn go_offline(&mut self, error: ErrorCode) {
         if !self.is_offline() {
-            self.sight.saw(&Event::Closed);
+            self.observer.emit(&Event::Closed);
         }
-        self.replica.failed();
+        self.replica.mark_offline();
         self.queued.clear();
         self.acks.fail(error);
         self.consumers.wake_all();
@@ -382,42 +388,42 @@ impl State {
     }
 
     /// Handles a possible high watermark advance that was not caused by a local append.
-    pub(super) fn advanced_by_others(&mut self, advance: Option<Advance>) {
-        self.advanced(advance);
+    pub(super) fn on_external_advance(&mut self, advance: Option<Advance>) {
+        self.complete_delayed_requests(advance);
     }
 
     /// Completes the waiting produce requests that can be, and notifies the waiting fetches if the
     /// high watermark advanced.
-    fn advanced(&mut self, advance: Option<Advance>) {
-        let before = self.shown_high_watermark;
+    fn complete_delayed_requests(&mut self, advance: Option<Advance>) {
+        let before = self.observed_high_watermark;
         if advance.is_some() {
-            self.show_high_watermark();
+            self.emit_high_watermark();
         }
-        let (replica, sight) = (&self.replica, &self.sight);
+        let (replica, observer) = (&self.replica, &self.observer);
         self.acks.progress(|wait| {
             let completion = replica.completion(wait);
             if completion == Some(Ok(())) {
-                sight.saw_acknowledged(replica, wait);
+                observer.emit_acknowledged(replica, wait);
             }
             completion
         });
         if advance.is_none() {
             return;
         }
-        match self.unseen.seen(before, self.replica.high_watermark()) {
+        match self.uncommitted.advance(before, self.replica.high_watermark()) {
             Some(bytes) => self.consumers.progress(bytes),
             // The byte count is unknown, so every waiter reads again.
             None => self.consumers.wake_all(),
         }
-        self.followers.outdate_all();
+        self.followers.notify_high_watermark();
     }
 
-    fn show_high_watermark(&mut self) {
+    fn emit_high_watermark(&mut self) {
         let high_watermark = self.replica.high_watermark();
-        if std::mem::replace(&mut self.shown_high_watermark, high_watermark) != high_watermark {
+        if std::mem::replace(&mut self.observed_high_watermark, high_watermark) != high_watermark {
             let as_leader = self.replica.leader().is_ok();
             let leader_epoch = self.replica.leader_epoch();
-            self.sight.saw(&Event::HighWatermark { high_watermark, as_leader, leader_epoch });
+            self.observer.emit(&Event::HighWatermark { high_watermark, as_leader, leader_epoch });
         }
     }
 }
@@ -427,16 +433,16 @@ pub(crate) fn log_offsets(log: &Log) -> LogOffsets {
     LogOffsets {
         log_start_offset: log.log_start_offset(),
         log_end_offset: log.log_end_offset(),
-        synced_end: log.synced_end(),
+        synced_end: log.recovery_point(),
     }
 }
 
 /// The log's part of a topic's configuration. `jitter_seed` is a random number that selects this
 /// log's roll jitter, from 0 to `segment.jitter.ms`.
-pub(crate) fn log_config(config: &TopicConfig, jitter_draw: u64) -> LogConfig {
+pub(crate) fn log_config(config: &TopicConfig, jitter_seed: u64) -> LogConfig {
     let jitter_max = config.segment_jitter_ms.min(config.segment_ms);
     let jitter_max = u64::try_from(jitter_max).unwrap_or(0).saturating_add(1);
-    let segment_jitter_ms = i64::try_from(jitter_draw % jitter_max)
+    let segment_jitter_ms = i64::try_from(jitter_seed % jitter_max)
         .expect("the jitter is at most segment.jitter.ms, an i64");
     LogConfig {
         segment_bytes: config.segment_bytes,

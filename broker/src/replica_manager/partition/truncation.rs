@@ -10,13 +10,13 @@ use replica::{FetchPosition, ProducerStates, Truncation};
 use storage::Log;
 use tracing::{info, warn};
 
-use super::{Partition, State, Taken};
-use crate::replica_manager::log_dirs::Rebuilt;
+use super::{FetchOutcome, Partition, PartitionState};
+use crate::replica_manager::log_dirs::ProducerStateReplay;
 
 /// A truncation that failed.
 #[derive(Debug)]
-struct Failure {
-    fault: storage::Error,
+struct TruncationFailure {
+    error: storage::Error,
     /// Whether the disk was full and the log is unchanged, so that it can be retried.
     is_retriable: bool,
 }
@@ -27,16 +27,17 @@ fn truncate_log(
     log: &mut Log,
     leader_epoch: LeaderEpoch,
     now: Timestamp,
-) -> Result<ProducerStates, Failure> {
+) -> Result<ProducerStates, TruncationFailure> {
     let truncated = match truncation {
         Truncation::To(offset) => log.truncate_to(offset, now).map(drop),
         Truncation::FullyAndStartAt(offset) => log.truncate_fully_and_start_at(offset, now),
     };
-    truncated
-        .and_then(|()| log.follow_on(leader_epoch))
-        .map_err(|fault| Failure { is_retriable: log.can_be_cut_later(&fault), fault })?;
-    let mut producers = Rebuilt::default();
-    log.replay_producers(&mut producers).map_err(|fault| Failure { fault, is_retriable: false })?;
+    truncated.and_then(|()| log.assign_epoch_if_emptied(leader_epoch)).map_err(|error| {
+        TruncationFailure { is_retriable: log.can_retry_truncation(&error), error }
+    })?;
+    let mut producers = ProducerStateReplay::default();
+    log.replay_producers(&mut producers)
+        .map_err(|error| TruncationFailure { error, is_retriable: false })?;
     Ok(if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers.states })
 }
 
@@ -47,14 +48,14 @@ impl Partition {
         self: &Arc<Self>,
         position: FetchPosition,
         now: Timestamp,
-        decide: impl FnOnce(&State) -> Option<Truncation> + Send + 'static,
-    ) -> Taken {
-        let taken = self.run_to_completion(async move |partition: Arc<Self>| {
-            let _exclusive = partition.exclusive().await;
+        decide: impl FnOnce(&PartitionState) -> Option<Truncation> + Send + 'static,
+    ) -> FetchOutcome {
+        let outcome = self.run_to_completion(async move |partition: Arc<Self>| {
+            let _exclusive = partition.lock_exclusive().await;
             let (requested, truncation, mut log) = {
                 let mut state = partition.state();
-                if !state.may_take(&position) {
-                    return Some(Taken::Done);
+                if !state.is_fetch_current(&position) {
+                    return Some(FetchOutcome::Processed);
                 }
                 let Some(requested) = decide(&state) else {
                     warn!(
@@ -62,7 +63,7 @@ impl Partition {
                         ?position,
                         "log diverges from the leader at an unknown offset"
                     );
-                    return Some(Taken::Nothing);
+                    return Some(FetchOutcome::Failed);
                 };
                 let truncation = match state.config.cleanup_policy.compact {
                     true => requested.of_compacted_log(
@@ -75,39 +76,39 @@ impl Partition {
             };
             let job = move || (truncate_log(truncation, &mut log, position.leader_epoch, now), log);
             let (result, log) = partition.on_pool(job).await?;
-            let (taken, old_log) = {
+            let (outcome, old_log) = {
                 let mut state = partition.state();
                 let old_log = state.log.finish_truncation(log);
-                let taken = partition.truncated(&mut state, requested, result);
+                let outcome = partition.finish_truncation(&mut state, requested, result);
                 if let Some(assignment) = state.deferred_assignment.take() {
-                    partition.take_assignment(&mut state, &assignment);
+                    partition.apply_assignment(&mut state, &assignment);
                 }
-                (taken, old_log)
+                (outcome, old_log)
             };
             partition.on_pool(move || drop(old_log)).await?;
-            Some(taken)
+            Some(outcome)
         });
-        taken.await.unwrap_or(Taken::Nothing)
+        outcome.await.unwrap_or(FetchOutcome::Failed)
     }
 
     /// Applies the result of a truncation to the replica, and logs it.
-    fn truncated(
+    fn finish_truncation(
         &self,
-        state: &mut State,
+        state: &mut PartitionState,
         requested: Truncation,
-        result: Result<ProducerStates, Failure>,
-    ) -> Taken {
+        result: Result<ProducerStates, TruncationFailure>,
+    ) -> FetchOutcome {
         let (before, high_watermark) = (state.replica.log(), state.replica.high_watermark());
         match result {
-            Ok(_) if state.is_offline() => return Taken::Nothing,
+            Ok(_) if state.is_offline() => return FetchOutcome::Failed,
             Ok(producers) => state.truncated(producers),
-            Err(Failure { fault, is_retriable }) => {
+            Err(TruncationFailure { error, is_retriable }) => {
                 if !is_retriable {
                     // Only recovery can determine how much of the log is left.
                     state.take_offline();
                 }
-                self.fault(state, &fault);
-                return Taken::Nothing;
+                self.handle_storage_error(state, &error);
+                return FetchOutcome::Failed;
             }
         }
         let (after, leader_epoch) = (state.replica.log(), state.replica.leader_epoch());
@@ -132,14 +133,14 @@ impl Partition {
                  not have"
             );
         }
-        Taken::Done
+        FetchOutcome::Processed
     }
 
     /// The rule that KIP-101 replaced: a new follower truncates to its high watermark, which may lag.
-    pub(super) fn truncate_to_high_watermark(self: &Arc<Self>, state: &State) {
+    pub(super) fn truncate_to_high_watermark(self: &Arc<Self>, state: &PartitionState) {
         let Some(position) = state.replica.fetch_position() else { return };
         let partition = Arc::clone(self);
-        let decide = move |_: &State| Some(Truncation::To(position.high_watermark));
+        let decide = move |_: &PartitionState| Some(Truncation::To(position.high_watermark));
         tokio::spawn(async move { partition.truncate(position, Timestamp(0), decide).await });
     }
 }

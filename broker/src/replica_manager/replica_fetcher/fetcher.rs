@@ -25,42 +25,45 @@ use protocol::{
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
-use super::{FetcherContext, Key, pending_writes::PendingWrites, roster::Roster, session::Session};
+use super::{
+    FetcherContext, Key, fetcher_partitions::FetcherPartitions, pending_writes::PendingWrites,
+    session::FetchSessionHandler,
+};
 use crate::{
-    replica_manager::partition::{FollowerFetch, NoFetch, Partition, Stall, Taken},
-    runtime::Turn,
+    replica_manager::partition::{FetchBlocked, FetchOutcome, FollowerFetch, Partition, Stall},
+    runtime::YieldBudget,
 };
 
 /// The backoff after a first failure. It is short because a leader often learns of its election
 /// just after its followers. It doubles up to `replica.fetch.backoff.ms`.
-const FIRST_BACKOFF: Duration = Duration::from_millis(20);
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
 
 /// The first Fetch version that has both topic ids and the follower's broker epoch (KIP-903). At an
 /// older version, the leader would treat the request as a consumer's.
 const FETCH_VERSION_MIN: i16 = 15;
 
 /// Fetches from one leader.
-pub(super) struct Fetcher {
+pub(super) struct ReplicaFetcher {
     context: FetcherContext,
     leader: BrokerId,
-    roster: Arc<Roster>,
+    partitions: Arc<FetcherPartitions>,
     connection: Option<Connection>,
-    session: Session,
+    session: FetchSessionHandler,
     /// Whether the last fetch was cancelled because a partition was added.
-    has_given_up: bool,
+    was_cancelled: bool,
     /// The number of consecutive connection or request failures.
     failures: u32,
     warnings: Warnings,
     /// The partitions that are backing off after an error.
-    held_back: BTreeMap<Key, HeldBack>,
+    delayed: BTreeMap<Key, PartitionBackoff>,
     /// The stalls to report in the next request.
     stalls: BTreeMap<Key, Stall>,
     /// The responses that are still being written. Their partitions are left out of fetches.
-    pending: PendingWrites<Fetched>,
+    pending: PendingWrites<PendingFetch>,
 }
 
 /// The fetch that a partition's response belongs to.
-struct Fetched {
+struct PendingFetch {
     partition: Arc<Partition>,
     leader_epoch: LeaderEpoch,
     /// Whether the leader responded without an error.
@@ -69,34 +72,38 @@ struct Fetched {
 
 /// The backoff of a partition whose last fetch failed.
 #[derive(Clone, Copy, Debug)]
-struct HeldBack {
+struct PartitionBackoff {
     until: Instant,
     failures: u32,
     /// The backoff applies only within this leader epoch.
     leader_epoch: LeaderEpoch,
 }
 
-impl HeldBack {
-    fn holds(&self, leader_epoch: LeaderEpoch, now: Instant) -> bool {
+impl PartitionBackoff {
+    fn is_active(&self, leader_epoch: LeaderEpoch, now: Instant) -> bool {
         self.leader_epoch == leader_epoch && self.until > now
     }
 }
 
-type Wanted = BTreeMap<Key, (Arc<Partition>, FollowerFetch)>;
+type Fetchable = BTreeMap<Key, (Arc<Partition>, FollowerFetch)>;
 
-impl Fetcher {
-    pub(super) fn new(context: FetcherContext, leader: BrokerId, roster: Arc<Roster>) -> Self {
-        let (connection, session) = (None, Session::default());
+impl ReplicaFetcher {
+    pub(super) fn new(
+        context: FetcherContext,
+        leader: BrokerId,
+        partitions: Arc<FetcherPartitions>,
+    ) -> Self {
+        let (connection, session) = (None, FetchSessionHandler::default());
         Self {
             context,
             leader,
-            roster,
+            partitions,
             connection,
             session,
-            has_given_up: false,
+            was_cancelled: false,
             failures: 0,
             warnings: Warnings::default(),
-            held_back: BTreeMap::new(),
+            delayed: BTreeMap::new(),
             stalls: BTreeMap::new(),
             pending: PendingWrites::new(),
         }
@@ -105,97 +112,101 @@ impl Fetcher {
     /// The fetch loop. Never returns.
     pub(super) async fn run(mut self) {
         loop {
-            for (key, fetched, taken) in self.pending.finished().await {
-                self.taken(key, fetched, taken);
+            for (key, fetched, outcome) in self.pending.finished().await {
+                self.handle_outcome(key, fetched, outcome);
             }
-            let (wanted, next_try) = self.wanted();
-            let is_idle = wanted.is_empty() && self.stalls.is_empty();
-            if is_idle && next_try.is_none() {
+            let (fetchable, next_retry) = self.fetchable_partitions();
+            let is_idle = fetchable.is_empty() && self.stalls.is_empty();
+            if is_idle && next_retry.is_none() {
                 self.connection = None;
-                self.session = Session::default();
+                self.session = FetchSessionHandler::default();
                 self.warnings.end();
-                self.roster.joined().await;
+                self.partitions.wait_for_added().await;
             } else if is_idle {
-                let pause = next_try.map(|at| at.saturating_duration_since(Instant::now()));
-                let _joined = timeout(pause.unwrap_or_default(), self.roster.joined()).await;
+                let pause = next_retry.map(|at| at.saturating_duration_since(Instant::now()));
+                let _added =
+                    timeout(pause.unwrap_or_default(), self.partitions.wait_for_added()).await;
             } else {
-                self.fetch(&wanted, next_try).await;
+                self.fetch(&fetchable, next_retry).await;
             }
         }
     }
 
     /// The partitions to fetch now, and the earliest time at which a delayed partition is retried.
-    fn wanted(&mut self) -> (Wanted, Option<Instant>) {
+    fn fetchable_partitions(&mut self) -> (Fetchable, Option<Instant>) {
         let now = Instant::now();
-        let (mut wanted, mut tries) = (Wanted::new(), Vec::new());
-        let roster = self.roster.all();
-        if self.held_back.len() > roster.len() {
-            self.held_back.clear(); // Mostly entries of removed partitions.
+        let (mut fetchable, mut retry_times) = (Fetchable::new(), Vec::new());
+        let partitions = self.partitions.all();
+        if self.delayed.len() > partitions.len() {
+            self.delayed.clear(); // Mostly entries of removed partitions.
         }
-        for (key, partition) in roster {
+        for (key, partition) in partitions {
             if self.pending.contains(&key) {
-                tries.push(now + FIRST_BACKOFF);
+                retry_times.push(now + BACKOFF_MIN);
                 continue;
             }
             let fetch = match partition.follower_fetch(self.leader) {
                 Ok(fetch) => fetch,
-                Err(NoFetch::Unsynced) => {
-                    partition.needs_sync();
+                Err(FetchBlocked::WaitingForDisk) => {
+                    partition.maybe_request_sync();
                     if let Some(stall) = partition.sync_stall() {
                         self.report_sync_stall(key, stall, now);
                     }
-                    tries.push(now + FIRST_BACKOFF);
+                    retry_times.push(now + BACKOFF_MIN);
                     continue;
                 }
-                Err(NoFetch::NotHere) => continue,
+                Err(FetchBlocked::NotFollowing) => continue,
             };
-            match self.held_back.get(&key) {
-                Some(held) if held.holds(fetch.position.leader_epoch, now) => {
-                    tries.push(held.until)
+            match self.delayed.get(&key) {
+                Some(backoff) if backoff.is_active(fetch.position.leader_epoch, now) => {
+                    retry_times.push(backoff.until)
                 }
                 _ => {
-                    wanted.insert(key, (partition, fetch));
+                    fetchable.insert(key, (partition, fetch));
                 }
             }
         }
-        (wanted, tries.into_iter().min())
+        (fetchable, retry_times.into_iter().min())
     }
 
     /// Reports a sync that found the disk full, at the pace of the partition's backoff.
     fn report_sync_stall(&mut self, key: Key, stall: Stall, now: Instant) {
-        if !self.held_back.get(&key).is_some_and(|held| held.holds(stall.leader_epoch, now)) {
-            self.hold_back(key, stall.leader_epoch);
+        if !self.delayed.get(&key).is_some_and(|backoff| backoff.is_active(stall.leader_epoch, now))
+        {
+            self.delay_partition(key, stall.leader_epoch);
             self.stalls.insert(key, stall);
         }
     }
 
     /// Sends one fetch and processes its response.
-    async fn fetch(&mut self, wanted: &Wanted, next_try: Option<Instant>) {
-        let request = self.request(wanted, next_try);
-        let roster = Arc::clone(&self.roster);
-        let may_give_up = !std::mem::take(&mut self.has_given_up);
-        let answered = tokio::select! {
+    async fn fetch(&mut self, fetchable: &Fetchable, next_retry: Option<Instant>) {
+        let request = self.build_request(fetchable, next_retry);
+        let partitions = Arc::clone(&self.partitions);
+        let may_cancel = !std::mem::take(&mut self.was_cancelled);
+        let result = tokio::select! {
             biased;
-            answered = self.call(&request) => answered,
-            () = roster.joined(), if may_give_up => {
+            result = self.call(&request) => result,
+            () = partitions.wait_for_added(), if may_cancel => {
                 // Cancel the fetch, so that the added partition need not wait for its response.
                 self.disconnect();
-                self.has_given_up = true;
+                self.was_cancelled = true;
                 return;
             }
         };
-        let answers = match answered {
-            Ok(response) => self.session.answered(response).map_err(|error| error.to_string()),
+        let responses = match result {
+            Ok(response) => {
+                self.session.handle_response(response).map_err(|error| error.to_string())
+            }
             Err(error) => {
                 self.disconnect();
                 Err(error)
             }
         };
-        match answers {
-            Ok(answers) => {
+        match responses {
+            Ok(responses) => {
                 self.failures = 0;
                 self.warnings.end();
-                self.take(wanted, answers).await;
+                self.process_response(fetchable, responses).await;
             }
             Err(reason) => {
                 if self.warnings.are_due() {
@@ -205,18 +216,22 @@ impl Fetcher {
                 }
                 let pause = self.backoff(self.failures);
                 self.failures = self.failures.saturating_add(1);
-                let _joined = timeout(pause, self.roster.joined()).await;
+                let _added = timeout(pause, self.partitions.wait_for_added()).await;
             }
         }
     }
 
-    fn request(&mut self, wanted: &Wanted, next_try: Option<Instant>) -> FetchRequest {
+    fn build_request(
+        &mut self,
+        fetchable: &Fetchable,
+        next_retry: Option<Instant>,
+    ) -> FetchRequest {
         let config = &self.context.config;
         let bytes = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
         // Shorten the long poll, so that idle partitions do not postpone the retry of a delayed
         // one.
-        let until_next_try = next_try.map(|at| at.saturating_duration_since(Instant::now()));
-        let max_wait = config.replica_fetch_wait_max.min(until_next_try.unwrap_or(Duration::MAX));
+        let until_next_retry = next_retry.map(|at| at.saturating_duration_since(Instant::now()));
+        let max_wait = config.replica_fetch_wait_max.min(until_next_retry.unwrap_or(Duration::MAX));
         let stalled = |((topic_id, partition), Stall { leader_epoch, offset })| StalledPartition {
             topic_id,
             partition,
@@ -235,8 +250,8 @@ impl Fetcher {
             stalled_partitions: std::mem::take(&mut self.stalls).into_iter().map(stalled).collect(),
             ..FetchRequest::default()
         };
-        let fetches = wanted.iter().map(|(key, (_, fetch))| (*key, *fetch)).collect();
-        self.session.ask(fetches, bytes(config.replica_fetch_bytes_max), &mut request);
+        let fetches = fetchable.iter().map(|(key, (_, fetch))| (*key, *fetch)).collect();
+        self.session.build_request(fetches, bytes(config.replica_fetch_bytes_max), &mut request);
         request
     }
 
@@ -250,11 +265,11 @@ impl Fetcher {
             }
         };
         let versions = FETCH_VERSION_MIN..=*FetchRequest::VERSIONS.end();
-        let answered = async {
+        let response = async {
             let version = connection.version_within::<FetchRequest>(versions)?;
             connection.call_at(request, version).await
         };
-        answered.await.map_err(|error: client::Error| error.to_string())
+        response.await.map_err(|error: client::Error| error.to_string())
     }
 
     async fn connect(&self) -> Result<Connection, String> {
@@ -281,89 +296,101 @@ impl Fetcher {
     /// Closes the connection and resets the session, after a failed or cancelled fetch.
     fn disconnect(&mut self) {
         self.connection = None;
-        self.session.lost();
+        self.session.reset();
     }
 
     /// Appends or truncates for each partition in a response, then waits for the syncs that the
     /// next fetch depends on.
-    async fn take(&mut self, wanted: &Wanted, answers: Vec<(Key, FollowerFetch, PartitionData)>) {
+    async fn process_response(
+        &mut self,
+        fetchable: &Fetchable,
+        responses: Vec<(Key, FollowerFetch, PartitionData)>,
+    ) {
         let mut unsynced = Vec::new();
-        let mut turn = Turn::begin();
-        let mut answered = BTreeSet::new();
-        for (key, asked, data) in answers {
-            let Some((partition, _)) = wanted.get(&key) else { continue };
-            if !answered.insert(key) {
+        let mut budget = YieldBudget::start();
+        let mut seen = BTreeSet::new();
+        for (key, requested, data) in responses {
+            let Some((partition, _)) = fetchable.get(&key) else { continue };
+            if !seen.insert(key) {
                 continue; // Ignore a partition that the response repeats.
             }
-            turn.give_way().await;
-            let fetched = Fetched {
+            budget.maybe_yield().await;
+            let fetched = PendingFetch {
                 partition: Arc::clone(partition),
-                leader_epoch: asked.position.leader_epoch,
+                leader_epoch: requested.position.leader_epoch,
                 is_served: data.error_code.is_none(),
             };
             let now = self.context.clock.now();
-            let write = Self::take_one(Arc::clone(partition), asked, data, now);
-            if let Some((fetched, taken)) = self.pending.run(key, fetched, Box::pin(write)).await {
-                unsynced.extend(self.taken(key, fetched, taken));
+            let write = Self::process_partition(Arc::clone(partition), requested, data, now);
+            if let Some((fetched, outcome)) = self.pending.run(key, fetched, Box::pin(write)).await
+            {
+                unsynced.extend(self.handle_outcome(key, fetched, outcome));
             }
         }
-        for (key, fetched, taken) in self.pending.finished().await {
-            unsynced.extend(self.taken(key, fetched, taken));
+        for (key, fetched, outcome) in self.pending.finished().await {
+            unsynced.extend(self.handle_outcome(key, fetched, outcome));
         }
         for partition in unsynced {
-            partition.until_synced().await;
+            partition.wait_for_sync().await;
         }
     }
 
     /// Handles the result of a partition's response. Returns the partition if its next fetch waits for a sync.
-    fn taken(&mut self, key: Key, fetched: Fetched, taken: Taken) -> Option<Arc<Partition>> {
-        let Fetched { partition, leader_epoch, is_served } = fetched;
-        match taken {
-            Taken::Done => drop(self.held_back.remove(&key)),
-            Taken::Nothing => {
-                self.hold_back(key, leader_epoch);
+    fn handle_outcome(
+        &mut self,
+        key: Key,
+        fetched: PendingFetch,
+        outcome: FetchOutcome,
+    ) -> Option<Arc<Partition>> {
+        let PendingFetch { partition, leader_epoch, is_served } = fetched;
+        match outcome {
+            FetchOutcome::Processed => drop(self.delayed.remove(&key)),
+            FetchOutcome::Failed => {
+                self.delay_partition(key, leader_epoch);
                 // An error from the leader is not a stall of this replica.
                 if is_served {
                     self.stalls.insert(key, partition.append_stall(leader_epoch));
                 }
             }
         }
-        partition.needs_sync().then_some(partition)
+        partition.maybe_request_sync().then_some(partition)
     }
 
-    async fn take_one(
+    async fn process_partition(
         partition: Arc<Partition>,
-        asked: FollowerFetch,
+        requested: FollowerFetch,
         data: PartitionData,
         now: Timestamp,
-    ) -> Taken {
+    ) -> FetchOutcome {
         match data.error_code {
-            ErrorCode::None => partition.take_fetched(&asked.position, data, now).await,
+            ErrorCode::None => {
+                partition.process_partition_data(&requested.position, data, now).await
+            }
             ErrorCode::OffsetOutOfRange => {
-                partition.fetched_out_of_range(asked.position, data.log_start_offset, now).await
+                partition.handle_out_of_range(requested.position, data.log_start_offset, now).await
             }
             // One of the two brokers has stale metadata, or the leader has a failure.
             error => {
                 debug!(
                     partition = %partition.name(),
-                    leader = %asked.position.leader,
+                    leader = %requested.position.leader,
                     %error,
                     "leader returned an error for the partition; backing off"
                 );
-                Taken::Nothing
+                FetchOutcome::Failed
             }
         }
     }
 
-    fn hold_back(&mut self, key: Key, leader_epoch: LeaderEpoch) {
-        let before = self.held_back.get(&key).filter(|held| held.leader_epoch == leader_epoch);
-        let failures = before.map_or(0, |held| held.failures.saturating_add(1));
+    fn delay_partition(&mut self, key: Key, leader_epoch: LeaderEpoch) {
+        let before = self.delayed.get(&key).filter(|backoff| backoff.leader_epoch == leader_epoch);
+        let failures = before.map_or(0, |backoff| backoff.failures.saturating_add(1));
         let until = Instant::now() + self.backoff(failures);
-        self.held_back.insert(key, HeldBack { until, failures, leader_epoch });
+        self.delayed.insert(key, PartitionBackoff { until, failures, leader_epoch });
     }
 
     fn backoff(&self, failures: u32) -> Duration {
-        let grown = FIRST_BACKOFF.saturating_mul(1 << failures.min(16));
+        let grown = BACKOFF_MIN.saturating_mul(1 << failures.min(16));
         grown.min(self.context.config.replica_fetch_backoff)
     }
 }

@@ -10,7 +10,7 @@ use tokio::{
 };
 
 use super::Key;
-use crate::replica_manager::partition::Taken;
+use crate::replica_manager::partition::FetchOutcome;
 
 /// How many responses may be pending. Each holds its records in memory; at the limit the fetcher waits.
 const PENDING_MAX: usize = 64;
@@ -27,7 +27,7 @@ pub(super) struct PendingWrites<Context> {
 #[derive(Debug)]
 struct Pending<Context> {
     context: Context,
-    task: JoinHandle<Taken>,
+    task: JoinHandle<FetchOutcome>,
     awaited_until: Instant,
 }
 
@@ -45,10 +45,10 @@ impl<Context> PendingWrites<Context> {
         &mut self,
         key: Key,
         context: Context,
-        mut write: BoxFuture<'static, Taken>,
-    ) -> Option<(Context, Taken)> {
-        if let Some(taken) = (&mut write).now_or_never() {
-            return Some((context, taken));
+        mut write: BoxFuture<'static, FetchOutcome>,
+    ) -> Option<(Context, FetchOutcome)> {
+        if let Some(outcome) = (&mut write).now_or_never() {
+            return Some((context, outcome));
         }
         if self.tasks.len() >= PENDING_MAX {
             return Some((context, write.await));
@@ -59,7 +59,7 @@ impl<Context> PendingWrites<Context> {
     }
 
     /// The writes that have finished, after a short wait for the new ones.
-    pub(super) async fn finished(&mut self) -> Vec<(Key, Context, Taken)> {
+    pub(super) async fn finished(&mut self) -> Vec<(Key, Context, FetchOutcome)> {
         let mut finished = Vec::new();
         for (key, mut pending) in std::mem::take(&mut self.tasks) {
             let joined = match pending.awaited_until.checked_duration_since(Instant::now()) {
@@ -67,8 +67,8 @@ impl<Context> PendingWrites<Context> {
                 None => (&mut pending.task).now_or_never(),
             };
             match joined {
-                Some(taken) => {
-                    finished.push((key, pending.context, taken.unwrap_or(Taken::Nothing)))
+                Some(outcome) => {
+                    finished.push((key, pending.context, outcome.unwrap_or(FetchOutcome::Failed)))
                 }
                 None => drop(self.tasks.insert(key, pending)),
             }

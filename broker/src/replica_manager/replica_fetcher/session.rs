@@ -20,41 +20,41 @@ const EPOCH_INITIAL: i32 = 0;
 
 /// The session state that the follower and the leader share.
 #[derive(Debug, Default)]
-pub(super) struct Session {
+pub(super) struct FetchSessionHandler {
     /// The session id, or 0 for no session.
     id: i32,
     /// The epoch of the next request. 0 creates a session.
     epoch: i32,
     /// The leader's cached partitions, once it has received the last request.
-    asked: BTreeMap<Key, FollowerFetch>,
+    cached: BTreeMap<Key, FollowerFetch>,
 }
 
-impl Session {
+impl FetchSessionHandler {
     /// Fills in the session fields of a request, and the changes that make the leader's cache equal
     /// to `partitions`.
-    pub(super) fn ask(
+    pub(super) fn build_request(
         &mut self,
-        wanted: BTreeMap<Key, FollowerFetch>,
+        partitions: BTreeMap<Key, FollowerFetch>,
         partition_bytes_max: i32,
         request: &mut FetchRequest,
     ) {
         if self.epoch == EPOCH_INITIAL {
-            self.asked.clear();
+            self.cached.clear();
         }
         request.session_id = self.id;
         request.session_epoch = self.epoch;
-        for (key, fetch) in &wanted {
-            let known = self.asked.get(key);
+        for (key, fetch) in &partitions {
+            let cached = self.cached.get(key);
             // A changed high watermark alone is not sent: the leader caches the one that it
             // returned.
-            if known.is_none_or(|known| !is_same(known, fetch)) {
-                name(&mut request.topics, *key, fetch, partition_bytes_max);
+            if cached.is_none_or(|cached| !is_unchanged(cached, fetch)) {
+                add_partition(&mut request.topics, *key, fetch, partition_bytes_max);
             }
         }
-        for (topic_id, index) in self.asked.keys().filter(|key| !wanted.contains_key(key)) {
-            forget(&mut request.forgotten_topics_data, *topic_id, *index);
+        for (topic_id, index) in self.cached.keys().filter(|key| !partitions.contains_key(key)) {
+            add_forgotten(&mut request.forgotten_topics_data, *topic_id, *index);
         }
-        self.asked = wanted;
+        self.cached = partitions;
     }
 
     /// Advances the session, and pairs each partition in the response with its fetch parameters.
@@ -63,7 +63,7 @@ impl Session {
     /// # Errors
     /// The response's top-level error, or INVALID_FETCH_SESSION_EPOCH for a response of another
     /// session. The next request is then a full fetch.
-    pub(super) fn answered(
+    pub(super) fn handle_response(
         &mut self,
         response: FetchResponse,
     ) -> Result<Vec<(Key, FollowerFetch, PartitionData)>, ErrorCode> {
@@ -71,11 +71,11 @@ impl Session {
             if response.error_code == ErrorCode::FetchSessionIdNotFound {
                 self.id = 0;
             }
-            self.lost();
+            self.reset();
             return Err(response.error_code);
         }
         if self.epoch != EPOCH_INITIAL && ![0, self.id].contains(&response.session_id) {
-            self.lost();
+            self.reset();
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
         self.id = response.session_id;
@@ -84,32 +84,32 @@ impl Session {
             0 => EPOCH_INITIAL,
             _ => self.epoch.checked_add(1).unwrap_or(1),
         };
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for topic in response.responses {
             for data in topic.partitions {
                 let key = (topic.topic_id, data.partition_index);
-                if let Some(asked) = self.asked.get(&key) {
-                    answers.push((key, *asked, data));
+                if let Some(requested) = self.cached.get(&key) {
+                    responses.push((key, *requested, data));
                 }
             }
         }
-        Ok(answers)
+        Ok(responses)
     }
 
     /// Resets the session after a lost request or response, which leaves the leader's cache
     /// unknown. The next request is a full fetch that replaces the session.
-    pub(super) fn lost(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.epoch = EPOCH_INITIAL;
     }
 }
 
-fn is_same(known: &FollowerFetch, fetch: &FollowerFetch) -> bool {
+fn is_unchanged(cached: &FollowerFetch, fetch: &FollowerFetch) -> bool {
     let mut position = fetch.position;
-    position.high_watermark = known.position.high_watermark;
-    *known == FollowerFetch { position, ..*fetch }
+    position.high_watermark = cached.position.high_watermark;
+    *cached == FollowerFetch { position, ..*fetch }
 }
 
-fn name(topics: &mut Vec<FetchTopic>, key: Key, fetch: &FollowerFetch, bytes_max: i32) {
+fn add_partition(topics: &mut Vec<FetchTopic>, key: Key, fetch: &FollowerFetch, bytes_max: i32) {
     let (topic_id, partition) = key;
     if topics.last().is_none_or(|last| last.topic_id != topic_id) {
         topics.push(FetchTopic { topic_id, ..FetchTopic::default() });
@@ -127,7 +127,7 @@ fn name(topics: &mut Vec<FetchTopic>, key: Key, fetch: &FollowerFetch, bytes_max
     });
 }
 
-fn forget(topics: &mut Vec<ForgottenTopic>, topic_id: TopicId, partition: PartitionIndex) {
+fn add_forgotten(topics: &mut Vec<ForgottenTopic>, topic_id: TopicId, partition: PartitionIndex) {
     if topics.last().is_none_or(|last| last.topic_id != topic_id) {
         topics.push(ForgottenTopic { topic_id, ..ForgottenTopic::default() });
     }
@@ -162,16 +162,19 @@ mod tests {
     }
 
     /// Builds a request. Returns it with the indexes of the partitions that it lists.
-    fn ask(session: &mut Session, wanted: &[(i32, FollowerFetch)]) -> (FetchRequest, Vec<i32>) {
+    fn build_request(
+        session: &mut FetchSessionHandler,
+        partitions: &[(i32, FollowerFetch)],
+    ) -> (FetchRequest, Vec<i32>) {
         let mut request = FetchRequest::default();
-        let wanted = wanted.iter().map(|(index, fetch)| (key(*index), *fetch)).collect();
-        session.ask(wanted, 1 << 20, &mut request);
+        let partitions = partitions.iter().map(|(index, fetch)| (key(*index), *fetch)).collect();
+        session.build_request(partitions, 1 << 20, &mut request);
         let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
-        let named = partitions.map(|partition| partition.partition.0).collect();
-        (request, named)
+        let listed = partitions.map(|partition| partition.partition.0).collect();
+        (request, listed)
     }
 
-    fn answer(session_id: i32, indexes: &[i32]) -> FetchResponse {
+    fn fetch_response(session_id: i32, indexes: &[i32]) -> FetchResponse {
         let data = |index: &i32| PartitionData {
             partition_index: PartitionIndex(*index),
             ..PartitionData::default()
@@ -186,61 +189,70 @@ mod tests {
 
     #[test]
     fn incremental_request_lists_changed_and_forgotten_partitions() {
-        let mut session = Session::default();
+        let mut session = FetchSessionHandler::default();
         let both = [(0, fetch(5, 1)), (1, fetch(5, 1))];
-        let (request, named) = ask(&mut session, &both);
-        assert_eq!((request.session_id, request.session_epoch, named), (0, 0, vec![0, 1]));
-        let answers = session.answered(answer(9, &[1])).unwrap();
-        assert_eq!(answers.len(), 1);
-        assert_eq!((answers[0].0, answers[0].1), (key(1), fetch(5, 1)));
+        let (request, listed) = build_request(&mut session, &both);
+        assert_eq!((request.session_id, request.session_epoch, listed), (0, 0, vec![0, 1]));
+        let responses = session.handle_response(fetch_response(9, &[1])).unwrap();
+        assert_eq!(responses.len(), 1);
+        assert_eq!((responses[0].0, responses[0].1), (key(1), fetch(5, 1)));
 
-        let (request, named) = ask(&mut session, &[(0, fetch(5, 3)), (1, fetch(6, 3))]);
+        let (request, listed) = build_request(&mut session, &[(0, fetch(5, 3)), (1, fetch(6, 3))]);
         assert_eq!((request.session_id, request.session_epoch), (9, 1));
-        assert_eq!(named, [1], "a changed high watermark alone is not sent");
-        session.answered(answer(9, &[])).unwrap();
+        assert_eq!(listed, [1], "a changed high watermark alone is not sent");
+        session.handle_response(fetch_response(9, &[])).unwrap();
 
-        let (request, named) = ask(&mut session, &[(0, fetch(5, 3))]);
-        assert_eq!((request.session_epoch, named), (2, vec![]));
+        let (request, listed) = build_request(&mut session, &[(0, fetch(5, 3))]);
+        assert_eq!((request.session_epoch, listed), (2, vec![]));
         assert_eq!(request.forgotten_topics_data[0].partitions, [PartitionIndex(1)]);
     }
 
     #[test]
     fn lost_response_replaces_the_session() {
-        let mut session = Session::default();
-        ask(&mut session, &[(0, fetch(5, 1))]);
-        session.answered(answer(9, &[0])).unwrap();
-        ask(&mut session, &[(0, fetch(6, 1))]);
-        session.lost();
-        let (request, named) = ask(&mut session, &[(0, fetch(6, 1))]);
-        assert_eq!((request.session_id, request.session_epoch, named), (9, 0, vec![0]));
+        let mut session = FetchSessionHandler::default();
+        build_request(&mut session, &[(0, fetch(5, 1))]);
+        session.handle_response(fetch_response(9, &[0])).unwrap();
+        build_request(&mut session, &[(0, fetch(6, 1))]);
+        session.reset();
+        let (request, listed) = build_request(&mut session, &[(0, fetch(6, 1))]);
+        assert_eq!((request.session_id, request.session_epoch, listed), (9, 0, vec![0]));
     }
 
     #[test]
     fn error_or_wrong_session_id_resets_the_session() {
-        let mut session = Session::default();
+        let mut session = FetchSessionHandler::default();
         for (response, id_after) in [
             (
-                FetchResponse { error_code: ErrorCode::InvalidFetchSessionEpoch, ..answer(9, &[]) },
+                FetchResponse {
+                    error_code: ErrorCode::InvalidFetchSessionEpoch,
+                    ..fetch_response(9, &[])
+                },
                 9,
             ),
-            (FetchResponse { error_code: ErrorCode::FetchSessionIdNotFound, ..answer(9, &[]) }, 0),
-            (answer(8, &[0]), 9),
+            (
+                FetchResponse {
+                    error_code: ErrorCode::FetchSessionIdNotFound,
+                    ..fetch_response(9, &[])
+                },
+                0,
+            ),
+            (fetch_response(8, &[0]), 9),
         ] {
-            session.lost();
-            ask(&mut session, &[(0, fetch(5, 1))]);
-            session.answered(answer(9, &[0])).unwrap();
-            ask(&mut session, &[(0, fetch(5, 1))]);
-            assert!(session.answered(response).is_err());
-            let (request, named) = ask(&mut session, &[(0, fetch(5, 1))]);
+            session.reset();
+            build_request(&mut session, &[(0, fetch(5, 1))]);
+            session.handle_response(fetch_response(9, &[0])).unwrap();
+            build_request(&mut session, &[(0, fetch(5, 1))]);
+            assert!(session.handle_response(response).is_err());
+            let (request, listed) = build_request(&mut session, &[(0, fetch(5, 1))]);
             assert_eq!((request.session_id, request.session_epoch), (id_after, 0));
-            assert_eq!(named, [0]);
+            assert_eq!(listed, [0]);
         }
     }
 
     #[test]
     fn unrequested_partition_is_ignored() {
-        let mut session = Session::default();
-        ask(&mut session, &[(0, fetch(5, 1))]);
-        assert!(session.answered(answer(9, &[3])).unwrap().is_empty());
+        let mut session = FetchSessionHandler::default();
+        build_request(&mut session, &[(0, fetch(5, 1))]);
+        assert!(session.handle_response(fetch_response(9, &[3])).unwrap().is_empty());
     }
 }

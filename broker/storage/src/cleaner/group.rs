@@ -9,8 +9,8 @@ use super::{LogToClean, SourceSegment, round::Round, segment_reader::SegmentRead
 use crate::{
     Error, LogDir,
     disk::read_file,
-    log::Truncations,
-    offset_index::is_in_reach,
+    log::TruncationWatch,
+    offset_index::fits_relative_offset,
     segment::{CLEANED, Segment, file_name},
     segment_file::SegmentFile,
     txn_index,
@@ -25,7 +25,7 @@ pub(super) struct Group {
     dir: Arc<LogDir>,
     path: PathBuf,
     index_interval_bytes: u32,
-    truncations: Truncations,
+    truncation_watch: TruncationWatch,
     /// The source segments that are not fully read yet.
     unread: VecDeque<SegmentReader>,
     read: Vec<SourceSegment>,
@@ -44,7 +44,7 @@ pub struct CleanedSegment {
     pub(crate) base_offset: Offset,
     pub(crate) end_offset: Offset,
     pub(crate) size: u64,
-    pub(crate) truncations: Truncations,
+    pub(crate) truncation_watch: TruncationWatch,
     /// The log's new first dirty offset. Set only on the last segment of a round.
     pub(crate) clean_end: Option<Offset>,
     /// Kept open so that their blocks are freed when this value is dropped, which can be slow and
@@ -66,7 +66,7 @@ impl Group {
         let (mut sources, mut size) = (Vec::new(), 0);
         while let Some(next) = log.segments.front() {
             let fits = size + next.size <= log.config.segment_bytes.into()
-                && is_in_reach(base_offset, next.end_offset);
+                && fits_relative_offset(base_offset, next.end_offset);
             if next.base_offset >= end || !(fits || sources.is_empty()) {
                 break;
             }
@@ -78,7 +78,7 @@ impl Group {
             dir: Arc::clone(&log.dir),
             path: log.path.clone(),
             index_interval_bytes: log.config.index_interval_bytes,
-            truncations: log.truncations.clone(),
+            truncation_watch: log.truncation_watch.clone(),
             unread: sources.iter().map(SegmentReader::new).collect(),
             read: Vec::new(),
             end_offset,
@@ -160,7 +160,7 @@ impl Group {
             base_offset: self.cleaned.base_offset,
             end_offset: self.end_offset,
             size: self.cleaned.size,
-            truncations: self.truncations,
+            truncation_watch: self.truncation_watch,
             clean_end,
             originals: self.read,
         })

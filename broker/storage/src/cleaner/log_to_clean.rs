@@ -6,7 +6,7 @@ use std::{collections::VecDeque, path::PathBuf, sync::Arc};
 use protocol::{Offset, Timestamp};
 
 use crate::{
-    Error, LogConfig, LogDir, leader_epoch_checkpoint::LeaderEpochs, log::Truncations,
+    Error, LogConfig, LogDir, leader_epoch_cache::LeaderEpochCache, log::TruncationWatch,
     segment::Segment, segment_file::SegmentFile,
 };
 
@@ -22,8 +22,8 @@ pub struct LogToClean {
     pub(crate) first_dirty_offset: Offset,
     /// The cleanable segments, clean and dirty, oldest first. None is empty.
     pub(crate) segments: VecDeque<SourceSegment>,
-    pub(crate) epochs: LeaderEpochs,
-    pub(crate) truncations: Truncations,
+    pub(crate) epochs: LeaderEpochCache,
+    pub(crate) truncation_watch: TruncationWatch,
     pub(crate) keeps_tombstones: bool,
 }
 

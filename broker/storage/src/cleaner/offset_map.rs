@@ -107,8 +107,11 @@ mod tests {
     fn full_map_updates_existing_keys() {
         for memory_bytes in [0, 24, 240, 2400] {
             let mut map = OffsetMap::new([7; 16], memory_bytes, 1000);
-            let room = (0..1000).take_while(|at| map.insert(&key(*at), Offset(*at))).count();
-            assert!((1..1000).contains(&room) && room * 24 <= memory_bytes.max(24), "{room} keys");
+            let capacity = (0..1000).take_while(|at| map.insert(&key(*at), Offset(*at))).count();
+            assert!(
+                (1..1000).contains(&capacity) && capacity * 24 <= memory_bytes.max(24),
+                "{capacity} keys"
+            );
             assert!(map.insert(&key(0), Offset(2000)));
             assert_eq!(map.get(&key(0)), Some(Offset(2000)));
             assert_eq!(map.get(&key(999)), None);

@@ -17,7 +17,7 @@ use protocol::{
 };
 
 use super::{LogToClean, OffsetMap, segment_reader::StoredBatch};
-use crate::leader_epoch_checkpoint::LeaderEpochs;
+use crate::leader_epoch_cache::LeaderEpochCache;
 
 /// The state of one cleaning round.
 #[derive(Debug)]
@@ -26,18 +26,18 @@ pub(super) struct Round {
     keeps_tombstones: bool,
     delete_retention_ms: i64,
     first_dirty_offset: Offset,
-    last_offsets: OffsetMap,
+    offset_map: OffsetMap,
     /// The end of the offset map's range. Records from here on are left for the next round.
     mapped_end: Offset,
     /// The last offset of each active producer.
     producers: BTreeMap<ProducerId, Offset>,
-    epochs: LeaderEpochs,
+    epochs: LeaderEpochCache,
 }
 
 impl Round {
     pub(super) fn new(
         log: &LogToClean,
-        last_offsets: OffsetMap,
+        offset_map: OffsetMap,
         producers: &[ProducerStateEntry],
     ) -> Self {
         Self {
@@ -45,7 +45,7 @@ impl Round {
             keeps_tombstones: log.keeps_tombstones,
             delete_retention_ms: log.config.delete_retention_ms,
             first_dirty_offset: log.first_dirty_offset,
-            last_offsets,
+            offset_map,
             mapped_end: log.first_dirty_offset,
             producers: producers.iter().map(|p| (p.producer_id, p.last_offset)).collect(),
             epochs: log.epochs.clone(),
@@ -54,7 +54,7 @@ impl Round {
 
     /// Advances the round's clock. A delete horizon counts from when the segment is rewritten, not
     /// from the start of the round.
-    pub(super) fn time_is(&mut self, now: Timestamp) {
+    pub(super) fn advance_time(&mut self, now: Timestamp) {
         self.now = self.now.max(now);
     }
 
@@ -64,13 +64,13 @@ impl Round {
     }
 
     /// Extends the offset map's range to `offset`.
-    pub(super) fn mapped_to(&mut self, offset: Offset) {
+    pub(super) fn advance_mapped_end(&mut self, offset: Offset) {
         self.mapped_end = self.mapped_end.max(offset);
     }
 
     /// Adds the keys of a batch to the offset map. Returns true if the map is full, which ends the
     /// round's range.
-    pub(super) fn map(&mut self, batch: &StoredBatch) -> Result<bool, BatchError> {
+    pub(super) fn map_batch(&mut self, batch: &StoredBatch) -> Result<bool, BatchError> {
         let header = &batch.header;
         if header.next_offset() <= self.mapped_end {
             return Ok(false);
@@ -83,13 +83,13 @@ impl Round {
                 if !has_key || offset < self.mapped_end {
                     continue;
                 }
-                if !self.last_offsets.insert(records.key(), offset) {
+                if !self.offset_map.insert(records.key(), offset) {
                     return Ok(true);
                 }
                 self.mapped_end = offset.plus(1);
             }
         }
-        self.mapped_to(header.next_offset());
+        self.advance_mapped_end(header.next_offset());
         Ok(false)
     }
 
@@ -112,7 +112,7 @@ impl Round {
             // An empty batch still records a producer's last sequence, or the start of a leader
             // epoch.
             let is_kept =
-                is_needed || self.is_last_of_producer(header) || self.begins_epoch(header);
+                is_needed || self.is_last_of_producer(header) || self.starts_epoch(header);
             return is_kept.then(|| rewrite(None)).transpose();
         }
         let delete_horizon = self.delete_horizon(header, has_tombstones);
@@ -142,13 +142,13 @@ impl Round {
         }
         // A record without a key predates the topic's `compact` policy, and is dropped.
         record.has_key
-            && self.last_offsets.get(key).is_none_or(|last| last <= record.offset)
+            && self.offset_map.get(key).is_none_or(|last| last <= record.offset)
             && (record.has_value || !drops_tombstones)
     }
 
     /// Whether the batch's tombstones are past their delete horizon and may be dropped.
     fn drops_tombstones(&self, header: &BatchHeader) -> bool {
-        self.own_delete_horizon(header).is_some_and(|horizon| horizon <= self.now)
+        self.local_delete_horizon(header).is_some_and(|horizon| horizon <= self.now)
             && !header.attributes.is_transactional()
             && !self.keeps_tombstones
     }
@@ -157,7 +157,7 @@ impl Round {
     /// it, because that round removes the records that they delete (KIP-534).
     fn delete_horizon(&self, header: &BatchHeader, has_tombstones: bool) -> Option<Timestamp> {
         let is_mapped = header.next_offset() <= self.mapped_end;
-        let is_new = has_tombstones && is_mapped && self.own_delete_horizon(header).is_none();
+        let is_new = has_tombstones && is_mapped && self.local_delete_horizon(header).is_none();
         if is_new && !header.attributes.is_transactional() {
             return Some(Timestamp(self.now.0.saturating_add(self.delete_retention_ms)));
         }
@@ -168,15 +168,15 @@ impl Round {
     /// horizon from the leader's cleaner. That one is ignored: this replica still has the deleted
     /// records, and consumers that read them here need the full `delete.retention.ms` to see the
     /// tombstone. Kafka uses the leader's horizon.
-    fn own_delete_horizon(&self, header: &BatchHeader) -> Option<Timestamp> {
+    fn local_delete_horizon(&self, header: &BatchHeader) -> Option<Timestamp> {
         header.delete_horizon().filter(|_| header.next_offset() <= self.first_dirty_offset)
     }
 
     /// Whether this is the first batch of a leader epoch. Recovery and followers rebuild the leader
     /// epoch cache from batches alone. A leader that lacks an epoch would make its followers
     /// truncate committed records, back to the end of the last epoch that both have.
-    fn begins_epoch(&self, header: &BatchHeader) -> bool {
-        self.epochs.start_at(header.base_offset) && !bug!(CompactionDropsEpoch)
+    fn starts_epoch(&self, header: &BatchHeader) -> bool {
+        self.epochs.has_epoch_starting_at(header.base_offset) && !bug!(CompactionDropsEpoch)
     }
 
     fn is_last_of_producer(&self, header: &BatchHeader) -> bool {

@@ -13,11 +13,11 @@ use super::SourceSegment;
 use crate::{
     Error,
     segment::corrupt,
-    segment_file::{SegmentFile, Touch},
+    segment_file::{ReadMode, SegmentFile},
 };
 
 /// The size of one read, unless a single batch is larger.
-const PIECE_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// A batch as stored, with a valid CRC.
 #[derive(Debug)]
@@ -82,13 +82,13 @@ impl SegmentReader {
         let bytes = self.read_whole_batches()?;
         let mut read = Vec::new();
         for batch in Batches::new(&bytes) {
-            let fault =
+            let corruption =
                 |reason: &dyn ToString| corrupt(self.log(), self.position, &reason.to_string());
-            let (header, batch) = batch.map_err(|error| fault(&error))?;
-            validate(batch).map_err(|error| fault(&error))?;
+            let (header, batch) = batch.map_err(|error| corruption(&error))?;
+            validate(batch).map_err(|error| corruption(&error))?;
             // The CRC does not cover the base offset.
             if header.base_offset < self.next_offset || header.next_offset() > self.end_offset() {
-                return Err(fault(&"batch offsets overlap with an adjacent batch"));
+                return Err(corruption(&"batch offsets overlap with an adjacent batch"));
             }
             let (position, len) = (self.position, batch.len() as u64);
             read.push(StoredBatch { header, bytes: bytes.slice_ref(batch), position });
@@ -101,10 +101,10 @@ impl SegmentReader {
     /// Reads a chunk that holds at least one whole batch, or nothing at the end of the segment.
     fn read_whole_batches(&self) -> Result<Bytes, Error> {
         let left = usize::try_from(self.segment.size - self.position).unwrap_or(usize::MAX);
-        let mut len = PIECE_BYTES.min(left);
+        let mut len = CHUNK_BYTES.min(left);
         loop {
             let mut bytes = vec![0; len];
-            let read = self.log().read(Touch::Disk, &mut bytes, self.position)?;
+            let read = self.log().read(ReadMode::Blocking, &mut bytes, self.position)?;
             bytes.truncate(read.expect("a blocking read always completes"));
             if len == 0 {
                 return Ok(Bytes::new());

@@ -71,10 +71,10 @@ impl Fixture {
     /// Appends a batch and rolls the segment.
     fn write(&mut self, writes: &[Write<'_>]) {
         self.write_with(writes, BatchOptions::default());
-        self.close_segment();
+        self.roll_and_sync();
     }
 
-    fn close_segment(&mut self) {
+    fn roll_and_sync(&mut self) {
         self.log.roll(self.now, &[]).unwrap();
         self.sync();
     }
@@ -87,7 +87,7 @@ impl Fixture {
     }
 
     fn cleaner(&self, memory_bytes: usize) -> Option<Cleaner> {
-        let log = self.log.to_clean(self.now, self.log.log_end_offset()).unwrap()?;
+        let log = self.log.log_to_clean(self.now, self.log.log_end_offset()).unwrap()?;
         Some(Cleaner::start(log, &self.producers, memory_bytes, [1; 16]).unwrap())
     }
 
@@ -102,7 +102,7 @@ impl Fixture {
         self.root.path().join("users-0").join(name)
     }
 
-    fn names(&self) -> Vec<String> {
+    fn file_names(&self) -> Vec<String> {
         let names = OsDisk.list(&self.path("")).unwrap();
         names.into_iter().map(|entry| entry.name).collect()
     }
@@ -127,7 +127,7 @@ impl Fixture {
     }
 
     /// All records, each formatted as `offset key=value`.
-    fn shown(&self) -> String {
+    fn dump(&self) -> String {
         let text = |bytes: Option<Bytes>| {
             bytes.map_or_else(|| "null".into(), |b| String::from_utf8(b.to_vec()).unwrap())
         };
@@ -187,7 +187,7 @@ fn keeps_latest_record_of_each_key_at_its_offset() {
     fixture.write(&[("a", Some("2")), ("d", Some("1")), ("a", Some("3"))]);
     fixture.write(&[("b", Some("2"))]);
     assert!(fixture.clean());
-    assert_eq!(fixture.shown(), "2 c=1, 4 d=1, 5 a=3, 6 b=2");
+    assert_eq!(fixture.dump(), "2 c=1, 4 d=1, 5 a=3, 6 b=2");
     assert!(!fixture.clean(), "the log is already clean");
 }
 
@@ -198,11 +198,11 @@ fn merges_small_segments_into_kafka_layout() {
         fixture.write(&[("a", Some("1")), (&at.to_string(), Some("1"))]);
     }
     assert!(fixture.clean());
-    assert_eq!(fixture.shown(), "1 0=1, 3 1=1, 5 2=1, 6 a=1, 7 3=1");
+    assert_eq!(fixture.dump(), "1 0=1, 3 1=1, 5 2=1, 6 a=1, 7 3=1");
     let segments: Vec<Offset> = fixture.log.segment_base_offsets().collect();
     assert_eq!(segments, [Offset(0), Offset(8)]);
     assert_eq!(
-        fixture.names(),
+        fixture.file_names(),
         [
             "00000000000000000000.index",
             "00000000000000000000.log",
@@ -227,19 +227,19 @@ fn skips_unstable_young_and_active_segments() {
     fixture.write_with(&[("a", Some("1"))], BatchOptions::default());
     fixture.sync();
     let bases = |last_stable_offset: i64, now: i64| {
-        let log = fixture.log.to_clean(Timestamp(now), Offset(last_stable_offset)).unwrap();
+        let log = fixture.log.log_to_clean(Timestamp(now), Offset(last_stable_offset)).unwrap();
         log.map_or(0, |log| log.segments.len())
     };
     assert_eq!([0, 1, 2, 3, 4].map(|stable| bases(stable, 1000)), [0, 1, 2, 3, 3]);
 
     fixture.log.set_config(LogConfig { min_compaction_lag_ms: 50, ..compacted() });
     let bases = |now| {
-        let log = fixture.log.to_clean(Timestamp(now), Offset(4)).unwrap();
+        let log = fixture.log.log_to_clean(Timestamp(now), Offset(4)).unwrap();
         log.map_or(0, |log| log.segments.len())
     };
     assert_eq!((bases(1049), bases(1050)), (0, 3));
     fixture.log.set_config(LogConfig { compact: false, ..compacted() });
-    assert!(fixture.log.to_clean(Timestamp(5000), Offset(4)).unwrap().is_none());
+    assert!(fixture.log.log_to_clean(Timestamp(5000), Offset(4)).unwrap().is_none());
 }
 
 #[test]
@@ -250,7 +250,7 @@ fn cleaning_is_due_by_dirty_ratio_or_max_compaction_lag() {
     }
     assert!(fixture.clean());
     for at in 6..13 {
-        let log = fixture.log.to_clean(fixture.now, Offset(at)).unwrap();
+        let log = fixture.log.log_to_clean(fixture.now, Offset(at)).unwrap();
         let ratio = (at - 6) as f64 / at as f64;
         assert_eq!(log.as_ref().map_or(0.0, |log| log.dirty_ratio()), ratio);
         assert_eq!(log.is_some_and(|log| log.is_due().unwrap()), at > 12, "{ratio}");
@@ -260,7 +260,7 @@ fn cleaning_is_due_by_dirty_ratio_or_max_compaction_lag() {
         LogConfig { min_cleanable_dirty_ratio: 1.0, max_compaction_lag_ms: 500, ..compacted() };
     fixture.log.set_config(config);
     let is_due = |now| {
-        let log = fixture.log.to_clean(Timestamp(now), Offset(13)).unwrap();
+        let log = fixture.log.log_to_clean(Timestamp(now), Offset(13)).unwrap();
         log.unwrap().is_due().unwrap()
     };
     assert!(!is_due(1500) && is_due(1501));
@@ -273,7 +273,7 @@ fn tombstone_is_retained_for_delete_retention_ms() {
     fixture.write(&[("a", None), ("c", Some("1"))]);
     fixture.now = Timestamp(5000);
     assert!(fixture.clean());
-    assert_eq!(fixture.shown(), "1 b=1, 2 a=null, 3 c=1");
+    assert_eq!(fixture.dump(), "1 b=1, 2 a=null, 3 c=1");
     let horizon = fixture.batches()[1].header().delete_horizon();
     assert_eq!(
         horizon,
@@ -284,11 +284,11 @@ fn tombstone_is_retained_for_delete_retention_ms() {
     fixture.now = Timestamp(5099);
     fixture.write(&[("d", Some("1"))]);
     assert!(fixture.clean());
-    assert_eq!(fixture.shown(), "1 b=1, 2 a=null, 3 c=1, 4 d=1");
+    assert_eq!(fixture.dump(), "1 b=1, 2 a=null, 3 c=1, 4 d=1");
     fixture.now = Timestamp(5100);
     fixture.write(&[("e", Some("1"))]);
     assert!(fixture.clean());
-    assert_eq!(fixture.shown(), "1 b=1, 3 c=1, 4 d=1, 5 e=1");
+    assert_eq!(fixture.dump(), "1 b=1, 3 c=1, 4 d=1, 5 e=1");
 }
 
 #[test]
@@ -308,14 +308,14 @@ fn keep_tombstones_overrides_the_delete_horizon() {
     fixture.now = Timestamp(9000);
     fixture.write(&[("c", Some("1"))]);
     let end = fixture.log.log_end_offset();
-    let mut log = fixture.log.to_clean(fixture.now, end).unwrap().unwrap();
+    let mut log = fixture.log.log_to_clean(fixture.now, end).unwrap().unwrap();
     log.keep_tombstones();
     let mut cleaner = Cleaner::start(log, &[], MEMORY_BYTES, [1; 16]).unwrap();
     finish(&mut fixture.log, &mut cleaner).unwrap();
-    assert_eq!(fixture.shown(), "0 a=null, 1 b=1, 2 c=1");
+    assert_eq!(fixture.dump(), "0 a=null, 1 b=1, 2 c=1");
     fixture.write(&[("d", Some("1"))]);
     assert!(fixture.clean());
-    assert_eq!(fixture.shown(), "1 b=1, 2 c=1, 3 d=1");
+    assert_eq!(fixture.dump(), "1 b=1, 2 c=1, 3 d=1");
 }
 
 #[test]
@@ -332,10 +332,10 @@ fn follower_resets_the_leaders_delete_horizon() {
     let mut bytes = batch.compacted(&records, Some(Timestamp(1100))).to_vec();
     protocol::records::set_base_offset(&mut bytes, Offset(1));
     follower.append(&bytes.into());
-    follower.close_segment();
+    follower.roll_and_sync();
     follower.now = Timestamp(9000);
     assert!(follower.clean());
-    assert_eq!(follower.shown(), "1 a=null, 2 c=1");
+    assert_eq!(follower.dump(), "1 a=null, 2 c=1");
     assert_eq!(follower.batches()[0].header().delete_horizon(), Some(Timestamp(9100)));
 }
 
@@ -349,7 +349,7 @@ fn keeps_empty_last_batch_of_active_producer() {
     fixture.write(&[("a", Some("2"))]);
     fixture.producers = vec![last_batch(known, 1)];
     assert!(fixture.clean());
-    assert_eq!(fixture.shown(), "3 a=2");
+    assert_eq!(fixture.dump(), "3 a=2");
     let batches = fixture.batches();
     let header = batches[0].header();
     assert_eq!(batches.len(), 2);
@@ -362,7 +362,7 @@ fn drops_records_without_a_key() {
     let mut fixture = Fixture::new(compacted());
     fixture.write(&[("", Some("1")), ("a", Some("1"))]);
     assert!(fixture.clean());
-    assert_eq!(fixture.shown(), "1 a=1");
+    assert_eq!(fixture.dump(), "1 a=1");
 }
 
 #[test]
@@ -375,12 +375,12 @@ fn keeps_first_batch_of_each_leader_epoch() {
             fixture.write_with(&[("a", Some("1")), ("a", Some("2"))], options);
         }
     }
-    fixture.close_segment();
+    fixture.roll_and_sync();
     let ends = |log: &Log| [0, 3, 4, 7].map(|epoch| log.epoch_end_offset(LeaderEpoch(epoch)));
     let before = ends(&fixture.log);
     assert_eq!(before[1], Some((LeaderEpoch(3), Offset(6))));
     assert!(fixture.clean());
-    assert_eq!(fixture.shown(), "15 a=2");
+    assert_eq!(fixture.dump(), "15 a=2");
 
     // A follower rebuilds its leader epoch cache from the batches alone.
     let slice = fixture.log.locate(Offset(0), 1 << 20, Offset(16), FirstBatch::Whole).unwrap();
@@ -407,7 +407,7 @@ fn transactional_records_supersede_nothing() {
         fixture.write(&[("d", Some("1"))]);
     }
     // The tombstone of b has expired. The tombstone of c is transactional, so it is kept.
-    assert!(fixture.shown().starts_with("0 a=1, 2 a=2, 4 c=null, 5 "), "{}", fixture.shown());
+    assert!(fixture.dump().starts_with("0 a=1, 2 a=2, 4 c=null, 5 "), "{}", fixture.dump());
     assert!(fixture.batches().iter().any(|batch| batch.header().attributes.is_control()));
 }
 
@@ -447,7 +447,7 @@ fn replaced_segment_stays_readable_for_existing_slices() {
         let batch = Batch::decode(&slice.read().unwrap(), 1 << 20).unwrap();
         assert_eq!(batch.header().base_offset, Offset(from));
     }
-    assert_eq!(fixture.shown(), "2 a=1");
+    assert_eq!(fixture.dump(), "2 a=1");
 }
 
 #[test]
@@ -469,9 +469,9 @@ fn swap_is_rejected_if_the_log_changed() {
         }
         let mut cleaner = fixture.cleaner(MEMORY_BYTES).unwrap();
         change(&mut fixture.log);
-        let before = fixture.shown();
+        let before = fixture.dump();
         finish(&mut fixture.log, &mut cleaner).unwrap();
-        assert_eq!(fixture.shown(), before);
+        assert_eq!(fixture.dump(), before);
     }
 }
 
@@ -484,7 +484,7 @@ fn swap_of_slower_concurrent_cleaner_is_rejected() {
     fixture.write(&[("b", Some("1"))]);
     assert!(fixture.clean());
     assert!(!finish(&mut fixture.log, &mut slower).unwrap());
-    assert_eq!(fixture.shown(), "1 a=2, 2 b=1");
+    assert_eq!(fixture.dump(), "1 a=2, 2 b=1");
 }
 
 #[test]
@@ -513,7 +513,7 @@ fn corrupt_batch_is_not_rewritten() {
     file.write_all_at(&bytes, 0).unwrap();
     let mut cleaner = fixture.cleaner(MEMORY_BYTES).unwrap();
     assert!(matches!(finish(&mut fixture.log, &mut cleaner), Err(Error::Corrupt { .. })));
-    assert!(!fixture.names().iter().any(|name| name.ends_with(".cleaned")));
+    assert!(!fixture.file_names().iter().any(|name| name.ends_with(".cleaned")));
 }
 
 #[test]
@@ -524,7 +524,7 @@ fn compressed_batches_stay_compressed() {
         let own = compression.name();
         fixture.write_with(&[("a", Some("1")), (own, Some("1"))], options);
     }
-    fixture.close_segment();
+    fixture.roll_and_sync();
     assert!(fixture.clean());
     let codecs = fixture.batches();
     let codecs = codecs.iter().map(|batch| batch.header().attributes.compression().unwrap());

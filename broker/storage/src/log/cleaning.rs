@@ -70,7 +70,7 @@ impl Log {
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
-    pub fn to_clean(
+    pub fn log_to_clean(
         &self,
         now: Timestamp,
         last_stable_offset: Offset,
@@ -87,12 +87,12 @@ impl Log {
         let mut segments = Vec::new();
         for segment in self.segments.range(..self.active().base_offset).map(|(_, segment)| segment)
         {
-            let end_offset = self.end_of(segment.base_offset);
+            let end_offset = self.segment_end_offset(segment.base_offset);
             // Only durable segments are cleaned: recovery assumes that the segments it scans were
             // not rewritten.
             let is_durable = segment.is_synced() && segment.indexes_synced;
             let is_dirty = end_offset > first_dirty_offset;
-            if end_offset > stable_end.min(self.synced_end)
+            if end_offset > stable_end.min(self.recovery_point)
                 || !is_durable
                 || (is_dirty && self.is_too_young(segment, now)?)
             {
@@ -117,7 +117,7 @@ impl Log {
             first_dirty_offset,
             segments: segments.into(),
             epochs: self.epochs.clone(),
-            truncations: self.truncations(),
+            truncation_watch: self.watch_truncations(),
             keeps_tombstones: false,
         }))
     }
@@ -131,15 +131,16 @@ impl Log {
         }
         let (first_dirty_offset, active) = (self.first_dirty_offset(), self.active().base_offset);
         let closed = self.segments.range(..active).map(|(_, segment)| segment);
-        let dirty = closed.filter(|segment| self.end_of(segment.base_offset) > first_dirty_offset);
-        AgeLookup::of(&self.dir, dirty)
+        let dirty = closed
+            .filter(|segment| self.segment_end_offset(segment.base_offset) > first_dirty_offset);
+        AgeLookup::for_segments(&self.dir, dirty)
     }
 
     /// The start of the dirty section. A cleaner checkpoint outside the log's range is ignored.
     fn first_dirty_offset(&self) -> Offset {
-        let known = self.dir.cleaner_offset(&self.topic_partition);
-        let possible = self.log_start_offset..=self.log_end_offset;
-        known.filter(|offset| possible.contains(offset)).unwrap_or(self.log_start_offset)
+        let checkpointed = self.dir.cleaner_offset(&self.topic_partition);
+        let valid_range = self.log_start_offset..=self.log_end_offset;
+        checkpointed.filter(|offset| valid_range.contains(offset)).unwrap_or(self.log_start_offset)
     }
 
     fn is_too_young(&self, segment: &Segment, now: Timestamp) -> Result<bool, Error> {
@@ -164,7 +165,10 @@ impl Log {
     /// is no longer compacted.
     #[must_use]
     pub fn begin_swap(&self, cleaned: &CleanedSegment) -> Option<SwapJob> {
-        if cleaned.truncations.happened() || !self.config.compact || !self.has_originals(cleaned) {
+        if cleaned.truncation_watch.was_truncated()
+            || !self.config.compact
+            || !self.has_originals(cleaned)
+        {
             return None;
         }
         let CleanedSegment { base_offset, end_offset, size, clean_end, .. } = *cleaned;
@@ -198,7 +202,7 @@ impl Log {
         for offset in &job.snapshots[..job.removed_snapshots] {
             self.forget_snapshot(*offset);
         }
-        self.names.changed += 1;
+        self.dir_changes.changed += 1;
         if let Some(clean_end) = job.clean_end {
             self.dir.set_cleaner_offset(&self.topic_partition, clean_end);
         }
@@ -207,8 +211,9 @@ impl Log {
     /// Whether the log still has the segments that `cleaned` was built from. Another cleaner may
     /// have finished first, and merged more segments into a file of the same name.
     fn has_originals(&self, cleaned: &CleanedSegment) -> bool {
-        let now = self.segments.range(cleaned.base_offset..cleaned.end_offset);
-        let now = now.map(|(at, segment)| (*at, segment.size)).filter(|(_, size)| *size > 0);
-        now.eq(cleaned.originals.iter().map(|original| (original.base_offset, original.size)))
+        let current = self.segments.range(cleaned.base_offset..cleaned.end_offset);
+        let current =
+            current.map(|(at, segment)| (*at, segment.size)).filter(|(_, size)| *size > 0);
+        current.eq(cleaned.originals.iter().map(|original| (original.base_offset, original.size)))
     }
 }

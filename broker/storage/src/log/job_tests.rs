@@ -99,7 +99,7 @@ fn untimestamped_segment_keeps_its_age_across_compaction() {
     let config = log.config().clone();
     let mut dirty_with_lag = |min_compaction_lag_ms| {
         log.set_config(LogConfig { min_compaction_lag_ms, ..config.clone() });
-        log.to_clean(now, Offset(2)).unwrap()
+        log.log_to_clean(now, Offset(2)).unwrap()
     };
     assert!(dirty_with_lag(11_001).is_none(), "both segments are younger than the lag");
     let mut cleaner = Cleaner::start(dirty_with_lag(9000).unwrap(), &[], 4096, [0; 16]).unwrap();

@@ -13,20 +13,20 @@ use protocol::{
     records::{BatchHeader, HEADER_SIZE, validate},
 };
 
-use super::{Log, Truncations};
+use super::{Log, TruncationWatch};
 use crate::{
     Error,
-    leader_epoch_checkpoint::LeaderEpochs,
+    leader_epoch_cache::LeaderEpochCache,
     offset_index::OffsetEntry,
     scan::{Scan, Step},
     segment::{Segment, corrupt},
-    segment_file::{SegmentFile, Touch},
+    segment_file::{ReadMode, SegmentFile},
     sparse_index::Floor,
 };
 
 /// The read size while scanning from an index entry to the requested batch. It often covers a whole
 /// fetch near the log end, and bounds the bytes wasted on a large batch that is skipped.
-const APPROACH_BYTES: usize = 16 * 1024;
+const SEEK_READ_BYTES: usize = 16 * 1024;
 
 /// How a read treats a first batch that is larger than `max_bytes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,14 +46,14 @@ pub struct Slice {
     first_batch: FirstBatch,
     /// The segment that contains the offset, and the next non-empty one. In a compacted log, the
     /// first may have no batch at or after the offset.
-    parts: [Option<Part>; 2],
-    epochs: LeaderEpochs,
-    truncations: Truncations,
+    segments: [Option<SegmentView>; 2],
+    epochs: LeaderEpochCache,
+    truncation_watch: TruncationWatch,
 }
 
 /// A slice's view of one segment.
 #[derive(Clone, Debug)]
-struct Part {
+struct SegmentView {
     base_offset: Offset,
     end_offset: Offset,
     log: Arc<SegmentFile>,
@@ -62,12 +62,12 @@ struct Part {
 }
 
 /// The outcome of reading one segment.
-enum Found {
+enum ReadOutcome {
     Batches(Bytes),
     /// All batches of the segment precede the requested offset.
-    Before,
+    Exhausted,
     /// The data is not in the page cache.
-    Blocked,
+    WouldBlock,
 }
 
 impl Log {
@@ -91,26 +91,26 @@ impl Log {
         let floor = self.segments.range(..=from).next_back().map(|(base_offset, _)| *base_offset);
         let mut segments =
             self.segments.range(floor.unwrap_or(from)..).map(|(_, s)| s).filter(|s| s.size > 0);
-        let mut part = || segments.next().map(|segment| self.part(segment, from));
+        let mut segment = || segments.next().map(|segment| self.segment_view(segment, from));
         Ok(Slice {
             from,
             up_to,
             max_bytes,
             first_batch,
-            parts: if from < up_to && !self.is_truncating {
-                [part(), part()]
+            segments: if from < up_to && !self.is_truncating {
+                [segment(), segment()]
             } else {
                 [None, None]
             },
             epochs: self.epochs.clone(),
-            truncations: self.truncations(),
+            truncation_watch: self.watch_truncations(),
         })
     }
 
-    fn part(&self, segment: &Segment, from: Offset) -> Part {
-        Part {
+    fn segment_view(&self, segment: &Segment, from: Offset) -> SegmentView {
+        SegmentView {
             base_offset: segment.base_offset,
-            end_offset: self.end_of(segment.base_offset),
+            end_offset: self.segment_end_offset(segment.base_offset),
             log: Arc::clone(&segment.log),
             size: segment.size,
             floor: segment.floor(from),
@@ -125,7 +125,7 @@ impl Slice {
     /// [`Error::Corrupt`], [`Error::Io`] (`NotFound` if retention has deleted the segment
     /// meanwhile), [`Error::LogDirOffline`].
     pub fn read(&self) -> Result<Bytes, Error> {
-        let found = self.fetch(Touch::Disk)?;
+        let found = self.fetch(ReadMode::Blocking)?;
         Ok(found.expect("a blocking read always completes"))
     }
 
@@ -133,21 +133,21 @@ impl Slice {
     ///
     /// # Errors
     /// As [`Slice::read`].
-    pub fn read_hot(&self) -> Result<Option<Bytes>, Error> {
-        self.fetch(Touch::Memory)
+    pub fn read_cached(&self) -> Result<Option<Bytes>, Error> {
+        self.fetch(ReadMode::CacheOnly)
     }
 
     /// Whether the log was truncated after the slice was located. An outdated slice reads as empty.
     #[must_use]
     pub fn is_outdated(&self) -> bool {
-        self.truncations.happened()
+        self.truncation_watch.was_truncated()
     }
 
-    fn fetch(&self, touch: Touch) -> Result<Option<Bytes>, Error> {
-        let mut result = Ok(Found::Before);
-        for part in self.parts.iter().flatten() {
-            result = self.fetch_part(part, touch);
-            if !matches!(result, Ok(Found::Before)) {
+    fn fetch(&self, read_mode: ReadMode) -> Result<Option<Bytes>, Error> {
+        let mut result = Ok(ReadOutcome::Exhausted);
+        for segment in self.segments.iter().flatten() {
+            result = self.fetch_segment(segment, read_mode);
+            if !matches!(result, Ok(ReadOutcome::Exhausted)) {
                 break;
             }
         }
@@ -157,25 +157,32 @@ impl Slice {
             return Ok(Some(Bytes::new()));
         }
         Ok(match result? {
-            Found::Batches(bytes) => Some(bytes),
-            Found::Before => Some(Bytes::new()),
-            Found::Blocked => None,
+            ReadOutcome::Batches(bytes) => Some(bytes),
+            ReadOutcome::Exhausted => Some(Bytes::new()),
+            ReadOutcome::WouldBlock => None,
         })
     }
 
-    fn fetch_part(&self, part: &Part, touch: Touch) -> Result<Found, Error> {
-        let Some(floor) = part.floor.resolve(touch, |entry| entry.offset <= self.from)? else {
-            return Ok(Found::Blocked);
+    fn fetch_segment(
+        &self,
+        segment: &SegmentView,
+        read_mode: ReadMode,
+    ) -> Result<ReadOutcome, Error> {
+        let Some(floor) = segment.floor.resolve(read_mode, |entry| entry.offset <= self.from)?
+        else {
+            return Ok(ReadOutcome::WouldBlock);
         };
         let start = floor.map_or(0, |entry| u64::from(entry.position));
-        let scan = Scan::new(&part.log, start, part.size).reading(touch, APPROACH_BYTES);
-        match self.first_from(part, scan, floor)? {
+        let scan =
+            Scan::new(&segment.log, start, segment.size).with_reads(read_mode, SEEK_READ_BYTES);
+        match self.seek_and_read(segment, scan, floor)? {
             Some(found) => Ok(found),
             // The index entry is wrong. Until the index is rebuilt, scan from the start of the
             // segment.
             None => {
-                let scan = Scan::new(&part.log, 0, part.size).reading(touch, APPROACH_BYTES);
-                let found = self.first_from(part, scan, None)?;
+                let scan =
+                    Scan::new(&segment.log, 0, segment.size).with_reads(read_mode, SEEK_READ_BYTES);
+                let found = self.seek_and_read(segment, scan, None)?;
                 Ok(found.expect("a scan from the segment start uses no index entry"))
             }
         }
@@ -183,112 +190,117 @@ impl Slice {
 
     /// Scans to the first batch that ends at or after `from`, and reads from there. `None` if the
     /// index entry at which the scan started is wrong.
-    fn first_from(
+    fn seek_and_read(
         &self,
-        part: &Part,
+        segment: &SegmentView,
         mut scan: Scan,
         floor: Option<OffsetEntry>,
-    ) -> Result<Option<Found>, Error> {
+    ) -> Result<Option<ReadOutcome>, Error> {
         let mut expected = floor;
-        let mut before: Option<(u64, BatchHeader)> = None;
+        let mut previous: Option<(u64, BatchHeader)> = None;
         loop {
             let position = scan.position();
             let step = scan.next()?;
             if let Some(entry) = expected.take()
-                && !matches!(&step, Step::Blocked)
+                && !matches!(&step, Step::WouldBlock)
                 && !bug!(IndexNotTruncated)
                 && !matches!(&step, Step::Batch(_, h) if h.last_offset() == entry.offset)
             {
                 return Ok(None);
             }
             let next = match step {
-                Step::Blocked => return Ok(Some(Found::Blocked)),
-                Step::Broken(error) => return Err(corrupt(&part.log, position, &error)),
+                Step::WouldBlock => return Ok(Some(ReadOutcome::WouldBlock)),
+                Step::Invalid(error) => return Err(corrupt(&segment.log, position, &error)),
                 Step::End => None,
                 Step::Batch(_, header) => Some(header),
             };
-            let behind = before.as_ref().map_or(part.base_offset, |(_, h)| h.next_offset());
-            let at = next.as_ref().map_or(part.end_offset, |header| header.base_offset);
-            if at < behind {
-                return Err(corrupt(&part.log, position, &OVERLAP));
+            let previous_end =
+                previous.as_ref().map_or(segment.base_offset, |(_, h)| h.next_offset());
+            let next_start = next.as_ref().map_or(segment.end_offset, |header| header.base_offset);
+            if next_start < previous_end {
+                return Err(corrupt(&segment.log, position, &OVERLAP));
             }
             match next {
                 Some(header) if header.last_offset() < self.from => {
-                    before = Some((position, header));
+                    previous = Some((position, header));
                     continue;
                 }
                 // There is an offset gap before this batch. Either compaction left it, or the
                 // previous batch's last offset is corrupt, so verify that batch's CRC.
-                _ if at > behind.max(self.from) || (next.is_none() && at > behind) => {
-                    if let Some((position, header)) = before {
-                        match scan.validated(position, &header)? {
-                            None => return Ok(Some(Found::Blocked)),
+                _ if next_start > previous_end.max(self.from)
+                    || (next.is_none() && next_start > previous_end) =>
+                {
+                    if let Some((position, header)) = previous {
+                        match scan.read_validated(position, &header)? {
+                            None => return Ok(Some(ReadOutcome::WouldBlock)),
                             Some(Ok(_)) => {}
-                            Some(Err(error)) => return Err(corrupt(&part.log, position, &error)),
+                            Some(Err(error)) => {
+                                return Err(corrupt(&segment.log, position, &error));
+                            }
                         }
                     }
                 }
                 _ => {}
             }
             return match next {
-                None => Ok(Some(Found::Before)),
-                Some(header) => self.take(part, scan, position, &header).map(Some),
+                None => Ok(Some(ReadOutcome::Exhausted)),
+                Some(header) => self.read_batches(segment, scan, position, &header).map(Some),
             };
         }
     }
 
     /// Reads the batches from `position` on.
-    fn take(
+    fn read_batches(
         &self,
-        part: &Part,
+        segment: &SegmentView,
         mut scan: Scan,
         position: u64,
         first: &BatchHeader,
-    ) -> Result<Found, Error> {
+    ) -> Result<ReadOutcome, Error> {
         let first_len = first.size_in_bytes();
         let max_bytes = match self.first_batch {
             FirstBatch::Whole => self.max_bytes.max(first_len),
             FirstBatch::Limited => self.max_bytes,
         };
         if first_len > max_bytes {
-            return Ok(Found::Batches(Bytes::new()));
+            return Ok(ReadOutcome::Batches(Bytes::new()));
         }
         if first.next_offset() > self.up_to {
             // `up_to` is normally a batch boundary, so a batch that spans it is probably corrupt.
-            return self.check_hidden(part, scan, position, first);
+            return self.validate_spanning_batch(segment, scan, position, first);
         }
         // Read one more header, to check the last batch against its successor.
-        let Some(bytes) = scan.bytes(position, max_bytes.saturating_add(HEADER_SIZE))? else {
-            return Ok(Found::Blocked);
+        let Some(bytes) = scan.take_bytes(position, max_bytes.saturating_add(HEADER_SIZE))? else {
+            return Ok(ReadOutcome::WouldBlock);
         };
-        let at_end = position + bytes.len() as u64 == part.size;
-        let end_offset = at_end.then_some(part.end_offset);
+        let at_end = position + bytes.len() as u64 == segment.size;
+        let end_offset = at_end.then_some(segment.end_offset);
         let len = self
-            .whole_batches(&bytes, max_bytes, end_offset)
-            .map_err(|(at, reason)| corrupt(&part.log, position + at as u64, &reason))?;
+            .validate_batches(&bytes, max_bytes, end_offset)
+            .map_err(|(at, reason)| corrupt(&segment.log, position + at as u64, &reason))?;
         // A `Bytes` slice keeps the whole buffer alive until the response is sent, so copy a small
         // result.
-        Ok(Found::Batches(match len < bytes.len() / 2 {
+        Ok(ReadOutcome::Batches(match len < bytes.len() / 2 {
             true => Bytes::copy_from_slice(&bytes[..len]),
             false => bytes.slice(..len),
         }))
     }
 
     /// Validates a batch that spans `up_to`. The batch is not returned.
-    fn check_hidden(
+    fn validate_spanning_batch(
         &self,
-        part: &Part,
+        segment: &SegmentView,
         mut scan: Scan,
         position: u64,
         header: &BatchHeader,
-    ) -> Result<Found, Error> {
-        if header.next_offset() > part.end_offset {
-            return Err(corrupt(&part.log, position, &OVERLAP));
+    ) -> Result<ReadOutcome, Error> {
+        if header.next_offset() > segment.end_offset {
+            return Err(corrupt(&segment.log, position, &OVERLAP));
         }
-        match scan.validated(position, header)? {
-            None => Ok(Found::Blocked),
-            Some(Ok(_)) => Ok(Found::Batches(Bytes::new())),
-            Some(Err(error)) => Err(corrupt(&part.log, position, &error)),
+        match scan.read_validated(position, header)? {
+            None => Ok(ReadOutcome::WouldBlock),
+            Some(Ok(_)) => Ok(ReadOutcome::Batches(Bytes::new())),
+            Some(Err(error)) => Err(corrupt(&segment.log, position, &error)),
         }
     }
 
@@ -296,7 +308,7 @@ impl Slice {
     /// the corruption.
     ///
     /// `end_offset` is the segment's end offset, if `bytes` extends to the end of the segment.
-    fn whole_batches(
+    fn validate_batches(
         &self,
         bytes: &[u8],
         max_bytes: usize,
@@ -342,7 +354,7 @@ impl Slice {
     /// Checks a batch's leader epoch, which its CRC does not cover, against the leader epoch cache.
     fn check_epoch(&self, header: &BatchHeader) -> Result<(), String> {
         let stored = header.partition_leader_epoch;
-        match self.epochs.epoch_of(header.base_offset) {
+        match self.epochs.epoch_for_offset(header.base_offset) {
             Some(epoch) if epoch != stored && stored != LeaderEpoch::default() => Err(format!(
                 "batch has leader epoch {stored}, but the leader epoch cache has {epoch}"
             )),

@@ -17,11 +17,11 @@ use std::{
 
 use protocol::{Offset, Timestamp, TopicId, TopicPartition, bug};
 
-use super::{Log, places::Places, swap};
+use super::{Log, offset_validator::OffsetValidator, swap};
 use crate::{
     Error, LogConfig, LogDir, Replay,
     disk::{TEMPORARY_SUFFIX, read_file},
-    leader_epoch_checkpoint::{self, EpochEntry, LeaderEpochs},
+    leader_epoch_cache::{self, EpochEntry, LeaderEpochCache},
     producer_snapshot,
     scan::{Scan, Step},
     segment::{INDEX, LOG, SNAPSHOT, Segment, TIME_INDEX, corrupt, file_name, parse_file_name},
@@ -104,7 +104,7 @@ impl Log {
         if !segments.is_empty() {
             log.segments = segments;
             log.log_start_offset = start.max(log.first_base_offset());
-            log.read_epochs()?;
+            log.load_leader_epochs()?;
             let first_scanned =
                 if clean { Offset(i64::MAX) } else { log.first_to_scan(recovery_point) };
             log.rebuild_indexes(files.without_index.range(..first_scanned))?;
@@ -126,16 +126,16 @@ impl Log {
             // crash.
             let epoch = log.latest_epoch();
             log.truncate_fully_and_start_at(start, now)?;
-            epoch.map_or(Ok(()), |epoch| log.follow_on(epoch))?;
+            epoch.map_or(Ok(()), |epoch| log.assign_epoch_if_emptied(epoch))?;
         }
         if !clean {
             dir.lower_high_watermark(&log.topic_partition, log.log_end_offset)?;
         }
-        log.forget_epochs_without_records();
+        log.drop_epochs_without_records();
         log.epochs.truncate_from_start(log.log_start_offset);
         log.remove_snapshots(|log, at| at > log.log_end_offset)?;
         if !clean {
-            log.names.changed += 1; // Indexes may have been created.
+            log.dir_changes.changed += 1; // Indexes may have been created.
             if let Some(job) = log.begin_sync() {
                 if !bug!(RecoveryPointAheadOfSync) {
                     job.run()?;
@@ -143,7 +143,7 @@ impl Log {
                 log.finish_sync(job);
             }
         }
-        log.sync_names()?;
+        log.sync_dir_entries()?;
         log.replay_producers(replay)?;
         Ok(log)
     }
@@ -151,30 +151,30 @@ impl Log {
     /// Loads a log after a clean shutdown.
     fn reopen(&mut self, recovery_point: Offset) -> Result<(), Error> {
         // Find the end first: a rebuilt index would make a corrupt base offset look valid.
-        let end = self.find_end(recovery_point)?;
+        let end = self.find_log_end_offset(recovery_point)?;
         let active = self.active();
-        let damaged = (!active.has_its_indexes()?).then_some(active.base_offset);
+        let damaged = (!active.has_valid_indexes()?).then_some(active.base_offset);
         self.rebuild_indexes(damaged.iter())?;
         self.active_mut().activate()?;
         self.log_end_offset = end;
-        self.synced_end = end;
+        self.recovery_point = end;
         Ok(())
     }
 
     /// Finds the log end offset after a clean shutdown.
-    fn find_end(&self, recovery_point: Offset) -> Result<Offset, Error> {
+    fn find_log_end_offset(&self, recovery_point: Offset) -> Result<Offset, Error> {
         let active = self.active();
-        let mut places = Places::of(self, active.base_offset, recovery_point);
+        let mut validator = OffsetValidator::new(self, active.base_offset, recovery_point);
         let mut scan = active.scan_from(Offset(i64::MAX))?;
         loop {
             let position = scan.position();
             match scan.next()? {
-                Step::Batch(_, header) => places
+                Step::Batch(_, header) => validator
                     .check(&mut scan, position, &header)?
                     .map_err(|reason| corrupt(&active.log, position, &reason))?,
-                Step::End => return Ok(places.end()),
-                Step::Broken(error) => return Err(corrupt(&active.log, position, &error)),
-                Step::Blocked => unreachable!("a blocking scan always completes"),
+                Step::End => return Ok(validator.end()),
+                Step::Invalid(error) => return Err(corrupt(&active.log, position, &error)),
+                Step::WouldBlock => unreachable!("a blocking scan always completes"),
             }
         }
     }
@@ -184,8 +184,8 @@ impl Log {
     fn recover(&mut self, recovery_point: Offset, now: Timestamp) -> Result<(), Error> {
         self.dir.before_write()?;
         // The directory entries may not be durable yet, and recovery relies on them.
-        self.names.changed += 1;
-        self.sync_names()?;
+        self.dir_changes.changed += 1;
+        self.sync_dir_entries()?;
         let from = self.first_to_scan(recovery_point);
         let scanned: Vec<Offset> = self.segments.range(from..).map(|(base, _)| *base).collect();
         // Keep the epoch that starts at this offset: it may be the only epoch of an emptied log.
@@ -204,18 +204,18 @@ impl Log {
             }
             let recovered = self.recover_segment(*base_offset, recovery_point, now)?;
             end = recovered.end;
-            if recovered.is_cut {
+            if recovered.is_truncated {
                 self.drop_segments_from(base_offset.plus(1))?;
                 break;
             }
         }
         self.log_end_offset = end;
-        self.synced_end = recovery_point.min(end);
+        self.recovery_point = recovery_point.min(end);
         // After a crash the log start offset can be lower than the start of the checkpointed
         // epochs.
         let known_from = self.epochs.earliest().map_or(end, |earliest| earliest.start_offset);
         if known_from > self.log_start_offset {
-            self.read_epochs_of_batches(known_from)?;
+            self.rebuild_leader_epochs(known_from)?;
         }
 
         // All scanned segments but the last are closed, so complete their indexes.
@@ -243,11 +243,11 @@ impl Log {
     /// The base offset of the first segment to recover. This includes a segment that ends exactly
     /// at the recovery point: it may have been rolled since, with its indexes not yet synced.
     fn first_to_scan(&self, recovery_point: Offset) -> Offset {
-        self.floor(recovery_point.plus(-1))
+        self.floor_base_offset(recovery_point.plus(-1))
     }
 
     /// The base offset of the segment that contains `offset`.
-    fn floor(&self, offset: Offset) -> Offset {
+    fn floor_base_offset(&self, offset: Offset) -> Offset {
         let floor = self.segments.range(..=offset).next_back();
         floor.map_or_else(|| self.first_base_offset(), |(base_offset, _)| *base_offset)
     }
@@ -265,17 +265,17 @@ impl Log {
         recovery_point: Offset,
         now: Timestamp,
     ) -> Result<RecoveredSegment, Error> {
-        let mut places = Places::of(self, base_offset, recovery_point);
+        let mut validator = OffsetValidator::new(self, base_offset, recovery_point);
         let segment =
             self.segments.get_mut(&base_offset).expect("the base offset comes from `segments`");
-        let mut scan = segment.salvage(recovery_point, now)?;
+        let mut scan = segment.begin_recovery(recovery_point, now)?;
         let broken = loop {
             let position = scan.position();
             let header = match scan.next()? {
                 Step::Batch(_, header) => header,
                 Step::End => break None,
-                Step::Broken(error) => break Some((position, error.to_string())),
-                Step::Blocked => unreachable!("a blocking scan always completes"),
+                Step::Invalid(error) => break Some((position, error.to_string())),
+                Step::WouldBlock => unreachable!("a blocking scan always completes"),
             };
             if header.next_offset() > recovery_point
                 && !bug!(RecoveryTrustsFileLength)
@@ -283,42 +283,42 @@ impl Log {
             {
                 break Some((position, error.to_string()));
             }
-            if let Err(reason) = places.check(&mut scan, position, &header)? {
+            if let Err(reason) = validator.check(&mut scan, position, &header)? {
                 break Some((position, reason.into()));
             }
-            segment.note(position, &header, self.config.index_interval_bytes)?;
+            segment.index_batch(position, &header, self.config.index_interval_bytes)?;
             if header.base_offset >= recovery_point {
                 self.epochs.assign(header.partition_leader_epoch, header.base_offset);
             }
         };
-        let end = places.end();
+        let end = validator.end();
         let Some((position, reason)) = broken else {
-            return Ok(RecoveredSegment { end, is_cut: false });
+            return Ok(RecoveredSegment { end, is_truncated: false });
         };
         if end < recovery_point && !bug!(RecoveryPointAheadOfSync) {
             return Err(corrupt(&segment.log, position, &reason));
         }
-        segment.cut(position, end)?;
-        Ok(RecoveredSegment { end, is_cut: true })
+        segment.truncate_to(position, end)?;
+        Ok(RecoveredSegment { end, is_truncated: true })
     }
 
     /// Loads the leader epoch cache. The checkpoint is replaced atomically, so a malformed or
     /// missing one was edited or not copied. The cache is then rebuilt from the batches.
-    fn read_epochs(&mut self) -> Result<(), Error> {
-        let path = self.path.join(leader_epoch_checkpoint::FILE_NAME);
+    fn load_leader_epochs(&mut self) -> Result<(), Error> {
+        let path = self.path.join(leader_epoch_cache::FILE_NAME);
         let bytes = self.dir.check(&path, read_file(self.dir.disk(), &path))?;
-        if let Some(Ok(epochs)) = bytes.map(|bytes| LeaderEpochs::parse(&path, &bytes)) {
+        if let Some(Ok(epochs)) = bytes.map(|bytes| LeaderEpochCache::parse(&path, &bytes)) {
             self.epochs = epochs.clone();
-            self.epochs_written = Some(epochs);
+            self.checkpointed_epochs = Some(epochs);
             return Ok(());
         }
-        self.epochs_written = None;
-        self.read_epochs_of_batches(Offset(i64::MAX))
+        self.checkpointed_epochs = None;
+        self.rebuild_leader_epochs(Offset(i64::MAX))
     }
 
     /// Adds the leader epochs of the batches below `end` to the cache, which must already cover the
     /// rest.
-    fn read_epochs_of_batches(&mut self, end: Offset) -> Result<(), Error> {
+    fn rebuild_leader_epochs(&mut self, end: Offset) -> Result<(), Error> {
         let known = std::mem::take(&mut self.epochs);
         for segment in self.segments.range(..end).map(|(_, segment)| segment) {
             let mut scan = Scan::new(&segment.log, 0, segment.size);
@@ -347,7 +347,7 @@ impl Log {
             if segment.size > 0 {
                 self.dir.before_write()?;
                 segment.rebuild_indexes(self.config.index_interval_bytes)?;
-                self.names.changed += 1;
+                self.dir_changes.changed += 1;
             }
         }
         Ok(())
@@ -374,7 +374,9 @@ impl Log {
             self.dir.before_write()?;
             self.remove_snapshots(|_, at| at == offset)?;
         }
-        for segment in self.segments.range(self.floor(from)..).map(|(_, segment)| segment) {
+        for segment in
+            self.segments.range(self.floor_base_offset(from)..).map(|(_, segment)| segment)
+        {
             let mut scan = segment.scan_from(from)?;
             while let Step::Batch(_, header) = scan.next()? {
                 if header.base_offset >= from {
@@ -391,5 +393,5 @@ struct RecoveredSegment {
     /// The offset after its last batch.
     end: Offset,
     /// Whether an invalid tail was truncated.
-    is_cut: bool,
+    is_truncated: bool,
 }

@@ -90,7 +90,7 @@ impl Log {
         let result = job.run();
         let count = self.finish_deletion(&job);
         let removed = job.into_deleted_files().remove();
-        result.and(removed).and_then(|()| self.sync_names()).map(|()| count)
+        result.and(removed).and_then(|()| self.sync_dir_entries()).map(|()| count)
     }
 
     /// The lookup to run so that [`Log::is_all_deletable`] and [`Log::begin_deletion`] need no disk
@@ -101,7 +101,7 @@ impl Log {
         let oldest = self.segments.values().take(DELETED_AT_ONCE_MAX);
         let active = self.active_base();
         let candidates = oldest.filter(|segment| segment.size > 0 || segment.base_offset != active);
-        AgeLookup::of(&self.dir, candidates)
+        AgeLookup::for_segments(&self.dir, candidates)
     }
 
     /// Whether retention deletes even the active segment, which has to be rolled first.
@@ -129,8 +129,8 @@ impl Log {
             self.close_idle_files();
             return Ok(None);
         };
-        let end = self.end_of(last.base_offset).min(self.log_end_offset);
-        self.start_at(self.log_start_offset.max(end));
+        let end = self.segment_end_offset(last.base_offset).min(self.log_end_offset);
+        self.update_log_start_offset(self.log_start_offset.max(end));
         Ok(Some(DeletionJob {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
@@ -155,7 +155,7 @@ impl Log {
             self.snapshots_unsynced.retain(|file| !synced(file));
         }
         // Also covers the removal of the renamed files, if that comes before the next sync.
-        self.names.changed += 1;
+        self.dir_changes.changed += 1;
         job.deleted
     }
 
@@ -172,12 +172,12 @@ impl Log {
         }
         if offset > log_start_offset {
             self.dir.before_write()?;
-            self.start_at(offset);
+            self.update_log_start_offset(offset);
         }
         Ok(())
     }
 
-    fn start_at(&mut self, offset: Offset) {
+    fn update_log_start_offset(&mut self, offset: Offset) {
         self.log_start_offset = offset;
         self.dir.set_log_start_offset(&self.topic_partition, offset);
         self.epochs.truncate_from_start(offset);
@@ -186,7 +186,7 @@ impl Log {
     /// The number of oldest segments to delete, by Kafka's three rules: `retention.ms`,
     /// `retention.bytes` and the log start offset.
     fn deletable_segments(&self, now: Timestamp, high_watermark: Offset) -> Result<usize, Error> {
-        self.dir.online()?;
+        self.dir.ensure_online()?;
         let mut count = 0;
         let mut excess = match self.config.retention_bytes {
             Some(retention_bytes) if self.config.delete => {
@@ -195,7 +195,7 @@ impl Log {
             _ => 0,
         };
         for segment in self.segments.values().take(DELETED_AT_ONCE_MAX) {
-            let end = self.end_of(segment.base_offset);
+            let end = self.segment_end_offset(segment.base_offset);
             let is_active = end == self.log_end_offset && segment.base_offset == self.active_base();
             if (end > high_watermark && !bug!(RetentionAboveHighWatermark))
                 || (is_active && segment.size == 0)

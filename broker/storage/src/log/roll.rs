@@ -12,7 +12,7 @@ use protocol::{Offset, ProducerStateEntry, Timestamp, TopicPartition, records::B
 use super::{Log, write_snapshot_file};
 use crate::{
     Error, LogDir,
-    offset_index::is_in_reach,
+    offset_index::fits_relative_offset,
     segment::{SNAPSHOT, Segment, file_name},
     segment_file::SegmentFile,
 };
@@ -33,7 +33,7 @@ pub struct RollJob {
 struct Roll {
     path: PathBuf,
     topic_partition: TopicPartition,
-    has_unsynced_names: bool,
+    has_unsynced_dir_changes: bool,
     log_end_offset: Offset,
     producers: Vec<ProducerStateEntry>,
     obsolete_snapshots: Vec<Offset>,
@@ -44,8 +44,8 @@ struct Roll {
 
 /// The work that an append has to wait for.
 #[derive(Clone, Copy, Debug)]
-enum Needed {
-    Files,
+enum AppendPrerequisite {
+    CreateFiles,
     RollTo(Offset),
 }
 
@@ -59,12 +59,12 @@ impl RollJob {
         dir.before_write()?;
         let Some(roll) = roll else { return active.create_files() };
         if active.size > 0 {
-            dir.mention_recovery_point(&roll.topic_partition)?;
+            dir.ensure_recovery_point(&roll.topic_partition)?;
             active.finish_indexes()?;
         }
         // Sync the older segments' directory entries first. If a power loss kept only the new
         // segment, recovery would treat the older ones as deleted. They are usually durable by now.
-        if roll.has_unsynced_names {
+        if roll.has_unsynced_dir_changes {
             dir.sync_dir(&roll.path)?;
         }
         let snapshot_path = |offset| roll.path.join(file_name(offset, SNAPSHOT));
@@ -92,7 +92,7 @@ impl Log {
     /// [`Log::begin_roll_for`], or waits for the roll that is in progress.
     #[must_use]
     pub fn can_append(&self, headers: &[BatchHeader], now: Timestamp) -> bool {
-        !self.is_rolling && !self.is_truncating && self.needed_for(headers, now).is_none()
+        !self.is_rolling && !self.is_truncating && self.append_prerequisite(headers, now).is_none()
     }
 
     /// Starts the work that must precede the append of these batches; `None` if there is none.
@@ -106,9 +106,11 @@ impl Log {
         now: Timestamp,
         producers: impl FnOnce() -> Vec<ProducerStateEntry>,
     ) -> Option<RollJob> {
-        let roll = match self.needed_for(headers, now)? {
-            Needed::Files => None,
-            Needed::RollTo(base_offset) => Some(self.plan_roll(base_offset, now, producers())),
+        let roll = match self.append_prerequisite(headers, now)? {
+            AppendPrerequisite::CreateFiles => None,
+            AppendPrerequisite::RollTo(base_offset) => {
+                Some(self.plan_roll(base_offset, now, producers()))
+            }
         };
         Some(self.roll_job(roll))
     }
@@ -132,7 +134,7 @@ impl Log {
     /// Applies the completed part of a job, whether or not it failed.
     pub fn finish_roll(&mut self, job: RollJob) {
         self.is_rolling = false;
-        self.names.changed += 1;
+        self.dir_changes.changed += 1;
         self.active_mut().adopt_files(job.active);
         let Some(roll) = job.roll else { return };
         if let Some(snapshot) = roll.snapshot {
@@ -165,23 +167,27 @@ impl Log {
         result
     }
 
-    fn needed_for(&self, headers: &[BatchHeader], now: Timestamp) -> Option<Needed> {
+    fn append_prerequisite(
+        &self,
+        headers: &[BatchHeader],
+        now: Timestamp,
+    ) -> Option<AppendPrerequisite> {
         let (first, last) = headers.first().zip(headers.last())?;
         let active = self.active();
         let len = headers.iter().map(BatchHeader::size_in_bytes).sum();
         // An empty segment may start beyond the log end offset, if the fetched batches that it was
         // rolled for were never appended.
         if first.base_offset < active.base_offset
-            || active.must_roll(len, headers, &self.config, now)
+            || active.should_roll(len, headers, &self.config, now)
         {
             // In a compacted log, a fetched batch may be too far from the log end offset for the index.
-            let fits = is_in_reach(self.log_end_offset, last.last_offset());
+            let fits = fits_relative_offset(self.log_end_offset, last.last_offset());
             let base_offset = if fits { self.log_end_offset } else { first.base_offset };
             if base_offset != active.base_offset {
-                return Some(Needed::RollTo(base_offset));
+                return Some(AppendPrerequisite::RollTo(base_offset));
             }
         }
-        (!active.has_files).then_some(Needed::Files)
+        (!active.has_files).then_some(AppendPrerequisite::CreateFiles)
     }
 
     fn plan_roll(
@@ -193,7 +199,7 @@ impl Log {
         Roll {
             path: self.path.clone(),
             topic_partition: self.topic_partition.clone(),
-            has_unsynced_names: self.names.changed != self.names.synced,
+            has_unsynced_dir_changes: self.dir_changes.changed != self.dir_changes.synced,
             log_end_offset: self.log_end_offset,
             producers,
             obsolete_snapshots: self.snapshots_where(Self::is_snapshot_obsolete),

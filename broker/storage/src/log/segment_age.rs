@@ -16,11 +16,11 @@ pub struct AgeLookup {
 
 impl AgeLookup {
     /// `None` if the ages of all these segments are cached.
-    pub(super) fn of<'a>(
+    pub(super) fn for_segments<'a>(
         dir: &Arc<LogDir>,
         segments: impl Iterator<Item = &'a Segment>,
     ) -> Option<Self> {
-        let unknown = segments.filter(|segment| !segment.knows_retention_timestamp());
+        let unknown = segments.filter(|segment| !segment.has_cached_retention_timestamp());
         let segments: Vec<Segment> = unknown.cloned().collect();
         (!segments.is_empty()).then(|| Self { dir: Arc::clone(dir), segments })
     }

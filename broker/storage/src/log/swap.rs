@@ -92,7 +92,8 @@ pub(super) fn finish_interrupted(dir: &Arc<LogDir>, path: &Path) -> Result<(), E
             && extension.strip_suffix(SWAP) == Some(LOG)
             && is_complete(base_offset)
         {
-            let end_offset = end_of(&SegmentFile::readable(dir, path.join(name)), base_offset)?;
+            let end_offset =
+                read_end_offset(&SegmentFile::readable(dir, path.join(name)), base_offset)?;
             let logs = names.iter().filter_map(|name| parse_file_name(name));
             let originals: Vec<Offset> = logs
                 .filter(|(at, extension)| {
@@ -112,7 +113,7 @@ pub(super) fn finish_interrupted(dir: &Arc<LogDir>, path: &Path) -> Result<(), E
 }
 
 /// The end offset of a segment's last batch, which the cleaner keeps even if it is empty.
-fn end_of(log: &Arc<SegmentFile>, base_offset: Offset) -> Result<Offset, Error> {
+fn read_end_offset(log: &Arc<SegmentFile>, base_offset: Offset) -> Result<Offset, Error> {
     let mut end = base_offset;
     let mut scan = Scan::new(log, 0, log.len()?);
     loop {
@@ -120,8 +121,8 @@ fn end_of(log: &Arc<SegmentFile>, base_offset: Offset) -> Result<Offset, Error> 
         match scan.next()? {
             Step::Batch(_, header) => end = header.next_offset(),
             Step::End => return Ok(end),
-            Step::Broken(error) => return Err(corrupt(log, position, &error)),
-            Step::Blocked => unreachable!("a blocking scan always completes"),
+            Step::Invalid(error) => return Err(corrupt(log, position, &error)),
+            Step::WouldBlock => unreachable!("a blocking scan always completes"),
         }
     }
 }

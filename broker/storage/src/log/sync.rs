@@ -12,7 +12,7 @@ use super::Log;
 use crate::{
     Error, LogDir,
     disk::replace_file_unsynced,
-    leader_epoch_checkpoint::{self, LeaderEpochs},
+    leader_epoch_cache::{self, LeaderEpochCache},
     segment_file::SegmentFile,
 };
 
@@ -25,10 +25,10 @@ pub struct SyncJob {
     files: Vec<Arc<SegmentFile>>,
     segments: Vec<SyncedSegment>,
     snapshots: Vec<Arc<SegmentFile>>,
-    names_changed: Option<u64>,
-    epochs: Option<LeaderEpochs>,
+    dir_changes: Option<u64>,
+    epochs: Option<LeaderEpochCache>,
     end: Offset,
-    truncations: u64,
+    truncation_count: u64,
 }
 
 /// The part of a segment that the job makes durable.
@@ -52,12 +52,12 @@ impl SyncJob {
         // Recovery rebuilds only the epochs above the recovery point, so the checkpoint must be
         // written before the recovery point advances.
         if let Some(epochs) = &self.epochs {
-            let path = self.path.join(leader_epoch_checkpoint::FILE_NAME);
+            let path = self.path.join(leader_epoch_cache::FILE_NAME);
             let text = epochs.format();
             let replaced = replace_file_unsynced(self.dir.disk(), &path, text.as_bytes());
             self.dir.check(&path, replaced)?;
         }
-        if self.names_changed.is_some() || self.epochs.is_some() {
+        if self.dir_changes.is_some() || self.epochs.is_some() {
             self.dir.sync_dir(&self.path)?;
         }
         Ok(())
@@ -67,7 +67,8 @@ impl SyncJob {
 impl Log {
     /// Collects the unsynced files into a job; `None` if everything is durable.
     pub fn begin_sync(&mut self) -> Option<SyncJob> {
-        let names_changed = (self.names.changed != self.names.synced).then_some(self.names.changed);
+        let names_changed = (self.dir_changes.changed != self.dir_changes.synced)
+            .then_some(self.dir_changes.changed);
         let mut files = Vec::new();
         let mut segments = Vec::new();
         let active = self.active().base_offset;
@@ -85,13 +86,13 @@ impl Log {
         let unchanged = files.is_empty()
             && names_changed.is_none()
             && self.snapshots_unsynced.is_empty()
-            && self.synced_end == self.log_end_offset;
+            && self.recovery_point == self.log_end_offset;
         if unchanged {
             return None;
         }
-        let epochs = (self.epochs_written.as_ref() != Some(&self.epochs)).then(|| {
+        let epochs = (self.checkpointed_epochs.as_ref() != Some(&self.epochs)).then(|| {
             // The checkpoint's content is unknown until `finish_sync`.
-            self.epochs_written = None;
+            self.checkpointed_epochs = None;
             self.epochs.clone()
         });
         Some(SyncJob {
@@ -100,10 +101,10 @@ impl Log {
             files,
             segments,
             snapshots: self.snapshots_unsynced.clone(),
-            names_changed,
+            dir_changes: names_changed,
             epochs,
             end: self.log_end_offset,
-            truncations: self.truncations.load(Ordering::Relaxed),
+            truncation_count: self.truncation_count.load(Ordering::Relaxed),
         })
     }
 
@@ -120,7 +121,7 @@ impl Log {
     /// Applies a completed job and advances the recovery point. Ignores a job that began before a
     /// truncation.
     pub fn finish_sync(&mut self, job: SyncJob) {
-        if job.truncations != self.truncations.load(Ordering::Relaxed) {
+        if job.truncation_count != self.truncation_count.load(Ordering::Relaxed) {
             return;
         }
         for synced in &job.segments {
@@ -133,14 +134,14 @@ impl Log {
         }
         let synced = |file: &Arc<SegmentFile>| job.snapshots.iter().any(|s| Arc::ptr_eq(s, file));
         self.snapshots_unsynced.retain(|file| !synced(file));
-        if let Some(changed) = job.names_changed {
-            self.names.synced = self.names.synced.max(changed);
+        if let Some(changed) = job.dir_changes {
+            self.dir_changes.synced = self.dir_changes.synced.max(changed);
         }
         if let Some(epochs) = job.epochs {
-            self.epochs_written = Some(epochs);
+            self.checkpointed_epochs = Some(epochs);
         }
-        if job.end > self.synced_end {
-            self.synced_end = job.end;
+        if job.end > self.recovery_point {
+            self.recovery_point = job.end;
             self.dir.set_recovery_point(&self.topic_partition, job.end);
         }
     }
@@ -150,13 +151,13 @@ impl Log {
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn close(&mut self, producers: &[ProducerStateEntry]) -> Result<(), Error> {
-        self.dir.online()?;
+        self.dir.ensure_online()?;
         // Opening the log drops such epochs anyway, so they need no checkpoint write.
-        self.forget_epochs_without_records();
+        self.drop_epochs_without_records();
         let is_empty = self.size_in_bytes() == 0;
         let has_indexes = self.active().indexes_synced || self.active().size == 0;
         let has_snapshot = is_empty || self.snapshots.contains(&self.log_end_offset);
-        let has_epochs = self.epochs_written.as_ref() == Some(&self.epochs);
+        let has_epochs = self.checkpointed_epochs.as_ref() == Some(&self.epochs);
         if has_indexes && has_snapshot && has_epochs && self.begin_sync().is_none() {
             return Ok(());
         }
@@ -173,7 +174,7 @@ impl Log {
             job.run()?;
             self.finish_sync(job);
         }
-        assert_eq!(self.synced_end, self.log_end_offset, "a closed log must be fully synced");
+        assert_eq!(self.recovery_point, self.log_end_offset, "a closed log must be fully synced");
         Ok(())
     }
 }

@@ -45,7 +45,7 @@ impl Fixture {
         crate::disk::read_file(&OsDisk, &self.path(name)).unwrap().unwrap()
     }
 
-    fn names(&self) -> Vec<String> {
+    fn file_names(&self) -> Vec<String> {
         use crate::disk::Disk as _;
         let names = OsDisk.list(&self.path("")).unwrap();
         names.into_iter().map(|entry| entry.name).collect()
@@ -83,7 +83,7 @@ fn small(segment_bytes: u32) -> LogConfig {
 #[test]
 fn new_log_has_only_partition_metadata() {
     let fixture = Fixture::new(LogConfig::default());
-    assert_eq!(fixture.names(), ["partition.metadata"]);
+    assert_eq!(fixture.file_names(), ["partition.metadata"]);
     let text = format!("version: 0\ntopic_id: {TOPIC_ID}");
     assert_eq!(fixture.bytes("partition.metadata"), text.as_bytes());
 }
@@ -108,7 +108,7 @@ fn closed_log_matches_kafka_layout() {
     fixture.log.close(&[]).unwrap();
     fixture.log.log_dir().close(BrokerEpoch(5)).unwrap();
     assert_eq!(
-        fixture.names(),
+        fixture.file_names(),
         [
             "00000000000000000000.index",
             "00000000000000000000.log",
@@ -257,7 +257,7 @@ fn reads_respect_byte_and_offset_limits() {
     let size = batch(Offset(0), 0, 0, 100).len();
     let len = |from, max_bytes, up_to, first| {
         let slice = fixture.log.locate(Offset(from), max_bytes, Offset(up_to), first).unwrap();
-        assert_eq!(slice.read_hot().unwrap().unwrap(), slice.read().unwrap());
+        assert_eq!(slice.read_cached().unwrap().unwrap(), slice.read().unwrap());
         slice.read().unwrap().len()
     };
     assert_eq!(len(0, usize::MAX, 6, FirstBatch::Limited), 3 * size);
@@ -330,7 +330,7 @@ fn rebuilds_missing_indexes_and_leader_epochs() {
     fixture.log.close(&[]).unwrap();
     fixture.log.log_dir().close(BrokerEpoch(5)).unwrap();
     let derived: Vec<String> = fixture
-        .names()
+        .file_names()
         .into_iter()
         .filter(|name| name.ends_with("index") || name.starts_with("leader"))
         .collect();
@@ -403,7 +403,7 @@ fn truncation_lowers_the_checkpointed_high_watermark() {
         fixture.append(at, 10).unwrap();
     }
     let dir = Arc::clone(fixture.log.log_dir());
-    dir.note_high_watermark(&partition(), Offset(6));
+    dir.set_high_watermark(&partition(), Offset(6));
     dir.checkpoint_high_watermarks().unwrap();
     fixture.log.truncate_to(Offset(2), Timestamp(0)).unwrap();
     for at in 3..6 {
@@ -420,17 +420,17 @@ fn closing_an_unmodified_log_writes_nothing() {
     let mut fixture = Fixture::new(LogConfig::default());
     fixture.log.assign_epoch(LeaderEpoch(3), Offset(0));
     fixture.log.close(&[]).unwrap();
-    assert_eq!(fixture.names(), ["partition.metadata"]);
+    assert_eq!(fixture.file_names(), ["partition.metadata"]);
 
     fixture.append(0, 10).unwrap();
     fixture.log.close(&[]).unwrap();
     fixture.log.log_dir().close(BrokerEpoch(5)).unwrap();
-    let names = fixture.names();
+    let names = fixture.file_names();
     let epochs = fixture.bytes("leader-epoch-checkpoint");
     let mut fixture = fixture.reopen(LogConfig::default(), &mut ());
     fixture.log.assign_epoch(LeaderEpoch(4), fixture.log.log_end_offset());
     fixture.log.close(&[]).unwrap();
-    assert_eq!(fixture.names(), names);
+    assert_eq!(fixture.file_names(), names);
     assert_eq!(fixture.bytes("leader-epoch-checkpoint"), epochs);
     assert!(fixture.log.log_dir().is_marked_clean(), "nothing was written");
 }

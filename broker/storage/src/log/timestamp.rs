@@ -13,7 +13,7 @@ use crate::{
     Error,
     offset_index::OffsetEntry,
     scan::{Scan, Step},
-    segment::{Segment, corrupt, latest_record},
+    segment::{Segment, corrupt, max_record_timestamp},
     segment_file::SegmentFile,
     sparse_index::IndexView,
     time_index::TimeEntry,
@@ -35,7 +35,7 @@ pub struct TimestampOffset {
 pub struct TimestampSearch {
     target: Target,
     log_start_offset: Offset,
-    parts: Vec<Part>,
+    segments: Vec<SegmentView>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -48,7 +48,7 @@ enum Target {
 
 /// A search's view of one segment.
 #[derive(Debug)]
-struct Part {
+struct SegmentView {
     base_offset: Offset,
     log: Arc<SegmentFile>,
     size: u64,
@@ -78,8 +78,8 @@ impl Log {
         let first = self.segments.range(..=log_start_offset).next_back();
         let from = first.map_or(log_start_offset, |(base_offset, _)| *base_offset);
         let segments = self.segments.range(from..).map(|(_, segment)| segment);
-        let parts = segments.filter(|segment| segment.size > 0).map(Part::of).collect();
-        TimestampSearch { target, log_start_offset, parts }
+        let views = segments.filter(|segment| segment.size > 0).map(SegmentView::new).collect();
+        TimestampSearch { target, log_start_offset, segments: views }
     }
 }
 
@@ -91,17 +91,17 @@ impl TimestampSearch {
     /// [`Error::LogDirOffline`].
     pub fn run(&self) -> Result<Option<TimestampOffset>, Error> {
         match self.target {
-            Target::AtOrAfter(timestamp) => self.first_at_or_after(timestamp, &self.parts),
+            Target::AtOrAfter(timestamp) => self.first_at_or_after(timestamp, &self.segments),
             Target::Max => {
-                let mut max: Option<(Timestamp, &Part)> = None;
-                for part in &self.parts {
-                    let timestamp = self.max_timestamp(part)?;
+                let mut max: Option<(Timestamp, &SegmentView)> = None;
+                for segment in &self.segments {
+                    let timestamp = self.max_timestamp(segment)?;
                     if timestamp > max.map_or_else(Timestamp::default, |(timestamp, _)| timestamp) {
-                        max = Some((timestamp, part));
+                        max = Some((timestamp, segment));
                     }
                 }
-                let Some((timestamp, part)) = max else { return Ok(None) };
-                self.first_at_or_after(timestamp, std::slice::from_ref(part))
+                let Some((timestamp, segment)) = max else { return Ok(None) };
+                self.first_at_or_after(timestamp, std::slice::from_ref(segment))
             }
         }
     }
@@ -109,11 +109,11 @@ impl TimestampSearch {
     fn first_at_or_after(
         &self,
         timestamp: Timestamp,
-        parts: &[Part],
+        segments: &[SegmentView],
     ) -> Result<Option<TimestampOffset>, Error> {
-        for part in parts {
-            if part.max_timestamp()?.timestamp >= timestamp
-                && let Some(found) = self.search_part(part, timestamp)?
+        for segment in segments {
+            if segment.max_timestamp()?.timestamp >= timestamp
+                && let Some(found) = self.search_segment(segment, timestamp)?
             {
                 return Ok(Some(found));
             }
@@ -122,18 +122,20 @@ impl TimestampSearch {
     }
 
     /// The largest timestamp among a segment's records at or above the log start offset.
-    fn max_timestamp(&self, part: &Part) -> Result<Timestamp, Error> {
-        let of_all = part.max_timestamp()?;
-        if part.base_offset >= self.log_start_offset || self.is_all_left(part, of_all.offset)? {
-            return Ok(of_all.timestamp);
+    fn max_timestamp(&self, segment: &SegmentView) -> Result<Timestamp, Error> {
+        let segment_max = segment.max_timestamp()?;
+        if segment.base_offset >= self.log_start_offset
+            || self.is_batch_retained(segment, segment_max.offset)?
+        {
+            return Ok(segment_max.timestamp);
         }
-        let mut scan = part.scan_from(self.log_start_offset)?;
+        let mut scan = segment.scan_from(self.log_start_offset)?;
         let mut max = Timestamp::default();
-        while let Some((position, header)) = self.next_batch(part, &mut scan)? {
-            let mut latest = latest_record(&header);
+        while let Some((position, header)) = self.next_batch(segment, &mut scan)? {
+            let mut latest = max_record_timestamp(&header);
             if header.base_offset < self.log_start_offset {
-                let batch = part.read_batch(&mut scan, position, header)?;
-                latest = self.latest_in(&header, &batch).unwrap_or(latest);
+                let batch = segment.read_batch(&mut scan, position, header)?;
+                latest = self.max_timestamp_in_batch(&header, &batch).unwrap_or(latest);
             }
             max = max.max(latest);
         }
@@ -141,12 +143,12 @@ impl TimestampSearch {
     }
 
     /// Whether the batch that ends at `last_offset` lies entirely at or above the log start offset.
-    fn is_all_left(&self, part: &Part, last_offset: Offset) -> Result<bool, Error> {
+    fn is_batch_retained(&self, segment: &SegmentView, last_offset: Offset) -> Result<bool, Error> {
         if last_offset < self.log_start_offset {
             return Ok(false);
         }
-        let mut scan = part.scan_from(last_offset)?;
-        while let Some((_, header)) = self.next_batch(part, &mut scan)? {
+        let mut scan = segment.scan_from(last_offset)?;
+        while let Some((_, header)) = self.next_batch(segment, &mut scan)? {
             if header.last_offset() >= last_offset {
                 return Ok(header.base_offset >= self.log_start_offset);
             }
@@ -154,23 +156,23 @@ impl TimestampSearch {
         Ok(false)
     }
 
-    fn search_part(
+    fn search_segment(
         &self,
-        part: &Part,
+        segment: &SegmentView,
         timestamp: Timestamp,
     ) -> Result<Option<TimestampOffset>, Error> {
-        let from = part.last_offset_before(timestamp)?;
-        let mut scan = part.scan_from(from.max(self.log_start_offset))?;
-        while let Some((position, header)) = self.next_batch(part, &mut scan)? {
+        let from = segment.last_offset_before(timestamp)?;
+        let mut scan = segment.scan_from(from.max(self.log_start_offset))?;
+        while let Some((position, header)) = self.next_batch(segment, &mut scan)? {
             if header.max_timestamp < timestamp {
                 continue;
             }
-            let batch = part.read_batch(&mut scan, position, header)?;
-            let found = self.first_in(&header, &batch, timestamp);
+            let batch = segment.read_batch(&mut scan, position, header)?;
+            let found = self.first_in_batch(&header, &batch, timestamp);
             // A malformed batch that was stored without validation counts as its first record.
             let found = found.unwrap_or_else(|_| {
                 let offset = header.base_offset.max(self.log_start_offset);
-                Some(found_in(&header, header.max_timestamp, offset))
+                Some(timestamp_offset(&header, header.max_timestamp, offset))
             });
             if found.is_some() {
                 return Ok(found);
@@ -182,7 +184,7 @@ impl TimestampSearch {
     /// The next batch that ends at or above the log start offset, and its position.
     fn next_batch(
         &self,
-        part: &Part,
+        segment: &SegmentView,
         scan: &mut Scan,
     ) -> Result<Option<(u64, BatchHeader)>, Error> {
         loop {
@@ -193,55 +195,60 @@ impl TimestampSearch {
                 }
                 Step::Batch(..) => {}
                 Step::End => return Ok(None),
-                Step::Broken(error) => return Err(corrupt(&part.log, position, &error)),
-                Step::Blocked => unreachable!("a blocking scan always completes"),
+                Step::Invalid(error) => return Err(corrupt(&segment.log, position, &error)),
+                Step::WouldBlock => unreachable!("a blocking scan always completes"),
             }
         }
     }
 
-    fn first_in(
+    fn first_in_batch(
         &self,
         header: &BatchHeader,
         batch: &[u8],
         at_or_after: Timestamp,
     ) -> Result<Option<TimestampOffset>, BatchError> {
         let is_wanted = |found: &TimestampOffset| found.timestamp >= at_or_after;
-        self.left_in(header, batch)?
+        self.retained_records(header, batch)?
             .find(|found| found.as_ref().map_or(true, is_wanted))
             .transpose()
     }
 
-    fn latest_in(&self, header: &BatchHeader, batch: &[u8]) -> Result<Timestamp, BatchError> {
-        let mut left = self.left_in(header, batch)?;
-        left.try_fold(Timestamp::default(), |max, found| Ok(max.max(found?.timestamp)))
+    fn max_timestamp_in_batch(
+        &self,
+        header: &BatchHeader,
+        batch: &[u8],
+    ) -> Result<Timestamp, BatchError> {
+        let mut records = self.retained_records(header, batch)?;
+        records.try_fold(Timestamp::default(), |max, found| Ok(max.max(found?.timestamp)))
     }
 
     /// The records of a batch at or above the log start offset.
-    fn left_in(
+    fn retained_records(
         &self,
         header: &BatchHeader,
         batch: &[u8],
     ) -> Result<impl Iterator<Item = Result<TimestampOffset, BatchError>>, BatchError> {
-        let is_left = |found: &TimestampOffset| found.offset >= self.log_start_offset;
-        let found = RecordStream::stored(header, batch)?
-            .map(|record| record.map(|record| found_in(header, record.timestamp, record.offset)));
-        Ok(found.filter(move |found| found.as_ref().map_or(true, is_left)))
+        let is_retained = |found: &TimestampOffset| found.offset >= self.log_start_offset;
+        let found = RecordStream::stored(header, batch)?.map(|record| {
+            record.map(|record| timestamp_offset(header, record.timestamp, record.offset))
+        });
+        Ok(found.filter(move |found| found.as_ref().map_or(true, is_retained)))
     }
 }
 
-fn found_in(header: &BatchHeader, timestamp: Timestamp, offset: Offset) -> TimestampOffset {
+fn timestamp_offset(header: &BatchHeader, timestamp: Timestamp, offset: Offset) -> TimestampOffset {
     let epoch = header.partition_leader_epoch;
     let leader_epoch = (epoch >= LeaderEpoch(0)).then_some(epoch);
     TimestampOffset { timestamp, offset, leader_epoch }
 }
 
-impl Part {
-    fn of(segment: &Segment) -> Self {
+impl SegmentView {
+    fn new(segment: &Segment) -> Self {
         Self {
             base_offset: segment.base_offset,
             log: Arc::clone(&segment.log),
             size: segment.size,
-            max_timestamp: segment.known_max_timestamp(),
+            max_timestamp: segment.cached_max_timestamp(),
             time_index: segment.time_index.view(),
             offset_index: segment.offset_index.view(),
         }
@@ -277,7 +284,7 @@ impl Part {
         position: u64,
         header: BatchHeader,
     ) -> Result<Bytes, Error> {
-        let bytes = scan.validated(position, &header)?;
+        let bytes = scan.read_validated(position, &header)?;
         let bytes = bytes.expect("a blocking scan always completes");
         bytes.map_err(|error| corrupt(&self.log, position, &error))
     }

@@ -15,30 +15,30 @@ use protocol::{LeaderEpoch, Offset, Timestamp};
 
 use super::Log;
 use crate::{
-    Error, disk::replace_file_unsynced, error::is_shortage, leader_epoch_checkpoint,
+    Error, disk::replace_file_unsynced, error::is_resource_exhausted, leader_epoch_cache,
     segment::Segment,
 };
 
 /// Detects whether a log was truncated after this value was created.
 #[derive(Clone, Debug)]
-pub(crate) struct Truncations {
+pub(crate) struct TruncationWatch {
     count: Arc<AtomicU64>,
-    then: u64,
+    initial_count: u64,
 }
 
-impl Truncations {
-    pub(crate) fn happened(&self) -> bool {
-        self.count.load(Ordering::Acquire) != self.then
+impl TruncationWatch {
+    pub(crate) fn was_truncated(&self) -> bool {
+        self.count.load(Ordering::Acquire) != self.initial_count
     }
 }
 
 impl Log {
     /// Starts watching for truncations.
-    pub(super) fn truncations(&self) -> Truncations {
-        let count = Arc::clone(&self.truncations);
+    pub(super) fn watch_truncations(&self) -> TruncationWatch {
+        let count = Arc::clone(&self.truncation_count);
         // During a truncation every read must be outdated, so use a value that the count never has.
         let then = if self.is_truncating { u64::MAX } else { count.load(Ordering::Acquire) };
-        Truncations { count, then }
+        TruncationWatch { count, initial_count: then }
     }
 
     /// Returns a working copy to truncate outside the partition lock. Until [`Log::finish_truncation`],
@@ -86,7 +86,7 @@ impl Log {
         }
         let floor = self.segments.range(..=offset).next_back();
         let (base_offset, segment) = floor.expect("the first segment starts before the offset");
-        let (base_offset, (position, end)) = (*base_offset, segment.cut_before(offset)?);
+        let (base_offset, (position, end)) = (*base_offset, segment.truncation_point(offset)?);
 
         self.lower_checkpoints(end, end)?;
         let was_active = self.active().base_offset == base_offset;
@@ -99,7 +99,7 @@ impl Log {
         if !was_active {
             segment.activate()?;
         }
-        segment.cut(position, end)?;
+        segment.truncate_to(position, end)?;
         self.end_truncation(end)?;
         Ok(end)
     }
@@ -122,21 +122,21 @@ impl Log {
             let (_, segment) = self.segments.pop_last().expect("the log has more than one segment");
             self.remove_segment_files(&segment)?;
         }
-        self.sync_names()?;
+        self.sync_dir_entries()?;
         if let Some((_, first)) = self.segments.pop_last() {
             self.remove_segment_files(&first)?;
         }
         self.remove_snapshots(|_, _| true)?;
-        self.sync_names()?;
+        self.sync_dir_entries()?;
         let segment = Segment::new(&self.dir, &self.path, offset, now);
         segment.log.truncate(0)?;
-        self.names.changed += 1;
+        self.dir_changes.changed += 1;
         self.segments.insert(offset, segment);
         self.log_start_offset = offset;
         self.dir.set_log_start_offset(&self.topic_partition, offset);
         self.epochs.clear();
         self.end_truncation(offset)?;
-        self.synced_end = offset;
+        self.recovery_point = offset;
         self.dir.set_recovery_point(&self.topic_partition, offset);
         Ok(())
     }
@@ -148,24 +148,24 @@ impl Log {
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
-    pub fn follow_on(&mut self, epoch: LeaderEpoch) -> Result<(), Error> {
+    pub fn assign_epoch_if_emptied(&mut self, epoch: LeaderEpoch) -> Result<(), Error> {
         if !self.was_emptied() || self.epochs.latest().is_some() {
             return Ok(());
         }
         self.dir.before_write()?;
         self.epochs.assign(epoch, self.log_end_offset);
-        let path = self.path.join(leader_epoch_checkpoint::FILE_NAME);
+        let path = self.path.join(leader_epoch_cache::FILE_NAME);
         let text = self.epochs.format();
-        self.epochs_written = None;
+        self.checkpointed_epochs = None;
         match replace_file_unsynced(self.dir.disk(), &path, text.as_bytes()) {
-            Err(error) if is_shortage(&error) => return Ok(()),
+            Err(error) if is_resource_exhausted(&error) => return Ok(()),
             replaced => self.dir.check(&path, replaced)?,
         }
         match self.dir.sync_dir(&self.path) {
-            Err(fault) if fault.is_shortage() => return Ok(()),
+            Err(error) if error.is_resource_exhausted() => return Ok(()),
             synced => synced?,
         }
-        self.epochs_written = Some(self.epochs.clone());
+        self.checkpointed_epochs = Some(self.epochs.clone());
         Ok(())
     }
 
@@ -178,14 +178,14 @@ impl Log {
         if !is_active {
             first.get_mut().activate()?;
         }
-        first.get_mut().cut(0, base_offset)
+        first.get_mut().truncate_to(0, base_offset)
     }
 
     /// Whether a failed truncation only ran out of space or file descriptors before it removed
     /// anything. The log is then intact, and the truncation can be retried.
     #[must_use]
-    pub fn can_be_cut_later(&self, fault: &Error) -> bool {
-        fault.is_shortage() && !self.is_cut_in_part
+    pub fn can_retry_truncation(&self, error: &Error) -> bool {
+        error.is_resource_exhausted() && !self.is_partially_truncated
     }
 
     /// Lowers the checkpoints. These writes need disk space, so they precede the removal of any
@@ -196,8 +196,8 @@ impl Log {
         log_start_offset: Offset,
     ) -> Result<(), Error> {
         self.dir.before_write()?;
-        self.truncations.fetch_add(1, Ordering::AcqRel);
-        self.synced_end = self.synced_end.min(recovery_point);
+        self.truncation_count.fetch_add(1, Ordering::AcqRel);
+        self.recovery_point = self.recovery_point.min(recovery_point);
         self.dir.lower_recovery_point(&self.topic_partition, recovery_point)?;
         self.dir.lower_cleaner_offset(&self.topic_partition, recovery_point)?;
         self.dir.lower_log_start_offset(&self.topic_partition, log_start_offset)?;
@@ -205,18 +205,18 @@ impl Log {
         // not cover them after a restart.
         let end = recovery_point.max(log_start_offset);
         self.dir.lower_high_watermark(&self.topic_partition, end)?;
-        self.is_cut_in_part = true;
+        self.is_partially_truncated = true;
         Ok(())
     }
 
     fn end_truncation(&mut self, end: Offset) -> Result<(), Error> {
         self.log_end_offset = end;
-        self.synced_end = self.synced_end.min(end);
+        self.recovery_point = self.recovery_point.min(end);
         self.log_start_offset = self.log_start_offset.min(end);
         self.epochs.truncate_from_end(end);
         self.remove_snapshots(|_, at| at > end)?;
-        self.sync_names()?;
-        self.is_cut_in_part = false;
+        self.sync_dir_entries()?;
+        self.is_partially_truncated = false;
         Ok(())
     }
 }

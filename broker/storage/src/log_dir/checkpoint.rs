@@ -61,7 +61,7 @@ impl Checkpoint {
 
     /// Writes the file if an offset has changed.
     pub(super) fn write(&self, disk: &dyn Disk) -> std::io::Result<()> {
-        self.write_over(disk, &mut self.lock_written())
+        self.write_if_changed(disk, &mut self.lock_written())
     }
 
     /// Ensures that the file has at most `offset` for the partition, so that a crash during the
@@ -78,12 +78,12 @@ impl Checkpoint {
         if let Some(before) = before {
             self.set(partition, before.min(offset));
         }
-        let says_no_more =
+        let is_low_enough =
             |written: &Offsets| written.get(partition).is_none_or(|at| *at <= offset);
-        if written.as_ref().is_some_and(says_no_more) {
+        if written.as_ref().is_some_and(is_low_enough) {
             return Ok(());
         }
-        let lowered = self.write_over(disk, &mut written);
+        let lowered = self.write_if_changed(disk, &mut written);
         if let (Err(_), Some(before)) = (&lowered, before) {
             self.set(partition, before);
         }
@@ -91,7 +91,7 @@ impl Checkpoint {
     }
 
     /// Ensures that the file has an entry for the partition.
-    pub(super) fn mention(
+    pub(super) fn ensure_entry(
         &self,
         disk: &dyn Disk,
         partition: &TopicPartition,
@@ -101,25 +101,25 @@ impl Checkpoint {
             return Ok(());
         }
         lock(&self.current).entry(partition.clone()).or_insert(Offset(0));
-        self.write_over(disk, &mut written)
+        self.write_if_changed(disk, &mut written)
     }
 
     /// Ensures that the file has no entry for the partition.
-    pub(super) fn forget(
+    pub(super) fn remove(
         &self,
         disk: &dyn Disk,
         partition: &TopicPartition,
     ) -> std::io::Result<()> {
-        self.forget_soon(partition);
+        self.remove_in_memory(partition);
         let mut written = self.lock_written();
         if written.as_ref().is_none_or(|written| written.contains_key(partition)) {
-            return self.write_over(disk, &mut written);
+            return self.write_if_changed(disk, &mut written);
         }
         Ok(())
     }
 
     /// Removes the partition's entry in memory, for the next write.
-    pub(super) fn forget_soon(&self, partition: &TopicPartition) {
+    pub(super) fn remove_in_memory(&self, partition: &TopicPartition) {
         lock(&self.current).remove(partition);
     }
 
@@ -129,7 +129,11 @@ impl Checkpoint {
         lock(&self.written)
     }
 
-    fn write_over(&self, disk: &dyn Disk, written: &mut Option<Offsets>) -> std::io::Result<()> {
+    fn write_if_changed(
+        &self,
+        disk: &dyn Disk,
+        written: &mut Option<Offsets>,
+    ) -> std::io::Result<()> {
         let current = lock(&self.current).clone();
         if written.as_ref() == Some(&current) {
             return Ok(());

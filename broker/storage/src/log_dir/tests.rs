@@ -61,9 +61,9 @@ fn damaged_checkpoint_is_reported_and_treated_as_empty() {
     let path = root.path().join(HIGH_WATERMARKS);
     replace_file(&OsDisk, &path, b"0\n7\ngarbage").unwrap();
     let dir = LogDir::open(Arc::new(OsDisk), root.path()).unwrap();
-    assert_eq!(dir.damage().len(), 1);
+    assert_eq!(dir.checkpoint_errors().len(), 1);
     assert_eq!(dir.high_watermark(&partition("t", 0)), None);
-    dir.note_high_watermark(&partition("t", 0), Offset(5));
+    dir.set_high_watermark(&partition("t", 0), Offset(5));
     dir.checkpoint_high_watermarks().unwrap();
     assert_eq!(read_file(&OsDisk, &path).unwrap().unwrap(), b"0\n1\nt 0 5\n");
 }

@@ -321,7 +321,7 @@ fn unknown_record_type_is_reported() {
 fn older_versions_round_trip_and_newer_are_rejected() {
     fn versions_of<V: Versioned + Generate + PartialEq + std::fmt::Debug>() {
         for version in V::VERSIONS {
-            let value = V::generate(&mut Choices::most(), version);
+            let value = V::generate(&mut Choices::full(), version);
             let bytes = value.to_bytes(version);
             for end in 0..bytes.len() {
                 assert!(V::from_bytes(bytes.slice(..end)).is_err());

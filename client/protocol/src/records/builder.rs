@@ -151,8 +151,8 @@ impl BatchBuilder {
         let mut batch = match options.compression {
             Compression::None => self.batch,
             codec => {
-                let (room, records) = self.batch.split_at(HEADER_SIZE);
-                [room, &compress(codec, options.compression_level, records)].concat()
+                let (header_space, records) = self.batch.split_at(HEADER_SIZE);
+                [header_space, &compress(codec, options.compression_level, records)].concat()
             }
         };
         let timestamp_type = match options.log_append_time {

@@ -25,7 +25,7 @@ struct Input {
 }
 
 impl Input {
-    fn of_value(value: &[u8]) -> Self {
+    fn with_value(value: &[u8]) -> Self {
         Self { timestamp: 1000, key: None, value: Some(value.to_vec()), headers: Vec::new() }
     }
 
@@ -50,9 +50,10 @@ fn build(inputs: &[Input], options: &BatchOptions) -> Bytes {
     for input in inputs {
         let headers = input.headers();
         let (key, value) = (input.key.as_deref(), input.value.as_deref());
-        let most = builder.size_in_bytes() + BatchBuilder::size_in_bytes_max(key, value, &headers);
+        let size_max =
+            builder.size_in_bytes() + BatchBuilder::size_in_bytes_max(key, value, &headers);
         builder.append(Timestamp(input.timestamp), key, value, &headers);
-        assert!(builder.size_in_bytes() <= most);
+        assert!(builder.size_in_bytes() <= size_max);
     }
     let size = builder.size_in_bytes();
     let batch = builder.finish(options);
@@ -65,7 +66,7 @@ fn with_capacity_builds_the_same_batch() {
     for options in
         Compression::ALL.map(|compression| BatchOptions { compression, ..Default::default() })
     {
-        let expected = build(&[Input::of_value(b"value")], &options);
+        let expected = build(&[Input::with_value(b"value")], &options);
         for capacity in [0, 1, HEADER_SIZE, 10_000] {
             let mut builder = BatchBuilder::with_capacity(capacity);
             assert_eq!(builder.size_in_bytes(), HEADER_SIZE);
@@ -170,16 +171,16 @@ proptest! {
 
     #[test]
     fn iteration_stops_at_a_truncated_last_batch(
-        counts in vec(1_usize..4, 1..5), cut in 0_usize..200,
+        counts in vec(1_usize..4, 1..5), removed_bytes in 0_usize..200,
     ) {
         let mut stream = BytesMut::new();
         let mut ends = Vec::new();
         for count in counts {
-            let inputs = vec![Input::of_value(b"some value"); count];
+            let inputs = vec![Input::with_value(b"some value"); count];
             stream.extend_from_slice(&build(&inputs, &BatchOptions::default()));
             ends.push(stream.len());
         }
-        let length = stream.len().saturating_sub(cut);
+        let length = stream.len().saturating_sub(removed_bytes);
         let mut batches = Batches::new(&stream[..length]);
         let sizes: Vec<_> = batches.by_ref().map(|item| item.unwrap().1.len()).collect();
         let whole = ends.iter().filter(|end| **end <= length).count();
@@ -239,7 +240,7 @@ fn codec_id_and_name_round_trip() {
 #[test]
 fn emptied_batch_decodes_to_no_records() {
     let batch = build(
-        &[Input::of_value(b"x")],
+        &[Input::with_value(b"x")],
         &BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() },
     );
     let mut header = BatchHeader::parse(&batch).unwrap();

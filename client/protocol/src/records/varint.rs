@@ -12,31 +12,31 @@ pub(super) fn take_varint(from: &mut &[u8]) -> Result<i32, BatchError> {
     match **from {
         [byte @ ..0x80, ref rest @ ..] => {
             *from = rest;
-            Ok(unfold(u32::from(byte)))
+            Ok(zigzag_decode(u32::from(byte)))
         }
         [low, high @ ..0x80, ref rest @ ..] => {
             *from = rest;
-            Ok(unfold(u32::from(low & 0x7f) | u32::from(high) << 7))
+            Ok(zigzag_decode(u32::from(low & 0x7f) | u32::from(high) << 7))
         }
         _ => take_long_varint(from),
     }
 }
 
 fn take_long_varint(from: &mut &[u8]) -> Result<i32, BatchError> {
-    let mut folded = 0_u32;
+    let mut zigzag = 0_u32;
     for shift in (0..35).step_by(7) {
         let byte = take_byte(from)?;
         // As in Kafka, the excess bits of a fifth byte are dropped.
-        folded |= u32::from(byte & 0x7f) << shift;
+        zigzag |= u32::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
-            return Ok(unfold(folded));
+            return Ok(zigzag_decode(zigzag));
         }
     }
     Err(TOO_LONG)
 }
 
-fn unfold(folded: u32) -> i32 {
-    (folded >> 1).cast_signed() ^ -(folded & 1).cast_signed()
+fn zigzag_decode(zigzag: u32) -> i32 {
+    (zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed()
 }
 
 /// Decodes a 64-bit varint and advances `from`.
@@ -44,18 +44,18 @@ fn unfold(folded: u32) -> i32 {
 pub(super) fn take_varlong(from: &mut &[u8]) -> Result<i64, BatchError> {
     if let [byte @ ..0x80, ref rest @ ..] = **from {
         *from = rest;
-        return Ok(i64::from(unfold(u32::from(byte))));
+        return Ok(i64::from(zigzag_decode(u32::from(byte))));
     }
     take_long_varlong(from)
 }
 
 fn take_long_varlong(from: &mut &[u8]) -> Result<i64, BatchError> {
-    let mut folded = 0_u64;
+    let mut zigzag = 0_u64;
     for shift in (0..70).step_by(7) {
         let byte = take_byte(from)?;
-        folded |= u64::from(byte & 0x7f) << shift;
+        zigzag |= u64::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
-            return Ok((folded >> 1).cast_signed() ^ -(folded & 1).cast_signed());
+            return Ok((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed());
         }
     }
     Err(TOO_LONG)
@@ -84,20 +84,20 @@ pub(super) fn put_varint(out: &mut Vec<u8>, value: i32) {
 
 /// Appends a 64-bit varint.
 pub(super) fn put_varlong(out: &mut Vec<u8>, value: i64) {
-    let mut folded = fold(value);
-    while folded > 0x7f {
-        out.push(folded.to_le_bytes()[0] | 0x80);
-        folded >>= 7;
+    let mut zigzag = zigzag_encode(value);
+    while zigzag > 0x7f {
+        out.push(zigzag.to_le_bytes()[0] | 0x80);
+        zigzag >>= 7;
     }
-    out.push(folded.to_le_bytes()[0]);
+    out.push(zigzag.to_le_bytes()[0]);
 }
 
 /// The number of bytes that [`put_varlong`] appends.
 pub(super) fn varlong_size(value: i64) -> usize {
-    let bits = u64::BITS - fold(value).leading_zeros();
+    let bits = u64::BITS - zigzag_encode(value).leading_zeros();
     (bits.max(1)).div_ceil(7) as usize
 }
 
-fn fold(value: i64) -> u64 {
+fn zigzag_encode(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
 }

@@ -30,10 +30,10 @@ use crate::{
 /// The fixed allocation allowance, for overhead such as the frame's reference count.
 const DECODED_BYTES_BASE: usize = 256;
 
-struct Counting;
+struct CountingAllocator;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 thread_local! {
     static HELD: Cell<isize> = const { Cell::new(0) };
@@ -42,7 +42,7 @@ thread_local! {
 
 // SAFETY: every call is forwarded unchanged to the system allocator. The thread-locals do not
 // allocate and have no destructor. `realloc` is the default one, which holds both blocks at once.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let held = HELD.get() + layout.size().cast_signed();
         HELD.set(held);
@@ -138,14 +138,14 @@ macro_rules! visitors {
 
 visitors! {
     every_truncation_is_rejected: |version| {
-        let bytes = encoded::<M>(Choices::most(), version);
+        let bytes = encoded::<M>(Choices::full(), version);
         for end in 0..bytes.len() {
             assert!(decode::<M>(&bytes[..end], version).is_err(), "{} v{version}", M::NAME);
         }
     }
 
     hostile_lengths_at_every_position_are_bounded: |version| {
-        let bytes = encoded::<M>(Choices::most(), version);
+        let bytes = encoded::<M>(Choices::full(), version);
         for at in 0..bytes.len() {
             for hostile in HOSTILE {
                 // Replace either a field of the same width, or a one-byte varint.
@@ -158,7 +158,7 @@ visitors! {
     }
 
     hostile_lengths_before_many_bytes_are_bounded: |version| {
-        let bytes = encoded::<M>(Choices::most(), version);
+        let bytes = encoded::<M>(Choices::full(), version);
         for at in 0..bytes.len() {
             for filler in [0x00, 0x01, 0x02] {
                 let length = 4096_i32.to_be_bytes();
@@ -192,7 +192,7 @@ visitors! {
         let damage = vec((any::<usize>(), any::<u8>()), 1..4);
         TestRunner::new(config)
             .run(&(vec(any::<u8>(), 0..200), damage), |(choices, damage)| {
-                let mut bytes = encoded::<M>(Choices::drawn(choices), version);
+                let mut bytes = encoded::<M>(Choices::random(choices), version);
                 for (at, byte) in damage {
                     let length = bytes.len().max(1);
                     if let Some(target) = bytes.get_mut(at % length) {

@@ -39,7 +39,7 @@ where
 proptest! {
     #[test]
     fn consumer_protocol_matches_the_oracle(bytes in vec(any::<u8>(), 0..300)) {
-        let choices = || Choices::drawn(bytes.clone());
+        let choices = || Choices::random(bytes.clone());
         agree::<ConsumerProtocolSubscription, theirs::ConsumerProtocolSubscription>(choices);
         agree::<ConsumerProtocolAssignment, theirs::ConsumerProtocolAssignment>(choices);
     }
@@ -53,7 +53,7 @@ proptest! {
 
 #[test]
 fn later_version_is_read_as_the_latest_known() {
-    let subscription = ConsumerProtocolSubscription::generate(&mut Choices::most(), 3);
+    let subscription = ConsumerProtocolSubscription::generate(&mut Choices::full(), 3);
     let mut bytes = subscription.to_bytes(3).to_vec();
     bytes[..2].copy_from_slice(&[0, 4]);
     bytes.extend(b"a field more");

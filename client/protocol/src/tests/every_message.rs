@@ -90,8 +90,9 @@ fn unsupported_version_is_rejected() {
 #[test]
 fn list_covers_every_kafka_api_key() {
     let listed: Vec<_> = VISITED.iter().map(|(key, ..)| *key).collect();
-    let kafkas: Vec<_> = ApiKey::ALL.iter().copied().filter(|key| !key.is_ours()).collect();
-    assert_eq!(listed, kafkas);
+    let kafka_keys: Vec<_> =
+        ApiKey::ALL.iter().copied().filter(|key| !key.is_extension()).collect();
+    assert_eq!(listed, kafka_keys);
     for (key, request, response) in VISITED {
         assert_eq!(*request, format!("{}Request", key.name()));
         assert_eq!(*response, format!("{}Response", key.name()));

@@ -21,29 +21,29 @@ pub(crate) trait Generate {
 pub(crate) struct Choices {
     mode: Mode,
     /// The number of decisions so far.
-    made: usize,
+    decisions: usize,
     /// The array nesting depth of the current value.
     depth: usize,
 }
 
 #[derive(Debug)]
 enum Mode {
-    Least,
-    Most,
+    Minimal,
+    Full,
     Wide { depth: usize, length: usize },
-    Drawn(Vec<u8>),
+    Random(Vec<u8>),
 }
 
 impl Choices {
     /// Nulls, empty arrays and strings, zeros.
-    pub(crate) fn least() -> Self {
-        Self::new(Mode::Least)
+    pub(crate) fn minimal() -> Self {
+        Self::new(Mode::Minimal)
     }
 
     /// No nulls, two elements in every array, and field values that differ from their neighbours
     /// and their defaults.
-    pub(crate) fn most() -> Self {
-        Self::new(Mode::Most)
+    pub(crate) fn full() -> Self {
+        Self::new(Mode::Full)
     }
 
     /// Minimal values, with `length` elements in the arrays at nesting level `depth`.
@@ -53,20 +53,20 @@ impl Choices {
 
     /// Decisions taken from random bytes, and minimal once those run out. Shrinking the bytes
     /// shrinks the value.
-    pub(crate) fn drawn(bytes: Vec<u8>) -> Self {
-        Self::new(Mode::Drawn(bytes))
+    pub(crate) fn random(bytes: Vec<u8>) -> Self {
+        Self::new(Mode::Random(bytes))
     }
 
     fn new(mode: Mode) -> Self {
-        Self { mode, made: 0, depth: 0 }
+        Self { mode, decisions: 0, depth: 0 }
     }
 
     fn byte(&mut self) -> u8 {
-        self.made += 1;
+        self.decisions += 1;
         match &self.mode {
-            Mode::Drawn(bytes) => bytes.get(self.made - 1).copied().unwrap_or(0),
-            Mode::Most => u8::MAX,
-            Mode::Least | Mode::Wide { .. } => 0,
+            Mode::Random(bytes) => bytes.get(self.decisions - 1).copied().unwrap_or(0),
+            Mode::Full => u8::MAX,
+            Mode::Minimal | Mode::Wide { .. } => 0,
         }
     }
 
@@ -92,9 +92,9 @@ impl Choices {
     /// A signed number that fits in `bits` bits.
     fn number(&mut self, bits: u32) -> i64 {
         let unused = 64 - bits;
-        if let Mode::Most = self.mode {
-            self.made += 1;
-            return i64::try_from(self.made % 100 + 1).unwrap();
+        if let Mode::Full = self.mode {
+            self.decisions += 1;
+            return i64::try_from(self.decisions % 100 + 1).unwrap();
         }
         match self.pick(6) {
             0 => 0,
@@ -112,7 +112,7 @@ impl Choices {
             1 => "x".to_owned(),
             2 => "größer € 🦀\n\0".to_owned(),
             3 => "long".repeat(100),
-            _ => format!("text {}", self.made),
+            _ => format!("text {}", self.decisions),
         }
     }
 }

@@ -80,11 +80,11 @@ fn every_header_matches_the_oracle() {
 #[test]
 fn api_versions_response_header_has_no_tags() {
     let header = ResponseHeader { correlation_id: CorrelationId(1) };
-    let (mut quirk, mut rule) = (Vec::new(), Vec::new());
-    header.write::<ApiVersionsResponse>(4, &mut quirk);
-    header.write::<MetadataResponse>(13, &mut rule);
-    assert_eq!(quirk, [0, 0, 0, 1]);
-    assert_eq!(rule, [0, 0, 0, 1, 0]);
+    let (mut api_versions, mut metadata) = (Vec::new(), Vec::new());
+    header.write::<ApiVersionsResponse>(4, &mut api_versions);
+    header.write::<MetadataResponse>(13, &mut metadata);
+    assert_eq!(api_versions, [0, 0, 0, 1]);
+    assert_eq!(metadata, [0, 0, 0, 1, 0]);
 }
 
 #[test]

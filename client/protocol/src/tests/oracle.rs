@@ -40,15 +40,15 @@ impl Visitor for Agree {
                 self.unknown.push((Ours::NAME, version));
                 continue;
             }
-            agree::<Ours, Theirs>(Choices::least(), version);
-            agree::<Ours, Theirs>(Choices::most(), version);
+            agree::<Ours, Theirs>(Choices::minimal(), version);
+            agree::<Ours, Theirs>(Choices::full(), version);
             for depth in 0..4 {
                 agree::<Ours, Theirs>(Choices::wide(depth, 200), version);
             }
             let config = Config { cases: CASES, failure_persistence: None, ..Config::default() };
             TestRunner::new(config)
                 .run(&vec(any::<u8>(), 0..500), |bytes| {
-                    agree::<Ours, Theirs>(Choices::drawn(bytes), version);
+                    agree::<Ours, Theirs>(Choices::random(bytes), version);
                     Ok(())
                 })
                 .unwrap_or_else(|failure| panic!("{} v{version}: {failure}", Ours::NAME));
@@ -105,7 +105,7 @@ pub(super) fn field_names(value: &impl std::fmt::Debug) -> Vec<String> {
         .filter_map(|line| line.trim_start().split_once(": "))
         .map(|(name, _)| name.to_owned())
         .filter(|name| name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_'))
-        .filter(|name| !FIELDS_UNKNOWN.contains(&name.as_str()))
+        .filter(|name| !ORACLE_ONLY_FIELDS.contains(&name.as_str()))
         .collect()
 }
 
@@ -114,7 +114,7 @@ const OWN_TAGGED_FIELDS: &[&str] = &["full_log_dirs", "is_full", "catch_up", "is
 
 /// Fields that only the oracle has: its unknown tags, and those of InitProducerId v6 (KIP-939),
 /// which Kafka 4.2 does not advertise.
-const FIELDS_UNKNOWN: &[&str] = &[
+const ORACLE_ONLY_FIELDS: &[&str] = &[
     "unknown_tagged_fields",
     "keep_prepared_txn",
     "ongoing_txn_producer_id",
@@ -139,7 +139,7 @@ fn every_message_matches_the_oracle_byte_for_byte() {
 #[test]
 fn list_offsets_11_is_written_as_10() {
     fn same<M: Message + Generate>() {
-        let message = M::generate(&mut Choices::most(), 11);
+        let message = M::generate(&mut Choices::full(), 11);
         let (mut ten, mut eleven) = (Vec::new(), Vec::new());
         message.write(10, &mut ten);
         message.write(11, &mut eleven);

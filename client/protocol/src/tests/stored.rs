@@ -58,7 +58,7 @@ fn sample() -> Sample {
 proptest! {
     #[test]
     fn stored_record_round_trips(bytes in vec(any::<u8>(), 0..300), version in 0_i16..=2) {
-        let record = Sample::generate(&mut Choices::drawn(bytes), version);
+        let record = Sample::generate(&mut Choices::random(bytes), version);
         let mut out = BytesMut::new();
         record.store(version, &mut out);
         prop_assert_eq!(Sample::from_bytes(out.freeze()), Ok(record));
@@ -108,7 +108,7 @@ fn trailing_bytes_are_rejected() {
 
 #[test]
 fn every_truncation_is_rejected() {
-    let bytes = Sample::generate(&mut Choices::most(), 2).to_bytes();
+    let bytes = Sample::generate(&mut Choices::full(), 2).to_bytes();
     for end in 0..bytes.len() {
         assert!(Sample::from_bytes(bytes.slice(..end)).is_err(), "{end} of {} bytes", bytes.len());
     }

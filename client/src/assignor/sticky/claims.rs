@@ -42,24 +42,24 @@ impl<'a> Claims<'a> {
         }
         let new = Claim { generation, member: Some(member) };
         match self.latest.get_mut(&partition) {
-            Some(known) if known.generation == generation => {
-                if known.member != new.member {
-                    known.member = None;
+            Some(existing) if existing.generation == generation => {
+                if existing.member != new.member {
+                    existing.member = None;
                 }
             }
-            Some(known) if known.generation > generation => self.outdate(partition, new),
-            Some(known) => {
-                let known = std::mem::replace(known, new);
-                self.outdate(partition, known);
+            Some(existing) if existing.generation > generation => self.outdate(partition, new),
+            Some(existing) => {
+                let existing = std::mem::replace(existing, new);
+                self.outdate(partition, existing);
             }
             None => _ = self.latest.insert(partition, new),
         }
     }
 
     fn outdate(&mut self, partition: TopicPartition, claim: Claim<'a>) {
-        let known = self.outdated.entry(partition).or_insert(claim);
-        if known.generation < claim.generation {
-            *known = claim;
+        let existing = self.outdated.entry(partition).or_insert(claim);
+        if existing.generation < claim.generation {
+            *existing = claim;
         }
     }
 
@@ -71,7 +71,10 @@ impl<'a> Claims<'a> {
     }
 
     /// The previous owner of a partition.
-    pub(in crate::assignor) fn earlier(&self, partition: &TopicPartition) -> Option<&'a MemberId> {
+    pub(in crate::assignor) fn previous_owner(
+        &self,
+        partition: &TopicPartition,
+    ) -> Option<&'a MemberId> {
         self.outdated.get(partition)?.member
     }
 

@@ -11,9 +11,13 @@ use crate::assignor::partitions_of;
 /// Gives every member the same quota, plus one for some. Members below the quota keep their
 /// partitions and get free ones in rotation; members above it keep the lowest partitions of each
 /// topic.
-pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>) -> Assignment {
+pub(super) fn assign_balanced(
+    topics: &Topics,
+    members: &Members,
+    claims: &Claims<'_>,
+) -> Assignment {
     let mut free: BTreeSet<_> = topics.iter().flat_map(partitions_of).collect();
-    let Some(least) = free.len().checked_div(members.len()) else { return Assignment::new() };
+    let Some(min_quota) = free.len().checked_div(members.len()) else { return Assignment::new() };
     // The number of members that get one extra partition.
     let mut larger = free.len() % members.len();
 
@@ -22,17 +26,17 @@ pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>)
         owned.entry(member).or_default().push(partition);
     }
     let mut assignment = Assignment::new();
-    let (mut below, mut at_least) = (VecDeque::new(), VecDeque::new());
+    let (mut below, mut at_quota) = (VecDeque::new(), VecDeque::new());
     for id in members.keys() {
         let mut kept = owned.remove(id).unwrap_or_default();
         kept.sort_by_key(|at| (at.partition, &at.topic));
-        let is_larger = larger > 0 && kept.len() > least;
+        let is_larger = larger > 0 && kept.len() > min_quota;
         larger -= usize::from(is_larger);
-        kept.truncate(least + usize::from(is_larger));
-        if kept.len() < least {
+        kept.truncate(min_quota + usize::from(is_larger));
+        if kept.len() < min_quota {
             below.push_back(id);
         } else if !is_larger {
-            at_least.push_back(id);
+            at_quota.push_back(id);
         }
         for partition in &kept {
             free.remove(*partition);
@@ -40,13 +44,13 @@ pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>)
         assignment.insert(id.clone(), kept.into_iter().cloned().collect());
     }
     for partition in free {
-        let id = below.pop_front().or_else(|| at_least.pop_front());
+        let id = below.pop_front().or_else(|| at_quota.pop_front());
         let id = id.expect("the quotas add up to the number of partitions");
         let partitions = assignment.get_mut(id).expect("every member has an entry");
         partitions.insert(partition);
         match partitions.len() {
-            count if count < least => below.push_back(id),
-            count if count == least => at_least.push_back(id),
+            count if count < min_quota => below.push_back(id),
+            count if count == min_quota => at_quota.push_back(id),
             _ => {}
         }
     }

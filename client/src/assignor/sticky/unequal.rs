@@ -9,16 +9,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::{MemberId, TopicName, TopicPartition};
 
 use super::{Assignment, Claims, Members, Topics};
-use crate::assignor::{nothing_for, partitions_of};
+use crate::assignor::{empty_assignment, partitions_of};
 
 /// Assigns free partitions to the least loaded members, then moves partitions while that improves
 /// the balance.
-pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>) -> Assignment {
-    let mut scales = Scales::new(members);
+pub(super) fn assign_balanced(
+    topics: &Topics,
+    members: &Members,
+    claims: &Claims<'_>,
+) -> Assignment {
+    let mut balancer = Balancer::new(members);
     let mut must_move = false;
     for (partition, member) in claims.owned() {
         if members.get(member).is_some_and(|member| member.topics.contains(&partition.topic)) {
-            scales.give(partition.clone(), member);
+            balancer.set_owner(partition.clone(), member);
         } else {
             must_move = true;
         }
@@ -31,22 +35,22 @@ pub(super) fn share_out(topics: &Topics, members: &Members, claims: &Claims<'_>)
     topics.sort();
     let all: Vec<_> = topics.into_iter().flat_map(|(_, topic)| partitions_of(topic)).collect();
 
-    let is_free = |partition: &&TopicPartition| !scales.owners.contains_key(*partition);
+    let is_free = |partition: &&TopicPartition| !balancer.owners.contains_key(*partition);
     let free: Vec<_> = all.iter().filter(is_free).cloned().collect();
     for partition in &free {
-        let member = scales.lightest(&partition.topic);
-        scales.give(partition.clone(), member);
+        let member = balancer.least_loaded(&partition.topic);
+        balancer.set_owner(partition.clone(), member);
     }
     if !must_move {
         // Move the newly assigned partitions first, which costs nothing.
-        scales.balance(&free, claims);
+        balancer.balance(&free, claims);
     }
-    scales.balance(&all, claims);
-    scales.assignment()
+    balancer.balance(&all, claims);
+    balancer.assignment()
 }
 
 /// The current owner of each partition and the load of each member.
-struct Scales<'a> {
+struct Balancer<'a> {
     members: &'a Members,
     owners: BTreeMap<TopicPartition, &'a MemberId>,
     counts: BTreeMap<&'a MemberId, usize>,
@@ -56,7 +60,7 @@ struct Scales<'a> {
     moves: BTreeMap<TopicPartition, (&'a MemberId, &'a MemberId)>,
 }
 
-impl<'a> Scales<'a> {
+impl<'a> Balancer<'a> {
     fn new(members: &'a Members) -> Self {
         Self {
             members,
@@ -67,14 +71,14 @@ impl<'a> Scales<'a> {
         }
     }
 
-    fn give(&mut self, partition: TopicPartition, to: &'a MemberId) {
+    fn set_owner(&mut self, partition: TopicPartition, to: &'a MemberId) {
         if let Some(from) = self.owners.insert(partition, to) {
-            self.weigh(from, |count| count - 1);
+            self.update_count(from, |count| count - 1);
         }
-        self.weigh(to, |count| count + 1);
+        self.update_count(to, |count| count + 1);
     }
 
-    fn weigh(&mut self, member: &'a MemberId, change: impl FnOnce(usize) -> usize) {
+    fn update_count(&mut self, member: &'a MemberId, change: impl FnOnce(usize) -> usize) {
         let count = self.counts.get_mut(member).expect("every member has a count");
         self.by_count.remove(&(*count, member));
         *count = change(*count);
@@ -82,10 +86,10 @@ impl<'a> Scales<'a> {
     }
 
     /// The subscriber of `topic` with the fewest partitions.
-    fn lightest(&self, topic: &TopicName) -> &'a MemberId {
+    fn least_loaded(&self, topic: &TopicName) -> &'a MemberId {
         let subscribes = |id: &MemberId| self.members[id].topics.contains(topic);
-        let lightest = self.by_count.iter().find(|(_, member)| subscribes(member));
-        lightest.expect("only topics with subscribers are assigned").1
+        let least_loaded = self.by_count.iter().find(|(_, member)| subscribes(member));
+        least_loaded.expect("only topics with subscribers are assigned").1
     }
 
     /// Moves `partitions` until no move improves the balance. Terminates because every move
@@ -96,14 +100,14 @@ impl<'a> Scales<'a> {
             for partition in partitions {
                 let owner = self.owners[partition];
                 // Prefer the partition's previous owner.
-                let earlier = claims.earlier(partition).and_then(|id| {
+                let previous = claims.previous_owner(partition).and_then(|id| {
                     let (id, member) = self.members.get_key_value(id)?;
                     member.topics.contains(&partition.topic).then_some(id)
                 });
-                let to = earlier
-                    .filter(|to| self.is_more_equal(owner, to))
-                    .unwrap_or_else(|| self.lightest(&partition.topic));
-                if self.is_more_equal(owner, to) {
+                let to = previous
+                    .filter(|to| self.improves_balance(owner, to))
+                    .unwrap_or_else(|| self.least_loaded(&partition.topic));
+                if self.improves_balance(owner, to) {
                     self.relocate(partition, owner, to);
                     has_moved = true;
                 }
@@ -115,7 +119,7 @@ impl<'a> Scales<'a> {
     }
 
     /// Whether moving one partition between these members improves the balance.
-    fn is_more_equal(&self, from: &MemberId, to: &MemberId) -> bool {
+    fn improves_balance(&self, from: &MemberId, to: &MemberId) -> bool {
         self.counts[from] > self.counts[to] + 1
     }
 
@@ -124,17 +128,18 @@ impl<'a> Scales<'a> {
     fn relocate(&mut self, partition: &TopicPartition, from: &'a MemberId, to: &'a MemberId) {
         let first = TopicPartition { topic: partition.topic.clone(), partition: i32::MIN.into() };
         let of_topic = self.moves.range(first..).take_while(|(at, _)| at.topic == partition.topic);
-        let mut opposite = of_topic.filter(|(_, way)| **way == (to, from)).map(|(at, _)| at);
+        let mut opposite =
+            of_topic.filter(|(_, direction)| **direction == (to, from)).map(|(at, _)| at);
         let partition = opposite.next().unwrap_or(partition).clone();
         let origin = self.moves.remove(&partition).map_or(from, |(origin, _)| origin);
         if origin != to {
             self.moves.insert(partition.clone(), (origin, to));
         }
-        self.give(partition, to);
+        self.set_owner(partition, to);
     }
 
     fn assignment(self) -> Assignment {
-        let mut assignment = nothing_for(self.members);
+        let mut assignment = empty_assignment(self.members);
         for (partition, member) in self.owners {
             assignment.entry(member.clone()).or_default().insert(partition);
         }

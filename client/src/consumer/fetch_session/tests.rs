@@ -10,8 +10,8 @@ fn at(topic: &str, partition: i32) -> TopicPartition {
     TopicPartition { topic: topic.into(), partition: PartitionIndex(partition) }
 }
 
-fn wanted(offset: i64) -> Wanted {
-    Wanted {
+fn params(offset: i64) -> FetchParams {
+    FetchParams {
         offset: Offset(offset),
         leader_epoch: LeaderEpoch(1),
         last_epoch: LeaderEpoch(-1),
@@ -20,19 +20,22 @@ fn wanted(offset: i64) -> Wanted {
     }
 }
 
-fn ask(session: &mut FetchSession, wanted: &[(TopicPartition, Wanted)]) -> FetchRequest {
+fn build_request(
+    session: &mut FetchSession,
+    wanted: &[(TopicPartition, FetchParams)],
+) -> FetchRequest {
     let mut request = FetchRequest::default();
-    session.ask(wanted, true, &mut request);
+    session.build_request(wanted, true, &mut request);
     request
 }
 
 /// The fetch offsets that a request lists.
-fn named(request: &FetchRequest) -> Vec<i64> {
+fn listed_offsets(request: &FetchRequest) -> Vec<i64> {
     let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
     partitions.map(|partition| partition.fetch_offset.0).collect()
 }
 
-fn answer(session_id: i32, partitions: &[i32]) -> FetchResponse {
+fn fetch_response(session_id: i32, partitions: &[i32]) -> FetchResponse {
     let data = |index: &i32| PartitionData {
         partition_index: PartitionIndex(*index),
         ..Default::default()
@@ -45,27 +48,27 @@ fn answer(session_id: i32, partitions: &[i32]) -> FetchResponse {
     FetchResponse { session_id, responses: vec![topic], ..Default::default() }
 }
 
-fn refused(error_code: ErrorCode) -> FetchResponse {
+fn rejected(error_code: ErrorCode) -> FetchResponse {
     FetchResponse { error_code, ..Default::default() }
 }
 
 #[test]
 fn incremental_request_lists_only_changes() {
     let mut session = FetchSession::default();
-    let request = ask(&mut session, &[(at("t", 0), wanted(1)), (at("t", 1), wanted(2))]);
+    let request = build_request(&mut session, &[(at("t", 0), params(1)), (at("t", 1), params(2))]);
     assert_eq!((request.session_id, request.session_epoch), (0, 0));
-    assert_eq!(named(&request), [1, 2]);
-    session.answered(answer(9, &[0, 1])).unwrap();
+    assert_eq!(listed_offsets(&request), [1, 2]);
+    session.handle_response(fetch_response(9, &[0, 1])).unwrap();
 
-    let request = ask(&mut session, &[(at("t", 0), wanted(5)), (at("t", 1), wanted(2))]);
+    let request = build_request(&mut session, &[(at("t", 0), params(5)), (at("t", 1), params(2))]);
     assert_eq!((request.session_id, request.session_epoch), (9, 1));
-    assert_eq!(named(&request), [5]);
-    let answers = session.answered(answer(9, &[1])).unwrap();
-    assert_eq!(answers[&at("t", 1)].0, wanted(2));
+    assert_eq!(listed_offsets(&request), [5]);
+    let responses = session.handle_response(fetch_response(9, &[1])).unwrap();
+    assert_eq!(responses[&at("t", 1)].0, params(2));
 
-    let request = ask(&mut session, &[(at("t", 0), wanted(5))]);
+    let request = build_request(&mut session, &[(at("t", 0), params(5))]);
     assert_eq!((request.session_id, request.session_epoch), (9, 2));
-    assert!(named(&request).is_empty());
+    assert!(listed_offsets(&request).is_empty());
     assert_eq!(request.forgotten_topics_data[0].partitions, [PartitionIndex(1)]);
 }
 
@@ -73,12 +76,12 @@ fn incremental_request_lists_only_changes() {
 fn sessionless_requests_are_always_full() {
     let mut session = FetchSession::default();
     for offset in [1, 1, 2] {
-        let request = ask(&mut session, &[(at("t", 0), wanted(offset))]);
+        let request = build_request(&mut session, &[(at("t", 0), params(offset))]);
         assert_eq!((request.session_id, request.session_epoch), (0, 0));
-        assert_eq!(named(&request), [offset]);
-        session.answered(answer(0, &[0])).unwrap();
+        assert_eq!(listed_offsets(&request), [offset]);
+        session.handle_response(fetch_response(0, &[0])).unwrap();
     }
-    assert!(session.end().is_none());
+    assert!(session.close_request().is_none());
 }
 
 #[test]
@@ -89,113 +92,113 @@ fn session_error_causes_a_full_fetch() {
         (ErrorCode::InvalidFetchSessionEpoch, 9),
         (ErrorCode::FetchSessionTopicIdError, 9),
     ] {
-        ask(&mut session, &[(at("t", 0), wanted(1))]);
-        session.answered(answer(9, &[0])).unwrap();
-        ask(&mut session, &[(at("t", 0), wanted(1))]);
-        assert_eq!(session.answered(refused(code)), Err(Refusal::Session(code)));
-        let request = ask(&mut session, &[(at("t", 0), wanted(1))]);
+        build_request(&mut session, &[(at("t", 0), params(1))]);
+        session.handle_response(fetch_response(9, &[0])).unwrap();
+        build_request(&mut session, &[(at("t", 0), params(1))]);
+        assert_eq!(session.handle_response(rejected(code)), Err(ResponseError::Session(code)));
+        let request = build_request(&mut session, &[(at("t", 0), params(1))]);
         assert_eq!((request.session_id, request.session_epoch), (id, 0));
-        assert_eq!(named(&request), [1]);
+        assert_eq!(listed_offsets(&request), [1]);
     }
 }
 
 #[test]
 fn lost_request_replaces_the_session() {
     let mut session = FetchSession::default();
-    ask(&mut session, &[(at("t", 0), wanted(1))]);
-    session.answered(answer(9, &[0])).unwrap();
-    ask(&mut session, &[(at("t", 0), wanted(2))]);
-    session.lost();
-    let request = ask(&mut session, &[(at("t", 0), wanted(2))]);
+    build_request(&mut session, &[(at("t", 0), params(1))]);
+    session.handle_response(fetch_response(9, &[0])).unwrap();
+    build_request(&mut session, &[(at("t", 0), params(2))]);
+    session.reset();
+    let request = build_request(&mut session, &[(at("t", 0), params(2))]);
     assert_eq!((request.session_id, request.session_epoch), (9, 0));
-    assert_eq!(named(&request), [2]);
+    assert_eq!(listed_offsets(&request), [2]);
     assert!(request.forgotten_topics_data.is_empty());
 }
 
 #[test]
 fn switching_from_ids_to_names_replaces_the_session() {
     let mut session = FetchSession::default();
-    ask(&mut session, &[(at("t", 0), wanted(1))]);
-    session.answered(answer(9, &[0])).unwrap();
+    build_request(&mut session, &[(at("t", 0), params(1))]);
+    session.handle_response(fetch_response(9, &[0])).unwrap();
     let mut request = FetchRequest::default();
-    session.ask(&[(at("t", 0), wanted(1))], false, &mut request);
+    session.build_request(&[(at("t", 0), params(1))], false, &mut request);
     assert_eq!((request.session_id, request.session_epoch), (9, 0));
-    assert_eq!(named(&request), [1]);
+    assert_eq!(listed_offsets(&request), [1]);
 }
 
 #[test]
 fn recreated_topic_replaces_the_old_one() {
     let mut session = FetchSession::default();
-    ask(&mut session, &[(at("t", 0), wanted(1))]);
-    session.answered(answer(9, &[0])).unwrap();
-    let anew = Wanted { topic_id: Some(Uuid([8; 16])), ..wanted(0) };
-    let request = ask(&mut session, &[(at("t", 0), anew)]);
+    build_request(&mut session, &[(at("t", 0), params(1))]);
+    session.handle_response(fetch_response(9, &[0])).unwrap();
+    let recreated = FetchParams { topic_id: Some(Uuid([8; 16])), ..params(0) };
+    let request = build_request(&mut session, &[(at("t", 0), recreated)]);
     assert_eq!(request.topics[0].topic_id, Uuid([8; 16]));
     assert_eq!(request.forgotten_topics_data[0].topic_id, Uuid([7; 16]));
     // A response for the old topic id does not match the session.
-    assert_eq!(session.answered(answer(9, &[0])), Err(Refusal::Mismatch));
+    assert_eq!(session.handle_response(fetch_response(9, &[0])), Err(ResponseError::Mismatch));
 }
 
 #[test]
 fn mismatched_response_is_rejected() {
-    let one = [(at("t", 0), wanted(1))];
+    let one = [(at("t", 0), params(1))];
     for wrong in [&[][..], &[0, 1]] {
         let mut session = FetchSession::default();
-        ask(&mut session, &one);
-        assert_eq!(session.answered(answer(9, wrong)), Err(Refusal::Mismatch));
-        assert_eq!(named(&ask(&mut session, &one)), [1]);
+        build_request(&mut session, &one);
+        assert_eq!(session.handle_response(fetch_response(9, wrong)), Err(ResponseError::Mismatch));
+        assert_eq!(listed_offsets(&build_request(&mut session, &one)), [1]);
     }
     let mut session = FetchSession::default();
-    ask(&mut session, &one);
-    session.answered(answer(9, &[0])).unwrap();
-    ask(&mut session, &one);
-    assert_eq!(session.answered(answer(8, &[])), Err(Refusal::Mismatch));
+    build_request(&mut session, &one);
+    session.handle_response(fetch_response(9, &[0])).unwrap();
+    build_request(&mut session, &one);
+    assert_eq!(session.handle_response(fetch_response(8, &[])), Err(ResponseError::Mismatch));
 }
 
 #[test]
 fn epoch_wraps_to_one() {
     let mut session = FetchSession::default();
-    ask(&mut session, &[(at("t", 0), wanted(1))]);
-    session.answered(answer(9, &[0])).unwrap();
+    build_request(&mut session, &[(at("t", 0), params(1))]);
+    session.handle_response(fetch_response(9, &[0])).unwrap();
     session.epoch = i32::MAX;
-    ask(&mut session, &[(at("t", 0), wanted(1))]);
-    session.answered(answer(9, &[])).unwrap();
-    assert_eq!(ask(&mut session, &[(at("t", 0), wanted(1))]).session_epoch, 1);
+    build_request(&mut session, &[(at("t", 0), params(1))]);
+    session.handle_response(fetch_response(9, &[])).unwrap();
+    assert_eq!(build_request(&mut session, &[(at("t", 0), params(1))]).session_epoch, 1);
 }
 
 #[test]
 fn close_request_has_the_final_epoch() {
     let mut session = FetchSession::default();
-    ask(&mut session, &[(at("t", 0), wanted(1))]);
-    session.answered(answer(9, &[0])).unwrap();
-    let request = session.end().unwrap();
+    build_request(&mut session, &[(at("t", 0), params(1))]);
+    session.handle_response(fetch_response(9, &[0])).unwrap();
+    let request = session.close_request().unwrap();
     assert_eq!((request.session_id, request.session_epoch), (9, -1));
 }
 
 /// The fault injected for one request.
 #[derive(Clone, Debug)]
-enum Fate {
-    Answered,
+enum Fault {
+    None,
     RequestLost,
-    AnswerLost,
-    SessionsForgotten,
+    ResponseLost,
+    SessionsEvicted,
     EpochAlmostWraps,
-    NoRoom,
+    CacheFull,
 }
 
-fn fate() -> impl Strategy<Value = Fate> {
+fn fault() -> impl Strategy<Value = Fault> {
     prop_oneof![
-        8 => Just(Fate::Answered),
-        1 => Just(Fate::RequestLost),
-        1 => Just(Fate::AnswerLost),
-        1 => Just(Fate::SessionsForgotten),
-        1 => Just(Fate::EpochAlmostWraps),
-        1 => Just(Fate::NoRoom),
+        8 => Just(Fault::None),
+        1 => Just(Fault::RequestLost),
+        1 => Just(Fault::ResponseLost),
+        1 => Just(Fault::SessionsEvicted),
+        1 => Just(Fault::EpochAlmostWraps),
+        1 => Just(Fault::CacheFull),
     ]
 }
 
 /// Arbitrary partitions and offsets. Each topic has one of two ids, to model re-creation.
-fn many() -> impl Strategy<Value = Vec<(TopicPartition, Wanted)>> {
+fn any_partitions() -> impl Strategy<Value = Vec<(TopicPartition, FetchParams)>> {
     let partitions = prop::collection::btree_map(0..3, 0..3_i64, 0..4);
     let topics = prop::collection::btree_map(0..3_u8, (0..2_u8, partitions), 0..4);
     topics.prop_map(|topics| {
@@ -203,7 +206,7 @@ fn many() -> impl Strategy<Value = Vec<(TopicPartition, Wanted)>> {
         for (topic, (incarnation, partitions)) in topics {
             let topic_id = Some(Uuid([1 + topic * 2 + incarnation; 16]));
             list.extend(partitions.into_iter().map(|(partition, offset)| {
-                (at(&topic.to_string(), partition), Wanted { topic_id, ..wanted(offset) })
+                (at(&topic.to_string(), partition), FetchParams { topic_id, ..params(offset) })
             }));
         }
         list
@@ -215,47 +218,47 @@ proptest! {
     /// partitions, and never rejects two requests in a row.
     #[test]
     fn broker_reads_exactly_the_requested_partitions(
-        steps in prop::collection::vec((many(), prop::bool::weighted(0.9), fate()), 1..40),
+        steps in prop::collection::vec((any_partitions(), prop::bool::weighted(0.9), fault()), 1..40),
     ) {
         let (mut session, mut broker) = (FetchSession::default(), FetchSessions::default());
-        let (mut refused, mut orphans) = (0, 0);
-        for (list, by_id, fate) in steps {
-            match fate {
-                Fate::SessionsForgotten => broker.forget_all(),
-                Fate::EpochAlmostWraps if !session.is_new() => {
+        let (mut rejected, mut orphans) = (0, 0);
+        for (list, by_id, fault) in steps {
+            match fault {
+                Fault::SessionsEvicted => broker.evict_all(),
+                Fault::EpochAlmostWraps if !session.is_full_fetch() => {
                     session.epoch = i32::MAX;
                     broker.sessions().get_mut(&session.id).unwrap().epoch = i32::MAX;
                 }
                 _ => {}
             }
             let mut request = FetchRequest::default();
-            session.ask(&list, by_id, &mut request);
+            session.build_request(&list, by_id, &mut request);
             strip(&mut request, by_id);
-            if matches!(fate, Fate::RequestLost) {
-                session.lost();
+            if matches!(fault, Fault::RequestLost) {
+                session.reset();
                 continue;
             }
-            let has_room = !matches!(fate, Fate::NoRoom);
-            let response = match broker.begin(&request, by_id, has_room) {
-                Ok(begun) => {
-                    refused = 0;
-                    prop_assert_eq!(reads(&begun.topics), wants(&list, by_id));
-                    broker.finish(&begun, everything(&begun.topics, begun.session_id))
+            let may_create_session = !matches!(fault, Fault::CacheFull);
+            let response = match broker.new_context(&request, by_id, may_create_session) {
+                Ok(context) => {
+                    rejected = 0;
+                    prop_assert_eq!(reads(&context.topics), expected_reads(&list, by_id));
+                    broker.finish(&context, full_response(&context.topics, context.session_id))
                 }
                 Err(error_code) => {
-                    refused += 1;
-                    prop_assert!(refused < 2, "{:?}", error_code);
+                    rejected += 1;
+                    prop_assert!(rejected < 2, "{:?}", error_code);
                     FetchResponse { error_code, ..Default::default() }
                 }
             };
-            if matches!(fate, Fate::AnswerLost) {
+            if matches!(fault, Fault::ResponseLost) {
                 // The broker may have created a session whose id the client never received.
                 orphans += usize::from(request.session_epoch == 0);
-                session.lost();
+                session.reset();
                 continue;
             }
-            let was_refused = !response.error_code.is_none();
-            prop_assert_eq!(session.answered(response).is_err(), was_refused);
+            let was_rejected = !response.error_code.is_none();
+            prop_assert_eq!(session.handle_response(response).is_err(), was_rejected);
             prop_assert!(broker.sessions().len() <= 1 + orphans, "a replaced session was not closed");
         }
     }
@@ -285,19 +288,19 @@ fn reads(topics: &[FetchTopic]) -> Reads {
     reads
 }
 
-fn wants(list: &[(TopicPartition, Wanted)], by_id: bool) -> Reads {
-    let wants = list.iter().map(|(at, wanted)| {
+fn expected_reads(list: &[(TopicPartition, FetchParams)], by_id: bool) -> Reads {
+    let expected_reads = list.iter().map(|(at, params)| {
         let key = match by_id {
-            true => (TopicName::default(), wanted.topic_id.unwrap(), at.partition),
+            true => (TopicName::default(), params.topic_id.unwrap(), at.partition),
             false => (at.topic.clone(), TopicId::default(), at.partition),
         };
-        (key, wanted.offset)
+        (key, params.offset)
     });
-    wants.collect()
+    expected_reads.collect()
 }
 
-fn everything(topics: &[FetchTopic], session_id: i32) -> FetchResponse {
-    let answer = |topic: &FetchTopic| FetchableTopicResponse {
+fn full_response(topics: &[FetchTopic], session_id: i32) -> FetchResponse {
+    let fetch_response = |topic: &FetchTopic| FetchableTopicResponse {
         topic: topic.topic.clone(),
         topic_id: topic.topic_id,
         partitions: topic
@@ -310,6 +313,6 @@ fn everything(topics: &[FetchTopic], session_id: i32) -> FetchResponse {
             })
             .collect(),
     };
-    let responses = topics.iter().map(answer).collect();
+    let responses = topics.iter().map(fetch_response).collect();
     FetchResponse { session_id, responses, ..Default::default() }
 }

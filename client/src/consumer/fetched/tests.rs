@@ -46,13 +46,17 @@ fn abort(base_offset: i64, producer: i64) -> Bytes {
 }
 
 /// Reads from `offset`. Returns the records' offsets and the final position.
-fn read(offset: i64, bytes: Bytes, aborted: Aborted) -> Result<(Vec<i64>, i64), BatchError> {
-    let mut next = Point::at(Offset(offset));
-    let held = Arc::new(ReadAhead::default().hold(0));
-    let mut fetched = Fetched::new(next, bytes, aborted, held)?;
+fn read(
+    offset: i64,
+    bytes: Bytes,
+    aborted: AbortedTransactions,
+) -> Result<(Vec<i64>, i64), BatchError> {
+    let mut next = FetchPosition::at(Offset(offset));
+    let reservation = Arc::new(ReadAhead::default().reserve(0));
+    let mut fetched = CompletedFetch::new(next, bytes, aborted, reservation)?;
     let mut records = Vec::new();
     // Take two at a time, so that calls end in the middle of batches.
-    while !fetched.is_used_up() {
+    while !fetched.is_exhausted() {
         fetched.take(&at(), &mut next, records.len() + 2, LIMIT, &mut records)?;
     }
     assert_eq!(next, fetched.end());
@@ -60,7 +64,7 @@ fn read(offset: i64, bytes: Bytes, aborted: Aborted) -> Result<(Vec<i64>, i64), 
 }
 
 fn uncommitted(offset: i64, batches: &[Bytes]) -> Result<(Vec<i64>, i64), BatchError> {
-    let aborted = Aborted::new(Isolation::ReadUncommitted, Vec::new());
+    let aborted = AbortedTransactions::new(Isolation::ReadUncommitted, Vec::new());
     read(offset, batches.concat().into(), aborted)
 }
 
@@ -111,10 +115,10 @@ fn records_before_a_corrupt_batch_are_returned() {
     let mut bad = batch(options(3)).to_vec();
     *bad.last_mut().unwrap() ^= 1;
     let bytes = [batch(options(0)), bad.into()].concat().into();
-    let aborted = Aborted::new(Isolation::ReadUncommitted, Vec::new());
-    let (mut next, mut records) = (Point::at(Offset(0)), Vec::new());
-    let held = Arc::new(ReadAhead::default().hold(0));
-    let mut fetched = Fetched::new(next, bytes, aborted, held).unwrap();
+    let aborted = AbortedTransactions::new(Isolation::ReadUncommitted, Vec::new());
+    let (mut next, mut records) = (FetchPosition::at(Offset(0)), Vec::new());
+    let reservation = Arc::new(ReadAhead::default().reserve(0));
+    let mut fetched = CompletedFetch::new(next, bytes, aborted, reservation).unwrap();
     assert!(fetched.take(&at(), &mut next, 10, LIMIT, &mut records).is_err());
     assert_eq!((records.len(), next.offset), (3, Offset(3)));
 }
@@ -127,10 +131,10 @@ fn record_has_timestamp_offset_and_leader_epoch() {
     let mut bytes = builder.finish(&options(7)).to_vec();
     protocol::records::set_partition_leader_epoch(&mut bytes, LeaderEpoch(9));
     protocol::records::set_log_append_time(&mut bytes, Timestamp(60));
-    let aborted = Aborted::new(Isolation::ReadUncommitted, Vec::new());
-    let (mut next, mut records) = (Point::at(Offset(0)), Vec::new());
-    let held = Arc::new(ReadAhead::default().hold(0));
-    let mut fetched = Fetched::new(next, bytes.into(), aborted, held).unwrap();
+    let aborted = AbortedTransactions::new(Isolation::ReadUncommitted, Vec::new());
+    let (mut next, mut records) = (FetchPosition::at(Offset(0)), Vec::new());
+    let reservation = Arc::new(ReadAhead::default().reserve(0));
+    let mut fetched = CompletedFetch::new(next, bytes.into(), aborted, reservation).unwrap();
     fetched.take(&at(), &mut next, 10, LIMIT, &mut records).unwrap();
     let expected = ConsumerRecord {
         partition: at(),
@@ -143,7 +147,7 @@ fn record_has_timestamp_offset_and_leader_epoch() {
         headers: headers.into(),
     };
     assert_eq!(records, [expected]);
-    assert_eq!(next, Point { offset: Offset(8), epoch: LeaderEpoch(9) });
+    assert_eq!(next, FetchPosition { offset: Offset(8), epoch: LeaderEpoch(9) });
 }
 
 #[test]
@@ -166,7 +170,7 @@ fn read_committed_skips_aborted_records() {
         (vec![aborted(0, 7)], Isolation::ReadCommitted, vec![3, 4, 5, 6, 7, 8, 10, 11, 12]),
         (vec![aborted(10, 7), aborted(0, 7)], Isolation::ReadCommitted, vec![3, 4, 5, 6, 7, 8]),
     ] {
-        let aborted = Aborted::new(isolation, transactions);
+        let aborted = AbortedTransactions::new(isolation, transactions);
         assert_eq!(read(0, bytes.clone(), aborted).unwrap(), (expected, 14));
     }
 }
@@ -183,10 +187,10 @@ fn decompressed_size_is_limited() {
     let options = BatchOptions { compression: Compression::Zstd, ..options(0) };
     let bytes = builder.finish(&options);
     let take = |limit| {
-        let aborted = Aborted::new(Isolation::ReadUncommitted, Vec::new());
-        let mut next = Point::at(Offset(0));
-        let held = Arc::new(ReadAhead::default().hold(0));
-        let mut fetched = Fetched::new(next, bytes.clone(), aborted, held).unwrap();
+        let aborted = AbortedTransactions::new(Isolation::ReadUncommitted, Vec::new());
+        let mut next = FetchPosition::at(Offset(0));
+        let reservation = Arc::new(ReadAhead::default().reserve(0));
+        let mut fetched = CompletedFetch::new(next, bytes.clone(), aborted, reservation).unwrap();
         fetched.take(&at(), &mut next, 1, limit, &mut Vec::new())
     };
     assert!(take(50_000).is_err());

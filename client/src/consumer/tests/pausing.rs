@@ -23,7 +23,7 @@ async fn pause_keeps_buffered_records() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..20);
     let mut consumer = consumer(&broker, OffsetReset::Earliest).await;
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 7);
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 7);
     consumer.pause([&at(0)]).unwrap();
     assert!(read(&mut consumer).await.is_empty());
     consumer.resume([&at(0)]).unwrap();
@@ -44,8 +44,8 @@ async fn paused_partition_releases_memory_for_others() {
     let options = ConsumerOptions { read_ahead_bytes: 1000, ..options(OffsetReset::Earliest) };
     let mut consumer = Consumer::new(broker.cluster().await, options);
     consumer.assign([at(0)]);
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 7);
-    sleep(AT_ONCE).await;
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 7);
+    sleep(SHORT_TIMEOUT).await;
     consumer.assign([at(0), at(1)]);
     consumer.pause([&at(0)]).unwrap();
     assert_eq!(read(&mut consumer).await.len(), 200);
@@ -59,7 +59,7 @@ async fn paused_partition_can_seek() {
     fill(&broker, 0, 0..10);
     let mut consumer = consumer(&broker, OffsetReset::None).await;
     consumer.pause([&at(0)]).unwrap();
-    consumer.seek(&at(0), Place::Time(Timestamp(75))).unwrap();
+    consumer.seek(&at(0), OffsetSpec::Time(Timestamp(75))).unwrap();
     assert!(read(&mut consumer).await.is_empty());
     assert_eq!(consumer.position(&at(0)).await.unwrap(), Offset(8));
     consumer.resume([&at(0)]).unwrap();

@@ -4,11 +4,11 @@ use protocol::ApiKey;
 
 use super::*;
 
-async fn reader_of_ten(broker: &FakeBroker, reset: OffsetReset) -> Consumer {
+async fn consumer_after_ten_records(broker: &FakeBroker, reset: OffsetReset) -> Consumer {
     fill(broker, 0, 0..5);
     fill(broker, 0, 5..10);
     let mut consumer = consumer(broker, reset).await;
-    consumer.seek(&at(0), Place::Beginning).unwrap();
+    consumer.seek(&at(0), OffsetSpec::Beginning).unwrap();
     assert_eq!(read(&mut consumer).await, Vec::from_iter(0..10));
     consumer
 }
@@ -16,30 +16,30 @@ async fn reader_of_ten(broker: &FakeBroker, reset: OffsetReset) -> Consumer {
 #[tokio::test(start_paused = true)]
 async fn clean_election_validates_the_position_once() {
     let broker = FakeBroker::with_topic("orders", 1);
-    let mut consumer = reader_of_ten(&broker, OffsetReset::None).await;
+    let mut consumer = consumer_after_ten_records(&broker, OffsetReset::None).await;
     broker.elect(&at(0), 10);
     fill(&broker, 0, 10..12);
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 2);
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 2);
     assert_eq!(broker.epoch_requests(), 1);
     broker.elect(&at(0), 12);
     fill(&broker, 0, 12..14);
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 2);
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 2);
     assert_eq!(broker.epoch_requests(), 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn epoch_without_records_is_not_a_truncation() {
     let broker = FakeBroker::with_topic("orders", 1);
-    let mut consumer = reader_of_ten(&broker, OffsetReset::None).await;
+    let mut consumer = consumer_after_ten_records(&broker, OffsetReset::None).await;
     broker.elect(&at(0), 10);
     assert!(read(&mut consumer).await.is_empty());
     // The position gets leader epoch 4, which has no records.
-    consumer.seek(&at(0), Place::End).unwrap();
+    consumer.seek(&at(0), OffsetSpec::End).unwrap();
     assert!(read(&mut consumer).await.is_empty());
     broker.elect(&at(0), 10);
-    assert!(consumer.poll(SOON).await.unwrap().is_empty());
+    assert!(consumer.poll(LONG_TIMEOUT).await.unwrap().is_empty());
     fill(&broker, 0, 10..12);
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 2);
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 2);
 }
 
 /// The divergence point comes from OffsetForLeaderEpoch or, if that API is too old for consumers,
@@ -49,7 +49,7 @@ async fn reset_policy_resumes_at_the_divergence_point() {
     for version in [4, 2] {
         let broker = FakeBroker::with_topic("orders", 1);
         broker.limit_version(ApiKey::OffsetForLeaderEpoch, version);
-        let mut consumer = reader_of_ten(&broker, OffsetReset::Latest).await;
+        let mut consumer = consumer_after_ten_records(&broker, OffsetReset::Latest).await;
         broker.elect(&at(0), 5);
         fill(&broker, 0, 5..12);
         assert_eq!(read(&mut consumer).await, Vec::from_iter(5..12));
@@ -62,11 +62,11 @@ async fn without_reset_policy_truncation_fails_polls_until_seek() {
     for version in [4, 2] {
         let broker = FakeBroker::with_topic("orders", 1);
         broker.limit_version(ApiKey::OffsetForLeaderEpoch, version);
-        let mut consumer = reader_of_ten(&broker, OffsetReset::None).await;
+        let mut consumer = consumer_after_ten_records(&broker, OffsetReset::None).await;
         broker.elect(&at(0), 5);
         fill(&broker, 0, 5..12);
         for _ in 0..2 {
-            let error = consumer.poll(SOON).await.unwrap_err();
+            let error = consumer.poll(LONG_TIMEOUT).await.unwrap_err();
             let Error::LogTruncated { partition, offset, leader_epoch, diverging } = &error else {
                 panic!("{error}");
             };
@@ -74,7 +74,7 @@ async fn without_reset_policy_truncation_fails_polls_until_seek() {
             assert_eq!(*diverging, Some((LeaderEpoch(3), Offset(5))));
             assert!(!error.is_retriable());
         }
-        consumer.seek(&at(0), Place::At(Offset(5))).unwrap();
+        consumer.seek(&at(0), OffsetSpec::At(Offset(5))).unwrap();
         assert_eq!(read(&mut consumer).await, Vec::from_iter(5..12));
     }
 }
@@ -82,15 +82,15 @@ async fn without_reset_policy_truncation_fails_polls_until_seek() {
 #[tokio::test(start_paused = true)]
 async fn fully_truncated_log_follows_the_reset_policy() {
     let broker = FakeBroker::with_topic("orders", 1);
-    let mut consumer = reader_of_ten(&broker, OffsetReset::Earliest).await;
+    let mut consumer = consumer_after_ten_records(&broker, OffsetReset::Earliest).await;
     broker.elect(&at(0), 0);
     fill(&broker, 0, 0..3);
     assert_eq!(read(&mut consumer).await, [0, 1, 2]);
 
     let broker = FakeBroker::with_topic("orders", 1);
-    let mut consumer = reader_of_ten(&broker, OffsetReset::None).await;
+    let mut consumer = consumer_after_ten_records(&broker, OffsetReset::None).await;
     broker.elect(&at(0), 0);
-    let error = consumer.poll(SOON).await.unwrap_err();
+    let error = consumer.poll(LONG_TIMEOUT).await.unwrap_err();
     assert!(matches!(error, Error::LogTruncated { diverging: None, .. }));
 }
 
@@ -100,8 +100,8 @@ async fn truncation_of_unreturned_records_is_not_an_error() {
     fill(&broker, 0, 0..10);
     fill(&broker, 0, 10..20);
     let mut consumer = consumer(&broker, OffsetReset::None).await;
-    consumer.seek(&at(0), Place::Beginning).unwrap();
-    assert_eq!(consumer.poll(SOON).await.unwrap().len(), 7);
+    consumer.seek(&at(0), OffsetSpec::Beginning).unwrap();
+    assert_eq!(consumer.poll(LONG_TIMEOUT).await.unwrap().len(), 7);
     consumer.pause([&at(0)]).unwrap();
     broker.elect(&at(0), 10);
     fill(&broker, 0, 10..11);
@@ -122,10 +122,10 @@ async fn seek_with_epoch_is_validated() {
     broker.elect(&at(0), 5);
     fill(&broker, 0, 5..10);
     let mut consumer = consumer(&broker, OffsetReset::None).await;
-    consumer.seek_behind(&at(0), Offset(7), LeaderEpoch(4)).unwrap();
+    consumer.seek_with_epoch(&at(0), Offset(7), LeaderEpoch(4)).unwrap();
     assert_eq!(read(&mut consumer).await, [7, 8, 9]);
-    consumer.seek_behind(&at(0), Offset(7), LeaderEpoch(3)).unwrap();
-    let error = consumer.poll(SOON).await.unwrap_err();
+    consumer.seek_with_epoch(&at(0), Offset(7), LeaderEpoch(3)).unwrap();
+    let error = consumer.poll(LONG_TIMEOUT).await.unwrap_err();
     let Error::LogTruncated { diverging, .. } = error else { panic!("{error}") };
     assert_eq!(diverging, Some((LeaderEpoch(3), Offset(5))));
 }
@@ -135,13 +135,13 @@ async fn unknown_epoch_is_retried_before_reporting_truncation() {
     let broker = FakeBroker::with_topic("orders", 1);
     fill(&broker, 0, 0..5);
     let mut consumer = consumer(&broker, OffsetReset::None).await;
-    consumer.seek_behind(&at(0), Offset(7), LeaderEpoch(4)).unwrap();
+    consumer.seek_with_epoch(&at(0), Offset(7), LeaderEpoch(4)).unwrap();
     assert!(consumer.poll(Duration::from_millis(10)).await.unwrap().is_empty());
     broker.elect(&at(0), 5);
     fill(&broker, 0, 5..10);
     assert_eq!(read(&mut consumer).await, [7, 8, 9]);
 
-    consumer.seek_behind(&at(0), Offset(7), LeaderEpoch(9)).unwrap();
+    consumer.seek_with_epoch(&at(0), Offset(7), LeaderEpoch(9)).unwrap();
     let error = consumer.poll(Duration::from_secs(60)).await.unwrap_err();
     assert!(matches!(error, Error::LogTruncated { diverging: None, .. }));
 }

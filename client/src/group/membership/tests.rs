@@ -1,6 +1,6 @@
 //! Tests of the membership state machine in the classic protocol.
 
-mod assigned;
+mod consumer_group;
 
 use protocol::{Offset, PartitionIndex, api::join_group::JoinGroupResponseMember};
 
@@ -17,7 +17,7 @@ fn at(partition: i32) -> TopicPartition {
     TopicPartition { topic: "orders".into(), partition: PartitionIndex(partition) }
 }
 
-fn several(partitions: &[i32]) -> BTreeSet<TopicPartition> {
+fn partition_set(partitions: &[i32]) -> BTreeSet<TopicPartition> {
     partitions.iter().copied().map(at).collect()
 }
 
@@ -35,7 +35,7 @@ fn topic(name: &str, partitions: i32) -> Arc<Topic> {
 }
 
 fn error(code: ErrorCode) -> Error {
-    Error::answer(code, "group billing", None)
+    Error::from_code(code, "group billing", None)
 }
 
 /// A member with a manual clock.
@@ -55,7 +55,7 @@ impl Test {
             Step::Wait(None),
             "the member must not join before the first poll"
         );
-        assert!(member.polled(now).unwrap());
+        assert!(member.on_poll(now).unwrap());
         Self { member, now }
     }
 
@@ -87,35 +87,38 @@ impl Test {
             member_id: "me".into(),
             ..Default::default()
         };
-        self.member.joined(response, self.now).unwrap();
-        consumer_protocol::member(request.protocols[0].metadata.clone()).unwrap().owned
+        self.member.on_join_response(response, self.now).unwrap();
+        consumer_protocol::decode_subscription(request.protocols[0].metadata.clone()).unwrap().owned
     }
 
     fn sync(&mut self, partitions: &[i32]) {
         let Step::Sync(request) = self.next() else { panic!("{:?}", self.next()) };
         assert_eq!(request.generation_id, self.member.metadata().generation_id);
-        let assignment = consumer_protocol::assignment(&several(partitions));
+        let assignment = consumer_protocol::encode_assignment(&partition_set(partitions));
         let response = SyncGroupResponse { assignment, ..Default::default() };
-        self.member.synced(response, self.now).unwrap();
+        self.member.on_sync_response(response, self.now).unwrap();
     }
 
     /// Fetches the committed offsets and applies the assignment.
-    fn take(&mut self, partitions: &[i32]) {
-        assert_eq!(self.next(), Step::FetchOffsets(several(partitions)));
-        let beginnings: BTreeMap<_, _> =
-            several(partitions).into_iter().map(|at| (at, None)).collect();
-        self.member.fetched(beginnings.clone());
-        self.obey(Order::Take(beginnings));
+    fn assign(&mut self, partitions: &[i32]) {
+        assert_eq!(self.next(), Step::FetchOffsets(partition_set(partitions)));
+        let start_offsets: BTreeMap<_, _> =
+            partition_set(partitions).into_iter().map(|at| (at, None)).collect();
+        self.member.on_committed_offsets(start_offsets.clone());
+        self.apply_update(AssignmentUpdate::Assign(start_offsets));
     }
 
-    fn obey(&mut self, expected: Order) {
-        let order = self.member.order().unwrap();
-        assert_eq!(order, expected);
-        self.member.obeyed(order);
+    fn apply_update(&mut self, expected: AssignmentUpdate) {
+        let update = self.member.next_update().unwrap();
+        assert_eq!(update, expected);
+        self.member.on_update_applied(update);
     }
 
-    fn give_up(&mut self, partitions: &[i32], are_lost: bool) {
-        self.obey(Order::GiveUp { partitions: several(partitions), are_lost });
+    fn revoke(&mut self, partitions: &[i32], are_lost: bool) {
+        self.apply_update(AssignmentUpdate::Revoke {
+            partitions: partition_set(partitions),
+            are_lost,
+        });
     }
 }
 
@@ -126,7 +129,7 @@ fn new_member_rejoins_with_its_assigned_id() {
     assert_eq!(first.member_id, MemberId::default());
     let error_code = ErrorCode::MemberIdRequired;
     let response = JoinGroupResponse { error_code, member_id: "me".into(), ..Default::default() };
-    test.member.joined(response, test.now).unwrap();
+    test.member.on_join_response(response, test.now).unwrap();
     let Step::Join(second) = test.next() else { panic!() };
     assert_eq!(second.member_id, "me".into());
 }
@@ -136,16 +139,16 @@ fn eager_member_heartbeats_until_everything_is_revoked() {
     let mut test = Test::eager();
     test.join(1);
     test.sync(&[0, 1]);
-    test.take(&[0, 1]);
-    assert_eq!(test.member.order(), None);
+    test.assign(&[0, 1]);
+    assert_eq!(test.member.next_update(), None);
     assert!(matches!(test.after(Duration::from_secs(3)), Step::Heartbeat(_)));
-    assert!(!test.member.refused(error(ErrorCode::RebalanceInProgress)));
+    assert!(!test.member.on_error(error(ErrorCode::RebalanceInProgress)));
     assert!(matches!(test.next(), Step::Wait(Some(_))));
     assert!(matches!(test.after(Duration::from_secs(3)), Step::Heartbeat(_)));
-    test.give_up(&[0, 1], false);
-    assert_eq!(test.join(2), several(&[]));
+    test.revoke(&[0, 1], false);
+    assert_eq!(test.join(2), partition_set(&[]));
     test.sync(&[1]);
-    test.take(&[1]);
+    test.assign(&[1]);
 }
 
 #[test]
@@ -153,16 +156,16 @@ fn cooperative_member_revokes_and_rejoins() {
     let mut test = Test::cooperative();
     test.join(1);
     test.sync(&[0, 1, 2]);
-    test.take(&[0, 1, 2]);
-    test.member.refused(error(ErrorCode::RebalanceInProgress));
-    assert_eq!(test.member.order(), None, "a cooperative member keeps consuming");
-    assert_eq!(test.join(2), several(&[0, 1, 2]));
+    test.assign(&[0, 1, 2]);
+    test.member.on_error(error(ErrorCode::RebalanceInProgress));
+    assert_eq!(test.member.next_update(), None, "a cooperative member keeps consuming");
+    assert_eq!(test.join(2), partition_set(&[0, 1, 2]));
     test.sync(&[0, 3]);
     assert!(!matches!(test.next(), Step::Join(_)), "the member must revoke before it rejoins");
-    test.give_up(&[1, 2], false);
-    assert_eq!(test.join(3), several(&[0, 3]));
+    test.revoke(&[1, 2], false);
+    assert_eq!(test.join(3), partition_set(&[0, 3]));
     test.sync(&[0, 3]);
-    test.take(&[3]);
+    test.assign(&[3]);
 }
 
 #[test]
@@ -170,11 +173,11 @@ fn cooperative_member_rejoins_after_losing_an_unstarted_partition() {
     let mut test = Test::cooperative();
     test.join(1);
     test.sync(&[0, 1]);
-    test.member.refused(error(ErrorCode::RebalanceInProgress));
-    assert_eq!(test.join(2), several(&[0, 1]));
+    test.member.on_error(error(ErrorCode::RebalanceInProgress));
+    assert_eq!(test.join(2), partition_set(&[0, 1]));
     test.sync(&[0]);
-    assert_eq!(test.member.order(), None);
-    assert_eq!(test.join(3), several(&[0]));
+    assert_eq!(test.member.next_update(), None);
+    assert_eq!(test.join(3), partition_set(&[0]));
 }
 
 #[test]
@@ -183,8 +186,8 @@ fn illegal_generation_keeps_the_member_id_and_unknown_member_clears_it() {
         let mut test = Test::cooperative();
         test.join(1);
         test.sync(&[0]);
-        test.take(&[0]);
-        assert!(!test.member.refused(error(code)));
+        test.assign(&[0]);
+        assert!(!test.member.on_error(error(code)));
         assert_eq!(
             test.next(),
             Step::Wait(None),
@@ -192,7 +195,7 @@ fn illegal_generation_keeps_the_member_id_and_unknown_member_clears_it() {
         );
         let offsets = Offsets::from([(at(0), Offset(1).into())]);
         assert!(test.member.commit(&offsets).is_err());
-        test.give_up(&[0], true);
+        test.revoke(&[0], true);
         let Step::Join(request) = test.next() else { panic!() };
         assert_eq!(request.member_id, id.into());
     }
@@ -203,24 +206,24 @@ fn fenced_static_member_fails_a_poll_before_rejoining() {
     let instance_id = Some("till-1".into());
     let mut test = Test::new(GroupOptions { instance_id, ..GroupOptions::new("billing") });
     test.join(1);
-    test.member.refused(error(ErrorCode::FencedInstanceId));
+    test.member.on_error(error(ErrorCode::FencedInstanceId));
     assert_eq!(test.next(), Step::Wait(None));
-    let told = test.member.polled(test.now).unwrap_err();
-    assert_eq!(told.code(), Some(ErrorCode::FencedInstanceId));
+    let failure = test.member.on_poll(test.now).unwrap_err();
+    assert_eq!(failure.code(), Some(ErrorCode::FencedInstanceId));
     assert_eq!(test.next(), Step::Wait(None));
-    assert!(test.member.polled(test.now).unwrap());
+    assert!(test.member.on_poll(test.now).unwrap());
     assert!(matches!(test.next(), Step::Join(_)));
 }
 
 #[test]
 fn static_member_sends_no_leave_group_on_poll_timeout() {
     for instance_id in [None, Some("till-1".into())] {
-        let says_so = instance_id.is_none();
+        let sends_leave_group = instance_id.is_none();
         let mut test = Test::new(GroupOptions { instance_id, ..GroupOptions::new("billing") });
         test.join(1);
         test.sync(&[]);
         let step = test.after(Duration::from_secs(5 * 60));
-        assert_eq!(matches!(step, Step::Leave(_)), says_so);
+        assert_eq!(matches!(step, Step::Leave(_)), sends_leave_group);
         assert_eq!(test.after(Duration::from_secs(3)), Step::Wait(None));
     }
 }
@@ -243,21 +246,21 @@ fn leader_rejoins_when_partitions_are_added() {
         members: vec![itself],
         ..Default::default()
     };
-    test.member.joined(response, test.now).unwrap();
+    test.member.on_join_response(response, test.now).unwrap();
     let orders = Some(BTreeSet::from([TopicName::from("orders")]));
-    assert_eq!(test.next(), Step::LookUp(orders.clone()));
-    test.member.looked(&[topic("orders", 2)], AGE_MAX, test.now).unwrap();
+    assert_eq!(test.next(), Step::FetchMetadata(orders.clone()));
+    test.member.on_metadata(&[topic("orders", 2)], AGE_MAX, test.now).unwrap();
     let Step::Sync(request) = test.next() else { panic!() };
     let assignment = request.assignments[0].assignment.clone();
-    assert_eq!(consumer_protocol::partitions(assignment), Ok(several(&[0, 1])));
+    assert_eq!(consumer_protocol::decode_assignment(assignment), Ok(partition_set(&[0, 1])));
     test.sync(&[0, 1]);
-    test.take(&[0, 1]);
+    test.assign(&[0, 1]);
 
-    test.member.polled(test.now + AGE_MAX / 2).unwrap();
+    test.member.on_poll(test.now + AGE_MAX / 2).unwrap();
     assert!(matches!(test.after(AGE_MAX), Step::Heartbeat(_)));
-    assert_eq!(test.next(), Step::LookUp(orders));
-    test.member.looked(&[topic("orders", 3)], AGE_MAX, test.now).unwrap();
-    test.give_up(&[0, 1], false);
+    assert_eq!(test.next(), Step::FetchMetadata(orders));
+    test.member.on_metadata(&[topic("orders", 3)], AGE_MAX, test.now).unwrap();
+    test.revoke(&[0, 1], false);
     assert!(matches!(test.next(), Step::Join(_)));
 }
 
@@ -266,14 +269,14 @@ fn partition_reassigned_during_the_listener_is_lost() {
     let mut test = Test::cooperative();
     test.join(1);
     test.sync(&[0]);
-    test.member.fetched(BTreeMap::from([(at(0), None)]));
-    let order = test.member.order().unwrap();
+    test.member.on_committed_offsets(BTreeMap::from([(at(0), None)]));
+    let update = test.member.next_update().unwrap();
     // The group rebalances while the listener runs.
-    test.member.refused(error(ErrorCode::UnknownMemberId));
+    test.member.on_error(error(ErrorCode::UnknownMemberId));
     test.join(5);
     test.sync(&[1]);
-    test.member.obeyed(order);
-    test.give_up(&[0], true);
+    test.member.on_update_applied(update);
+    test.revoke(&[0], true);
 }
 
 #[test]
@@ -281,14 +284,14 @@ fn async_commit_is_sent_before_rejoining() {
     let mut test = Test::cooperative();
     test.join(1);
     test.sync(&[0, 1]);
-    test.take(&[0, 1]);
-    test.member.refused(error(ErrorCode::RebalanceInProgress));
+    test.assign(&[0, 1]);
+    test.member.on_error(error(ErrorCode::RebalanceInProgress));
     test.join(2);
-    test.member.commit_later(Offsets::from([(at(1), Offset(5).into())])).unwrap();
+    test.member.commit_async(Offsets::from([(at(1), Offset(5).into())])).unwrap();
     test.sync(&[0]);
-    test.give_up(&[1], false);
+    test.revoke(&[1], false);
     assert_eq!(test.next(), Step::Commit);
-    assert_eq!(test.join(3), several(&[0]));
+    assert_eq!(test.join(3), partition_set(&[0]));
 }
 
 #[test]
@@ -296,14 +299,14 @@ fn eager_member_refetches_committed_offsets() {
     let mut test = Test::eager();
     test.join(1);
     test.sync(&[0]);
-    test.member.fetched(BTreeMap::from([(at(0), None)]));
-    test.member.refused(error(ErrorCode::RebalanceInProgress));
+    test.member.on_committed_offsets(BTreeMap::from([(at(0), None)]));
+    test.member.on_error(error(ErrorCode::RebalanceInProgress));
     test.join(2);
     // Another member may consume the partition in this generation.
-    test.member.refused(error(ErrorCode::RebalanceInProgress));
+    test.member.on_error(error(ErrorCode::RebalanceInProgress));
     test.join(3);
     test.sync(&[0]);
-    test.take(&[0]);
+    test.assign(&[0]);
 }
 
 /// If the coordinator fails between JoinGroup and SyncGroup, the new generation is never persisted.
@@ -312,13 +315,13 @@ fn no_partition_starts_between_join_and_sync() {
     let mut test = Test::cooperative();
     test.join(1);
     test.sync(&[0]);
-    let beginnings = BTreeMap::from([(at(0), None)]);
-    test.member.fetched(beginnings.clone());
-    test.member.refused(error(ErrorCode::RebalanceInProgress));
-    assert_eq!(test.join(2), several(&[0]), "the partition is still claimed");
-    assert_eq!(test.member.order(), None);
+    let start_offsets = BTreeMap::from([(at(0), None)]);
+    test.member.on_committed_offsets(start_offsets.clone());
+    test.member.on_error(error(ErrorCode::RebalanceInProgress));
+    assert_eq!(test.join(2), partition_set(&[0]), "the partition is still claimed");
+    assert_eq!(test.member.next_update(), None);
     test.sync(&[0]);
-    test.obey(Order::Take(beginnings));
+    test.apply_update(AssignmentUpdate::Assign(start_offsets));
     assert_eq!(test.member.metadata().generation_id, GenerationId(2));
 }
 
@@ -327,16 +330,16 @@ fn sync_commit_supersedes_queued_async_commits() {
     let mut test = Test::cooperative();
     test.join(1);
     test.sync(&[0, 1]);
-    test.take(&[0, 1]);
+    test.assign(&[0, 1]);
     let offsets = |partition, offset| Offsets::from([(at(partition), Offset(offset).into())]);
-    test.member.commit_later(offsets(0, 5)).unwrap();
-    test.member.commit_later(offsets(1, 5)).unwrap();
+    test.member.commit_async(offsets(0, 5)).unwrap();
+    test.member.commit_async(offsets(1, 5)).unwrap();
     test.member.commit(&offsets(0, 6)).unwrap();
     assert_eq!(test.next(), Step::Commit);
     let request = offsets::commit_request(test.member.metadata(), &offsets(1, 5));
-    assert_eq!(test.member.commit_waiting(), Some(request));
+    assert_eq!(test.member.pending_commit_request(), Some(request));
     // A synchronous commit can supersede it until it is sent.
     test.member.commit(&offsets(1, 6)).unwrap();
-    assert_eq!(test.member.commit_waiting(), None);
-    assert!(test.member.commit_later(offsets(2, 5)).is_err());
+    assert_eq!(test.member.pending_commit_request(), None);
+    assert!(test.member.commit_async(offsets(2, 5)).is_err());
 }

@@ -9,12 +9,13 @@ use protocol::{
 };
 
 use super::*;
-use crate::{door::SystemEntropy, producer::ProducerOptions};
+use crate::{env::SystemEntropy, producer::ProducerOptions};
 
-const ID: Identity = Identity { id: ProducerId(7), epoch: ProducerEpoch(0) };
-const NEXT_ID: Identity = Identity { id: ProducerId(7), epoch: ProducerEpoch(1) };
+const ID: ProducerIdAndEpoch = ProducerIdAndEpoch { id: ProducerId(7), epoch: ProducerEpoch(0) };
+const NEXT_ID: ProducerIdAndEpoch =
+    ProducerIdAndEpoch { id: ProducerId(7), epoch: ProducerEpoch(1) };
 /// The result of `complete` for a batch that will be retried: no record is reported.
-const NOBODY: [usize; 0] = [];
+const NOT_REPORTED: [usize; 0] = [];
 
 fn settings() -> Settings {
     Settings {
@@ -38,7 +39,7 @@ fn record(value: usize) -> ProducerRecord {
 }
 
 /// An accumulator with a manual clock.
-struct Bench {
+struct Harness {
     /// Each batch's token lists its record numbers.
     accumulator: Accumulator<RefCell<Vec<usize>>>,
     now: Instant,
@@ -46,7 +47,7 @@ struct Bench {
     is_known: bool,
 }
 
-impl Bench {
+impl Harness {
     fn new(settings: Settings) -> Self {
         Self { accumulator: Accumulator::new(settings), now: Instant::now(), is_known: true }
     }
@@ -63,32 +64,32 @@ impl Bench {
     /// Appends one record and closes its batch, which is ready at once.
     fn append_alone(&mut self, number: usize) {
         self.append(0, number);
-        self.accumulator.lanes.get_mut(&at(0)).unwrap().lane.close();
+        self.accumulator.queues.get_mut(&at(0)).unwrap().queue.close();
         self.accumulator.flush();
     }
 
     /// Takes the partition's next batch, if it is ready.
-    fn take(&mut self, identity: Identity) -> Option<Sending> {
-        if self.accumulator.identity() != Some(identity) {
-            self.accumulator.set_identity(Some(identity));
+    fn take(&mut self, identity: ProducerIdAndEpoch) -> Option<ReadyBatch> {
+        if self.accumulator.producer_id() != Some(identity) {
+            self.accumulator.set_producer_id(Some(identity));
         }
         self.ready();
-        let is_out = self.accumulator.lanes[&at(0)].place == Place::Out;
-        if !is_out || self.accumulator.unidentified.contains(&at(0)) {
+        let is_ready = self.accumulator.queues[&at(0)].state == ScheduleState::Ready;
+        if !is_ready || self.accumulator.awaiting_producer_id.contains(&at(0)) {
             return None;
         }
-        let sending = self.accumulator.take(&at(0), self.now);
+        let ready_batch = self.accumulator.take(&at(0), self.now);
         if self.is_known {
-            self.get_known(&at(0));
+            self.mark_acknowledged(&at(0));
         }
-        sending
+        ready_batch
     }
 
     /// Acts as if the partition's leader had already acknowledged a batch.
-    fn get_known(&mut self, in_partition: &TopicPartition) {
-        let lane = &mut self.accumulator.lanes.get_mut(in_partition).unwrap().lane;
-        if let Some(sequences) = &mut lane.sequences {
-            sequences.are_known = true;
+    fn mark_acknowledged(&mut self, in_partition: &TopicPartition) {
+        let queue = &mut self.accumulator.queues.get_mut(in_partition).unwrap().queue;
+        if let Some(sequences) = &mut queue.sequences {
+            sequences.is_acknowledged = true;
         }
         self.accumulator.schedule(in_partition);
     }
@@ -98,24 +99,24 @@ impl Bench {
     }
 
     /// Handles a batch's result. Returns the numbers of the records reported, in order.
-    fn settle(&mut self, id: BatchId, outcome: Outcome) -> Vec<usize> {
-        self.accumulator.settle(&at(0), id, outcome, self.now, &SystemEntropy);
-        self.told().into_iter().map(|(number, _)| number).collect()
+    fn complete(&mut self, id: BatchId, outcome: Outcome) -> Vec<usize> {
+        self.accumulator.handle_result(&at(0), id, outcome, self.now, &SystemEntropy);
+        self.results().into_iter().map(|(number, _)| number).collect()
     }
 
     /// The records reported since the last call, with their results.
-    fn told(&mut self) -> Vec<(usize, Outcome)> {
-        let settled = self.accumulator.settled().into_iter();
-        let each = settled.filter_map(|Settled { receipt, result }| {
-            let Receipt { token, records } = receipt?;
-            let place = |index| usize::try_from(index).unwrap();
-            let numbers = token.borrow()[place(records.start)..place(records.end)].to_vec();
+    fn results(&mut self) -> Vec<(usize, Outcome)> {
+        let settled = self.accumulator.take_completed().into_iter();
+        let each = settled.filter_map(|CompletedBatch { receipt, result }| {
+            let Completion { token, records } = receipt?;
+            let to_index = |index| usize::try_from(index).unwrap();
+            let numbers = token.borrow()[to_index(records.start)..to_index(records.end)].to_vec();
             Some(numbers.into_iter().map(move |number| (number, result.clone())))
         });
         each.flatten().collect()
     }
 
-    fn later(&mut self, millis: u64) {
+    fn advance(&mut self, millis: u64) {
         self.now += Duration::from_millis(millis);
     }
 }
@@ -124,12 +125,12 @@ fn appended() -> Outcome {
     Ok(Appended { base_offset: Some(Offset(0)), log_append_time: None })
 }
 
-fn refused(code: ErrorCode) -> Outcome {
-    Err(Error::answer(code, "orders-0", None))
+fn rejected(code: ErrorCode) -> Outcome {
+    Err(Error::from_code(code, "orders-0", None))
 }
 
-fn stamp(sending: &Sending) -> (i16, i32) {
-    let header = *Decoded::decode(&sending.bytes, 1 << 20).unwrap().header();
+fn epoch_and_sequence(ready_batch: &ReadyBatch) -> (i16, i32) {
+    let header = *Decoded::decode(&ready_batch.bytes, 1 << 20).unwrap().header();
     (header.producer_epoch.0, header.base_sequence.0)
 }
 
@@ -143,41 +144,41 @@ fn values(bytes: &Bytes) -> Vec<usize> {
 
 #[tokio::test]
 async fn stalled_batch_stays_within_the_brokers_dedup_window() {
-    let mut bench = Bench::new(settings());
-    (0..7).for_each(|number| bench.append_alone(number));
-    let hanging = bench.take(ID).unwrap().id;
+    let mut harness = Harness::new(settings());
+    (0..7).for_each(|number| harness.append_alone(number));
+    let stalled = harness.take(ID).unwrap().id;
     for number in 1..5 {
         // A new leader, which also has the stalled batch, acknowledges later ones.
-        let next = bench.take(ID).unwrap().id;
-        assert_eq!(bench.settle(next, appended()), [number]);
+        let next = harness.take(ID).unwrap().id;
+        assert_eq!(harness.complete(next, appended()), [number]);
     }
     assert!(
-        bench.take(ID).is_none(),
+        harness.take(ID).is_none(),
         "a sixth batch would evict the first from the broker's cache"
     );
-    assert_eq!(bench.settle(hanging, lost()), NOBODY);
-    bench.later(5);
-    let again = bench.take(ID).unwrap();
-    assert_eq!((values(&again.bytes), stamp(&again)), (vec![0], (0, 0)));
-    assert_eq!(bench.settle(again.id, appended()), [0]);
-    assert_eq!(values(&bench.take(ID).unwrap().bytes), [5]);
+    assert_eq!(harness.complete(stalled, lost()), NOT_REPORTED);
+    harness.advance(5);
+    let again = harness.take(ID).unwrap();
+    assert_eq!((values(&again.bytes), epoch_and_sequence(&again)), (vec![0], (0, 0)));
+    assert_eq!(harness.complete(again.id, appended()), [0]);
+    assert_eq!(values(&harness.take(ID).unwrap().bytes), [5]);
 }
 
 #[tokio::test]
 async fn batch_is_ready_after_linger_or_when_full() {
-    let mut bench = Bench::new(settings());
-    assert!(bench.append(0, 1));
-    assert!(!bench.append(0, 2));
-    assert!(bench.ready().is_empty());
-    let due = bench.now + Duration::from_millis(10);
-    assert_eq!(bench.accumulator.wake_at(), Some(due));
-    bench.later(10);
-    assert_eq!(bench.ready(), [at(0)]);
-    assert_eq!(values(&bench.take(ID).unwrap().bytes), [1, 2]);
+    let mut harness = Harness::new(settings());
+    assert!(harness.append(0, 1));
+    assert!(!harness.append(0, 2));
+    assert!(harness.ready().is_empty());
+    let due = harness.now + Duration::from_millis(10);
+    assert_eq!(harness.accumulator.wake_at(), Some(due));
+    harness.advance(10);
+    assert_eq!(harness.ready(), [at(0)]);
+    assert_eq!(values(&harness.take(ID).unwrap().bytes), [1, 2]);
 
     let mut count = 0;
-    while bench.ready().is_empty() {
-        bench.append(0, count);
+    while harness.ready().is_empty() {
+        harness.append(0, count);
         count += 1;
     }
     assert!((20..200).contains(&count), "{count}");
@@ -185,26 +186,26 @@ async fn batch_is_ready_after_linger_or_when_full() {
 
 #[tokio::test]
 async fn batch_capacity_follows_the_previous_batch() {
-    let mut bench = Bench::new(settings());
-    let capacity = |bench: &Bench| bench.accumulator.lanes[&at(0)].lane.capacity(1000);
-    bench.append_alone(0);
-    assert!(capacity(&bench) < 200, "{}", capacity(&bench));
-    (0..200).for_each(|number| _ = bench.append(0, number));
-    assert_eq!(capacity(&bench), 1000);
+    let mut harness = Harness::new(settings());
+    let capacity = |harness: &Harness| harness.accumulator.queues[&at(0)].queue.capacity(1000);
+    harness.append_alone(0);
+    assert!(capacity(&harness) < 200, "{}", capacity(&harness));
+    (0..200).for_each(|number| _ = harness.append(0, number));
+    assert_eq!(capacity(&harness), 1000);
 }
 
 #[tokio::test]
 async fn flush_affects_only_existing_batches() {
-    let mut bench = Bench::new(settings());
-    bench.append(0, 1);
-    let flush = bench.accumulator.flush();
-    assert!(!bench.accumulator.is_settled(flush));
-    let sending = bench.take(ID).unwrap();
-    bench.append(0, 2);
-    assert!(bench.ready().is_empty());
-    assert!(!bench.accumulator.is_settled(flush));
-    assert_eq!(bench.settle(sending.id, appended()), [1]);
-    assert!(bench.accumulator.is_settled(flush));
+    let mut harness = Harness::new(settings());
+    harness.append(0, 1);
+    let flush = harness.accumulator.flush();
+    assert!(!harness.accumulator.is_complete(flush));
+    let ready_batch = harness.take(ID).unwrap();
+    harness.append(0, 2);
+    assert!(harness.ready().is_empty());
+    assert!(!harness.accumulator.is_complete(flush));
+    assert_eq!(harness.complete(ready_batch.id, appended()), [1]);
+    assert!(harness.accumulator.is_complete(flush));
 }
 
 #[tokio::test]
@@ -213,206 +214,227 @@ async fn in_flight_limit_is_at_most_five_and_one_without_idempotence() {
         [(true, 5, 5), (true, 3, 3), (true, 9, 5), (true, 0, 1), (false, 5, 1)]
     {
         let options = ProducerOptions { idempotence, in_flight_max, ..Default::default() };
-        let mut bench = Bench::new(options.settings(settings().backoff));
-        (0..8).for_each(|number| bench.append_alone(number));
-        let taken = std::iter::from_fn(|| bench.take(ID)).count();
+        let mut harness = Harness::new(options.settings(settings().backoff));
+        (0..8).for_each(|number| harness.append_alone(number));
+        let taken = std::iter::from_fn(|| harness.take(ID)).count();
         assert_eq!(taken, limit);
     }
 }
 
 #[tokio::test]
 async fn nothing_is_sent_without_a_producer_id() {
-    let mut bench = Bench::new(settings());
-    bench.append_alone(1);
-    assert_eq!(bench.ready(), [at(0)]);
-    assert!(bench.accumulator.take(&at(0), bench.now).is_none());
-    assert!(bench.accumulator.needs_identity());
+    let mut harness = Harness::new(settings());
+    harness.append_alone(1);
+    assert_eq!(harness.ready(), [at(0)]);
+    assert!(harness.accumulator.take(&at(0), harness.now).is_none());
+    assert!(harness.accumulator.needs_producer_id());
     // The partition is not returned again while it waits for a producer id.
-    assert!(bench.ready().is_empty());
-    assert_eq!(stamp(&bench.take(ID).unwrap()), (0, 0));
-    assert!(!bench.accumulator.needs_identity());
+    assert!(harness.ready().is_empty());
+    assert_eq!(epoch_and_sequence(&harness.take(ID).unwrap()), (0, 0));
+    assert!(!harness.accumulator.needs_producer_id());
 }
 
 #[tokio::test]
 async fn append_makes_only_its_own_partition_ready() {
-    let mut bench = Bench::new(Settings { linger: Duration::ZERO, ..settings() });
+    let mut harness = Harness::new(Settings { linger: Duration::ZERO, ..settings() });
     for partition in 0..1000 {
-        bench.append(partition, 0);
+        harness.append(partition, 0);
     }
-    let ready = bench.ready();
+    let ready = harness.ready();
     assert_eq!(ready.len(), 1000);
-    assert!(!bench.append(7, 1), "a partition that is already ready must not wake the sender");
-    assert!(bench.ready().is_empty());
-    bench.accumulator.set_identity(Some(ID));
-    let sending = bench.accumulator.take(&at(7), bench.now).unwrap();
-    assert_eq!(values(&sending.bytes), [0, 1]);
-    bench.get_known(&at(7));
-    bench.append(7, 2);
-    assert_eq!(bench.ready(), [at(7)]);
-    bench.append(1000, 0);
-    assert_eq!(bench.ready(), [at(1000)]);
+    assert!(!harness.append(7, 1), "a partition that is already ready must not wake the sender");
+    assert!(harness.ready().is_empty());
+    harness.accumulator.set_producer_id(Some(ID));
+    let ready_batch = harness.accumulator.take(&at(7), harness.now).unwrap();
+    assert_eq!(values(&ready_batch.bytes), [0, 1]);
+    harness.mark_acknowledged(&at(7));
+    harness.append(7, 2);
+    assert_eq!(harness.ready(), [at(7)]);
+    harness.append(1000, 0);
+    assert_eq!(harness.ready(), [at(1000)]);
 }
 
 #[tokio::test]
 async fn first_batch_is_sent_alone_until_acknowledged() {
-    let mut bench = Bench { is_known: false, ..Bench::new(settings()) };
-    (0..3).for_each(|number| bench.append_alone(number));
-    let first = bench.take(ID).unwrap();
-    assert!(bench.take(ID).is_none());
-    assert_eq!(bench.settle(first.id, refused(ErrorCode::UnknownTopicId)), NOBODY);
-    bench.later(5);
-    assert_eq!(bench.take(ID).unwrap().id, first.id);
-    assert!(bench.take(ID).is_none());
-    assert_eq!(bench.settle(first.id, appended()), [0]);
-    assert!(bench.take(ID).is_some() && bench.take(ID).is_some());
+    let mut harness = Harness { is_known: false, ..Harness::new(settings()) };
+    (0..3).for_each(|number| harness.append_alone(number));
+    let first = harness.take(ID).unwrap();
+    assert!(harness.take(ID).is_none());
+    assert_eq!(harness.complete(first.id, rejected(ErrorCode::UnknownTopicId)), NOT_REPORTED);
+    harness.advance(5);
+    assert_eq!(harness.take(ID).unwrap().id, first.id);
+    assert!(harness.take(ID).is_none());
+    assert_eq!(harness.complete(first.id, appended()), [0]);
+    assert!(harness.take(ID).is_some() && harness.take(ID).is_some());
 }
 
 #[tokio::test]
 async fn retry_keeps_its_sequence_and_precedes_new_batches() {
-    let mut bench = Bench::new(settings());
-    (0..3).for_each(|number| bench.append_alone(number));
-    let first = bench.take(ID).unwrap();
-    let second = bench.take(ID).unwrap();
-    assert_eq!(bench.settle(first.id, refused(ErrorCode::NotEnoughReplicas)), NOBODY);
-    assert_eq!(bench.settle(second.id, refused(ErrorCode::OutOfOrderSequenceNumber)), NOBODY);
-    bench.later(5);
-    let again = bench.take(ID).unwrap();
+    let mut harness = Harness::new(settings());
+    (0..3).for_each(|number| harness.append_alone(number));
+    let first = harness.take(ID).unwrap();
+    let second = harness.take(ID).unwrap();
+    assert_eq!(harness.complete(first.id, rejected(ErrorCode::NotEnoughReplicas)), NOT_REPORTED);
+    assert_eq!(
+        harness.complete(second.id, rejected(ErrorCode::OutOfOrderSequenceNumber)),
+        NOT_REPORTED
+    );
+    harness.advance(5);
+    let again = harness.take(ID).unwrap();
     assert_eq!((again.id, again.bytes), (first.id, first.bytes));
     // Retries are sent one at a time.
-    assert!(bench.take(ID).is_none());
-    assert_eq!(bench.settle(first.id, appended()), [0]);
-    assert_eq!(bench.take(ID).unwrap().id, second.id);
-    assert_eq!(bench.settle(second.id, appended()), [1]);
-    assert_eq!(stamp(&bench.take(ID).unwrap()), (0, 2));
+    assert!(harness.take(ID).is_none());
+    assert_eq!(harness.complete(first.id, appended()), [0]);
+    assert_eq!(harness.take(ID).unwrap().id, second.id);
+    assert_eq!(harness.complete(second.id, appended()), [1]);
+    assert_eq!(epoch_and_sequence(&harness.take(ID).unwrap()), (0, 2));
 }
 
 #[tokio::test]
 async fn batches_after_a_failed_one_restart_in_a_new_epoch() {
-    let mut bench = Bench::new(settings());
-    (0..4).for_each(|number| bench.append_alone(number));
-    let sent: Vec<_> = (0..3).map(|_| bench.take(ID).unwrap()).collect();
-    assert_eq!(bench.settle(sent[0].id, refused(ErrorCode::MessageTooLarge)), [0]);
-    assert_eq!(bench.settle(sent[1].id, refused(ErrorCode::OutOfOrderSequenceNumber)), NOBODY);
-    bench.later(5);
+    let mut harness = Harness::new(settings());
+    (0..4).for_each(|number| harness.append_alone(number));
+    let sent: Vec<_> = (0..3).map(|_| harness.take(ID).unwrap()).collect();
+    assert_eq!(harness.complete(sent[0].id, rejected(ErrorCode::MessageTooLarge)), [0]);
+    assert_eq!(
+        harness.complete(sent[1].id, rejected(ErrorCode::OutOfOrderSequenceNumber)),
+        NOT_REPORTED
+    );
+    harness.advance(5);
     // The epoch does not change while one of its batches is in flight.
-    assert!(bench.take(ID).is_none());
-    assert!(!bench.accumulator.needs_identity());
-    assert_eq!(bench.settle(sent[2].id, refused(ErrorCode::OutOfOrderSequenceNumber)), NOBODY);
-    bench.later(5);
-    assert!(bench.take(ID).is_none());
-    assert!(bench.accumulator.needs_identity());
+    assert!(harness.take(ID).is_none());
+    assert!(!harness.accumulator.needs_producer_id());
+    assert_eq!(
+        harness.complete(sent[2].id, rejected(ErrorCode::OutOfOrderSequenceNumber)),
+        NOT_REPORTED
+    );
+    harness.advance(5);
+    assert!(harness.take(ID).is_none());
+    assert!(harness.accumulator.needs_producer_id());
     for number in 1..4 {
-        let again = bench.take(NEXT_ID).unwrap();
+        let again = harness.take(NEXT_ID).unwrap();
         assert_eq!(values(&again.bytes), [number]);
-        assert_eq!(stamp(&again), (1, i32::try_from(number - 1).unwrap()));
-        assert_eq!(bench.settle(again.id, appended()), [number]);
+        assert_eq!(epoch_and_sequence(&again), (1, i32::try_from(number - 1).unwrap()));
+        assert_eq!(harness.complete(again.id, appended()), [number]);
     }
 }
 
 #[tokio::test]
 async fn unexplained_sequence_gap_fails_the_batch() {
-    let mut bench = Bench::new(settings());
-    bench.append_alone(0);
-    bench.append_alone(1);
-    let first = bench.take(ID).unwrap();
-    assert_eq!(bench.settle(first.id, appended()), [0]);
-    let second = bench.take(ID).unwrap();
+    let mut harness = Harness::new(settings());
+    harness.append_alone(0);
+    harness.append_alone(1);
+    let first = harness.take(ID).unwrap();
+    assert_eq!(harness.complete(first.id, appended()), [0]);
+    let second = harness.take(ID).unwrap();
     // Retried once: it may have overtaken the first batch, whose response arrived earlier.
-    assert_eq!(bench.settle(second.id, refused(ErrorCode::OutOfOrderSequenceNumber)), NOBODY);
-    bench.later(1000);
-    let again = bench.take(ID).unwrap();
-    assert_eq!(bench.settle(again.id, refused(ErrorCode::OutOfOrderSequenceNumber)), [1]);
+    assert_eq!(
+        harness.complete(second.id, rejected(ErrorCode::OutOfOrderSequenceNumber)),
+        NOT_REPORTED
+    );
+    harness.advance(1000);
+    let again = harness.take(ID).unwrap();
+    assert_eq!(harness.complete(again.id, rejected(ErrorCode::OutOfOrderSequenceNumber)), [1]);
 }
 
 #[tokio::test]
 async fn batches_expire_even_in_flight() {
-    let mut bench = Bench::new(settings());
-    bench.append_alone(0);
-    bench.append_alone(1);
-    let first = bench.take(ID).unwrap();
-    bench.append(1, 2);
-    bench.later(10_000);
-    bench.accumulator.expire(bench.now);
-    let told = bench.told();
-    assert_eq!(told.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [0, 1, 2]);
-    for (_, result) in told {
+    let mut harness = Harness::new(settings());
+    harness.append_alone(0);
+    harness.append_alone(1);
+    let first = harness.take(ID).unwrap();
+    harness.append(1, 2);
+    harness.advance(10_000);
+    harness.accumulator.expire(harness.now);
+    let results = harness.results();
+    assert_eq!(results.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [0, 1, 2]);
+    for (_, result) in results {
         assert!(matches!(result, Err(Error::DeliveryTimedOut { last: None, .. })));
     }
     // The expired batch is neither retried nor reported twice, and a new epoch is needed.
-    assert_eq!(bench.settle(first.id, refused(ErrorCode::NotLeaderOrFollower)), NOBODY);
-    bench.append_alone(3);
-    assert!(bench.take(ID).is_none());
-    assert!(bench.accumulator.needs_identity());
-    assert_eq!(stamp(&bench.take(NEXT_ID).unwrap()), (1, 0));
+    assert_eq!(harness.complete(first.id, rejected(ErrorCode::NotLeaderOrFollower)), NOT_REPORTED);
+    harness.append_alone(3);
+    assert!(harness.take(ID).is_none());
+    assert!(harness.accumulator.needs_producer_id());
+    assert_eq!(epoch_and_sequence(&harness.take(NEXT_ID).unwrap()), (1, 0));
 }
 
 #[tokio::test]
 async fn late_acknowledgement_keeps_the_epoch() {
-    let mut bench = Bench::new(settings());
-    bench.append_alone(0);
-    let first = bench.take(ID).unwrap();
-    bench.later(10_000);
-    bench.accumulator.expire(bench.now);
-    assert_eq!(bench.told().len(), 1);
-    assert_eq!(bench.settle(first.id, appended()), NOBODY);
-    bench.append_alone(1);
-    assert_eq!(stamp(&bench.take(ID).unwrap()), (0, 1));
+    let mut harness = Harness::new(settings());
+    harness.append_alone(0);
+    let first = harness.take(ID).unwrap();
+    harness.advance(10_000);
+    harness.accumulator.expire(harness.now);
+    assert_eq!(harness.results().len(), 1);
+    assert_eq!(harness.complete(first.id, appended()), NOT_REPORTED);
+    harness.append_alone(1);
+    assert_eq!(epoch_and_sequence(&harness.take(ID).unwrap()), (0, 1));
 }
 
 #[tokio::test]
 async fn retries_are_limited() {
-    let mut bench = Bench::new(Settings { retries: 2, ..settings() });
-    bench.append_alone(0);
+    let mut harness = Harness::new(Settings { retries: 2, ..settings() });
+    harness.append_alone(0);
     for _ in 0..2 {
-        let sending = bench.take(ID).unwrap();
-        assert_eq!(bench.settle(sending.id, refused(ErrorCode::NotEnoughReplicas)), NOBODY);
-        assert!(bench.take(ID).is_none(), "a retry must wait for the backoff");
-        bench.later(5);
+        let ready_batch = harness.take(ID).unwrap();
+        assert_eq!(
+            harness.complete(ready_batch.id, rejected(ErrorCode::NotEnoughReplicas)),
+            NOT_REPORTED
+        );
+        assert!(harness.take(ID).is_none(), "a retry must wait for the backoff");
+        harness.advance(5);
     }
-    let sending = bench.take(ID).unwrap();
-    assert_eq!(bench.settle(sending.id, refused(ErrorCode::NotEnoughReplicas)), [0]);
+    let ready_batch = harness.take(ID).unwrap();
+    assert_eq!(harness.complete(ready_batch.id, rejected(ErrorCode::NotEnoughReplicas)), [0]);
 }
 
 #[tokio::test]
 async fn oversized_batch_is_split_and_keeps_its_sequences() {
-    let mut bench = Bench::new(settings());
-    (0..5).for_each(|number| _ = bench.append(0, number));
-    bench.append_alone(5);
-    bench.append_alone(6);
-    let large = bench.take(ID).unwrap();
-    let behind = bench.take(ID).unwrap();
-    assert_eq!(bench.settle(large.id, refused(ErrorCode::MessageTooLarge)), NOBODY);
-    assert_eq!(bench.settle(behind.id, refused(ErrorCode::OutOfOrderSequenceNumber)), NOBODY);
-    bench.later(5);
-    let half = bench.take(ID).unwrap();
-    assert_eq!((values(&half.bytes), stamp(&half)), (vec![0, 1, 2], (0, 0)));
-    assert_eq!(bench.settle(half.id, refused(ErrorCode::MessageTooLarge)), NOBODY);
+    let mut harness = Harness::new(settings());
+    (0..5).for_each(|number| _ = harness.append(0, number));
+    harness.append_alone(5);
+    harness.append_alone(6);
+    let large = harness.take(ID).unwrap();
+    let following = harness.take(ID).unwrap();
+    assert_eq!(harness.complete(large.id, rejected(ErrorCode::MessageTooLarge)), NOT_REPORTED);
+    assert_eq!(
+        harness.complete(following.id, rejected(ErrorCode::OutOfOrderSequenceNumber)),
+        NOT_REPORTED
+    );
+    harness.advance(5);
+    let half = harness.take(ID).unwrap();
+    assert_eq!((values(&half.bytes), epoch_and_sequence(&half)), (vec![0, 1, 2], (0, 0)));
+    assert_eq!(harness.complete(half.id, rejected(ErrorCode::MessageTooLarge)), NOT_REPORTED);
     for (expected, first) in [(vec![0], 0), (vec![1, 2], 1), (vec![3, 4, 5], 3), (vec![6], 6)] {
-        let part = bench.take(ID).unwrap();
-        assert_eq!((values(&part.bytes), stamp(&part)), (expected.clone(), (0, first)));
-        assert_eq!(bench.settle(part.id, appended()), expected);
+        let part = harness.take(ID).unwrap();
+        assert_eq!(
+            (values(&part.bytes), epoch_and_sequence(&part)),
+            (expected.clone(), (0, first))
+        );
+        assert_eq!(harness.complete(part.id, appended()), expected);
     }
-    assert!(bench.accumulator.is_settled(BatchId { number: u64::MAX, first_record: 0 }));
+    assert!(harness.accumulator.is_complete(BatchId { number: u64::MAX, first_record: 0 }));
 }
 
 #[tokio::test]
 async fn in_doubt_batch_is_neither_split_nor_resequenced() {
     // The first attempt may have arrived, or still may.
-    let mut bench = Bench::new(settings());
-    bench.append(0, 0);
-    bench.append_alone(1);
-    let large = bench.take(ID).unwrap();
-    assert_eq!(bench.settle(large.id, lost()), NOBODY);
-    bench.later(5);
-    bench.take(ID).unwrap();
-    bench.accumulator.settle(
+    let mut harness = Harness::new(settings());
+    harness.append(0, 0);
+    harness.append_alone(1);
+    let large = harness.take(ID).unwrap();
+    assert_eq!(harness.complete(large.id, lost()), NOT_REPORTED);
+    harness.advance(5);
+    harness.take(ID).unwrap();
+    harness.accumulator.handle_result(
         &at(0),
         large.id,
-        refused(ErrorCode::MessageTooLarge),
-        bench.now,
+        rejected(ErrorCode::MessageTooLarge),
+        harness.now,
         &SystemEntropy,
     );
-    for (_, result) in bench.told() {
+    for (_, result) in harness.results() {
         let code = result.unwrap_err().code();
         assert_eq!(
             code,
@@ -422,19 +444,20 @@ async fn in_doubt_batch_is_neither_split_nor_resequenced() {
     }
 
     // A restarted broker may remember only the last of five batches.
-    let mut bench = Bench::new(settings());
-    (0..3).for_each(|number| bench.append_alone(number));
-    let sent: Vec<_> = (0..3).map(|_| bench.take(ID).unwrap()).collect();
-    sent.iter().for_each(|sending| assert_eq!(bench.settle(sending.id, lost()), NOBODY));
-    for (number, sending) in (0..).zip(&sent[..2]) {
-        bench.later(50);
-        assert_eq!(bench.take(ID).unwrap().bytes, sending.bytes);
-        let outcome = refused(ErrorCode::OutOfOrderSequenceNumber);
-        assert_eq!(bench.settle(sending.id, outcome), [number]);
+    let mut harness = Harness::new(settings());
+    (0..3).for_each(|number| harness.append_alone(number));
+    let sent: Vec<_> = (0..3).map(|_| harness.take(ID).unwrap()).collect();
+    sent.iter()
+        .for_each(|ready_batch| assert_eq!(harness.complete(ready_batch.id, lost()), NOT_REPORTED));
+    for (number, ready_batch) in (0..).zip(&sent[..2]) {
+        harness.advance(50);
+        assert_eq!(harness.take(ID).unwrap().bytes, ready_batch.bytes);
+        let outcome = rejected(ErrorCode::OutOfOrderSequenceNumber);
+        assert_eq!(harness.complete(ready_batch.id, outcome), [number]);
     }
-    bench.later(50);
-    assert_eq!(bench.take(ID).unwrap().bytes, sent[2].bytes);
-    assert_eq!(bench.settle(sent[2].id, appended()), [2]);
+    harness.advance(50);
+    assert_eq!(harness.take(ID).unwrap().bytes, sent[2].bytes);
+    assert_eq!(harness.complete(sent[2].id, appended()), [2]);
 }
 
 /// A model of a broker's log and producer state for one partition.
@@ -454,13 +477,13 @@ impl Log {
             return appended();
         }
         if epoch < self.epoch {
-            return refused(ErrorCode::InvalidProducerEpoch);
+            return rejected(ErrorCode::InvalidProducerEpoch);
         }
         if epoch > self.epoch {
             (self.epoch, self.next) = (epoch, Sequence(0));
         }
         if base != self.next {
-            return refused(ErrorCode::OutOfOrderSequenceNumber);
+            return rejected(ErrorCode::OutOfOrderSequenceNumber);
         }
         self.next = base.plus(header.record_count);
         self.recent.push((epoch, base, header.record_count));
@@ -474,9 +497,9 @@ enum Step {
     Append,
     Take,
     /// The oldest request in flight arrives and gets a response.
-    Answer,
+    Respond,
     /// The request arrives, but its response is lost.
-    LoseAnswer,
+    LoseResponse,
     /// The request is lost.
     LoseRequest,
     /// The request times out on the client, and may arrive later.
@@ -484,11 +507,11 @@ enum Step {
     /// The oldest delayed request arrives.
     Arrive,
     /// The request fails with a non-retriable error.
-    Refuse,
+    Reject,
     /// The request fails with MESSAGE_TOO_LARGE.
-    FindTooLarge,
+    RejectTooLarge,
     /// The broker restarts and remembers only the last batch.
-    Forget,
+    RestartBroker,
     /// Four seconds pass.
     Wait,
 }
@@ -497,83 +520,85 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         8 => Just(Step::Append),
         8 => Just(Step::Take),
-        8 => Just(Step::Answer),
-        2 => Just(Step::LoseAnswer),
+        8 => Just(Step::Respond),
+        2 => Just(Step::LoseResponse),
         2 => Just(Step::LoseRequest),
         1 => Just(Step::Delay),
         1 => Just(Step::Arrive),
-        1 => Just(Step::Refuse),
-        2 => Just(Step::FindTooLarge),
-        1 => Just(Step::Forget),
+        1 => Just(Step::Reject),
+        2 => Just(Step::RejectTooLarge),
+        1 => Just(Step::RestartBroker),
         1 => Just(Step::Wait),
     ]
 }
 
 fn lost() -> Outcome {
-    refused(ErrorCode::NetworkException)
+    rejected(ErrorCode::NetworkException)
 }
 
 /// A producer, a broker and the requests between them, for one partition.
-struct World {
-    bench: Bench,
+struct Model {
+    harness: Harness,
     log: Log,
     epoch: i16,
-    under_way: VecDeque<Sending>,
-    delayed: VecDeque<Sending>,
+    in_flight: VecDeque<ReadyBatch>,
+    delayed: VecDeque<ReadyBatch>,
     sent_count: usize,
-    told: Vec<(usize, Outcome)>,
+    results: Vec<(usize, Outcome)>,
 }
 
-impl World {
+impl Model {
     fn new(codec: Codec) -> Self {
         let settings = Settings { codec, batch_bytes: 160, ..settings() };
         Self {
-            bench: Bench::new(settings),
+            harness: Harness::new(settings),
             log: Log::default(),
             epoch: 0,
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             delayed: VecDeque::new(),
             sent_count: 0,
-            told: Vec::new(),
+            results: Vec::new(),
         }
     }
 
     fn step(&mut self, step: Step) {
-        self.bench.later(if matches!(step, Step::Wait) { 4000 } else { 2 });
-        self.bench.accumulator.expire(self.bench.now);
-        self.epoch += i16::from(self.bench.accumulator.needs_identity());
+        self.harness.advance(if matches!(step, Step::Wait) { 4000 } else { 2 });
+        self.harness.accumulator.expire(self.harness.now);
+        self.epoch += i16::from(self.harness.accumulator.needs_producer_id());
         match step {
             Step::Append => {
-                self.bench.append(0, self.sent_count);
+                self.harness.append(0, self.sent_count);
                 self.sent_count += 1;
             }
             Step::Take if self.sent_count > 0 => {
-                let identity = Identity { epoch: ProducerEpoch(self.epoch), ..ID };
-                self.under_way.extend(self.bench.take(identity));
+                let identity = ProducerIdAndEpoch { epoch: ProducerEpoch(self.epoch), ..ID };
+                self.in_flight.extend(self.harness.take(identity));
             }
-            Step::Forget => _ = self.log.recent.drain(..self.log.recent.len().saturating_sub(1)),
+            Step::RestartBroker => {
+                _ = self.log.recent.drain(..self.log.recent.len().saturating_sub(1))
+            }
             Step::Arrive => {
                 let late = self.delayed.pop_front();
                 late.into_iter().for_each(|late| _ = self.log.append(&late.bytes));
             }
             Step::Take | Step::Wait => {}
-            _ => self.answer(step),
+            _ => self.resolve_oldest(step),
         }
-        self.told.extend(self.bench.told());
+        self.results.extend(self.harness.results());
     }
 
     /// Applies `step` to the oldest batch in flight.
-    fn answer(&mut self, step: Step) {
-        let Some(oldest) = self.under_way.pop_front() else { return };
+    fn resolve_oldest(&mut self, step: Step) {
+        let Some(oldest) = self.in_flight.pop_front() else { return };
         let outcome = match step {
             Step::LoseRequest | Step::Delay => lost(),
-            Step::Refuse => refused(ErrorCode::TopicAuthorizationFailed),
-            Step::FindTooLarge => refused(ErrorCode::MessageTooLarge),
-            Step::LoseAnswer => self.log.append(&oldest.bytes).and_then(|_| lost()),
+            Step::Reject => rejected(ErrorCode::TopicAuthorizationFailed),
+            Step::RejectTooLarge => rejected(ErrorCode::MessageTooLarge),
+            Step::LoseResponse => self.log.append(&oldest.bytes).and_then(|_| lost()),
             _ => self.log.append(&oldest.bytes),
         };
-        let Bench { accumulator, now, .. } = &mut self.bench;
-        accumulator.settle(&at(0), oldest.id, outcome, *now, &SystemEntropy);
+        let Harness { accumulator, now, .. } = &mut self.harness;
+        accumulator.handle_result(&at(0), oldest.id, outcome, *now, &SystemEntropy);
         if matches!(step, Step::Delay) {
             self.delayed.push_back(oldest);
         }
@@ -588,24 +613,24 @@ proptest! {
         steps in proptest::collection::vec(step(), 0..300),
         compression in prop_oneof![Just(Compression::None), Just(Compression::Lz4)],
     ) {
-        let mut world = World::new(Codec { compression, level: None });
+        let mut model = Model::new(Codec { compression, level: None });
         // Finish without faults, so that every batch completes.
-        let drain = std::iter::repeat_n([Step::Answer, Step::Take, Step::Arrive], 2000).flatten();
-        steps.into_iter().chain(drain).for_each(|step| world.step(step));
+        let drain = std::iter::repeat_n([Step::Respond, Step::Take, Step::Arrive], 2000).flatten();
+        steps.into_iter().chain(drain).for_each(|step| model.step(step));
 
-        let World { bench, log, sent_count, mut told, .. } = world;
+        let Model { harness, log, sent_count, mut results, .. } = model;
         let end = BatchId { number: u64::MAX, first_record: 0 };
-        prop_assert!(bench.accumulator.is_settled(end), "a batch never completed");
-        told.sort_by_key(|(number, _)| *number);
-        prop_assert!(told.iter().map(|(number, _)| *number).eq(0..sent_count), "each record is reported once");
+        prop_assert!(harness.accumulator.is_complete(end), "a batch never completed");
+        results.sort_by_key(|(number, _)| *number);
+        prop_assert!(results.iter().map(|(number, _)| *number).eq(0..sent_count), "each record is reported once");
         prop_assert!(log.values.is_sorted(), "{:?}", log.values);
         prop_assert!(log.values.windows(2).all(|two| two[0] != two[1]), "{:?}", log.values);
-        for (number, result) in told {
-            let is_there = log.values.contains(&number);
+        for (number, result) in results {
+            let is_in_log = log.values.contains(&number);
             match result {
-                Ok(_) => prop_assert!(is_there, "acknowledged record {number} is not in the log"),
+                Ok(_) => prop_assert!(is_in_log, "acknowledged record {number} is not in the log"),
                 Err(error) if error.leaves_in_doubt() => {}
-                Err(error) => prop_assert!(!is_there, "rejected record {number} is in the log: {error}"),
+                Err(error) => prop_assert!(!is_in_log, "rejected record {number} is in the log: {error}"),
             }
         }
     }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use crate::{
     Context, Error,
     connect::Connect,
-    output::{Format, Output, Table, unless_closed},
+    output::{Format, Output, Table, ignore_broken_pipe},
     time::rfc3339,
 };
 
@@ -49,7 +49,7 @@ pub(super) struct Events {
 
 /// An event as printed. Fields that do not apply to its kind are omitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-struct Shown {
+struct EventView {
     /// The index of the metadata log entry that caused the event.
     index: i64,
     /// Milliseconds since 1970.
@@ -85,24 +85,26 @@ impl Events {
         let request = ClusterEventsRequest { limit: self.limit, ..Default::default() };
         let start = async {
             let cluster = self.connect.cluster(false).await?;
-            Ok((ask(&cluster, &request).await?, cluster))
+            Ok((fetch_events(&cluster, &request).await?, cluster))
         };
-        let (mut told, cluster) = self.connect.within(start).await?;
-        let is_for_people = self.output.format == Format::Table;
-        if told.left_out > 0 && is_for_people {
-            let older = told.left_out;
+        let (mut response, cluster) = self.connect.within(start).await?;
+        let is_text = self.output.format == Format::Table;
+        if response.left_out > 0 && is_text {
+            let older = response.left_out;
             context.note(format!("{older} older events are not shown; raise --limit to see more"));
         }
         if !self.follow {
-            let shown = shown(&told.events);
-            let print = |events: &Vec<Shown>| table(events);
-            return unless_closed(self.output.print(&mut *context.output, &shown, print));
+            let view = to_views(&response.events);
+            let print = |events: &Vec<EventView>| table(events);
+            return ignore_broken_pipe(self.output.print(&mut *context.output, &view, print));
         }
         loop {
             let out = &mut *context.output;
-            for event in shown(&told.events) {
+            for event in to_views(&response.events) {
                 match self.output.format {
-                    Format::Table => writeln!(out, "{}  {}", event.when(), event.sentence())?,
+                    Format::Table => {
+                        writeln!(out, "{}  {}", event.time_text(), event.description())?
+                    }
                     Format::Json => {
                         serde_json::to_writer(&mut *out, &event).map_err(io::Error::from)?;
                         writeln!(out)?;
@@ -111,34 +113,34 @@ impl Events {
             }
             out.flush()?;
             sleep(FOLLOW_INTERVAL).await;
-            let request = ClusterEventsRequest::after(told.index);
-            told = self.connect.within(ask(&cluster, &request)).await?;
-            if told.left_out > 0 && is_for_people {
-                context.note(format!("{} events before these are not shown", told.left_out));
+            let request = ClusterEventsRequest::after(response.index);
+            response = self.connect.within(fetch_events(&cluster, &request)).await?;
+            if response.left_out > 0 && is_text {
+                context.note(format!("{} events before these are not shown", response.left_out));
             }
         }
     }
 }
 
 /// Sends ClusterEvents, and retries retriable errors such as those of a controller failover.
-async fn ask(
+async fn fetch_events(
     cluster: &Cluster,
     request: &ClusterEventsRequest,
 ) -> Result<ClusterEventsResponse, Error> {
     let deadline = Instant::now() + cluster.options().retry_for;
     loop {
-        let asked = async {
-            let told = cluster.any().await?.call(request).await?;
-            match told.error_code {
-                code if code.is_none() => Ok(told),
+        let attempt = async {
+            let response = cluster.any().await?.call(request).await?;
+            match response.error_code {
+                code if code.is_none() => Ok(response),
                 code => {
                     let subject = "ClusterEvents".into();
                     Err(client::Error::Answer { subject, code, message: None })
                 }
             }
         };
-        match asked.await {
-            Ok(told) => return Ok(told),
+        match attempt.await {
+            Ok(response) => return Ok(response),
             Err(error) if error.is_retriable() && Instant::now() < deadline => {
                 sleep(RETRY_PAUSE).await;
             }
@@ -158,21 +160,21 @@ fn explain(error: client::Error) -> Error {
     }
 }
 
-fn shown(events: &[ClusterEvent]) -> Vec<Shown> {
-    events.iter().map(Shown::of).collect()
+fn to_views(events: &[ClusterEvent]) -> Vec<EventView> {
+    events.iter().map(EventView::of).collect()
 }
 
-fn table(events: &[Shown]) -> Table {
+fn table(events: &[EventView]) -> Table {
     let mut table = Table::new(["TIME", "EVENT"]);
     for event in events {
-        table.row([event.when(), event.sentence()]);
+        table.row([event.time_text(), event.description()]);
     }
     table
 }
 
-impl Shown {
+impl EventView {
     fn of(event: &ClusterEvent) -> Self {
-        let is_of_partition = event.topic.is_some();
+        let is_partition_event = event.topic.is_some();
         let known = |id: i32| Some(id).filter(|id| *id >= 0);
         let timestamp = Some(event.timestamp.0).filter(|timestamp| *timestamp >= 0);
         Self {
@@ -182,20 +184,20 @@ impl Shown {
             event: event.kind.clone(),
             broker: known(event.broker.0),
             topic: event.topic.as_ref().map(ToString::to_string),
-            partition: is_of_partition.then_some(event.partition.0),
+            partition: is_partition_event.then_some(event.partition.0),
             previous_leader: known(event.previous_leader.0),
             leader: known(event.leader.0),
-            leader_epoch: is_of_partition.then_some(event.leader_epoch.0),
+            leader_epoch: is_partition_event.then_some(event.leader_epoch.0),
             reason: event.reason.clone(),
             because: event.because.clone(),
         }
     }
 
-    fn when(&self) -> String {
+    fn time_text(&self) -> String {
         self.time.clone().unwrap_or_else(|| "(unknown time)".to_owned())
     }
 
-    fn sentence(&self) -> String {
+    fn description(&self) -> String {
         let broker = self.broker.unwrap_or(-1);
         let reason = self.reason.as_deref().map(|reason| format!(": {reason}"));
         let reason = reason.unwrap_or_default();
@@ -207,7 +209,7 @@ impl Shown {
             ("broker-lost-directories", _) => format!("broker {broker} lost replicas{reason}"),
             ("broker-unregistered", _) => format!("broker {broker} is unregistered"),
             ("controller-changed", _) => format!("controller {broker} is active{reason}"),
-            (_, Some(topic)) => self.leader_sentence(topic),
+            (_, Some(topic)) => self.leader_description(topic),
             // A newer cluster may report kinds that this build does not have.
             (other, None) => match self.broker {
                 Some(broker) => format!("broker {broker}: {other}{reason}"),
@@ -216,12 +218,14 @@ impl Shown {
         }
     }
 
-    fn leader_sentence(&self, topic: &str) -> String {
+    fn leader_description(&self, topic: &str) -> String {
         let partition = format!("{topic}-{}", self.partition.unwrap_or_default());
-        let right = self.reason.as_deref().unwrap_or("no reason given");
+        let election_kind = self.reason.as_deref().unwrap_or("no reason given");
         let change = match (self.previous_leader, self.leader) {
-            (Some(before), Some(now)) => format!("leader changed from {before} to {now} ({right})"),
-            (None, Some(now)) => format!("is back online with leader {now} ({right})"),
+            (Some(before), Some(now)) => {
+                format!("leader changed from {before} to {now} ({election_kind})")
+            }
+            (None, Some(now)) => format!("is back online with leader {now} ({election_kind})"),
             (Some(before), None) => format!("is offline: no eligible leader to replace {before}"),
             (None, None) => "is offline: no eligible leader".to_owned(),
         };
@@ -236,7 +240,7 @@ mod tests {
 
     use super::*;
 
-    fn of_broker(index: i64, kind: &str, broker: i32, reason: Option<&str>) -> ClusterEvent {
+    fn broker_event(index: i64, kind: &str, broker: i32, reason: Option<&str>) -> ClusterEvent {
         ClusterEvent {
             index,
             timestamp: Timestamp(1_769_862_600_123),
@@ -247,7 +251,7 @@ mod tests {
         }
     }
 
-    fn of_leader(from: i32, to: i32, reason: Option<&str>, because: &str) -> ClusterEvent {
+    fn leader_event(from: i32, to: i32, reason: Option<&str>, because: &str) -> ClusterEvent {
         ClusterEvent {
             topic: Some("orders".into()),
             partition: PartitionIndex(3),
@@ -255,25 +259,25 @@ mod tests {
             leader: BrokerId(to),
             leader_epoch: LeaderEpoch(5),
             because: Some(because.to_owned()).filter(|because| !because.is_empty()),
-            ..of_broker(7, "leader-changed", -1, reason)
+            ..broker_event(7, "leader-changed", -1, reason)
         }
     }
 
-    fn sentences(events: &[ClusterEvent]) -> Vec<String> {
-        shown(events).iter().map(Shown::sentence).collect()
+    fn descriptions(events: &[ClusterEvent]) -> Vec<String> {
+        to_views(events).iter().map(EventView::description).collect()
     }
 
     #[test]
     fn leader_changes_show_their_cause() {
         let gone = Some("its listener refuses connections");
         assert_eq!(
-            sentences(&[
-                of_broker(7, "broker-fenced", 1, gone),
-                of_leader(1, 2, Some("in sync"), "broker 1 is shutting down"),
-                of_leader(1, -1, None, "broker 1 is shutting down"),
-                of_leader(2, 3, Some("in sync"), ""),
-                of_broker(9, "broker-unfenced", 1, None),
-                of_leader(-1, 1, Some("eligible"), "broker 1 is unfenced"),
+            descriptions(&[
+                broker_event(7, "broker-fenced", 1, gone),
+                leader_event(1, 2, Some("in sync"), "broker 1 is shutting down"),
+                leader_event(1, -1, None, "broker 1 is shutting down"),
+                leader_event(2, 3, Some("in sync"), ""),
+                broker_event(9, "broker-unfenced", 1, None),
+                leader_event(-1, 1, Some("eligible"), "broker 1 is unfenced"),
             ]),
             [
                 "broker 1 is fenced: its listener refuses connections",
@@ -289,8 +293,8 @@ mod tests {
 
     #[test]
     fn unknown_event_kind_is_printed() {
-        let news = [of_broker(1, "broker-sneezed", 4, Some("dust"))];
-        assert_eq!(sentences(&news), ["broker 4: broker-sneezed: dust"]);
+        let events = [broker_event(1, "broker-sneezed", 4, Some("dust"))];
+        assert_eq!(descriptions(&events), ["broker 4: broker-sneezed: dust"]);
     }
 
     #[test]
@@ -305,9 +309,9 @@ mod tests {
 
     #[test]
     fn json_omits_inapplicable_fields() {
-        let shown = shown(&[of_broker(7, "broker-unfenced", 1, None)]);
+        let view = to_views(&[broker_event(7, "broker-unfenced", 1, None)]);
         assert_eq!(
-            serde_json::to_string(&shown).unwrap(),
+            serde_json::to_string(&view).unwrap(),
             r#"[{"index":7,"timestamp":1769862600123,"time":"2026-01-31T12:30:00.123Z","event":"broker-unfenced","broker":1}]"#
         );
     }

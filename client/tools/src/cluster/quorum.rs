@@ -12,7 +12,7 @@ use super::{
     super::{
         Context, Error,
         connect::Connect,
-        output::{Format, Output, Table, optional_cell, unless_closed},
+        output::{Format, Output, Table, ignore_broken_pipe, optional_cell},
     },
     current::{Current, no_active_controller},
     liveness::{Liveness, State},
@@ -33,16 +33,16 @@ pub(super) struct Quorum {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct QuorumView {
     leader: i32,
     leader_epoch: i32,
     high_watermark: i64,
-    voters: Vec<ShownReplica>,
-    observers: Vec<ShownReplica>,
+    voters: Vec<ReplicaView>,
+    observers: Vec<ReplicaView>,
 }
 
 #[derive(Serialize)]
-struct ShownReplica {
+struct ReplicaView {
     id: i32,
     /// `None` for a node that is not a voter.
     directory_id: Option<String>,
@@ -64,15 +64,16 @@ impl Quorum {
         let limit = deadline.saturating_duration_since(Instant::now()) * 3 / 4;
         let current = Current::find(cluster, limit).await?.ok_or_else(no_active_controller)?;
         let no_quorum = || Error::Cluster("the brokers do not serve DescribeQuorum".to_owned());
-        let shown = Shown::of(&current.quorum.ok_or_else(no_quorum)?, &current.described.brokers);
+        let view =
+            QuorumView::of(&current.quorum.ok_or_else(no_quorum)?, &current.described.brokers);
         if self.output.format == Format::Table {
-            unless_closed(shown.print_heading(&mut *context.output))?;
+            ignore_broken_pipe(view.print_heading(&mut *context.output))?;
         }
-        unless_closed(self.output.print(&mut *context.output, &shown, Shown::table))
+        ignore_broken_pipe(self.output.print(&mut *context.output, &view, QuorumView::table))
     }
 }
 
-impl Shown {
+impl QuorumView {
     fn of(liveness: &Liveness, brokers: &[DescribeClusterBroker]) -> Self {
         let quorum = &liveness.quorum;
         let is_member = |id| {
@@ -86,13 +87,13 @@ impl Shown {
                 ..QuorumReplica::default()
             }
         });
-        let voter = |voter| ShownReplica::of(liveness, voter, liveness.voter_state(voter));
+        let voter = |voter| ReplicaView::of(liveness, voter, liveness.voter_state(voter));
         let observer = |observer: QuorumReplica| {
             let is_fenced = brokers
                 .iter()
                 .any(|broker| broker.broker_id == observer.replica_id && broker.is_fenced);
             let state = if is_fenced { State::Fenced } else { liveness.observer_state(&observer) };
-            ShownReplica::of(liveness, &observer, state)
+            ReplicaView::of(liveness, &observer, state)
         };
         Self {
             leader: quorum.leader.0,
@@ -141,7 +142,7 @@ impl Shown {
     }
 }
 
-impl ShownReplica {
+impl ReplicaView {
     fn of(liveness: &Liveness, replica: &QuorumReplica, state: State) -> Self {
         let quorum = &liveness.quorum;
         let is_known = state != State::NeverSeen;

@@ -15,20 +15,19 @@ use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
 use self::{
-    health::{Health, Sick},
+    health::{DegradedPartition, Health},
     probe::{LogDir, Probe},
 };
 use super::{
     super::{
         Context, Error,
         connect::Connect,
-        output::{Output, Table, optional_cell, unless_closed},
+        output::{Output, Table, ignore_broken_pipe, optional_cell},
     },
-    ShownFeature,
+    FeatureView, api_versions,
     current::{Current, describe_cluster, no_active_controller},
     features,
     liveness::{Liveness, State},
-    versions,
 };
 
 /// How long the active controller may take to respond. An election takes less.
@@ -61,19 +60,19 @@ pub(super) struct Status {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct StatusView {
     cluster_id: String,
-    features: Vec<ShownFeature>,
+    features: Vec<FeatureView>,
     /// `None` if the cluster has no quorum or no active controller.
-    controller: Option<ShownController>,
+    controller: Option<ControllerView>,
     topics: usize,
     partitions: usize,
     under_replicated_partitions: usize,
     under_min_isr_partitions: usize,
     offline_partitions: usize,
-    brokers: Vec<ShownBroker>,
+    brokers: Vec<BrokerStatus>,
     /// The most degraded partitions, up to `--limit`.
-    worst: Vec<Sick>,
+    worst: Vec<DegradedPartition>,
     /// No broker reaches an active controller, so brokers and partitions are as last known.
     stale: bool,
     /// A description of each problem. Empty for a healthy cluster.
@@ -81,14 +80,14 @@ struct Shown {
 }
 
 #[derive(Serialize)]
-struct ShownController {
+struct ControllerView {
     id: i32,
     epoch: i32,
-    voters: Vec<ShownVoter>,
+    voters: Vec<VoterView>,
 }
 
 #[derive(Serialize)]
-struct ShownVoter {
+struct VoterView {
     id: i32,
     /// The number of metadata log entries by which the voter trails the leader, if known.
     lag: Option<i64>,
@@ -96,7 +95,7 @@ struct ShownVoter {
 }
 
 #[derive(Serialize)]
-struct ShownBroker {
+struct BrokerStatus {
     id: i32,
     state: &'static str,
     host: Option<String>,
@@ -113,14 +112,14 @@ struct ShownBroker {
 
 impl Status {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
-        let (shown, sick) = self.collect().await?;
-        let text = |shown: &Shown| shown.text(sick);
-        unless_closed(self.output.print_text(&mut *context.output, &shown, text))?;
-        if shown.stale {
+        let (view, degraded_count) = self.collect().await?;
+        let text = |view: &StatusView| view.text(degraded_count);
+        ignore_broken_pipe(self.output.print_text(&mut *context.output, &view, text))?;
+        if view.stale {
             return Err(no_active_controller());
         }
-        if self.check && !shown.problems.is_empty() {
-            let problems = counted(shown.problems.len(), "problem");
+        if self.check && !view.problems.is_empty() {
+            let problems = counted(view.problems.len(), "problem");
             return Err(Error::Cluster(format!("the cluster is degraded: {problems}")));
         }
         Ok(())
@@ -128,7 +127,7 @@ impl Status {
 
     /// The status, and the number of degraded partitions. Each wait for a node that may be down gets only a part of
     /// the time that is left, so that a degraded cluster is still shown within `--timeout`.
-    async fn collect(&self) -> Result<(Shown, usize), Error> {
+    async fn collect(&self) -> Result<(StatusView, usize), Error> {
         let deadline = Instant::now() + self.connect.timeout.limit();
         let left = || deadline.saturating_duration_since(Instant::now());
         let bootstrap = self.connect.cluster(false).await?;
@@ -142,7 +141,7 @@ impl Status {
             let described = describe_cluster(&cluster, false).await?;
             (cluster, described, None)
         };
-        let features = features(versions(&cluster).await?);
+        let features = features(api_versions(&cluster).await?);
         let topics = Admin::new(cluster.clone()).list_topics().await?;
 
         let limit = PROBE_TIME_MAX.min(left() * 2 / 3);
@@ -150,21 +149,23 @@ impl Status {
             .brokers
             .iter()
             .map(async |broker| (broker.broker_id, Probe::of(broker, limit).await));
-        let minimums = async {
-            let minimums = minimums(&cluster, &topics);
+        let min_isr_by_topic = async {
+            let min_isr_by_topic = min_isr_by_topic(&cluster, &topics);
             match stale {
                 // DescribeConfigs waits for the controller first.
-                true => timeout(limit, minimums).await.unwrap_or_else(|_| Ok(BTreeMap::new())),
-                false => minimums.await,
+                true => {
+                    timeout(limit, min_isr_by_topic).await.unwrap_or_else(|_| Ok(BTreeMap::new()))
+                }
+                false => min_isr_by_topic.await,
             }
         };
-        let (probes, minimums) = join(join_all(probes), minimums).await;
+        let (probes, min_isr_by_topic) = join(join_all(probes), min_isr_by_topic).await;
         let probes = BTreeMap::from_iter(probes);
-        let health = Health::of(&topics, &minimums?);
-        let mut shown = Shown {
+        let health = Health::of(&topics, &min_isr_by_topic?);
+        let mut view = StatusView {
             cluster_id: described.cluster_id,
             features,
-            controller: quorum.as_ref().map(ShownController::of),
+            controller: quorum.as_ref().map(ControllerView::of),
             topics: topics.len(),
             partitions: health.partitions,
             under_replicated_partitions: health.under_replicated,
@@ -175,27 +176,27 @@ impl Status {
             stale,
             problems: Vec::new(),
         };
-        shown.problems = shown.find_problems(&probes);
-        Ok((shown, health.sick.len()))
+        view.problems = view.find_problems(&probes);
+        Ok((view, health.degraded.len()))
     }
 }
 
 /// `min.insync.replicas` of each topic.
-async fn minimums(
+async fn min_isr_by_topic(
     cluster: &Cluster,
     topics: &[std::sync::Arc<client::metadata_cache::Topic>],
-) -> Result<health::Minimums, Error> {
-    let mut minimums = health::Minimums::new();
-    for some in topics.chunks(health::TOPICS_PER_REQUEST) {
-        let request = health::request(some);
+) -> Result<health::MinIsrByTopic, Error> {
+    let mut min_isr_by_topic = health::MinIsrByTopic::new();
+    for chunk in topics.chunks(health::TOPICS_PER_REQUEST) {
+        let request = health::request(chunk);
         let response = cluster.any().await?.call(&request).await?;
-        minimums.extend(health::minimums(response));
+        min_isr_by_topic.extend(health::parse_min_isr(response));
     }
-    Ok(minimums)
+    Ok(min_isr_by_topic)
 }
 
-fn counted(count: usize, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// The registered brokers, and the unregistered ones that still have replicas assigned.
@@ -203,16 +204,16 @@ fn brokers(
     described: &[DescribeClusterBroker],
     probes: &BTreeMap<BrokerId, Probe>,
     health: &Health,
-) -> Vec<ShownBroker> {
+) -> Vec<BrokerStatus> {
     let mut ids: Vec<BrokerId> = described.iter().map(|broker| broker.broker_id).collect();
     ids.extend(health.by_broker.keys());
     ids.sort();
     ids.dedup();
-    let shown = ids.into_iter().map(|id| {
+    let view = ids.into_iter().map(|id| {
         let known = described.iter().find(|broker| broker.broker_id == id);
         let load = health.by_broker.get(&id).copied().unwrap_or_default();
         let probe = probes.get(&id);
-        ShownBroker {
+        BrokerStatus {
             id: id.0,
             state: match known {
                 Some(broker) if broker.is_fenced => "fenced",
@@ -232,22 +233,22 @@ fn brokers(
             },
         }
     });
-    shown.collect()
+    view.collect()
 }
 
-impl ShownController {
+impl ControllerView {
     fn of(liveness: &Liveness) -> Self {
         let quorum = &liveness.quorum;
         let voters = quorum.voters.iter().map(|voter| {
             let state = liveness.voter_state(voter);
             let lag = quorum.lag(voter).filter(|_| state != State::NeverSeen);
-            ShownVoter { id: voter.replica_id.0, lag, state }
+            VoterView { id: voter.replica_id.0, lag, state }
         });
         Self { id: quorum.leader.0, epoch: quorum.leader_epoch.0, voters: voters.collect() }
     }
 
     fn line(&self) -> String {
-        let lag = |voter: &ShownVoter| match (voter.state, voter.lag) {
+        let lag = |voter: &VoterView| match (voter.state, voter.lag) {
             (State::Up, _) => voter.id.to_string(),
             (State::Lagging, Some(lag)) => format!("{} (lags by {lag})", voter.id),
             (state, _) => format!("{} ({state})", voter.id),
@@ -258,10 +259,10 @@ impl ShownController {
     }
 }
 
-impl Shown {
+impl StatusView {
     fn find_problems(&self, probes: &BTreeMap<BrokerId, Probe>) -> Vec<String> {
         let mut problems = Vec::from_iter(self.stale.then(|| "no active controller".to_owned()));
-        for ShownVoter { id, state, .. } in self.controller.iter().flat_map(|it| &it.voters) {
+        for VoterView { id, state, .. } in self.controller.iter().flat_map(|it| &it.voters) {
             match state {
                 State::Up => {}
                 State::NeverSeen => problems.push(format!(
@@ -270,7 +271,7 @@ impl Shown {
                 state => problems.push(format!("controller {id} is {state}")),
             }
         }
-        for ShownBroker { id, state, .. } in &self.brokers {
+        for BrokerStatus { id, state, .. } in &self.brokers {
             if !matches!(*state, "up" | "unreachable") {
                 problems.push(format!("broker {id} is {state}"));
             }
@@ -289,8 +290,9 @@ impl Shown {
         problems
     }
 
-    fn text(&self, sick: usize) -> String {
-        let features = self.features.iter().map(|own| format!(", {} {}", own.name, own.level));
+    fn text(&self, degraded_count: usize) -> String {
+        let features =
+            self.features.iter().map(|feature| format!(", {} {}", feature.name, feature.level));
         let mut text = format!("cluster {}{}\n", self.cluster_id, features.collect::<String>());
         if let Some(controller) = &self.controller {
             text.push_str(&format!("{}\n", controller.line()));
@@ -314,7 +316,7 @@ impl Shown {
         if !self.worst.is_empty() {
             text.push_str(&format!("\n{}", health::table(&self.worst)));
         }
-        let more = sick - self.worst.len();
+        let more = degraded_count - self.worst.len();
         if more > 0 {
             text.push_str(&format!("and {more} more: raise --limit to see them\n"));
         }

@@ -25,13 +25,13 @@ pub(super) struct Unregister {
 impl Unregister {
     pub(super) async fn run(self, context: Context) -> Result<(), Error> {
         let admin = Admin::new(self.connect.cluster(false).await?);
-        let mut outcomes = Outcomes::of("broker");
+        let mut outcomes = Outcomes::new("broker");
         for id in self.ids {
             match admin.unregister_broker(BrokerId(id)).await {
-                Ok(()) => outcomes.good(&id, format!("broker {id} unregistered"), "forgotten"),
-                Err(error) => outcomes.bad(&id, error.into()),
+                Ok(()) => outcomes.success(&id, format!("broker {id} unregistered"), "forgotten"),
+                Err(error) => outcomes.failure(&id, error.into()),
             }
         }
-        outcomes.conclude(context, &self.output)
+        outcomes.finish(context, &self.output)
     }
 }

@@ -11,11 +11,11 @@ use serde::Serialize;
 
 use crate::{
     Error,
-    advice::{Keys, on_refused_configs},
+    advice::{Keys, explain_config_error},
 };
 
 /// A short description of a change.
-pub(crate) fn in_words(ConfigChange { key, operation }: &ConfigChange) -> String {
+pub(crate) fn describe_change(ConfigChange { key, operation }: &ConfigChange) -> String {
     match operation {
         Operation::Set(value) => format!("{key} set to {value}"),
         Operation::Delete => format!("{key} unset"),
@@ -53,15 +53,15 @@ pub(crate) async fn alter(
     changes: &[ConfigChange],
     validate_only: bool,
 ) -> Result<(), Error> {
-    refuse_unknown(admin, resource, keys, changes).await?;
-    let wanted = BTreeMap::from([(resource.clone(), changes.to_vec())]);
-    let results = admin.incremental_alter_configs(&wanted, validate_only).await?;
+    reject_unknown_keys(admin, resource, keys, changes).await?;
+    let request = BTreeMap::from([(resource.clone(), changes.to_vec())]);
+    let results = admin.incremental_alter_configs(&request, validate_only).await?;
     let result = results.into_values().collect::<Result<(), _>>();
     result.map_err(|error| explain(resource, keys, changes, error))
 }
 
 /// Rejects the deletion of an unknown key. Brokers accept it, but it is most likely a typo.
-async fn refuse_unknown(
+async fn reject_unknown_keys(
     admin: &Admin,
     resource: &ConfigResource,
     keys: Keys<'_>,
@@ -69,7 +69,7 @@ async fn refuse_unknown(
 ) -> Result<(), Error> {
     for ConfigChange { key, .. } in changes.iter().filter(|c| c.operation == Operation::Delete) {
         // A key that this build lacks may exist in a newer cluster, so check the resource too.
-        let Some(tip) = keys.instead_of(key) else { continue };
+        let Some(tip) = keys.unknown_key_tip(key) else { continue };
         let present = describe(admin, resource, keys).await?;
         if !present.iter().any(|config| config.name == *key) {
             return Err(Error::NotFound(format!("{resource} has no key {key}")).with_tip(tip));
@@ -99,7 +99,7 @@ fn explain(
     {
         return Error::from(error).with_tip("`ottla cluster` lists the brokers");
     }
-    on_refused_configs(keys, changes.iter().map(as_pair), error)
+    explain_config_error(keys, changes.iter().map(as_pair), error)
 }
 
 pub(crate) fn as_pair(change: &ConfigChange) -> (&str, Option<&str>) {

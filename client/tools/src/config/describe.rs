@@ -18,7 +18,7 @@ use crate::{
 use super::{
     change,
     resource::{self, Target},
-    set::require,
+    set::require_topic_exists,
 };
 
 const EXAMPLES: &str = "\
@@ -48,7 +48,7 @@ pub(super) struct Describe {
 
 /// One key, as printed.
 #[derive(Serialize)]
-struct Shown {
+struct ConfigView {
     key: String,
     /// Null if the key has no value or is sensitive.
     value: Option<String>,
@@ -56,12 +56,12 @@ struct Shown {
     read_only: bool,
     sensitive: bool,
     /// The sources of the value, in order of precedence.
-    synonyms: Vec<ShownSynonym>,
+    synonyms: Vec<SynonymView>,
     documentation: Option<String>,
 }
 
 #[derive(Serialize)]
-struct ShownSynonym {
+struct SynonymView {
     key: String,
     value: Option<String>,
     source: &'static str,
@@ -69,10 +69,10 @@ struct ShownSynonym {
 
 impl Describe {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
-        let (resource, keys) = self.target.read()?;
+        let (resource, keys) = self.target.parse()?;
         let cluster = self.connect.cluster(false).await?;
         let admin = Admin::new(cluster.clone());
-        require(&admin, &resource).await?;
+        require_topic_exists(&admin, &resource).await?;
         if let ConfigResource::Broker(id) = resource
             && !cluster.brokers().iter().any(|broker| broker.id == id)
         {
@@ -83,17 +83,17 @@ impl Describe {
         let described = change::describe(&admin, &resource, known).await?;
         for key in keys {
             if !described.iter().any(|config| config.name == *key) {
-                return Err(missing(&resource, known, key));
+                return Err(missing_key_error(&resource, known, key));
             }
         }
         let is_wanted = |config: &DescribeConfigsResourceResult| match keys {
             [] => self.all || is_set(&resource, config),
             keys => keys.contains(&config.name),
         };
-        let shown: Vec<_> = described.into_iter().filter(is_wanted).map(Shown::from).collect();
-        self.output.print(&mut *context.output, &shown, |shown| {
+        let view: Vec<_> = described.into_iter().filter(is_wanted).map(ConfigView::from).collect();
+        self.output.print(&mut *context.output, &view, |view| {
             let mut table = Table::new(["KEY", "VALUE", "SOURCE"]);
-            for config in shown {
+            for config in view {
                 let value = match &config.value {
                     Some(value) => value.clone(),
                     None if config.sensitive => "(hidden)".to_owned(),
@@ -110,9 +110,9 @@ impl Describe {
     }
 }
 
-fn missing(resource: &ConfigResource, known: Keys<'_>, key: &str) -> Error {
+fn missing_key_error(resource: &ConfigResource, known: Keys<'_>, key: &str) -> Error {
     let error = Error::NotFound(format!("{resource} has no key {key}"));
-    match known.instead_of(key) {
+    match known.unknown_key_tip(key) {
         Some(tip) => error.with_tip(tip),
         // A valid broker key that has no cluster-wide value.
         None => error.with_tip(format!("{key} is not set")),
@@ -129,7 +129,7 @@ fn is_set(resource: &ConfigResource, config: &DescribeConfigsResourceResult) -> 
     }
 }
 
-impl From<DescribeConfigsResourceResult> for Shown {
+impl From<DescribeConfigsResourceResult> for ConfigView {
     fn from(config: DescribeConfigsResourceResult) -> Self {
         Self {
             key: config.name,
@@ -137,13 +137,13 @@ impl From<DescribeConfigsResourceResult> for Shown {
             source: source(config.config_source),
             read_only: config.read_only,
             sensitive: config.is_sensitive,
-            synonyms: config.synonyms.into_iter().map(ShownSynonym::from).collect(),
+            synonyms: config.synonyms.into_iter().map(SynonymView::from).collect(),
             documentation: config.documentation,
         }
     }
 }
 
-impl From<DescribeConfigsSynonym> for ShownSynonym {
+impl From<DescribeConfigsSynonym> for SynonymView {
     fn from(synonym: DescribeConfigsSynonym) -> Self {
         Self { key: synonym.name, value: synonym.value, source: source(synonym.source) }
     }

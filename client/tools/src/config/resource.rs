@@ -13,8 +13,8 @@ use crate::{Error, advice::Keys};
 /// The key table that applies to a resource.
 pub(super) fn keys<'k>(resource: &ConfigResource, broker_keys: &'k [&'k ConfigDef]) -> Keys<'k> {
     match resource {
-        ConfigResource::Topic(_) => Keys::OfTopics,
-        ConfigResource::Broker(_) | ConfigResource::EveryBroker => Keys::OfBrokers(broker_keys),
+        ConfigResource::Topic(_) => Keys::Topic,
+        ConfigResource::Broker(_) | ConfigResource::EveryBroker => Keys::Broker(broker_keys),
     }
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Target {
 
 impl Target {
     /// Returns the resource and the remaining arguments.
-    pub(super) fn read(&self) -> Result<(ConfigResource, &[String]), Error> {
+    pub(super) fn parse(&self) -> Result<(ConfigResource, &[String]), Error> {
         if let Some(kind) = &self.entity_type {
             let name = self.entity_name.as_deref();
             return Ok((resource(kind, name, self.entity_default)?, &self.words));
@@ -91,7 +91,7 @@ mod tests {
     fn parses_positional_resource() {
         let read = |words: &[&str]| {
             let target = target(words);
-            let (resource, rest) = target.read().map_err(|error| error.to_string())?;
+            let (resource, rest) = target.parse().map_err(|error| error.to_string())?;
             Ok((resource.to_string(), rest.to_vec()))
         };
         let named = |name: &str, rest: &[&str]| {
@@ -110,7 +110,7 @@ mod tests {
         let mut target = target(&["a=1"]);
         target.entity_type = Some("brokers".to_owned());
         target.entity_default = true;
-        let (resource, rest) = target.read().unwrap();
+        let (resource, rest) = target.parse().unwrap();
         assert_eq!((resource, rest), (ConfigResource::EveryBroker, &["a=1".to_owned()][..]));
     }
 }

@@ -12,7 +12,7 @@ use crate::{
 };
 
 use super::{
-    change::{Changed, alter, as_pair, in_words},
+    change::{Changed, alter, as_pair, describe_change},
     resource::{Target, keys},
 };
 
@@ -43,7 +43,7 @@ pub(super) struct Set {
     #[arg(long, value_name = "KEY", value_delimiter = ',', hide_short_help = true)]
     delete_config: Vec<String>,
     #[command(flatten)]
-    pub(super) how: How,
+    pub(super) how: ChangeOptions,
 }
 
 #[derive(Debug, Args)]
@@ -58,11 +58,11 @@ pub(super) struct Unset {
     #[arg(long, value_name = "KEY", value_delimiter = ',', hide_short_help = true)]
     delete_config: Vec<String>,
     #[command(flatten)]
-    pub(super) how: How,
+    pub(super) how: ChangeOptions,
 }
 
 #[derive(Debug, Args)]
-pub(super) struct How {
+pub(super) struct ChangeOptions {
     /// Only validate the change, without applying it.
     #[arg(long)]
     validate_only: bool,
@@ -74,7 +74,7 @@ pub(super) struct How {
 
 impl Set {
     pub(super) async fn run(self, context: Context) -> Result<(), Error> {
-        let (resource, words) = self.target.read()?;
+        let (resource, words) = self.target.parse()?;
         let usage = |word: &str, error: String| Error::Usage(format!("{word}: {error}"));
         let mut set: Vec<Setting> = Vec::new();
         for word in words {
@@ -92,34 +92,34 @@ impl Set {
 
 impl Unset {
     pub(super) async fn run(self, context: Context) -> Result<(), Error> {
-        let (resource, words) = self.target.read()?;
+        let (resource, words) = self.target.parse()?;
         let keys = words.iter().chain(&self.delete_config);
         let changes: Vec<_> = keys.map(ConfigChange::delete).collect();
         self.how.change(context, &resource, &changes, "KEY").await
     }
 }
 
-impl How {
+impl ChangeOptions {
     async fn change(
         &self,
         mut context: Context,
         resource: &ConfigResource,
         changes: &[ConfigChange],
-        missing: &str,
+        expected_argument: &str,
     ) -> Result<(), Error> {
         if changes.is_empty() {
-            let tip = format!("add {missing} after the resource");
+            let tip = format!("add {expected_argument} after the resource");
             return Err(Error::Usage(format!("nothing to change for {resource}")).with_tip(tip));
         }
         let admin = Admin::new(self.connect.cluster(false).await?);
-        require(&admin, resource).await?;
+        require_topic_exists(&admin, resource).await?;
         let keys = keys(resource, &context.broker_keys);
         alter(&admin, resource, keys, changes, self.validate_only).await?;
-        for warning in keys.without_effect(changes.iter().map(as_pair)) {
+        for warning in keys.no_effect_warnings(changes.iter().map(as_pair)) {
             context.warn(warning);
         }
-        let not_yet = if self.validate_only { " (validated only)" } else { "" };
-        let line = |change| format!("{resource}: {}{not_yet}\n", in_words(change));
+        let suffix = if self.validate_only { " (validated only)" } else { "" };
+        let line = |change| format!("{resource}: {}{suffix}\n", describe_change(change));
         let changed = changes.iter().map(|change| Changed::new(change, self.validate_only));
         let changed: Vec<_> = changed.collect();
         let out = &mut *context.output;
@@ -128,7 +128,10 @@ impl How {
 }
 
 /// Fails early, with a tip, if the resource is a topic that does not exist.
-pub(super) async fn require(admin: &Admin, resource: &ConfigResource) -> Result<(), Error> {
+pub(super) async fn require_topic_exists(
+    admin: &Admin,
+    resource: &ConfigResource,
+) -> Result<(), Error> {
     let ConfigResource::Topic(name) = resource else { return Ok(()) };
     describe_topic(admin, name).await.map(drop)
 }

@@ -51,7 +51,7 @@ impl Columns {
                     "null.literal" => &mut self.null,
                     _ => return Err(format!("unknown property {name}; supported: {NAMES}")),
                 };
-                *text = unescape(value).map_err(|mistake| mistake.to_string())?;
+                *text = unescape(value).map_err(|error| error.to_string())?;
                 return Ok(());
             }
         };
@@ -125,9 +125,9 @@ mod tests {
 
     #[test]
     fn invalid_properties_are_rejected() {
-        let refusal = |property| Columns::default().set(property).unwrap_err();
-        assert!(refusal("print.keys=true").contains("print.key, "));
-        assert!(refusal("print.key=yes").contains("true or false"));
-        assert!(refusal("print.key").contains("NAME=VALUE"));
+        let error_message = |property| Columns::default().set(property).unwrap_err();
+        assert!(error_message("print.keys=true").contains("print.key, "));
+        assert!(error_message("print.key=yes").contains("true or false"));
+        assert!(error_message("print.key").contains("NAME=VALUE"));
     }
 }

@@ -11,7 +11,7 @@ use std::{
 use client::ConsumerRecord;
 use protocol::records::TimestampType;
 
-use crate::escape::{Mistake, escape};
+use crate::escape::{SyntaxError, parse_escape};
 
 /// The syntax reference in `--help`.
 pub(super) const HELP: &str = "\
@@ -96,7 +96,7 @@ impl Template {
 }
 
 impl Field {
-    fn named(name: char) -> Option<Self> {
+    fn from_placeholder(name: char) -> Option<Self> {
         Some(match name {
             't' => Self::Topic,
             'p' => Self::Partition,
@@ -147,7 +147,7 @@ impl Headers {
         nulls: Nulls<'_>,
         out: &mut impl Write,
     ) -> io::Result<()> {
-        let (between, none) = match self {
+        let (separator, none) = match self {
             Self::Equals => (b"=", ""),
             Self::Colon => (b":", "NO_HEADERS"),
         };
@@ -159,7 +159,7 @@ impl Headers {
                 out.write_all(b",")?;
             }
             out.write_all(name.as_bytes())?;
-            out.write_all(between)?;
+            out.write_all(separator)?;
             out.write_all(value.as_deref().unwrap_or(nulls.header_text))?;
         }
         Ok(())
@@ -173,56 +173,56 @@ fn length(bytes: Option<&[u8]>) -> i32 {
 }
 
 impl FromStr for Template {
-    type Err = Mistake;
+    type Err = SyntaxError;
 
-    fn from_str(text: &str) -> Result<Self, Mistake> {
+    fn from_str(text: &str) -> Result<Self, SyntaxError> {
         let mut pieces = Vec::new();
-        let mut plain = Vec::new();
+        let mut literal = Vec::new();
         let mut at = 0;
         while at < text.len() {
             match text.as_bytes()[at] {
                 b'\\' => {
-                    let (byte, length) = escape(text, at)?;
-                    plain.push(byte);
+                    let (byte, length) = parse_escape(text, at)?;
+                    literal.push(byte);
                     at += length;
                 }
                 b'%' => {
                     if let Some(field) = field(text, at)? {
-                        if !plain.is_empty() {
-                            pieces.push(Piece::Text(std::mem::take(&mut plain)));
+                        if !literal.is_empty() {
+                            pieces.push(Piece::Text(std::mem::take(&mut literal)));
                         }
                         pieces.push(Piece::Field(field));
                     } else {
-                        plain.push(b'%');
+                        literal.push(b'%');
                     }
                     at += 2;
                 }
                 byte => {
-                    plain.push(byte);
+                    literal.push(byte);
                     at += 1;
                 }
             }
         }
-        if !plain.is_empty() {
-            pieces.push(Piece::Text(plain));
+        if !literal.is_empty() {
+            pieces.push(Piece::Text(literal));
         }
         Ok(Self { pieces })
     }
 }
 
 /// Parses the placeholder whose percent sign is at `at`. `None` for `%%`.
-fn field(text: &str, at: usize) -> Result<Option<Field>, Mistake> {
+fn field(text: &str, at: usize) -> Result<Option<Field>, SyntaxError> {
     match text[at..].chars().nth(1) {
         Some('%') => Ok(None),
-        Some(name) => Field::named(name).map(Some).ok_or_else(|| {
+        Some(name) => Field::from_placeholder(name).map(Some).ok_or_else(|| {
             let message = format!(
                 "unknown field %{name}: --help lists the fields; use %% for a percent sign"
             );
-            Mistake::new(text, at..at + 1 + name.len_utf8(), message)
+            SyntaxError::new(text, at..at + 1 + name.len_utf8(), message)
         }),
         None => {
             let message = "incomplete placeholder; use %% for a percent sign";
-            Err(Mistake::new(text, at..at + 1, message))
+            Err(SyntaxError::new(text, at..at + 1, message))
         }
     }
 }

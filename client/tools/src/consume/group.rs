@@ -3,10 +3,10 @@
 use std::{io, time::Duration};
 
 use clap::ValueEnum;
-use client::{Admin, ConsumerRecord, GroupConsumer, GroupOptions, GroupProtocol, Place};
+use client::{Admin, ConsumerRecord, GroupConsumer, GroupOptions, GroupProtocol, OffsetSpec};
 use tokio::{select, time::Instant};
 
-use super::{Consume, POLL, layout::Printer, options};
+use super::{Consume, POLL_TIMEOUT, layout::Printer, options};
 use crate::Error;
 
 /// A `group.protocol`.
@@ -50,8 +50,8 @@ impl Consume {
             stopped = stop => stopped,
             result = self.connect.while_reachable(&cluster, print) => result,
         };
-        let left = self.connect.within(async { Ok(consumer.close().await?) }).await;
-        result.and(left)
+        let closed = self.connect.within(async { Ok(consumer.close().await?) }).await;
+        result.and(closed)
     }
 
     /// Polls auto-commit the records printed before them, and closing the consumer commits the
@@ -63,30 +63,30 @@ impl Consume {
         out: &mut impl io::Write,
     ) -> Result<(), Error> {
         let idle_max = self.timeout_ms.map(Duration::from_millis);
-        let mut left = self.count.unwrap_or(u64::MAX);
+        let mut remaining = self.count.unwrap_or(u64::MAX);
         let started = Instant::now();
-        let mut last = started;
-        while left > 0 {
-            let records = consumer.poll(idle_max.unwrap_or(POLL).min(POLL)).await?;
+        let mut last_record_at = started;
+        while remaining > 0 {
+            let records = consumer.poll(idle_max.unwrap_or(POLL_TIMEOUT).min(POLL_TIMEOUT)).await?;
             // A rebalance may delay the first assignment, and that wait does not count as idle
             // time.
             let is_joining = consumer.assignment().next().is_none()
                 && started.elapsed() < self.connect.timeout.retry_for();
             if !records.is_empty() || is_joining {
-                last = Instant::now();
-            } else if idle_max.is_some_and(|max| last.elapsed() >= max) {
+                last_record_at = Instant::now();
+            } else if idle_max.is_some_and(|max| last_record_at.elapsed() >= max) {
                 break;
             }
-            let wanted = usize::try_from(left).unwrap_or(usize::MAX).min(records.len());
+            let wanted = usize::try_from(remaining).unwrap_or(usize::MAX).min(records.len());
             let printed = print_all(&records[..wanted], printer, out);
             // Seek back to each partition's first unprinted record, so that it is not committed.
             // After a write error, no record of this poll is known to be printed.
-            let surplus = if printed.is_ok() { &records[wanted..] } else { &records[..] };
-            for record in surplus.iter().rev() {
-                consumer.seek(&record.partition, Place::At(record.offset))?;
+            let unprinted = if printed.is_ok() { &records[wanted..] } else { &records[..] };
+            for record in unprinted.iter().rev() {
+                consumer.seek(&record.partition, OffsetSpec::At(record.offset))?;
             }
             printed?;
-            left -= u64::try_from(wanted).expect("the count is at most the remaining u64");
+            remaining -= u64::try_from(wanted).expect("the count is at most the remaining u64");
         }
         Ok(())
     }

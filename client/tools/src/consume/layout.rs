@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     Error,
-    escape::{Mistake, unescape},
+    escape::{SyntaxError, unescape},
     output::{Format, Output},
 };
 
@@ -100,14 +100,14 @@ impl Layout {
         if is_json {
             return Ok(Printer::Json);
         }
-        let asked = self.columns.columns();
-        let (null, null_header): (Bytes, Bytes) = match (self.null_text(), &asked) {
+        let requested = self.columns.columns();
+        let (null, null_header): (Bytes, Bytes) = match (self.null_text(), &requested) {
             (Some(text), _) => (text.into(), text.into()),
             (None, Some(columns)) => (columns.null.clone().into(), columns.null.clone().into()),
             // The same defaults as kcat.
             (None, None) => (Bytes::default(), (*NULL).into()),
         };
-        let mut columns = asked.unwrap_or_default();
+        let mut columns = requested.unwrap_or_default();
         if let Some(separator) = &self.key_separator {
             columns.key = true;
             columns.separator = separator.to_vec();
@@ -160,7 +160,7 @@ fn property(text: &str) -> Result<String, String> {
     Columns::default().set(text).map(|()| text.to_owned())
 }
 
-fn unescape_text(text: &str) -> Result<Bytes, Mistake> {
+fn unescape_text(text: &str) -> Result<Bytes, SyntaxError> {
     unescape(text).map(Bytes::from)
 }
 
@@ -218,11 +218,11 @@ mod tests {
 
     #[test]
     fn columns_match_the_console_consumer() {
-        let own = ["--print-timestamp", "--print-headers", "--print-key"];
-        let kafkas = ["print.timestamp=true", "print.headers=true", "print.key=true"];
-        let kafkas = kafkas.map(|property| format!("--property={property}"));
-        let kafkas = kafkas.each_ref().map(String::as_str);
-        for arguments in [own, kafkas] {
+        let native = ["--print-timestamp", "--print-headers", "--print-key"];
+        let kafka_style = ["print.timestamp=true", "print.headers=true", "print.key=true"];
+        let kafka_style = kafka_style.map(|property| format!("--property={property}"));
+        let kafka_style = kafka_style.each_ref().map(String::as_str);
+        for arguments in [native, kafka_style] {
             let line = printed(&arguments).unwrap();
             assert_eq!(line, "LogAppendTime:1000\ta:null\tnull\tvalue\n");
         }
@@ -242,8 +242,8 @@ mod tests {
         let others: [&[&str]; 5] =
             [&["-K", ":"], &["-D", ";"], &["--print-key"], &["-J"], &["-o", "json"]];
         for other in others {
-            let refusal = printed(&[&["-f", "%s"], other].concat()).unwrap_err();
-            assert!(refusal.contains("--format"), "{refusal}");
+            let error_message = printed(&[&["-f", "%s"], other].concat()).unwrap_err();
+            assert!(error_message.contains("--format"), "{error_message}");
         }
     }
 }

@@ -4,14 +4,14 @@ use std::{collections::BTreeMap, str::FromStr};
 
 use clap::Args;
 use client::{
-    Consumer, ConsumerRecord, OffsetReset, Place,
-    door::{Clock as _, SystemClock},
+    Consumer, ConsumerRecord, OffsetReset, OffsetSpec,
+    env::{Clock as _, SystemClock},
 };
 use protocol::{Offset, Timestamp, TopicPartition};
 
 use crate::{
     Error,
-    places::{Offsets, Places},
+    offset_lookup::{OffsetLookup, Offsets},
     time::Time,
 };
 
@@ -78,38 +78,38 @@ impl Range {
     }
 
     /// The start position in each partition.
-    pub(super) async fn begins(
+    pub(super) async fn start_positions(
         &self,
-        places: &Places,
+        lookup: &OffsetLookup,
         partitions: &[TopicPartition],
-    ) -> Result<BTreeMap<TopicPartition, Place>, Error> {
-        let place = match (self.from_time, self.offset) {
-            (Some(time), _) => Place::Time(time.at(SystemClock.now())),
+    ) -> Result<BTreeMap<TopicPartition, OffsetSpec>, Error> {
+        let spec = match (self.from_time, self.offset) {
+            (Some(time), _) => OffsetSpec::Time(time.at(SystemClock.now())),
             (None, Some(OffsetOption::At(offset))) => {
                 // An offset beyond a partition's end is clamped to that end.
-                let ends = places.ends_in_reach(partitions).await?;
+                let ends = lookup.available_end_offsets(partitions).await?;
                 let begin =
                     |at: &TopicPartition| ends.get(at).map_or(offset, |end| offset.min(*end));
                 return Ok(partitions
                     .iter()
-                    .map(|at| (at.clone(), Place::At(begin(at))))
+                    .map(|at| (at.clone(), OffsetSpec::At(begin(at))))
                     .collect());
             }
             (None, Some(OffsetOption::BeforeEnd(count))) => {
-                let offsets = places.before_end(partitions, count).await?.into_iter();
-                return Ok(offsets.map(|(at, offset)| (at, Place::At(offset))).collect());
+                let offsets = lookup.before_end(partitions, count).await?.into_iter();
+                return Ok(offsets.map(|(at, offset)| (at, OffsetSpec::At(offset))).collect());
             }
-            (None, Some(OffsetOption::Beginning)) => Place::Beginning,
-            (None, None) if self.from_beginning => Place::Beginning,
-            (None, Some(OffsetOption::End) | None) => Place::End,
+            (None, Some(OffsetOption::Beginning)) => OffsetSpec::Beginning,
+            (None, None) if self.from_beginning => OffsetSpec::Beginning,
+            (None, Some(OffsetOption::End) | None) => OffsetSpec::End,
         };
-        Ok(partitions.iter().map(|partition| (partition.clone(), place)).collect())
+        Ok(partitions.iter().map(|partition| (partition.clone(), spec)).collect())
     }
 
     /// The end of the range in each partition.
     pub(super) async fn ends(
         &self,
-        places: &Places,
+        lookup: &OffsetLookup,
         partitions: &[TopicPartition],
     ) -> Result<Ends, Error> {
         let mut ends = match self.to_offset {
@@ -117,12 +117,14 @@ impl Range {
             Some(OffsetOption::At(offset)) => {
                 partitions.iter().map(|partition| (partition.clone(), offset)).collect()
             }
-            Some(OffsetOption::Beginning) => places.offsets(partitions, Place::Beginning).await?,
-            Some(OffsetOption::End) => places.offsets(partitions, Place::End).await?,
-            Some(OffsetOption::BeforeEnd(count)) => places.before_end(partitions, count).await?,
+            Some(OffsetOption::Beginning) => {
+                lookup.offsets(partitions, OffsetSpec::Beginning).await?
+            }
+            Some(OffsetOption::End) => lookup.offsets(partitions, OffsetSpec::End).await?,
+            Some(OffsetOption::BeforeEnd(count)) => lookup.before_end(partitions, count).await?,
         };
         if self.exit {
-            for (partition, now) in places.offsets(partitions, Place::End).await? {
+            for (partition, now) in lookup.offsets(partitions, OffsetSpec::End).await? {
                 let end = ends.entry(partition).or_insert(now);
                 *end = now.min(*end);
             }
@@ -144,7 +146,7 @@ pub(super) struct Ends {
 impl Ends {
     /// Whether a record is before its partition's end. The first record at or after the end time
     /// becomes that end.
-    pub(super) fn holds(&mut self, record: &ConsumerRecord) -> bool {
+    pub(super) fn includes(&mut self, record: &ConsumerRecord) -> bool {
         let Some(end) = self.open.get_mut(&record.partition) else { return false };
         if self.time.is_some_and(|time| record.timestamp >= time) {
             *end = Some(end.map_or(record.offset, |end| end.min(record.offset)));
@@ -156,13 +158,13 @@ impl Ends {
     pub(super) async fn are_reached(
         &mut self,
         consumer: &mut Consumer,
-        places: &Places,
+        lookup: &OffsetLookup,
     ) -> Result<bool, Error> {
         if let Some(time) = self.time
             && time <= SystemClock.now()
         {
             let partitions: Vec<_> = self.open.keys().cloned().collect();
-            for (partition, at) in places.time(&partitions, time).await? {
+            for (partition, at) in lookup.offsets_for_time(&partitions, time).await? {
                 let end = self.open.entry(partition).or_default();
                 *end = Some(end.map_or(at, |end| end.min(at)));
             }
@@ -224,19 +226,19 @@ mod tests {
     #[test]
     fn records_at_or_after_the_end_are_excluded() {
         let mut ends = Ends { open: [(partition(), Some(Offset(5)))].into(), time: None };
-        assert!(ends.holds(&record(4, 0)));
-        assert!(!ends.holds(&record(5, 0)));
+        assert!(ends.includes(&record(4, 0)));
+        assert!(!ends.includes(&record(5, 0)));
         let mut reached = Ends { open: BTreeMap::new(), time: None };
-        assert!(!reached.holds(&record(0, 0)));
+        assert!(!reached.includes(&record(0, 0)));
     }
 
     #[test]
     fn first_record_at_the_end_time_ends_the_range() {
         let mut ends = Ends { open: [(partition(), None)].into(), time: Some(Timestamp(100)) };
-        assert!(ends.holds(&record(0, 99)));
-        assert!(!ends.holds(&record(1, 100)));
+        assert!(ends.includes(&record(0, 99)));
+        assert!(!ends.includes(&record(1, 100)));
         assert!(
-            !ends.holds(&record(2, 50)),
+            !ends.includes(&record(2, 50)),
             "an older record after the end offset must be excluded"
         );
         assert_eq!(ends.open[&partition()], Some(Offset(1)));

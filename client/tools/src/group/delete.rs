@@ -31,13 +31,13 @@ impl Delete {
     pub(super) async fn run(self, context: Context) -> Result<(), Error> {
         let admin = Admin::new(self.connect.cluster(false).await?);
         let groups = self.groups.iter().chain(&self.named).map(|name| GroupId::from(name.as_str()));
-        let mut outcomes = Outcomes::of("group");
+        let mut outcomes = Outcomes::new("group");
         for (group, result) in admin.delete_consumer_groups(&groups.collect::<Vec<_>>()).await {
             match result {
-                Ok(()) => outcomes.good(&group, format!("group {group} deleted"), "deleted"),
-                Err(error) => outcomes.bad(&group, explain(&admin, &group, error).await),
+                Ok(()) => outcomes.success(&group, format!("group {group} deleted"), "deleted"),
+                Err(error) => outcomes.failure(&group, explain(&admin, &group, error).await),
             }
         }
-        outcomes.conclude(context, &self.output)
+        outcomes.finish(context, &self.output)
     }
 }

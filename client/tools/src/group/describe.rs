@@ -14,8 +14,8 @@ use super::explain;
 use crate::{
     Context, Error,
     connect::Connect,
-    output::{Output, Table, optional_cell, unless_closed},
-    places::{self, Places},
+    offset_lookup::{self, OffsetLookup},
+    output::{Output, Table, ignore_broken_pipe, optional_cell},
 };
 
 const EXAMPLES: &str = "\
@@ -44,20 +44,20 @@ pub(super) struct Describe {
 
 /// A group, as printed.
 #[derive(Serialize)]
-struct Shown {
+struct GroupView {
     group: String,
     state: String,
     /// The partition assignor.
     assignor: String,
     /// The total lag of the partitions whose lag is known.
     lag: i64,
-    partitions: Vec<ShownPartition>,
-    members: Vec<ShownMember>,
+    partitions: Vec<PartitionView>,
+    members: Vec<MemberView>,
 }
 
 /// A partition that has a committed offset or is assigned to a member.
 #[derive(Debug, PartialEq, Eq, Serialize)]
-struct ShownPartition {
+struct PartitionView {
     topic: String,
     partition: i32,
     /// The committed offset.
@@ -70,7 +70,7 @@ struct ShownPartition {
 }
 
 #[derive(Serialize)]
-struct ShownMember {
+struct MemberView {
     member: String,
     instance: Option<String>,
     client: String,
@@ -83,22 +83,23 @@ impl Describe {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let admin = Admin::new(self.connect.cluster(false).await?);
         let mut failures = Vec::new();
-        let mut shown = Vec::new();
+        let mut view = Vec::new();
         let groups = self.group_ids(&admin).await?;
         for (group, described) in admin.describe_consumer_groups(&groups).await {
             match described {
                 Ok(described) => {
                     let committed = admin.list_consumer_group_offsets(&group).await?;
                     let ends = ends(&admin, &committed, &described).await?;
-                    shown.push(Shown::of(&group, described, &committed, &ends));
+                    view.push(GroupView::of(&group, described, &committed, &ends));
                 }
                 Err(error) => failures.push(explain(&admin, &group, error).await),
             }
         }
-        let text =
-            |groups: &Vec<Shown>| groups.iter().map(Shown::text).collect::<Vec<_>>().join("\n");
-        unless_closed(self.output.print_text(&mut *context.output, &shown, text))?;
-        context.conclude(failures)
+        let text = |groups: &Vec<GroupView>| {
+            groups.iter().map(GroupView::text).collect::<Vec<_>>().join("\n")
+        };
+        ignore_broken_pipe(self.output.print_text(&mut *context.output, &view, text))?;
+        context.report_failures(failures)
     }
 
     async fn group_ids(&self, admin: &Admin) -> Result<Vec<GroupId>, Error> {
@@ -117,7 +118,7 @@ async fn ends(
     admin: &Admin,
     committed: &Offsets,
     described: &GroupDescription,
-) -> Result<places::Offsets, Error> {
+) -> Result<offset_lookup::Offsets, Error> {
     let assigned = described.members.values().flat_map(|member| &member.assignment);
     let wanted: BTreeSet<_> = committed.keys().chain(assigned).collect();
     let topics = admin.list_topics().await?;
@@ -126,26 +127,26 @@ async fn ends(
         let partition = topic.and_then(|topic| topic.partitions.get(&at.partition));
         partition.is_some_and(|partition| partition.leader.is_some())
     };
-    let places = Places { admin: admin.clone(), isolation: Isolation::ReadUncommitted };
-    places.offsets(wanted.into_iter().filter(has_leader), client::Place::End).await
+    let lookup = OffsetLookup { admin: admin.clone(), isolation: Isolation::ReadUncommitted };
+    lookup.offsets(wanted.into_iter().filter(has_leader), client::OffsetSpec::End).await
 }
 
-impl Shown {
+impl GroupView {
     fn of(
         group: &GroupId,
         described: GroupDescription,
         committed: &Offsets,
-        ends: &places::Offsets,
+        ends: &offset_lookup::Offsets,
     ) -> Self {
-        let readers: BTreeMap<&TopicPartition, &MemberId> = described
+        let owners: BTreeMap<&TopicPartition, &MemberId> = described
             .members
             .iter()
             .flat_map(|(id, member)| member.assignment.iter().map(move |at| (at, id)))
             .collect();
-        let all: BTreeSet<_> = committed.keys().chain(readers.keys().copied()).collect();
+        let all: BTreeSet<_> = committed.keys().chain(owners.keys().copied()).collect();
         let partition = |at: &TopicPartition| {
             let offset = committed.get(at).map(|committed| committed.offset);
-            ShownPartition::of(at, offset, ends.get(at).copied(), readers.get(at).copied())
+            PartitionView::of(at, offset, ends.get(at).copied(), owners.get(at).copied())
         };
         let partitions: Vec<_> = all.into_iter().map(partition).collect();
         Self {
@@ -154,7 +155,7 @@ impl Shown {
             assignor: described.assignor,
             lag: partitions.iter().filter_map(|partition| partition.lag).sum(),
             partitions,
-            members: described.members.iter().map(ShownMember::of).collect(),
+            members: described.members.iter().map(MemberView::of).collect(),
         }
     }
 
@@ -168,13 +169,13 @@ impl Shown {
         let mut table =
             Table::new(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "CLIENT", "HOST", "MEMBER"]);
         for partition in &self.partitions {
-            let reads = |member: &&ShownMember| Some(&member.member) == partition.member.as_ref();
-            let [client, host, member] = ShownMember::cells(self.members.iter().find(reads));
+            let is_owner = |member: &&MemberView| Some(&member.member) == partition.member.as_ref();
+            let [client, host, member] = MemberView::cells(self.members.iter().find(is_owner));
             let [topic, index, offset, end, lag] = partition.cells();
             table.row([topic, index, offset, end, lag, client, host, member]);
         }
         for idle in self.members.iter().filter(|member| member.partitions == 0) {
-            let [client, host, member] = ShownMember::cells(Some(idle));
+            let [client, host, member] = MemberView::cells(Some(idle));
             let [topic, index, offset, end, lag] = [(); 5].map(|()| "-".to_owned());
             table.row([topic, index, offset, end, lag, client, host, member]);
         }
@@ -182,7 +183,7 @@ impl Shown {
     }
 }
 
-impl ShownPartition {
+impl PartitionView {
     fn of(
         at: &TopicPartition,
         offset: Option<Offset>,
@@ -208,7 +209,7 @@ impl ShownPartition {
     }
 }
 
-impl ShownMember {
+impl MemberView {
     fn of((id, member): (&MemberId, &MemberDescription)) -> Self {
         Self {
             member: id.to_string(),
@@ -258,7 +259,7 @@ mod tests {
         // longer exists.
         let committed = Offsets::from([(at(0), Offset(7).into()), (at(2), Offset(9).into())]);
         let ends = [(at(0), Offset(10)), (at(1), Offset(4))].into();
-        let text = Shown::of(&"billing".into(), described, &committed, &ends).text();
+        let text = GroupView::of(&"billing".into(), described, &committed, &ends).text();
         assert_eq!(
             text,
             "billing: Stable, 2 members, lag 3\n\

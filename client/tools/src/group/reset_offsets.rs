@@ -5,8 +5,8 @@ use std::{str::FromStr, time::Duration};
 
 use clap::Args;
 use client::{
-    Admin, Isolation, OffsetAndMetadata, Offsets, Place,
-    door::{Clock as _, SystemClock},
+    Admin, Isolation, OffsetAndMetadata, OffsetSpec, Offsets,
+    env::{Clock as _, SystemClock},
 };
 use protocol::{GroupId, Offset, PartitionIndex, TopicName, TopicPartition};
 use serde::Serialize;
@@ -16,8 +16,8 @@ use crate::{
     Context, Error,
     advice::describe_topic,
     connect::Connect,
+    offset_lookup::{self, OffsetLookup},
     output::{Output, Table, optional_cell},
-    places::{self, Places},
     time::{Time, span},
 };
 
@@ -126,12 +126,12 @@ impl ResetOffsets {
         let admin = Admin::new(self.connect.cluster(false).await?);
         let committed = admin.list_consumer_group_offsets(group).await?;
         let partitions = self.partitions(&admin, &committed).await?;
-        let places = Places { admin: admin.clone(), isolation: Isolation::ReadUncommitted };
-        let new = self.target.offsets(&places, &partitions, &committed).await?;
+        let lookup = OffsetLookup { admin: admin.clone(), isolation: Isolation::ReadUncommitted };
+        let new = self.target.offsets(&lookup, &partitions, &committed).await?;
         if new.is_empty() {
-            let nothing = format!("group {group} has no committed offsets to reset");
+            let message = format!("group {group} has no committed offsets to reset");
             return Err(
-                Error::NotFound(nothing).with_tip("use --topic TOPIC to set initial offsets")
+                Error::NotFound(message).with_tip("use --topic TOPIC to set initial offsets")
             );
         }
         if self.execute {
@@ -165,8 +165,10 @@ impl ResetOffsets {
         let mut partitions = Vec::new();
         for Scope { topic: name, partitions: wanted } in &self.topics {
             let topic = describe_topic(admin, name).await?;
-            if let Some(none) = wanted.iter().find(|index| !topic.partitions.contains_key(index)) {
-                let missing = Error::NotFound(format!("{name} has no partition {none}"));
+            if let Some(missing_index) =
+                wanted.iter().find(|index| !topic.partitions.contains_key(index))
+            {
+                let missing = Error::NotFound(format!("{name} has no partition {missing_index}"));
                 let count = topic.partitions.len();
                 return Err(
                     missing.with_tip(format!("the topic has {count} partitions, numbered from 0"))
@@ -185,28 +187,28 @@ impl Target {
     /// The new offset of each partition. `--shift-by` skips partitions without a committed offset.
     async fn offsets(
         self,
-        places: &Places,
+        lookup: &OffsetLookup,
         partitions: &[TopicPartition],
         committed: &Offsets,
-    ) -> Result<places::Offsets, Error> {
-        let beginnings = places.offsets(partitions, Place::Beginning).await?;
-        let ends = places.offsets(partitions, Place::End).await?;
+    ) -> Result<offset_lookup::Offsets, Error> {
+        let start_offsets = lookup.offsets(partitions, OffsetSpec::Beginning).await?;
+        let ends = lookup.offsets(partitions, OffsetSpec::End).await?;
         let now = SystemClock.now();
         let time =
             self.to_time.or_else(|| self.by_duration.map(Time::Ago)).map(|time| time.at(now));
         let wanted = match time {
-            Some(time) => places.time(partitions, time).await?,
+            Some(time) => lookup.offsets_for_time(partitions, time).await?,
             None => {
                 let wanted =
                     |at: &TopicPartition| Some((at.clone(), self.offset(committed.get(at))?));
                 partitions.iter().filter_map(wanted).collect()
             }
         };
-        let within = |(at, offset): (TopicPartition, Offset)| {
-            let (first, end) = (*beginnings.get(&at)?, *ends.get(&at)?);
+        let clamp = |(at, offset): (TopicPartition, Offset)| {
+            let (first, end) = (*start_offsets.get(&at)?, *ends.get(&at)?);
             Some((at, offset.min(end).max(first)))
         };
-        Ok(wanted.into_iter().filter_map(within).collect())
+        Ok(wanted.into_iter().filter_map(clamp).collect())
     }
 
     /// The target offset before clamping, for the targets that are not times.

@@ -19,13 +19,13 @@ use protocol::records::{BatchBuilder, Compression};
 use serde::Serialize;
 
 use self::{
-    sample::{Cut, batches},
+    sample::{Split, batches},
     trial::Trial,
 };
 use super::{
     files,
+    pacer::StopFlag,
     report::{self, Report},
-    turns::Stopping,
     watch::watch,
 };
 use crate::{
@@ -89,8 +89,8 @@ impl Codecs {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let file = self.file.display().to_string();
         let sample = files::read(&self.file, self.sample)?;
-        let cut = self.record_size.map_or(Cut::Lines, Cut::Every);
-        let batches = batches(cut.records(&sample), self.batch_size);
+        let split = self.record_size.map_or(Split::Lines, Split::FixedSize);
+        let batches = batches(split.records(&sample), self.batch_size);
         if batches.is_empty() {
             return Err(Error::Usage(format!("{file} is empty")));
         }
@@ -105,19 +105,19 @@ impl Codecs {
             codecs: Vec::new(),
             interrupted: false,
         };
-        let stopping = Stopping::default();
+        let stop_flag = StopFlag::default();
         let tried = Arc::new(AtomicUsize::new(0));
         let line = || format!("codec {} of {}", tried.load(Ordering::Relaxed) + 1, all().count());
         let trials = blocking::spawn({
-            let (stopping, tried) = (stopping.clone(), tried.clone());
-            move || try_all(&batches, &tried, &stopping)
+            let (stop_flag, tried) = (stop_flag.clone(), tried.clone());
+            move || try_all(&batches, &tried, &stop_flag)
         });
-        let trials = watch(&mut context, &stopping, line, trials).await;
-        comparison.interrupted = stopping.is_asked_for();
+        let trials = watch(&mut context, &stop_flag, line, trials).await;
+        comparison.interrupted = stop_flag.is_set();
         comparison.codecs =
             trials.map_or_else(Vec::new, |all| all.expect("the codec trials panicked"));
         report::print(&comparison, &self.output, &mut *context.output)?;
-        stopping.result()
+        stop_flag.result()
     }
 }
 
@@ -125,9 +125,9 @@ fn all() -> impl Iterator<Item = (Compression, Option<i32>)> {
     CODECS.into_iter().flat_map(|(codec, levels)| levels.iter().map(move |level| (codec, *level)))
 }
 
-fn try_all(batches: &[BatchBuilder], tried: &AtomicUsize, stopping: &Stopping) -> Vec<Trial> {
+fn try_all(batches: &[BatchBuilder], tried: &AtomicUsize, stop_flag: &StopFlag) -> Vec<Trial> {
     let trial = |(codec, level)| {
-        let trial = trial::run(codec, level, batches, stopping);
+        let trial = trial::run(codec, level, batches, stop_flag);
         tried.fetch_add(1, Ordering::Relaxed);
         trial
     };

@@ -3,15 +3,15 @@
 use std::{cell::Cell, collections::BTreeMap, time::Duration};
 
 use clap::Args;
-use client::{Admin, Cluster, Consumer, ConsumerOptions, Isolation, OffsetReset, Place};
+use client::{Admin, Cluster, Consumer, ConsumerOptions, Isolation, OffsetReset, OffsetSpec};
 use protocol::{Offset, TopicPartition};
 use tokio::time::Instant;
 
 use super::{
     cpu,
-    options::Amount,
-    report::{self, Consumed, Throughput},
-    turns::Stopping,
+    options::Limits,
+    pacer::StopFlag,
+    report::{self, ConsumeReport, Throughput},
     watch::{Volume, each_second, watch},
 };
 use crate::{
@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The timeout of one poll, which bounds the delay until a stop is noticed.
-const POLL: Duration = Duration::from_millis(100);
+const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The maximum number of records per poll. It is large, so that per-call overhead is negligible.
 const POLL_RECORDS_MAX: usize = 10_000;
@@ -50,7 +50,7 @@ pub(super) struct Consume {
     #[arg(long)]
     from_end: bool,
     #[command(flatten)]
-    amount: Amount,
+    amount: Limits,
     /// Stop when no record has arrived for this long.
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "10s")]
     idle_timeout: Duration,
@@ -72,19 +72,19 @@ pub(super) struct Consume {
 }
 
 /// A consumer and its stop conditions.
-struct Reading {
+struct ConsumeRun {
     consumer: Consumer,
     count: u64,
     until: Option<Instant>,
     /// The end offsets of the unfinished partitions, if the run stops at the end offsets.
     ends: Option<BTreeMap<TopicPartition, Offset>>,
     idle_timeout: Duration,
-    stopping: Stopping,
+    stop_flag: StopFlag,
 }
 
 /// The arrival times of the first and the last record.
 #[derive(Clone, Copy, Debug, Default)]
-struct Times {
+struct ArrivalTimes {
     first: Option<Instant>,
     last: Option<Instant>,
 }
@@ -98,42 +98,42 @@ impl Consume {
             Ok((cluster, partitions, ends))
         };
         let (cluster, partitions, ends) = self.connect.within(setup).await?;
-        let stopping = Stopping::default();
-        let place = if self.from_end { Place::End } else { Place::Beginning };
+        let stop_flag = StopFlag::default();
+        let spec = if self.from_end { OffsetSpec::End } else { OffsetSpec::Beginning };
 
         let (start, cpu_start) = (Instant::now(), cpu::process_time());
         let mut consumer = Consumer::new(cluster.clone(), self.options());
         consumer.assign(partitions.iter().cloned());
         for partition in &partitions {
-            consumer.seek(partition, place)?;
+            consumer.seek(partition, spec)?;
         }
-        let reading = Reading {
+        let reading = ConsumeRun {
             consumer,
             count: self.amount.count.unwrap_or(u64::MAX),
             until: self.duration().map(|duration| start + duration),
             ends,
             idle_timeout: self.idle_timeout,
-            stopping: stopping.clone(),
+            stop_flag: stop_flag.clone(),
         };
         let (volume, times) = (Cell::default(), Cell::default());
         let read = async { Ok(reading.read(&volume, &times).await?) };
         let read = Box::pin(self.connect.while_reachable(&cluster, read));
-        let result = watch(&mut context, &stopping, each_second(|| volume.get()), read).await;
+        let result = watch(&mut context, &stop_flag, each_second(|| volume.get()), read).await;
 
-        let Times { first, last } = times.get();
-        let (Volume { records, bytes }, took) = (volume.get(), last.map(|last| last - start));
+        let ArrivalTimes { first, last } = times.get();
+        let (Volume { records, bytes }, elapsed) = (volume.get(), last.map(|last| last - start));
         let cpu = cpu::process_time().saturating_sub(cpu_start);
         let first = first.map(|first| u64::try_from((first - start).as_micros()));
-        let report = Consumed {
+        let report = ConsumeReport {
             topic: self.topic.name().to_string(),
             partitions: partitions.len(),
-            throughput: Throughput::new(records, bytes, took.unwrap_or_default(), cpu),
+            throughput: Throughput::new(records, bytes, elapsed.unwrap_or_default(), cpu),
             first_record_us: first.map(|micros| micros.unwrap_or(u64::MAX)),
-            interrupted: stopping.is_asked_for(),
+            interrupted: stop_flag.is_set(),
         };
         report::print(&report, &self.output, &mut *context.output)?;
         result.unwrap_or(Ok(()))?;
-        stopping.result()
+        stop_flag.result()
     }
 
     async fn partitions(&self, cluster: &Cluster) -> Result<Vec<TopicPartition>, Error> {
@@ -152,8 +152,9 @@ impl Consume {
         if self.from_end || self.amount.count.is_some() || self.amount.duration.is_some() {
             return Ok(None);
         }
-        let places = partitions.iter().map(|partition| (partition.clone(), Place::End)).collect();
-        let ends = Admin::new(cluster.clone()).list_offsets(&places, Isolation::default()).await?;
+        let specs =
+            partitions.iter().map(|partition| (partition.clone(), OffsetSpec::End)).collect();
+        let ends = Admin::new(cluster.clone()).list_offsets(&specs, Isolation::default()).await?;
         let ends = ends.into_iter();
         Ok(Some(ends.filter_map(|(partition, end)| Some((partition, end.offset?))).collect()))
     }
@@ -173,15 +174,15 @@ impl Consume {
     }
 }
 
-impl Reading {
+impl ConsumeRun {
     async fn read(
         mut self,
         volume: &Cell<Volume>,
-        times: &Cell<Times>,
+        times: &Cell<ArrivalTimes>,
     ) -> Result<(), client::Error> {
         let mut idle_since = Instant::now();
-        while !self.is_over(volume.get().records).await? {
-            let records = self.consumer.poll(POLL).await?;
+        while !self.is_finished(volume.get().records).await? {
+            let records = self.consumer.poll(POLL_TIMEOUT).await?;
             let now = Instant::now();
             if records.is_empty() {
                 if now - idle_since >= self.idle_timeout {
@@ -190,23 +191,23 @@ impl Reading {
                 continue;
             }
             idle_since = now;
-            let mut so_far = volume.get();
-            let room = usize::try_from(self.count - so_far.records).unwrap_or(usize::MAX);
-            for record in records.iter().take(room) {
+            let mut total = volume.get();
+            let remaining = usize::try_from(self.count - total.records).unwrap_or(usize::MAX);
+            for record in records.iter().take(remaining) {
                 let parts = [&record.key, &record.value].into_iter().flatten();
                 let size = parts.map(|part| part.len()).sum::<usize>();
-                so_far.records += 1;
-                so_far.bytes += u64::try_from(size).unwrap_or(u64::MAX);
+                total.records += 1;
+                total.bytes += u64::try_from(size).unwrap_or(u64::MAX);
             }
-            volume.set(so_far);
-            times.set(Times { first: times.get().first.or(Some(now)), last: Some(now) });
+            volume.set(total);
+            times.set(ArrivalTimes { first: times.get().first.or(Some(now)), last: Some(now) });
         }
         Ok(())
     }
 
-    async fn is_over(&mut self, records: u64) -> Result<bool, client::Error> {
-        let is_late = self.until.is_some_and(|until| Instant::now() >= until);
-        if is_late || self.stopping.is_asked_for() || records >= self.count {
+    async fn is_finished(&mut self, records: u64) -> Result<bool, client::Error> {
+        let is_past_deadline = self.until.is_some_and(|until| Instant::now() >= until);
+        if is_past_deadline || self.stop_flag.is_set() || records >= self.count {
             return Ok(true);
         }
         let Some(ends) = &mut self.ends else { return Ok(false) };

@@ -8,8 +8,8 @@ use std::{
 
 use clap::Args;
 use client::{
-    Cluster, Consumer, ConsumerOptions, OffsetReset, Place, Producer, ProducerRecord,
-    door::{Entropy as _, SystemEntropy},
+    Cluster, Consumer, ConsumerOptions, OffsetReset, OffsetSpec, Producer, ProducerRecord,
+    env::{Entropy as _, SystemEntropy},
     metadata_cache::Topic,
 };
 use futures_util::future::try_join;
@@ -18,26 +18,26 @@ use tokio::{sync::oneshot, time::Instant};
 
 use super::{
     cpu,
-    generator::{Settled, generate},
+    generator::{CompletedRecord, generate},
     latencies::Latencies,
-    measured::Measured,
-    options::{Amount, Creation, steady_rate},
+    options::{Limits, TopicCreation, steady_rate},
+    pacer::{Pacer, StopFlag},
     payload::{Payload, Stamp},
-    report::{self, EndToEnd, Throughput},
+    produce_stats::ProduceStats,
+    report::{self, EndToEndReport, Throughput},
     schedule::Schedule,
     tally::Tally,
-    turns::{Stopping, Turns},
     watch::{each_second, watch},
 };
 use crate::{
     Context, Error,
     connect::{Connect, TopicArgument},
     output::Output,
-    sending::Sending,
+    producer_flags::ProducerFlags,
 };
 
 /// The timeout of one poll, which bounds the delay until the end of the run is noticed.
-const POLL: Duration = Duration::from_millis(100);
+const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// An acknowledged record counts as lost if it is still missing this long after the last
 /// acknowledgement or receipt.
@@ -61,9 +61,9 @@ pub(super) struct E2e {
     #[command(flatten)]
     topic: TopicArgument,
     #[command(flatten)]
-    creation: Creation,
+    creation: TopicCreation,
     #[command(flatten)]
-    amount: Amount,
+    amount: Limits,
     /// Records per second.
     #[arg(
         long,
@@ -87,24 +87,24 @@ pub(super) struct E2e {
     #[command(flatten)]
     output: Output,
     #[command(flatten)]
-    sending: Sending,
+    sending: ProducerFlags,
 }
 
 const _: () = assert!(Stamp::SIZE == 24, "the help text states this size");
 
 /// The measurements of the producer and the consumer.
-struct Findings {
-    sent: Measured,
-    until_received: Latencies,
+struct Results {
+    sent: ProduceStats,
+    receive_latencies: Latencies,
     tally: Tally,
     /// The time of the latest acknowledgement or receipt.
     last_at: Instant,
 }
 
-type Shared = Arc<Mutex<Findings>>;
+type Shared = Arc<Mutex<Results>>;
 
-fn lock(findings: &Shared) -> MutexGuard<'_, Findings> {
-    findings.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(results: &Shared) -> MutexGuard<'_, Results> {
+    results.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// One run. Its records carry its id.
@@ -129,45 +129,44 @@ impl E2e {
 
         let (run, cpu_start) =
             (Run { id: SystemEntropy.number(), start: Instant::now() }, cpu::process_time());
-        let findings = Arc::new(Mutex::new(Findings {
-            sent: Measured::new(),
-            until_received: Latencies::new(),
+        let results = Arc::new(Mutex::new(Results {
+            sent: ProduceStats::new(),
+            receive_latencies: Latencies::new(),
             tally: Tally::default(),
             last_at: run.start,
         }));
-        let stopping = Stopping::default();
-        let turns = self.turns(run.start, &stopping);
+        let stop_flag = StopFlag::default();
+        let pacer = self.turns(run.start, &stop_flag);
         let (sending, sent) = oneshot::channel();
-        let producing =
-            produce(producer, turns, topic.name.clone(), payload, run, findings.clone());
+        let producing = produce(producer, pacer, topic.name.clone(), payload, run, results.clone());
         let producing = tokio::spawn(async move {
             let result = producing.await;
             drop(sending);
             result
         });
-        let consuming = tokio::spawn(consume(consumer, run, findings.clone(), sent));
-        let line = each_second(|| lock(&findings).sent.acknowledged);
+        let consuming = tokio::spawn(consume(consumer, run, results.clone(), sent));
+        let line = each_second(|| lock(&results).sent.acknowledged);
         let both = try_join(producing, consuming);
-        let ended = watch(&mut context, &stopping, line, both).await;
+        let joined = watch(&mut context, &stop_flag, line, both).await;
 
-        let findings = lock(&findings);
-        let report = report(&findings, &topic.name, run.start, cpu_start, stopping.is_asked_for());
+        let results = lock(&results);
+        let report = report(&results, &topic.name, run.start, cpu_start, stop_flag.is_set());
         report::print(&report, &self.output, &mut *context.output)?;
-        if let Some(ended) = ended {
-            let (produced, consumed) = ended.expect("the producer or consumer task panicked");
+        if let Some(joined) = joined {
+            let (produced, consumed) = joined.expect("the producer or consumer task panicked");
             produced?;
             consumed?;
         }
-        findings.sent.first_error.clone().map_or(Ok(()), Err)?;
-        stopping.result()
+        results.sent.first_error.clone().map_or(Ok(()), Err)?;
+        stop_flag.result()
     }
 
-    fn turns(&self, start: Instant, stopping: &Stopping) -> Turns {
+    fn turns(&self, start: Instant, stop_flag: &StopFlag) -> Pacer {
         let schedule = Schedule::new(self.rate, 0, NonZeroU64::MIN);
         let duration = self.amount.duration_or_default();
         let due = duration.map_or(u64::MAX, |duration| schedule.due_before(duration));
         let count = self.amount.count.unwrap_or(u64::MAX).min(due);
-        Turns::scheduled(start, schedule, count, stopping.clone())
+        Pacer::scheduled(start, schedule, count, stop_flag.clone())
     }
 }
 
@@ -180,7 +179,7 @@ async fn consumer_at_the_end(cluster: &Cluster, topic: &Topic) -> Result<Consume
     let partitions: Vec<_> = topic.partitions.keys().map(at).collect();
     consumer.assign(partitions.iter().cloned());
     for partition in &partitions {
-        consumer.seek(partition, Place::End)?;
+        consumer.seek(partition, OffsetSpec::End)?;
     }
     for partition in &partitions {
         consumer.position(partition).await?;
@@ -190,47 +189,47 @@ async fn consumer_at_the_end(cluster: &Cluster, topic: &Topic) -> Result<Consume
 
 async fn produce(
     producer: Producer,
-    turns: Turns,
+    pacer: Pacer,
     topic: TopicName,
     payload: Payload,
     run: Run,
-    findings: Shared,
+    results: Shared,
 ) -> Result<(), client::Error> {
     let record = |sequence, due: Instant| {
         let stamp = Stamp { run: run.id, sequence, due: due - run.start };
-        ProducerRecord::new(topic.clone(), stamp.put_over(&payload.value(sequence)))
+        ProducerRecord::new(topic.clone(), stamp.overwrite_prefix(&payload.value(sequence)))
     };
-    let tell = move |settled: Vec<Settled>| {
-        let mut findings = lock(&findings);
-        findings.sent.settled(&settled);
-        for record in settled.iter().filter(|record| record.result.is_ok()) {
-            findings.tally.acknowledged(record.number);
-            findings.last_at = findings.last_at.max(record.acknowledged);
+    let on_completed = move |completed: Vec<CompletedRecord>| {
+        let mut results = lock(&results);
+        results.sent.record_all(&completed);
+        for record in completed.iter().filter(|record| record.result.is_ok()) {
+            results.tally.acknowledged(record.number);
+            results.last_at = results.last_at.max(record.acknowledged);
         }
     };
-    generate(&producer, turns, record, tell).await
+    generate(&producer, pacer, record, on_completed).await
 }
 
 /// Consumes until all records are sent, and each has been received or counts as lost.
 async fn consume(
     mut consumer: Consumer,
     run: Run,
-    findings: Shared,
+    results: Shared,
     mut sent: oneshot::Receiver<()>,
 ) -> Result<(), client::Error> {
     loop {
-        let records = consumer.poll(POLL).await?;
+        let records = consumer.poll(POLL_TIMEOUT).await?;
         let now = Instant::now();
         let is_all_sent = sent.try_recv() == Err(oneshot::error::TryRecvError::Closed);
-        let mut findings = lock(&findings);
+        let mut results = lock(&results);
         let values = records.iter().filter_map(|record| record.value.as_deref());
-        for stamp in values.filter_map(|value| Stamp::of(run.id, value)) {
-            findings.tally.received(stamp.sequence);
-            findings.until_received.record(now.saturating_duration_since(run.start + stamp.due));
-            findings.last_at = now;
+        for stamp in values.filter_map(|value| Stamp::parse(run.id, value)) {
+            results.tally.received(stamp.sequence);
+            results.receive_latencies.record(now.saturating_duration_since(run.start + stamp.due));
+            results.last_at = now;
         }
-        let is_late = now - findings.last_at >= LOST_AFTER;
-        if is_all_sent && (findings.tally.missing() == 0 || is_late) {
+        let has_timed_out = now - results.last_at >= LOST_AFTER;
+        if is_all_sent && (results.tally.missing() == 0 || has_timed_out) {
             return Ok(());
         }
     }
@@ -242,24 +241,29 @@ fn record_size(text: &str) -> Result<usize, String> {
 }
 
 fn report(
-    findings: &Findings,
+    results: &Results,
     topic: &TopicName,
     start: Instant,
     cpu_start: Duration,
     interrupted: bool,
-) -> EndToEnd {
-    let sent = &findings.sent;
+) -> EndToEndReport {
+    let sent = &results.sent;
     let cpu = cpu::process_time().saturating_sub(cpu_start);
-    let took = sent.took(start);
-    EndToEnd {
+    let elapsed = sent.elapsed(start);
+    EndToEndReport {
         topic: topic.to_string(),
-        throughput: Throughput::new(sent.acknowledged.records, sent.acknowledged.bytes, took, cpu),
+        throughput: Throughput::new(
+            sent.acknowledged.records,
+            sent.acknowledged.bytes,
+            elapsed,
+            cpu,
+        ),
         failed: sent.failed,
-        lost: findings.tally.missing(),
-        duplicated: findings.tally.duplicated(),
-        sent: sent.until_sent.percentiles(),
-        acknowledged: sent.until_acknowledged.percentiles(),
-        received: findings.until_received.percentiles(),
+        lost: results.tally.missing(),
+        duplicated: results.tally.duplicated(),
+        sent: sent.send_latencies.percentiles(),
+        acknowledged: sent.ack_latencies.percentiles(),
+        received: results.receive_latencies.percentiles(),
         interrupted,
     }
 }

@@ -13,8 +13,8 @@ use crate::Error;
 pub(super) fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Error> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(bytes_max).read_to_end(&mut bytes));
-    let named =
+    let with_path =
         |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
-    read.map_err(|error| Error::Input(named(error)))?;
+    read.map_err(|error| Error::Input(with_path(error)))?;
     Ok(bytes)
 }

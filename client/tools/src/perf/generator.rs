@@ -1,7 +1,7 @@
 //! The load generator: one producer sends each record when it is due, and reports each result with
 //! its timing.
 
-use client::{Error, Producer, ProducerRecord, producer::Sent};
+use client::{Error, Producer, ProducerRecord, producer::DeliveryFuture};
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use tokio::{
     select,
@@ -9,19 +9,19 @@ use tokio::{
     time::Instant,
 };
 
-use super::turns::Turns;
+use super::pacer::Pacer;
 
 /// The maximum number of sent records that are queued for result collection.
-const UNTOLD_MAX: usize = 1 << 16;
+const IN_FLIGHT_MAX: usize = 1 << 16;
 
 /// The maximum number of records that one future awaits. Partitions respond in any order, and a
 /// future per record would cost more than sending it. Records are grouped as they arrive: at a low
 /// rate each is awaited alone, and at a high rate a group spans one or two batches.
-const WAITED_FOR_AS_ONE_MAX: usize = 32;
+const AWAIT_GROUP_MAX: usize = 32;
 
 /// The result and timing of one record.
 #[derive(Debug)]
-pub(super) struct Settled {
+pub(super) struct CompletedRecord {
     /// The record's sequence number within its producer.
     pub(super) number: u64,
     /// The size of its value.
@@ -36,12 +36,12 @@ pub(super) struct Settled {
 }
 
 /// A record that awaits its acknowledgement.
-struct Underway {
+struct InFlightRecord {
     number: u64,
     value_bytes: usize,
     due: Instant,
     sent: Instant,
-    answer: Sent,
+    pending: DeliveryFuture,
 }
 
 /// Sends records until the pacer ends, and waits for all their results.
@@ -50,60 +50,67 @@ struct Underway {
 /// The producer rejected a record. Sending stops, but the records already sent are still awaited.
 pub(super) async fn generate(
     producer: &Producer,
-    mut turns: Turns,
+    mut pacer: Pacer,
     record: impl Fn(u64, Instant) -> ProducerRecord,
-    tell: impl Fn(Vec<Settled>) + Send + 'static,
+    on_completed: impl Fn(Vec<CompletedRecord>) + Send + 'static,
 ) -> Result<(), Error> {
-    let (underway, records) = mpsc::channel(UNTOLD_MAX);
-    let telling = tokio::spawn(tell_all(records, tell));
+    let (in_flight, records) = mpsc::channel(IN_FLIGHT_MAX);
+    let collector = tokio::spawn(collect_results(records, on_completed));
     let mut result = Ok(());
-    'turns: while let Some(numbers) = turns.next().await {
+    'turns: while let Some(numbers) = pacer.next().await {
         for number in numbers {
-            let due = turns.due(number);
+            let due = pacer.due(number);
             let record = record(number, due);
             let value_bytes = record.value.as_ref().map_or(0, bytes::Bytes::len);
-            let answer = match producer.queue(record).await {
-                Ok(answer) => answer,
+            let pending = match producer.queue(record).await {
+                Ok(pending) => pending,
                 Err(error) => {
                     result = Err(error);
                     break 'turns;
                 }
             };
-            let sent = if turns.are_scheduled() { Instant::now() } else { due };
-            if underway.send(Underway { number, value_bytes, due, sent, answer }).await.is_err() {
+            let sent = if pacer.is_scheduled() { Instant::now() } else { due };
+            if in_flight
+                .send(InFlightRecord { number, value_bytes, due, sent, pending })
+                .await
+                .is_err()
+            {
                 break 'turns;
             }
         }
     }
-    drop(underway);
+    drop(in_flight);
     producer.flush().await;
-    telling.await.expect("the result task panicked");
+    collector.await.expect("the result task panicked");
     result
 }
 
-async fn tell_all(mut records: Receiver<Underway>, tell: impl Fn(Vec<Settled>)) {
+async fn collect_results(
+    mut records: Receiver<InFlightRecord>,
+    on_completed: impl Fn(Vec<CompletedRecord>),
+) {
     let mut waiting = FuturesUnordered::new();
-    let mut is_over = false;
-    while !is_over || !waiting.is_empty() {
-        let mut together = Vec::new();
+    let mut is_closed = false;
+    while !is_closed || !waiting.is_empty() {
+        let mut group = Vec::new();
         select! {
             biased;
-            Some(settled) = waiting.next() => tell(settled),
-            count = records.recv_many(&mut together, WAITED_FOR_AS_ONE_MAX), if !is_over => {
-                is_over = count == 0;
+            Some(completed) = waiting.next() => on_completed(completed),
+            count = records.recv_many(&mut group, AWAIT_GROUP_MAX), if !is_closed => {
+                is_closed = count == 0;
                 if count > 0 {
-                    waiting.push(settle(together));
+                    waiting.push(await_group(group));
                 }
             }
         }
     }
 }
 
-async fn settle(records: Vec<Underway>) -> Vec<Settled> {
-    let mut settled = Vec::with_capacity(records.len());
+async fn await_group(records: Vec<InFlightRecord>) -> Vec<CompletedRecord> {
+    let mut completed = Vec::with_capacity(records.len());
     let mut acknowledged = Instant::now();
-    for Underway { number, value_bytes, due, sent, answer } in records {
-        let mut delivery = std::pin::pin!(answer.delivery());
+    for InFlightRecord { number, value_bytes, due, sent, pending } in records {
+        let mut delivery = std::pin::pin!(pending.delivery());
         // A result that is ready reuses the previous timestamp. Reading the clock for every record
         // would be the largest cost here.
         let result = match delivery.as_mut().now_or_never() {
@@ -115,7 +122,7 @@ async fn settle(records: Vec<Underway>) -> Vec<Settled> {
             }
         };
         let result = result.map(drop);
-        settled.push(Settled { number, value_bytes, due, sent, acknowledged, result });
+        completed.push(CompletedRecord { number, value_bytes, due, sent, acknowledged, result });
     }
-    settled
+    completed
 }

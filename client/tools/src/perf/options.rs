@@ -13,7 +13,7 @@ pub(super) const DURATION_DEFAULT: Duration = Duration::from_secs(10);
 
 /// The limits of a benchmark. It stops at the first one reached.
 #[derive(Debug, Args)]
-pub(super) struct Amount {
+pub(super) struct Limits {
     /// Stop after this many records.
     #[arg(
         long,
@@ -29,7 +29,7 @@ pub(super) struct Amount {
     pub(super) duration: Option<Duration>,
 }
 
-impl Amount {
+impl Limits {
     /// The maximum duration. A benchmark without any limit gets the default, so that it still ends.
     pub(super) fn duration_or_default(&self) -> Option<Duration> {
         match self.count {
@@ -41,7 +41,7 @@ impl Amount {
 
 /// Whether to create the topic.
 #[derive(Debug, Args)]
-pub(super) struct Creation {
+pub(super) struct TopicCreation {
     /// Create the topic if it does not exist.
     #[arg(long)]
     create: bool,
@@ -53,7 +53,7 @@ pub(super) struct Creation {
     replication_factor: Option<i16>,
 }
 
-impl Creation {
+impl TopicCreation {
     /// Describes the topic, after creating it if `--create` is given.
     pub(super) async fn topic(&self, cluster: &Cluster, name: TopicName) -> Result<Topic, Error> {
         let admin = Admin::new(cluster.clone());
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn duration_defaults_only_without_count() {
-        let amount = |count, duration| Amount { count, duration }.duration_or_default();
+        let amount = |count, duration| Limits { count, duration }.duration_or_default();
         assert_eq!(amount(None, None), Some(DURATION_DEFAULT));
         assert_eq!(amount(Some(5), None), None);
         let second = Some(Duration::from_secs(1));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use client::door::Entropy;
+use client::env::Entropy;
 
 /// The random data repeats after this many bytes, which is too far apart for a codec to find within
 /// a batch.
@@ -84,7 +84,7 @@ impl Stamp {
 
     /// Copies `value` with its first bytes replaced by the stamp. `value` must be at least as long
     /// as the stamp.
-    pub(super) fn put_over(&self, value: &Bytes) -> Bytes {
+    pub(super) fn overwrite_prefix(&self, value: &Bytes) -> Bytes {
         let mut stamped = BytesMut::with_capacity(value.len());
         stamped.put_u64(self.run);
         stamped.put_u64(self.sequence);
@@ -94,7 +94,7 @@ impl Stamp {
     }
 
     /// Parses a record's stamp. `None` if it has none, or belongs to another run.
-    pub(super) fn of(run: u64, value: &[u8]) -> Option<Self> {
+    pub(super) fn parse(run: u64, value: &[u8]) -> Option<Self> {
         let (stamp, _) = value.split_first_chunk::<{ Self::SIZE }>()?;
         let number = |at: usize| {
             u64::from_be_bytes(stamp[at..at + 8].try_into().expect("the slice has eight bytes"))
@@ -109,7 +109,7 @@ impl Stamp {
 
 #[cfg(test)]
 mod tests {
-    use client::door::SystemEntropy;
+    use client::env::SystemEntropy;
 
     use super::*;
 
@@ -138,11 +138,11 @@ mod tests {
     #[test]
     fn stamp_is_parsed_only_by_its_own_run() {
         let stamp = Stamp { run: 7, sequence: 1 << 40, due: Duration::from_nanos(123_456_789) };
-        let stamped = stamp.put_over(&Bytes::from(vec![b'x'; 30]));
+        let stamped = stamp.overwrite_prefix(&Bytes::from(vec![b'x'; 30]));
         assert_eq!(stamped.len(), 30);
         assert!(stamped.ends_with(b"xxxxxx"));
-        assert_eq!(Stamp::of(7, &stamped), Some(stamp));
-        assert_eq!(Stamp::of(8, &stamped), None);
-        assert_eq!(Stamp::of(7, &stamped[..23]), None);
+        assert_eq!(Stamp::parse(7, &stamped), Some(stamp));
+        assert_eq!(Stamp::parse(8, &stamped), None);
+        assert_eq!(Stamp::parse(7, &stamped[..23]), None);
     }
 }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use clap::Args;
-use client::{Producer, ProducerRecord, door::SystemEntropy};
+use client::{Producer, ProducerRecord, env::SystemEntropy};
 use futures_util::future::try_join_all;
 use protocol::TopicName;
 use tokio::time::Instant;
@@ -16,19 +16,19 @@ use tokio::time::Instant;
 use super::{
     cpu, files,
     generator::generate,
-    measured::Measured,
-    options::{Amount, Creation, Rate, rate},
+    options::{Limits, Rate, TopicCreation, rate},
+    pacer::{Pacer, StopFlag},
     payload::Payload,
-    report::{self, Produced, Throughput},
+    produce_stats::ProduceStats,
+    report::{self, ProduceReport, Throughput},
     schedule::{Schedule, share},
-    turns::{Stopping, Turns},
     watch::{each_second, watch},
 };
 use crate::{
     Context, Error,
     connect::{Connect, TopicArgument},
     output::Output,
-    sending::Sending,
+    producer_flags::ProducerFlags,
 };
 
 /// The payload file is held in memory, so at most this much of it is read.
@@ -53,9 +53,9 @@ pub(super) struct Produce {
     #[command(flatten)]
     topic: TopicArgument,
     #[command(flatten)]
-    creation: Creation,
+    creation: TopicCreation,
     #[command(flatten)]
-    amount: Amount,
+    amount: Limits,
     /// Records per second, across all producers; max = no limit.
     #[arg(
         long,
@@ -80,7 +80,7 @@ pub(super) struct Produce {
     #[command(flatten)]
     output: Output,
     #[command(flatten)]
-    sending: Sending,
+    sending: ProducerFlags,
 }
 
 impl Produce {
@@ -94,27 +94,28 @@ impl Produce {
         };
         let (cluster, topic) = self.connect.within(setup).await?;
 
-        let measured = Arc::new(Mutex::new(Measured::new()));
-        let stopping = Stopping::default();
+        let stats = Arc::new(Mutex::new(ProduceStats::new()));
+        let stop_flag = StopFlag::default();
         let (start, cpu_start) = (Instant::now(), cpu::process_time());
         let producers = (0..self.producers.get()).map(|index| {
-            let turns = self.turns(index, start, &stopping);
+            let pacer = self.pacer(index, start, &stop_flag);
             let producer = Producer::new(cluster.clone(), options.clone());
-            let load = load(producer, turns, topic.clone(), payload.clone(), measured.clone());
+            let load = run_producer(producer, pacer, topic.clone(), payload.clone(), stats.clone());
             tokio::spawn(load)
         });
         let producers = try_join_all(producers.collect::<Vec<_>>());
-        let measured = || measured.lock().unwrap_or_else(PoisonError::into_inner);
-        let line = each_second(|| measured().acknowledged);
-        let ended = watch(&mut context, &stopping, line, producers).await;
+        let stats = || stats.lock().unwrap_or_else(PoisonError::into_inner);
+        let line = each_second(|| stats().acknowledged);
+        let joined = watch(&mut context, &stop_flag, line, producers).await;
 
-        let measured = measured();
-        let report = self.report(&measured, &topic, start, cpu_start, stopping.is_asked_for());
+        let stats = stats();
+        let report = self.report(&stats, &topic, start, cpu_start, stop_flag.is_set());
         report::print(&report, &self.output, &mut *context.output)?;
-        let results = ended.into_iter().flat_map(|ended| ended.expect("a producer task panicked"));
+        let results =
+            joined.into_iter().flat_map(|joined| joined.expect("a producer task panicked"));
         results.collect::<Result<(), _>>()?;
-        measured.first_error.clone().map_or(Ok(()), Err)?;
-        stopping.result()
+        stats.first_error.clone().map_or(Ok(()), Err)?;
+        stop_flag.result()
     }
 
     fn payload(&self) -> Result<Payload, Error> {
@@ -126,53 +127,53 @@ impl Produce {
         Payload::lines(file).ok_or_else(empty)
     }
 
-    fn turns(&self, producer: u64, start: Instant, stopping: &Stopping) -> Turns {
+    fn pacer(&self, producer: u64, start: Instant, stop_flag: &StopFlag) -> Pacer {
         let duration = self.amount.duration_or_default();
         let count = self.amount.count.unwrap_or(u64::MAX);
         let count = share(count, producer, self.producers);
         let Rate(Some(rate)) = self.rate else {
             let until = duration.map(|duration| start + duration);
-            return Turns::AtOnce { next: 0, count, until, stopping: stopping.clone() };
+            return Pacer::Unthrottled { next: 0, count, until, stop_flag: stop_flag.clone() };
         };
         let schedule = Schedule::new(rate, producer, self.producers);
         let due = duration.map_or(u64::MAX, |duration| schedule.due_before(duration));
-        Turns::scheduled(start, schedule, count.min(due), stopping.clone())
+        Pacer::scheduled(start, schedule, count.min(due), stop_flag.clone())
     }
 
     fn report(
         &self,
-        measured: &Measured,
+        stats: &ProduceStats,
         topic: &TopicName,
         start: Instant,
         cpu_start: Duration,
         interrupted: bool,
-    ) -> Produced {
-        let took = measured.took(start);
+    ) -> ProduceReport {
+        let elapsed = stats.elapsed(start);
         let cpu = cpu::process_time().saturating_sub(cpu_start);
-        let acknowledged = measured.acknowledged;
-        let sent = measured.until_sent.percentiles();
-        Produced {
+        let acknowledged = stats.acknowledged;
+        let sent = stats.send_latencies.percentiles();
+        ProduceReport {
             topic: topic.to_string(),
-            throughput: Throughput::new(acknowledged.records, acknowledged.bytes, took, cpu),
-            failed: measured.failed,
+            throughput: Throughput::new(acknowledged.records, acknowledged.bytes, elapsed, cpu),
+            failed: stats.failed,
             sent: sent.filter(|_| self.rate.0.is_some()),
-            acknowledged: measured.until_acknowledged.percentiles(),
+            acknowledged: stats.ack_latencies.percentiles(),
             interrupted,
         }
     }
 }
 
 /// Runs one producer's share of the load.
-async fn load(
+async fn run_producer(
     producer: Producer,
-    turns: Turns,
+    pacer: Pacer,
     topic: TopicName,
     payload: Payload,
-    measured: Arc<Mutex<Measured>>,
+    stats: Arc<Mutex<ProduceStats>>,
 ) -> Result<(), client::Error> {
     let record = |number, _due| ProducerRecord::new(topic.clone(), payload.value(number));
-    let tell = move |settled: Vec<_>| {
-        measured.lock().unwrap_or_else(PoisonError::into_inner).settled(&settled);
+    let on_completed = move |completed: Vec<_>| {
+        stats.lock().unwrap_or_else(PoisonError::into_inner).record_all(&completed);
     };
-    generate(&producer, turns, record, tell).await
+    generate(&producer, pacer, record, on_completed).await
 }

@@ -43,11 +43,11 @@ pub(super) struct Throughput {
 }
 
 impl Throughput {
-    pub(super) fn new(records: u64, bytes: u64, took: Duration, cpu: Duration) -> Self {
-        let seconds = took.as_secs_f64();
+    pub(super) fn new(records: u64, bytes: u64, elapsed: Duration, cpu: Duration) -> Self {
+        let seconds = elapsed.as_secs_f64();
         let per_second = |amount: f64| if seconds > 0.0 { amount / seconds } else { 0.0 };
         let cpu_seconds = cpu.as_secs_f64();
-        let each = |amount: f64, cost: f64| (amount > 0.0).then(|| rounded(cost / amount, 3));
+        let cost_per = |amount: f64, cost: f64| (amount > 0.0).then(|| rounded(cost / amount, 3));
         Self {
             records,
             bytes,
@@ -55,8 +55,8 @@ impl Throughput {
             records_per_second: rounded(per_second(float(records)), 1),
             mb_per_second: rounded(per_second(float(bytes) / 1e6), 3),
             client_cpu_seconds: rounded(cpu_seconds, 3),
-            client_cpu_us_per_record: each(float(records), cpu_seconds * 1e6),
-            client_cpu_seconds_per_gb: each(float(bytes) / 1e9, cpu_seconds),
+            client_cpu_us_per_record: cost_per(float(records), cpu_seconds * 1e6),
+            client_cpu_seconds_per_gb: cost_per(float(bytes) / 1e9, cpu_seconds),
         }
     }
 
@@ -76,7 +76,7 @@ impl Throughput {
 
 /// The report of `perf produce`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(super) struct Produced {
+pub(super) struct ProduceReport {
     pub(super) topic: String,
     #[serde(flatten)]
     pub(super) throughput: Throughput,
@@ -89,7 +89,7 @@ pub(super) struct Produced {
     pub(super) interrupted: bool,
 }
 
-impl Report for Produced {
+impl Report for ProduceReport {
     fn tables(&self) -> Vec<Table> {
         let mut table = Table::new([
             "TOPIC",
@@ -108,7 +108,7 @@ impl Report for Produced {
 
 /// The report of `perf consume`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(super) struct Consumed {
+pub(super) struct ConsumeReport {
     pub(super) topic: String,
     pub(super) partitions: usize,
     #[serde(flatten)]
@@ -118,7 +118,7 @@ pub(super) struct Consumed {
     pub(super) interrupted: bool,
 }
 
-impl Report for Consumed {
+impl Report for ConsumeReport {
     fn tables(&self) -> Vec<Table> {
         let mut table = Table::new([
             "TOPIC",
@@ -140,7 +140,7 @@ impl Report for Consumed {
 
 /// The report of `perf e2e`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(super) struct EndToEnd {
+pub(super) struct EndToEndReport {
     pub(super) topic: String,
     /// Counts only acknowledged records.
     #[serde(flatten)]
@@ -156,7 +156,7 @@ pub(super) struct EndToEnd {
     pub(super) interrupted: bool,
 }
 
-impl Report for EndToEnd {
+impl Report for EndToEndReport {
     fn tables(&self) -> Vec<Table> {
         let mut table = Table::new([
             "TOPIC",

@@ -37,9 +37,9 @@ impl Schedule {
     /// The number of this producer's records that are due strictly before `moment`.
     pub(super) fn due_before(&self, moment: Duration) -> u64 {
         // Record i is due before the moment if i * 1 s < moment * rate.
-        let whole = (moment.as_nanos() * u128::from(self.rate.get())).div_ceil(NANOS_PER_SECOND);
-        let mine = whole.saturating_sub(self.producer.into());
-        let count = mine.div_ceil(self.producer_count.get().into());
+        let total = (moment.as_nanos() * u128::from(self.rate.get())).div_ceil(NANOS_PER_SECOND);
+        let from_first_own = total.saturating_sub(self.producer.into());
+        let count = from_first_own.div_ceil(self.producer_count.get().into());
         u64::try_from(count).unwrap_or(u64::MAX)
     }
 }

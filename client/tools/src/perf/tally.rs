@@ -3,8 +3,8 @@
 /// Counts lost and duplicated records by sequence number.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
-    acknowledged: Bits,
-    received: Bits,
+    acknowledged: BitSet,
+    received: BitSet,
     /// Acknowledged, and not received yet.
     missing: u64,
     duplicated: u64,
@@ -41,12 +41,12 @@ impl Tally {
 
 /// A bit set, for numbers that are dense from 0.
 #[derive(Debug, Default)]
-struct Bits(Vec<u64>);
+struct BitSet(Vec<u64>);
 
-impl Bits {
+impl BitSet {
     /// Returns whether the number is new.
     fn insert(&mut self, number: u64) -> bool {
-        let (word, bit) = Self::place(number);
+        let (word, bit) = Self::word_and_mask(number);
         if word >= self.0.len() {
             self.0.resize(word + 1, 0);
         }
@@ -56,11 +56,11 @@ impl Bits {
     }
 
     fn contains(&self, number: u64) -> bool {
-        let (word, bit) = Self::place(number);
+        let (word, bit) = Self::word_and_mask(number);
         self.0.get(word).is_some_and(|word| word & bit != 0)
     }
 
-    fn place(number: u64) -> (usize, u64) {
+    fn word_and_mask(number: u64) -> (usize, u64) {
         let word = usize::try_from(number / 64).expect("the bit set fits in memory");
         (word, 1 << (number % 64))
     }

@@ -7,7 +7,7 @@ use tokio::{
     time::{Instant, interval_at, sleep_until},
 };
 
-use super::{report::float, turns::Stopping};
+use super::{pacer::StopFlag, report::float};
 use crate::{Context, progress::Progress};
 
 /// The interval between progress updates.
@@ -20,13 +20,13 @@ const STOP_GRACE: Duration = Duration::from_secs(5);
 /// grace period after the signal.
 pub(super) async fn watch<T>(
     context: &mut Context,
-    stopping: &Stopping,
+    stop_flag: &StopFlag,
     mut line: impl FnMut() -> String,
     load: impl Future<Output = T>,
 ) -> Option<T> {
     let mut load = std::pin::pin!(load);
     let start = Instant::now();
-    let shown = Progress::spinner("starting");
+    let spinner = Progress::spinner("starting");
     let mut seconds = interval_at(start + LINE_INTERVAL, LINE_INTERVAL);
     let mut give_up_at = None;
     loop {
@@ -34,12 +34,12 @@ pub(super) async fn watch<T>(
             biased;
             result = &mut load => return Some(result),
             () = &mut context.stop, if give_up_at.is_none() => {
-                stopping.stop();
+                stop_flag.stop();
                 give_up_at = Some(Instant::now() + STOP_GRACE);
             }
             () = sleep_until(give_up_at.unwrap_or(start)), if give_up_at.is_some() => return None,
             now = seconds.tick() => {
-                shown.say(format!("{} s: {}", (now - start).as_secs(), line()));
+                spinner.set_message(format!("{} s: {}", (now - start).as_secs(), line()));
             }
         }
     }

@@ -38,7 +38,7 @@ pub(super) struct Input {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Source {
-    Standard,
+    Stdin,
     File(PathBuf),
 }
 
@@ -64,12 +64,12 @@ impl Input {
     /// Reads `files`, or standard input if there are none. The file `-` also means standard input.
     pub(super) fn new(files: &[PathBuf], framing: Framing, record_bytes_max: usize) -> Self {
         let source = |path: &PathBuf| match path.as_os_str() == "-" {
-            true => Source::Standard,
+            true => Source::Stdin,
             false => Source::File(path.clone()),
         };
         let mut sources: Vec<_> = files.iter().map(source).collect();
         if sources.is_empty() {
-            sources.push(Source::Standard);
+            sources.push(Source::Stdin);
         }
         Self { sources, framing, record_bytes_max }
     }
@@ -83,7 +83,7 @@ impl Input {
                 size = None;
                 continue;
             };
-            let metadata = fs::metadata(path).map_err(|error| at(path, &error))?;
+            let metadata = fs::metadata(path).map_err(|error| file_error(path, &error))?;
             if metadata.is_dir() {
                 return Err(Error::Usage(format!("{} is a directory, not a file", path.display())));
             }
@@ -100,20 +100,20 @@ impl Input {
         blocking::spawn(move || {
             for source in &self.sources {
                 let read = match source {
-                    Source::Standard => {
+                    Source::Stdin => {
                         self.read_source("the standard input", io::stdin().lock(), &blocks)
                     }
                     Source::File(path) => File::open(path)
                         .map_err(Error::Input)
                         .and_then(|file| self.read_source(&path.to_string_lossy(), file, &blocks))
                         .map_err(|error| match error {
-                            Error::Input(error) => at(path, &error),
+                            Error::Input(error) => file_error(path, &error),
                             other => other,
                         }),
                 };
                 match read {
-                    Ok(Wanted::More) => {}
-                    Ok(Wanted::Nothing) => return,
+                    Ok(ReceiverState::Open) => {}
+                    Ok(ReceiverState::Closed) => return,
                     Err(error) => {
                         // The send fails only if the receiver is gone, and then no caller needs the
                         // error.
@@ -131,34 +131,34 @@ impl Input {
         name: &str,
         mut source: impl Read,
         blocks: &Sender<Result<Block, Error>>,
-    ) -> Result<Wanted, Error> {
-        let mut cutter = Cutter::new(name, &self.framing, self.record_bytes_max);
+    ) -> Result<ReceiverState, Error> {
+        let mut splitter = Splitter::new(name, &self.framing, self.record_bytes_max);
         loop {
-            let (block, is_end) = cutter.read(&mut source)?;
-            let is_news = !block.records.is_empty() || block.bytes > 0;
-            if is_news && blocks.blocking_send(Ok(block)).is_err() {
-                return Ok(Wanted::Nothing);
+            let (block, is_end) = splitter.read(&mut source)?;
+            let has_data = !block.records.is_empty() || block.bytes > 0;
+            if has_data && blocks.blocking_send(Ok(block)).is_err() {
+                return Ok(ReceiverState::Closed);
             }
             if is_end {
-                return Ok(Wanted::More);
+                return Ok(ReceiverState::Open);
             }
         }
     }
 }
 
 /// Whether the receiver still accepts blocks.
-enum Wanted {
-    More,
-    Nothing,
+enum ReceiverState {
+    Open,
+    Closed,
 }
 
 /// Adds the file's path to an I/O error.
-fn at(path: &Path, error: &io::Error) -> Error {
+fn file_error(path: &Path, error: &io::Error) -> Error {
     Error::Input(io::Error::new(error.kind(), format!("{}: {error}", path.display())))
 }
 
 /// Splits one source into records.
-struct Cutter<'a> {
+struct Splitter<'a> {
     /// The source's name in errors.
     name: &'a str,
     framing: &'a Framing,
@@ -173,7 +173,7 @@ struct Cutter<'a> {
     saw_lone_cr: bool,
 }
 
-impl<'a> Cutter<'a> {
+impl<'a> Splitter<'a> {
     fn new(name: &'a str, framing: &'a Framing, record_bytes_max: usize) -> Self {
         let is_at_first_line = *framing == Framing::Line;
         Self {
@@ -199,8 +199,8 @@ impl<'a> Cutter<'a> {
         };
         self.rest.truncate(before + read);
         let mut records = match self.framing {
-            Framing::Line => self.cut(b"\n"),
-            Framing::Delimited(delimiter) => self.cut(delimiter),
+            Framing::Line => self.split(b"\n"),
+            Framing::Delimited(delimiter) => self.split(delimiter),
             Framing::Whole => Vec::new(),
         };
         let is_end = read == 0;
@@ -251,20 +251,20 @@ impl<'a> Cutter<'a> {
     }
 
     /// Removes and returns the records that end in a delimiter.
-    fn cut(&mut self, delimiter: &[u8]) -> Vec<Bytes> {
+    fn split(&mut self, delimiter: &[u8]) -> Vec<Bytes> {
         let mut ends = Vec::new();
         let mut from = self.searched;
         while let Some(at) = find(&self.rest[from..], delimiter) {
             ends.push(from + at);
             from += at + delimiter.len();
         }
-        let behind_last = ends.last().map_or(0, |end| end + delimiter.len());
-        let whole = self.rest.split_to(behind_last).freeze();
+        let consumed = ends.last().map_or(0, |end| end + delimiter.len());
+        let complete = self.rest.split_to(consumed).freeze();
         // The buffer may end with the first bytes of a delimiter, so search those again.
         self.searched = (self.rest.len() + 1).saturating_sub(delimiter.len());
         let mut start = 0;
         let mut record = |end: usize| {
-            let record = whole.slice(start..end);
+            let record = complete.slice(start..end);
             start = end + delimiter.len();
             record
         };
@@ -272,10 +272,10 @@ impl<'a> Cutter<'a> {
     }
 }
 
-fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
-    match wanted {
+fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
+    match needle {
         [byte] => bytes.iter().position(|other| other == byte),
-        _ => bytes.windows(wanted.len()).position(|window| window == wanted),
+        _ => bytes.windows(needle.len()).position(|window| window == needle),
     }
 }
 

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use crate::{
     Context, Error,
-    output::{Format, Output, Table, optional_cell, unless_closed},
+    output::{Format, Output, Table, ignore_broken_pipe, optional_cell},
 };
 
 /// The size of the output buffer.
@@ -49,7 +49,7 @@ struct Tally {
 
 /// One record's delivery, for JSON output.
 #[derive(Serialize)]
-struct Placed<'a> {
+struct DeliveryView<'a> {
     topic: &'a str,
     partition: i32,
     offset: Option<i64>,
@@ -72,7 +72,7 @@ impl<'a> Report<'a> {
 
     /// Whether nothing is printed to a terminal before the end, so that a progress bar can be
     /// shown.
-    pub(super) fn leaves_terminal_alone(&self) -> bool {
+    pub(super) fn allows_progress_bar(&self) -> bool {
         !(self.is_terminal && self.detail == Detail::Records)
     }
 
@@ -86,14 +86,14 @@ impl<'a> Report<'a> {
         if self.detail != Detail::Records {
             return Ok(());
         }
-        let placed = Placed {
+        let view = DeliveryView {
             topic: topic.as_str(),
             partition: partition.0,
             offset: offset.map(|offset| offset.0),
             timestamp: timestamp.0,
         };
         // Sending continues even if the output pipe is closed.
-        unless_closed(self.print_line(&placed).map_err(Error::from))
+        ignore_broken_pipe(self.print_line(&view).map_err(Error::from))
     }
 
     /// Awaits a future. If it is not ready, the buffered output is flushed first.
@@ -119,7 +119,7 @@ impl<'a> Report<'a> {
             Detail::Total => writeln!(self.out, "{total} records sent to {topic}"),
             Detail::Partitions => write!(self.out, "{}", table(&self.partitions)),
         };
-        unless_closed(printed.map_err(Error::from))?;
+        ignore_broken_pipe(printed.map_err(Error::from))?;
         self.flush()
     }
 
@@ -129,7 +129,7 @@ impl<'a> Report<'a> {
     }
 
     fn flush(&mut self) -> Result<(), Error> {
-        unless_closed(self.out.flush().map_err(Error::from))
+        ignore_broken_pipe(self.out.flush().map_err(Error::from))
     }
 }
 

@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::{
     Context, Error,
     advice::{Keys, describe_topic},
-    config::change::{Changed, alter, as_pair, in_words},
+    config::change::{Changed, alter, as_pair, describe_change},
     connect::{Connect, TopicArgument},
     output::Output,
     setting::{Setting, setting},
@@ -81,7 +81,7 @@ impl Alter {
                 self.create_partitions(&admin, &name, count, false).await?;
             }
         }
-        for warning in Keys::OfTopics.without_effect(changes.iter().map(as_pair)) {
+        for warning in Keys::Topic.no_effect_warnings(changes.iter().map(as_pair)) {
             context.warn(warning);
         }
         let altered = Altered {
@@ -90,17 +90,18 @@ impl Alter {
             partitions: self.partitions,
             configs: changes.iter().map(|c| Changed::new(c, self.validate_only)).collect(),
         };
-        self.output.print_text(&mut *context.output, &altered, |_| self.in_words(&name, &changes))
+        self.output.print_text(&mut *context.output, &altered, |_| self.summary(&name, &changes))
     }
 
     /// One line of text for each change.
-    fn in_words(&self, name: &TopicName, changes: &[ConfigChange]) -> String {
+    fn summary(&self, name: &TopicName, changes: &[ConfigChange]) -> String {
         if self.validate_only {
             return format!("topic {name} could be altered\n");
         }
         let partitions =
             self.partitions.map(|count| format!("topic {name} has {count} partitions\n"));
-        let configs = changes.iter().map(|change| format!("topic {name}: {}\n", in_words(change)));
+        let configs =
+            changes.iter().map(|change| format!("topic {name}: {}\n", describe_change(change)));
         partitions.into_iter().chain(configs).collect()
     }
 
@@ -120,7 +121,7 @@ impl Alter {
         if changes.is_empty() {
             return Ok(());
         }
-        alter(admin, &ConfigResource::Topic(name.clone()), Keys::OfTopics, changes, validate_only)
+        alter(admin, &ConfigResource::Topic(name.clone()), Keys::Topic, changes, validate_only)
             .await
     }
 

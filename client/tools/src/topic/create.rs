@@ -8,7 +8,7 @@ use protocol::{BrokerId, ErrorCode, TopicName};
 
 use crate::{
     Context, Error,
-    advice::{Keys, on_refused_configs},
+    advice::{Keys, explain_config_error},
     connect::{Connect, TopicArguments},
     outcomes::Outcomes,
     output::Output,
@@ -60,24 +60,24 @@ pub(super) struct Create {
 impl Create {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let admin = Admin::new(self.connect.cluster(false).await?);
-        for warning in Keys::OfTopics.without_effect(self.config.iter().map(Setting::as_pair)) {
+        for warning in Keys::Topic.no_effect_warnings(self.config.iter().map(Setting::as_pair)) {
             context.warn(warning);
         }
         let topics: Vec<_> = self.topics.names().into_iter().map(|name| self.topic(name)).collect();
-        let mut outcomes = Outcomes::of("topic");
+        let mut outcomes = Outcomes::new("topic");
         for (name, result) in admin.create_topics(&topics, self.validate_only).await? {
             match result {
                 Ok(()) if self.validate_only => {
-                    outcomes.good(&name, format!("topic {name} could be created"), "valid");
+                    outcomes.success(&name, format!("topic {name} could be created"), "valid");
                 }
-                Ok(()) => outcomes.good(&name, format!("topic {name} created"), "created"),
+                Ok(()) => outcomes.success(&name, format!("topic {name} created"), "created"),
                 Err(error) if self.may_exist(&error) => {
-                    outcomes.good(&name, format!("topic {name} already exists"), "exists");
+                    outcomes.success(&name, format!("topic {name} already exists"), "exists");
                 }
-                Err(error) => outcomes.bad(&name, self.explain(error)),
+                Err(error) => outcomes.failure(&name, self.explain(error)),
             }
         }
-        outcomes.conclude(context, &self.output)
+        outcomes.finish(context, &self.output)
     }
 
     fn topic(&self, name: TopicName) -> NewTopic {
@@ -103,7 +103,7 @@ impl Create {
             return Error::from(error).with_tip("--if-not-exists skips existing topics");
         }
         let settings = self.config.iter().map(Setting::as_pair);
-        on_refused_configs(Keys::OfTopics, settings, error)
+        explain_config_error(Keys::Topic, settings, error)
     }
 }
 

@@ -6,7 +6,7 @@ use protocol::ErrorCode;
 
 use crate::{
     Context, Error,
-    advice::on_unknown_topic,
+    advice::explain_unknown_topic,
     connect::{Connect, TopicArguments},
     outcomes::Outcomes,
     output::Output,
@@ -34,17 +34,19 @@ pub(super) struct Delete {
 impl Delete {
     pub(super) async fn run(self, context: Context) -> Result<(), Error> {
         let admin = Admin::new(self.connect.cluster(false).await?);
-        let mut outcomes = Outcomes::of("topic");
+        let mut outcomes = Outcomes::new("topic");
         for (name, result) in admin.delete_topics(&self.topics.names()).await? {
             match result {
-                Ok(()) => outcomes.good(&name, format!("topic {name} deleted"), "deleted"),
+                Ok(()) => outcomes.success(&name, format!("topic {name} deleted"), "deleted"),
                 Err(error) if self.may_be_missing(&error) => {
-                    outcomes.good(&name, format!("topic {name} does not exist"), "missing");
+                    outcomes.success(&name, format!("topic {name} does not exist"), "missing");
                 }
-                Err(error) => outcomes.bad(&name, on_unknown_topic(&admin, &name, error).await),
+                Err(error) => {
+                    outcomes.failure(&name, explain_unknown_topic(&admin, &name, error).await)
+                }
             }
         }
-        outcomes.conclude(context, &self.output)
+        outcomes.finish(context, &self.output)
     }
 
     fn may_be_missing(&self, error: &client::Error) -> bool {

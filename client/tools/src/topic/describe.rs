@@ -20,7 +20,7 @@ use crate::{
 
 /// The maximum number of topics in one DescribeConfigs request. Topics are batched because each
 /// request takes seconds while no controller is active.
-const TOPICS_AT_ONCE: usize = 500;
+const TOPICS_PER_REQUEST: usize = 500;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -50,16 +50,16 @@ pub(super) struct Describe {
 
 /// A topic, as printed.
 #[derive(Serialize)]
-struct Shown {
+struct TopicView {
     topic: String,
     id: Option<String>,
-    partitions: Vec<ShownPartition>,
+    partitions: Vec<PartitionView>,
     /// The topic-level overrides. All other keys have the cluster's defaults.
     configs: BTreeMap<String, Option<String>>,
 }
 
 #[derive(Serialize)]
-struct ShownPartition {
+struct PartitionView {
     partition: i32,
     leader: Option<i32>,
     leader_epoch: i32,
@@ -72,25 +72,26 @@ impl Describe {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let admin = Admin::new(self.connect.cluster(false).await?);
         let resource = |topic: &Arc<Described>| ConfigResource::Topic(topic.name.clone());
-        let mut shown = Vec::new();
-        for topics in self.described(&admin).await?.chunks(TOPICS_AT_ONCE) {
+        let mut view = Vec::new();
+        for topics in self.describe_topics(&admin).await?.chunks(TOPICS_PER_REQUEST) {
             let resources: Vec<_> = topics.iter().map(resource).collect();
             let configs = admin.describe_resources(&resources).await?;
             for topic in topics {
                 let configs = configs[&resource(topic)].clone()?;
-                let own = configs.into_iter().filter(|config| config.config_source == SOURCE_TOPIC);
-                shown.push(Shown {
+                let overrides =
+                    configs.into_iter().filter(|config| config.config_source == SOURCE_TOPIC);
+                view.push(TopicView {
                     topic: topic.name.to_string(),
                     id: topic.id.map(|id| id.to_string()),
-                    partitions: topic.partitions.iter().map(ShownPartition::of).collect(),
-                    configs: own.map(|config| (config.name, config.value)).collect(),
+                    partitions: topic.partitions.iter().map(PartitionView::of).collect(),
+                    configs: overrides.map(|config| (config.name, config.value)).collect(),
                 });
             }
         }
-        self.output.print(&mut *context.output, &shown, |topics| table(topics))
+        self.output.print(&mut *context.output, &view, |topics| table(topics))
     }
 
-    async fn described(&self, admin: &Admin) -> Result<Vec<Arc<Described>>, Error> {
+    async fn describe_topics(&self, admin: &Admin) -> Result<Vec<Arc<Described>>, Error> {
         let names = if self.topics.is_empty() { &self.named } else { &self.topics };
         if names.is_empty() {
             return Ok(admin.list_topics().await?);
@@ -104,7 +105,7 @@ impl Describe {
     }
 }
 
-fn table(topics: &[Shown]) -> Table {
+fn table(topics: &[TopicView]) -> Table {
     let headings =
         ["TOPIC", "PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "OFFLINE", "CONFIGS"];
     let mut table = Table::new(headings);
@@ -117,7 +118,7 @@ fn table(topics: &[Shown]) -> Table {
     table
 }
 
-impl Shown {
+impl TopicView {
     fn configs(&self) -> String {
         let set = |(key, value): (&String, &Option<String>)| {
             format!("{key}={}", value.as_deref().unwrap_or("(hidden)"))
@@ -126,7 +127,7 @@ impl Shown {
     }
 }
 
-impl ShownPartition {
+impl PartitionView {
     fn of((index, partition): (&PartitionIndex, &Partition)) -> Self {
         let ids = |brokers: &[BrokerId]| brokers.iter().map(|id| id.0).collect();
         Self {

@@ -95,22 +95,17 @@ impl ConfigType {
     }
 }
 
-const NOTHING: &Overrides = &Overrides::new();
+const EMPTY: &Overrides = &Overrides::new();
 
 impl Default for Layers<'_> {
     /// Returns layers with no overrides.
     fn default() -> Self {
-        Self {
-            topic: NOTHING,
-            dynamic_broker: NOTHING,
-            dynamic_cluster: NOTHING,
-            static_broker: NOTHING,
-        }
+        Self { topic: EMPTY, dynamic_broker: EMPTY, dynamic_cluster: EMPTY, static_broker: EMPTY }
     }
 }
 
 impl Layers<'_> {
-    fn of_brokers(&self) -> [(&Overrides, ConfigSource); 3] {
+    fn broker_layers(&self) -> [(&Overrides, ConfigSource); 3] {
         [
             (self.dynamic_broker, ConfigSource::DynamicBroker),
             (self.dynamic_cluster, ConfigSource::DynamicDefaultBroker),
@@ -127,7 +122,7 @@ impl Layers<'_> {
         if let Some(value) = self.topic.get(def.name).and_then(|text| def.parse(text).ok()) {
             return Some(value);
         }
-        for (layer, _) in self.of_brokers() {
+        for (layer, _) in self.broker_layers() {
             for synonym in def.synonyms {
                 let text = layer.get(synonym.0);
                 if let Some(value) = text.and_then(|text| synonym.read(def, text)) {
@@ -153,7 +148,7 @@ impl Layers<'_> {
             let value = (!is_sensitive).then(|| value.to_owned());
             found.push(SynonymEntry { name: name.to_owned(), value, source });
         };
-        for (layer, source) in self.of_brokers() {
+        for (layer, source) in self.broker_layers() {
             for (name, _) in names {
                 if let Some(value) = layer.get(*name) {
                     add(name, value, source);

@@ -4,12 +4,12 @@ fn map<const N: usize>(pairs: [(&str, &str); N]) -> Overrides {
     pairs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-fn of_topic(topic: &Overrides) -> Layers<'_> {
+fn topic_layers(topic: &Overrides) -> Layers<'_> {
     Layers { topic, ..Layers::default() }
 }
 
-fn refusal<const N: usize>(pairs: [(&str, &str); N]) -> String {
-    validate_topic(&of_topic(&map(pairs))).unwrap_err().to_string()
+fn validation_error<const N: usize>(pairs: [(&str, &str); N]) -> String {
+    validate_topic(&topic_layers(&map(pairs))).unwrap_err().to_string()
 }
 
 #[test]
@@ -69,9 +69,9 @@ fn topic_keys_and_defaults_match_kafka() {
 fn every_default_is_valid_and_agrees_with_its_synonyms() {
     for def in TOPIC_KEYS {
         let default = def.default_value();
-        let strongest =
+        let first_default =
             def.synonyms.iter().find_map(|synonym| synonym.2.map(|text| (synonym, text)));
-        let Some((BrokerSynonym(name, _, _), text)) = strongest else { continue };
+        let Some((BrokerSynonym(name, _, _), text)) = first_default else { continue };
         let static_broker = &map([(*name, text)]);
         let layers = Layers { static_broker, ..Layers::default() };
         assert_eq!(layers.topic_value(def), default, "{} by {name}", def.name);
@@ -113,25 +113,25 @@ fn invalid_values_are_rejected_with_kafka_messages() {
     ];
     for (key, value, reason) in table {
         let expected = format!("Invalid value {value} for configuration {key}: {reason}");
-        assert_eq!(refusal([(key, value)]), expected);
+        assert_eq!(validation_error([(key, value)]), expected);
     }
 }
 
 #[test]
 fn unknown_and_conflicting_keys_are_rejected_with_kafka_messages() {
     for name in ["nope", "message.format.version", "log.retention.ms", "RETENTION.MS"] {
-        assert_eq!(refusal([(name, "1")]), format!("Unknown topic config name: {name}"));
+        assert_eq!(validation_error([(name, "1")]), format!("Unknown topic config name: {name}"));
     }
     assert_eq!(
-        refusal([("min.compaction.lag.ms", "10"), ("max.compaction.lag.ms", "5")]),
+        validation_error([("min.compaction.lag.ms", "10"), ("max.compaction.lag.ms", "5")]),
         "conflict topic config setting min.compaction.lag.ms (10) > max.compaction.lag.ms (5)"
     );
     assert_eq!(
-        refusal([("cleanup.policy", "delete,")]),
+        validation_error([("cleanup.policy", "delete,")]),
         "Configuration 'cleanup.policy' values must not be empty."
     );
-    assert!(refusal([("remote.storage.enable", "true")]).contains("Tiered Storage"));
-    let throttled = refusal([("leader.replication.throttled.replicas", "0,1")]);
+    assert!(validation_error([("remote.storage.enable", "true")]).contains("Tiered Storage"));
+    let throttled = validation_error([("leader.replication.throttled.replicas", "0,1")]);
     assert!(throttled.contains("[partitionId]:[brokerId]"), "{throttled}");
 }
 
@@ -154,7 +154,7 @@ fn accepts_values_that_kafka_accepts() {
         ("remote.storage.enable", "false"),
     ];
     for (key, value) in table {
-        assert_eq!(validate_topic(&of_topic(&map([(key, value)]))), Ok(()), "{key}={value}");
+        assert_eq!(validate_topic(&topic_layers(&map([(key, value)]))), Ok(()), "{key}={value}");
     }
 }
 
@@ -166,13 +166,13 @@ fn source_with_highest_precedence_wins() {
     let static_broker = &map([("log.retention.ms", "4")]);
     let all = Layers { topic, dynamic_broker, dynamic_cluster, static_broker };
     let none = Layers::default();
-    let ladder = [
+    let by_precedence = [
         all,
         Layers { topic: none.topic, ..all },
         Layers { topic: none.topic, dynamic_broker: none.dynamic_broker, ..all },
         Layers { static_broker, ..none },
     ];
-    for (expected, layers) in (1..).zip(&ladder) {
+    for (expected, layers) in (1..).zip(&by_precedence) {
         assert_eq!(TopicConfig::resolve(layers).retention_ms, Some(expected));
     }
     assert_eq!(TopicConfig::default().retention_ms, Some(604_800_000));
@@ -218,7 +218,7 @@ fn resolves_typed_values() {
         ("retention.bytes", "5000000000"),
         ("segment.bytes", "1048576"),
     ]);
-    let config = TopicConfig::resolve(&of_topic(topic));
+    let config = TopicConfig::resolve(&topic_layers(topic));
     assert_eq!(config.cleanup_policy, CleanupPolicy { delete: true, compact: true });
     assert_eq!(config.compression_type, CompressionType::Zstd(-5));
     assert_eq!(config.flush_messages, Some(1));
@@ -234,7 +234,7 @@ fn resolves_typed_values() {
     assert_eq!((default.flush_messages, default.flush_interval), (None, None));
     assert_eq!(default.retention_bytes, None);
 
-    let small = TopicConfig::resolve(&of_topic(&map([("internal.segment.bytes", "500")])));
+    let small = TopicConfig::resolve(&topic_layers(&map([("internal.segment.bytes", "500")])));
     assert_eq!(small.segment_bytes, 500);
 }
 
@@ -268,10 +268,11 @@ fn describe_reports_source_and_synonyms() {
 
 #[test]
 fn values_are_formatted_like_java() {
-    let shown = |key: &str, text: &str| topic_key(key).unwrap().parse(text).unwrap().to_string();
-    assert_eq!(shown("cleanup.policy", "delete , compact"), "delete,compact");
-    assert_eq!(shown("preallocate", "True"), "true");
-    assert_eq!(shown("min.cleanable.dirty.ratio", "1"), "1.0");
-    assert_eq!(shown("retention.ms", " +5 "), "5");
+    let formatted =
+        |key: &str, text: &str| topic_key(key).unwrap().parse(text).unwrap().to_string();
+    assert_eq!(formatted("cleanup.policy", "delete , compact"), "delete,compact");
+    assert_eq!(formatted("preallocate", "True"), "true");
+    assert_eq!(formatted("min.cleanable.dirty.ratio", "1"), "1.0");
+    assert_eq!(formatted("retention.ms", " +5 "), "5");
     assert_eq!(ConfigValue::Double(f64::MAX).to_string(), "1.7976931348623157E308");
 }

@@ -123,21 +123,21 @@ impl TopicConfig {
             |name: &str| layers.topic_value(topic_key(name).expect("the key is in TOPIC_KEYS"));
         let value = |name: &str| optional(name).expect("these keys have a default");
         let long = |name: &str| value(name).number();
-        let bytes = |name: &str| u32_of(&value(name));
+        let bytes = |name: &str| to_u32(&value(name));
         Self {
-            cleanup_policy: CleanupPolicy::of(&value("cleanup.policy")),
-            compression_type: CompressionType::of(&value),
+            cleanup_policy: CleanupPolicy::from_value(&value("cleanup.policy")),
+            compression_type: CompressionType::from_lookup(&value),
             delete_retention_ms: long("delete.retention.ms"),
-            file_delete_delay: Duration::from_millis(u64_of(&value("file.delete.delay.ms"))),
-            flush_messages: limited(long("flush.messages")),
-            flush_interval: limited(long("flush.ms")).map(Duration::from_millis),
+            file_delete_delay: Duration::from_millis(to_u64(&value("file.delete.delay.ms"))),
+            flush_messages: unless_max(long("flush.messages")),
+            flush_interval: unless_max(long("flush.ms")).map(Duration::from_millis),
             index_interval_bytes: bytes("index.interval.bytes"),
             max_compaction_lag_ms: long("max.compaction.lag.ms"),
             max_decompressed_message_bytes: bytes("max.decompressed.message.bytes"),
             max_message_bytes: bytes("max.message.bytes"),
             message_timestamp_after_max_ms: long("message.timestamp.after.max.ms"),
             message_timestamp_before_max_ms: long("message.timestamp.before.max.ms"),
-            message_timestamp_type: TimestampType::of(&value("message.timestamp.type")),
+            message_timestamp_type: TimestampType::from_value(&value("message.timestamp.type")),
             min_cleanable_dirty_ratio: value("min.cleanable.dirty.ratio").double(),
             min_compaction_lag_ms: long("min.compaction.lag.ms"),
             min_insync_replicas: usize::try_from(long("min.insync.replicas"))
@@ -145,7 +145,7 @@ impl TopicConfig {
             retention_bytes: u64::try_from(long("retention.bytes")).ok(),
             retention_ms: Some(long("retention.ms")).filter(|ms| *ms >= 0),
             segment_bytes: optional("internal.segment.bytes")
-                .map_or_else(|| bytes("segment.bytes"), |value| u32_of(&value)),
+                .map_or_else(|| bytes("segment.bytes"), |value| to_u32(&value)),
             segment_index_bytes: bytes("segment.index.bytes"),
             segment_jitter_ms: long("segment.jitter.ms"),
             segment_ms: long("segment.ms"),
@@ -162,14 +162,14 @@ impl Default for TopicConfig {
 }
 
 impl CleanupPolicy {
-    fn of(value: &ConfigValue) -> Self {
+    fn from_value(value: &ConfigValue) -> Self {
         let has = |word: &str| value.list().iter().any(|item| item == word);
         Self { delete: has("delete"), compact: has("compact") }
     }
 }
 
 impl CompressionType {
-    fn of(value: &impl Fn(&str) -> ConfigValue) -> Self {
+    fn from_lookup(value: &impl Fn(&str) -> ConfigValue) -> Self {
         let level =
             |name: &str| i32::try_from(value(name).number()).expect("compression levels are ints");
         match value("compression.type").text() {
@@ -185,7 +185,7 @@ impl CompressionType {
 }
 
 impl TimestampType {
-    fn of(value: &ConfigValue) -> Self {
+    fn from_value(value: &ConfigValue) -> Self {
         match value.text() {
             "LogAppendTime" => Self::LogAppendTime,
             _ => Self::CreateTime,
@@ -193,16 +193,16 @@ impl TimestampType {
     }
 }
 
-fn u64_of(value: &ConfigValue) -> u64 {
+fn to_u64(value: &ConfigValue) -> u64 {
     u64::try_from(value.number()).expect("the key is validated as non-negative")
 }
 
-fn u32_of(value: &ConfigValue) -> u32 {
+fn to_u32(value: &ConfigValue) -> u32 {
     u32::try_from(value.number()).expect("the key is validated as a non-negative int")
 }
 
 /// Maps `i64::MAX`, Kafka's value for "never", to `None`.
-fn limited(number: i64) -> Option<u64> {
+fn unless_max(number: i64) -> Option<u64> {
     u64::try_from(number).ok().filter(|_| number != i64::MAX)
 }
 
@@ -233,7 +233,7 @@ fn describe_topic_key(def: &'static ConfigDef, layers: &Layers<'_>) -> ConfigEnt
     ConfigEntry {
         name: def.name.to_owned(),
         value,
-        source: synonyms.first().map_or(ConfigSource::Default, |strongest| strongest.source),
+        source: synonyms.first().map_or(ConfigSource::Default, |first| first.source),
         is_sensitive: def.is_sensitive(),
         is_read_only: false,
         synonyms,

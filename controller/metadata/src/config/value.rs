@@ -58,7 +58,7 @@ pub enum InvalidConfig {
 impl ConfigValue {
     pub(super) fn parse(def: &ConfigDef, text: &str) -> Result<Self, InvalidConfig> {
         let text = text.trim();
-        let refuse = |reason: &str| InvalidConfig::Value {
+        let invalid = |reason: &str| InvalidConfig::Value {
             name: def.name.to_owned(),
             value: text.to_owned(),
             reason: reason.to_owned(),
@@ -67,22 +67,22 @@ impl ConfigValue {
             ConfigType::Boolean => match text {
                 _ if text.eq_ignore_ascii_case("true") => Self::Boolean(true),
                 _ if text.eq_ignore_ascii_case("false") => Self::Boolean(false),
-                _ => return Err(refuse("Expected value to be either true or false")),
+                _ => return Err(invalid("Expected value to be either true or false")),
             },
             ConfigType::Int => number::<i32>(text)
                 .map(i64::from)
                 .map(Self::Number)
-                .ok_or_else(|| refuse("Not a number of type INT"))?,
+                .ok_or_else(|| invalid("Not a number of type INT"))?,
             ConfigType::Short => number::<i16>(text)
                 .map(i64::from)
                 .map(Self::Number)
-                .ok_or_else(|| refuse("Not a number of type SHORT"))?,
+                .ok_or_else(|| invalid("Not a number of type SHORT"))?,
             ConfigType::Long => number::<i64>(text)
                 .map(Self::Number)
-                .ok_or_else(|| refuse("Not a number of type LONG"))?,
+                .ok_or_else(|| invalid("Not a number of type LONG"))?,
             ConfigType::Double => number::<f64>(text)
                 .map(Self::Double)
-                .ok_or_else(|| refuse("Not a number of type DOUBLE"))?,
+                .ok_or_else(|| invalid("Not a number of type DOUBLE"))?,
             ConfigType::String | ConfigType::Class | ConfigType::Password | ConfigType::Unknown => {
                 Self::Text(text.to_owned())
             }
@@ -93,9 +93,9 @@ impl ConfigValue {
         {
             return Err(InvalidConfig::EmptyItem(def.name.to_owned()));
         }
-        match complaint(def, &value) {
+        match constraint_violation(def, &value) {
             None => Ok(value),
-            Some(reason) => Err(refuse(&reason)),
+            Some(reason) => Err(invalid(&reason)),
         }
     }
 
@@ -172,7 +172,7 @@ fn list(text: &str) -> Vec<String> {
 }
 
 /// Checks a parsed value against its key's constraint, and returns the violation, if any.
-fn complaint(def: &ConfigDef, value: &ConfigValue) -> Option<String> {
+fn constraint_violation(def: &ConfigDef, value: &ConfigValue) -> Option<String> {
     match (def.valid, value) {
         (Valid::AtLeast(min), ConfigValue::Number(number)) if *number < min => {
             Some(format!("Value must be at least {min}"))

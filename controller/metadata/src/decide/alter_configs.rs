@@ -20,7 +20,7 @@ use crate::{
         BrokerSynonym, ConfigDef, ConfigType, Layers, Overrides, TopicConfig, Update, topic_key,
         validate_topic,
     },
-    election::Turn,
+    election::ElectionTrigger,
     record::ConfigRecord,
 };
 
@@ -100,7 +100,7 @@ impl ClusterImage {
             let times = named.entry((resource.resource_type, &resource.resource_name)).or_default();
             *times += 1;
             if *times <= 2 {
-                changes.resources.push(self.replacement(resource));
+                changes.resources.push(self.to_incremental(resource));
             }
         }
         let Decision { records, response } = self.incremental_alter_configs(&changes, settings);
@@ -111,7 +111,10 @@ impl ClusterImage {
 
     /// Converts a replacement into incremental changes: SET for the given keys, DELETE for all
     /// others.
-    fn replacement(&self, resource: &alter_configs::AlterConfigsResource) -> AlterConfigsResource {
+    fn to_incremental(
+        &self,
+        resource: &alter_configs::AlterConfigsResource,
+    ) -> AlterConfigsResource {
         let change = |name: &String, config_operation, value| AlterableConfig {
             name: name.clone(),
             config_operation,
@@ -121,9 +124,9 @@ impl ClusterImage {
         let mut configs: Vec<_> =
             given.iter().map(|config| change(&config.name, SET, config.value.clone())).collect();
         if let Some(kind) = ResourceType::from_code(resource.resource_type) {
-            let present = ConfigResource { kind, name: resource.resource_name.clone() };
+            let current = ConfigResource { kind, name: resource.resource_name.clone() };
             let is_given = |key: &&String| given.iter().any(|config| config.name == **key);
-            let others = self.configs().of(&present).keys().filter(|key| !is_given(key));
+            let others = self.configs().of(&current).keys().filter(|key| !is_given(key));
             configs.extend(others.map(|key| change(key, DELETE, None)));
         }
         AlterConfigsResource {
@@ -137,16 +140,16 @@ impl ClusterImage {
     /// unless one is already set. A leader that used another value than the controller could
     /// acknowledge records that an ELR member lacks (KIP-966).
     #[must_use]
-    pub fn agree_on_min_insync_replicas(&self, settings: &Settings) -> Option<MetadataRecord> {
-        let everywhere = ConfigResource::every_broker();
-        if self.configs().of(&everywhere).contains_key(MIN_INSYNC_REPLICAS) {
+    pub fn init_cluster_min_insync_replicas(&self, settings: &Settings) -> Option<MetadataRecord> {
+        let cluster_default = ConfigResource::every_broker();
+        if self.configs().of(&cluster_default).contains_key(MIN_INSYNC_REPLICAS) {
             return None;
         }
         let static_broker = &settings.static_config;
         let config = TopicConfig::resolve(&Layers { static_broker, ..Layers::default() });
         let record = ConfigRecord {
-            resource_type: everywhere.kind.code(),
-            resource_name: everywhere.name,
+            resource_type: cluster_default.kind.code(),
+            resource_name: cluster_default.name,
             name: MIN_INSYNC_REPLICAS.to_owned(),
             value: Some(config.min_insync_replicas.to_string()),
         };
@@ -158,9 +161,9 @@ impl ClusterImage {
         request: &AlterConfigsResource,
         settings: &Settings,
     ) -> Result<Vec<ConfigRecord>, Refusal> {
-        let resource = self.resource(request)?;
-        let present = self.configs().of(&resource);
-        let mut wanted = present.clone();
+        let resource = self.resolve_resource(request)?;
+        let current = self.configs().of(&resource);
+        let mut desired = current.clone();
         let mut named = BTreeSet::new();
         for change in &request.configs {
             if !named.insert(change.name.as_str()) {
@@ -169,32 +172,33 @@ impl ClusterImage {
                     "Error due to duplicate config keys",
                 ));
             }
-            apply(change, &resource, &mut wanted, settings)?;
+            apply(change, &resource, &mut desired, settings)?;
         }
         match resource.kind {
             ResourceType::Topic => {
                 let layers = self.configs().layers(&resource.name, &settings.static_config);
                 // A key that a newer version has stored must not block changes to the others.
-                let mut checked = wanted.clone();
+                let mut checked = desired.clone();
                 checked.retain(|key, value| {
-                    topic_key(key).is_some() || present.get(key) != Some(&*value)
+                    topic_key(key).is_some() || current.get(key) != Some(&*value)
                 });
                 validate_topic(&Layers { topic: &checked, ..layers })?;
             }
             ResourceType::Broker => {
-                if present.contains_key(MIN_INSYNC_REPLICAS)
-                    && !wanted.contains_key(MIN_INSYNC_REPLICAS)
+                if current.contains_key(MIN_INSYNC_REPLICAS)
+                    && !desired.contains_key(MIN_INSYNC_REPLICAS)
                 {
                     let message = format!(
                         "Cluster-level {MIN_INSYNC_REPLICAS} cannot be removed while ELR is enabled."
                     );
                     return Err(Refusal::new(ErrorCode::InvalidConfig, message));
                 }
-                let changed = wanted.iter().filter(|(key, value)| present.get(*key) != Some(value));
+                let changed =
+                    desired.iter().filter(|(key, value)| current.get(*key) != Some(value));
                 for (key, value) in changed {
                     check_broker_key(key, value, &resource, settings)?;
                 }
-                let unknown = wanted.keys().filter(|key| (settings.broker_key)(key).is_none());
+                let unknown = desired.keys().filter(|key| (settings.broker_key)(key).is_none());
                 if unknown.count() > UNKNOWN_KEYS_MAX {
                     let message =
                         format!("A broker can have at most {UNKNOWN_KEYS_MAX} unknown configs.");
@@ -202,11 +206,11 @@ impl ClusterImage {
                 }
             }
         }
-        Ok(differences(&resource, present, &wanted))
+        Ok(diff_records(&resource, current, &desired))
     }
 
     /// Validates the request's resource type and name, and checks that the resource exists.
-    fn resource(&self, request: &AlterConfigsResource) -> Result<ConfigResource, Refusal> {
+    fn resolve_resource(&self, request: &AlterConfigsResource) -> Result<ConfigResource, Refusal> {
         let name = request.resource_name.as_str();
         match ResourceType::from_code(request.resource_type) {
             Some(ResourceType::Topic) if name.is_empty() => Err(Refusal::new(
@@ -248,15 +252,16 @@ impl ClusterImage {
         changes: &[ConfigRecord],
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
-        let felt = |change: &&ConfigRecord| ELECTION_KEYS.contains(&change.name.as_str());
-        if !changes.iter().any(|change| felt(&change)) {
+        let affects_elections =
+            |change: &&ConfigRecord| ELECTION_KEYS.contains(&change.name.as_str());
+        if !changes.iter().any(|change| affects_elections(&change)) {
             return Vec::new();
         }
         let mut after = self.clone();
         for change in changes {
             after.replay(&change.clone().into());
         }
-        after.partition_changes(&Turn::Rules, settings)
+        after.partition_changes(&ElectionTrigger::Reevaluate, settings)
     }
 }
 
@@ -297,10 +302,10 @@ fn apply(
             format!("Can't {name} to key {key} because its type is not LIST."),
         ));
     };
-    let present = values.get(key).map(String::as_str).or_else(|| inherited(def, settings));
-    let mut elements = split(present.unwrap_or_default());
+    let current = values.get(key).map(String::as_str).or_else(|| inherited(def, settings));
+    let mut elements = split(current.unwrap_or_default());
     for element in split(value) {
-        elements.retain(|present| *present != element);
+        elements.retain(|current| *current != element);
         if change.config_operation == APPEND {
             elements.push(element);
         }
@@ -319,8 +324,8 @@ fn apply(
 
 /// The value that a list key inherits if the resource does not set it.
 fn inherited<'a>(def: &ConfigDef, settings: &'a Settings) -> Option<&'a str> {
-    let of_broker = |synonym: &BrokerSynonym| settings.static_config.get(synonym.0);
-    def.synonyms.iter().find_map(of_broker).map(String::as_str).or(def.default)
+    let static_value = |synonym: &BrokerSynonym| settings.static_config.get(synonym.0);
+    def.synonyms.iter().find_map(static_value).map(String::as_str).or(def.default)
 }
 
 fn split(list: &str) -> Vec<&str> {
@@ -344,30 +349,32 @@ fn check_broker_key(
     resource: &ConfigResource,
     settings: &Settings,
 ) -> Result<(), Refusal> {
-    let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidConfig, message));
+    let invalid = |message: String| Err(Refusal::new(ErrorCode::InvalidConfig, message));
     if value.len() > VALUE_BYTES_MAX {
-        return refuse(format!("A config value can have at most {VALUE_BYTES_MAX} bytes."));
+        return invalid(format!("A config value can have at most {VALUE_BYTES_MAX} bytes."));
     }
     // Kafka stores unknown keys, which plugins may read.
     let Some(def) = (settings.broker_key)(key) else {
         if (1..=UNKNOWN_KEY_BYTES_MAX).contains(&key.len()) {
             return Ok(());
         }
-        return refuse(format!("A config name must have 1 to {UNKNOWN_KEY_BYTES_MAX} bytes."));
+        return invalid(format!("A config name must have 1 to {UNKNOWN_KEY_BYTES_MAX} bytes."));
     };
-    let is_for_all = resource.name.is_empty();
+    let is_cluster_default = resource.name.is_empty();
     match def.update {
         Update::ReadOnly => {
-            return refuse(format!("Cannot update these configs dynamically: Set({key})"));
+            return invalid(format!("Cannot update these configs dynamically: Set({key})"));
         }
-        Update::PerBroker if is_for_all => {
-            return refuse(format!(
+        Update::PerBroker if is_cluster_default => {
+            return invalid(format!(
                 "Cannot update these configs at default cluster level: Set({key})"
             ));
         }
         // Brokers with different values would disagree on ELR membership (KIP-966).
-        Update::PerBroker | Update::ClusterWide if key == MIN_INSYNC_REPLICAS && !is_for_all => {
-            return refuse(format!("Broker-level {key} cannot be altered while ELR is enabled."));
+        Update::PerBroker | Update::ClusterWide
+            if key == MIN_INSYNC_REPLICAS && !is_cluster_default =>
+        {
+            return invalid(format!("Broker-level {key} cannot be altered while ELR is enabled."));
         }
         Update::PerBroker | Update::ClusterWide => {}
     }
@@ -376,19 +383,19 @@ fn check_broker_key(
 }
 
 /// The records that turn the current overrides into the desired ones.
-fn differences(
+fn diff_records(
     resource: &ConfigResource,
-    present: &Overrides,
-    wanted: &Overrides,
+    current: &Overrides,
+    desired: &Overrides,
 ) -> Vec<ConfigRecord> {
-    let keys: BTreeSet<&String> = present.keys().chain(wanted.keys()).collect();
-    let changed = keys.into_iter().filter(|key| present.get(*key) != wanted.get(*key));
+    let keys: BTreeSet<&String> = current.keys().chain(desired.keys()).collect();
+    let changed = keys.into_iter().filter(|key| current.get(*key) != desired.get(*key));
     changed
         .map(|key| ConfigRecord {
             resource_type: resource.kind.code(),
             resource_name: resource.name.clone(),
             name: key.clone(),
-            value: wanted.get(key).cloned(),
+            value: desired.get(key).cloned(),
         })
         .collect()
 }

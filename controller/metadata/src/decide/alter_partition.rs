@@ -15,12 +15,12 @@ use super::{Decision, Settings};
 use crate::{
     ClusterImage, LeaderRecoveryState, MetadataRecord, Partition, Topic,
     config::TopicConfig,
-    election::{Election, Turn},
+    election::{Election, ElectionTrigger},
     record::PartitionChangeRecord,
 };
 
 /// The last request version whose ISR has no broker epochs.
-const WITHOUT_EPOCHS: i16 = 2;
+const LAST_VERSION_WITHOUT_EPOCHS: i16 = 2;
 
 impl ClusterImage {
     /// Decides an AlterPartition request. The result for each partition is its new state, or an
@@ -34,7 +34,7 @@ impl ClusterImage {
         settings: &Settings,
     ) -> Decision<AlterPartitionResponse> {
         let sender = request.broker_id;
-        if let Err(error_code) = self.registration(sender, request.broker_epoch) {
+        if let Err(error_code) = self.check_broker_epoch(sender, request.broker_epoch) {
             let response =
                 AlterPartitionResponse { error_code, ..AlterPartitionResponse::default() };
             return Decision::unchanged(response);
@@ -43,7 +43,8 @@ impl ClusterImage {
         let mut named = BTreeSet::new();
         for requested in &request.topics {
             let id = requested.topic_id;
-            let topic = self.topics().by_id(id).map(|topic| Altered::of(self, topic, settings));
+            let topic =
+                self.topics().by_id(id).map(|topic| TopicContext::new(self, topic, settings));
             let topic = topic.ok_or(ErrorCode::UnknownTopicId);
             let mut partitions = Vec::with_capacity(requested.partitions.len());
             for partition in &requested.partitions {
@@ -51,15 +52,15 @@ impl ClusterImage {
                 // A second change to the same partition is based on a state that the first one
                 // replaces.
                 let is_first = named.insert((id, index));
-                let wanted = Wanted::of(partition, sender, version);
+                let change = IsrChange::new(partition, sender, version);
                 let altered = match &topic {
                     Ok(_) if !is_first => Err(ErrorCode::InvalidUpdateVersion),
-                    Ok(topic) => topic.alter(index, &wanted, &mut decision.records),
+                    Ok(topic) => topic.alter(index, &change, &mut decision.records),
                     Err(error_code) => Err(*error_code),
                 };
                 partitions.push(match altered {
-                    Ok(after) => answer(index, &after, sender),
-                    Err(error_code) => failed(index, error_code),
+                    Ok(after) => partition_result(index, &after, sender),
+                    Err(error_code) => error_result(index, error_code),
                 });
             }
             let result = AlterPartitionTopicResult { topic_id: id, partitions };
@@ -70,16 +71,16 @@ impl ClusterImage {
 }
 
 /// A leader's proposed ISR change for one partition.
-struct Wanted<'a> {
+struct IsrChange<'a> {
     sender: BrokerId,
     request: &'a AlterPartitionPartition,
     /// The proposed ISR. Broker epochs are -1 if the request version has none.
     isr: Vec<BrokerState>,
 }
 
-impl<'a> Wanted<'a> {
-    fn of(request: &'a AlterPartitionPartition, sender: BrokerId, version: i16) -> Self {
-        let isr = if version > WITHOUT_EPOCHS {
+impl<'a> IsrChange<'a> {
+    fn new(request: &'a AlterPartitionPartition, sender: BrokerId, version: i16) -> Self {
+        let isr = if version > LAST_VERSION_WITHOUT_EPOCHS {
             request.new_isr_with_epochs.clone()
         } else {
             let state = |id: &BrokerId| BrokerState { broker_id: *id, ..BrokerState::default() };
@@ -125,8 +126,8 @@ impl<'a> Wanted<'a> {
         let recovering = LeaderRecoveryState::Recovering;
         let state = LeaderRecoveryState::try_from(self.request.leader_recovery_state)
             .map_err(|_| ErrorCode::InvalidRequest)?;
-        let is_step_back = partition.leader_recovery_state != recovering || ids.len() > 1;
-        if state == recovering && is_step_back {
+        let forbids_recovering = partition.leader_recovery_state != recovering || ids.len() > 1;
+        if state == recovering && forbids_recovering {
             return Err(ErrorCode::InvalidRequest);
         }
         Ok(state)
@@ -134,14 +135,14 @@ impl<'a> Wanted<'a> {
 }
 
 /// The context for altering the partitions of one topic.
-struct Altered<'a> {
+struct TopicContext<'a> {
     image: &'a ClusterImage,
     topic: &'a Topic,
     config: TopicConfig,
 }
 
-impl<'a> Altered<'a> {
-    fn of(image: &'a ClusterImage, topic: &'a Topic, settings: &Settings) -> Self {
+impl<'a> TopicContext<'a> {
+    fn new(image: &'a ClusterImage, topic: &'a Topic, settings: &Settings) -> Self {
         Self { image, topic, config: image.topic_config(topic, settings) }
     }
 
@@ -149,27 +150,28 @@ impl<'a> Altered<'a> {
     fn alter(
         &self,
         index: PartitionIndex,
-        wanted: &Wanted<'_>,
+        change: &IsrChange<'_>,
         records: &mut Vec<MetadataRecord>,
     ) -> Result<Partition, ErrorCode> {
         let unknown = ErrorCode::UnknownTopicOrPartition;
         let partition = self.topic.partition(index).ok_or(unknown)?;
-        wanted.check_epochs(partition)?;
-        let leader_recovery_state = wanted.check_state(partition)?;
-        if !wanted.isr.iter().all(|member| self.may_be_in_sync(partition, member)) {
-            if wanted.isr.iter().any(|member| self.may_return_as_it_is(member))
+        change.check_epochs(partition)?;
+        let leader_recovery_state = change.check_state(partition)?;
+        if !change.isr.iter().all(|member| self.is_eligible_for_isr(partition, member)) {
+            if change.isr.iter().any(|member| self.is_fenced(member))
                 && !bug!(StaleAlterPartitionExpandsIsr)
             {
                 // The leader will now commit without this replica. A delayed duplicate of the
                 // request could arrive after the broker is unfenced, so bump the partition epoch to
                 // make it stale.
-                records.push(self.same_again(index).into());
+                records.push(self.bump_partition_epoch(index).into());
             }
             return Err(ErrorCode::IneligibleReplica);
         }
-        let may_lead = |id| Turn::Rules.may_lead(self.image.brokers(), partition, id);
+        let may_lead =
+            |id| ElectionTrigger::Reevaluate.may_lead(self.image.brokers(), partition, id);
         let mut outcome =
-            Election::new(partition, &self.config, &may_lead).hold(wanted.ids(), None);
+            Election::new(partition, &self.config, &may_lead).elect_leader(change.ids(), None);
         if outcome.leader == partition.leader {
             outcome.leader_recovery_state = leader_recovery_state;
         }
@@ -182,13 +184,13 @@ impl<'a> Altered<'a> {
     }
 
     /// A record that only bumps the partition epoch.
-    fn same_again(&self, partition: PartitionIndex) -> PartitionChangeRecord {
+    fn bump_partition_epoch(&self, partition: PartitionIndex) -> PartitionChangeRecord {
         let topic_id = self.topic.id;
         PartitionChangeRecord { topic_id, partition, ..PartitionChangeRecord::default() }
     }
 
     /// Whether the broker is fenced, and so can be unfenced again with the same broker epoch.
-    fn may_return_as_it_is(&self, member: &BrokerState) -> bool {
+    fn is_fenced(&self, member: &BrokerState) -> bool {
         self.image.brokers().get(member.broker_id).is_some_and(|broker| broker.fenced)
     }
 
@@ -196,25 +198,25 @@ impl<'a> Altered<'a> {
     /// leader saw, because a new incarnation may have lost its log (KIP-903). Its log directory
     /// must be online, so a replica that lost its directory is ineligible until its broker assigns
     /// a new one.
-    fn may_be_in_sync(&self, partition: &Partition, member: &BrokerState) -> bool {
-        let known = |epoch| member.broker_epoch.0 == -1 || member.broker_epoch == epoch;
+    fn is_eligible_for_isr(&self, partition: &Partition, member: &BrokerState) -> bool {
+        let matches_epoch = |epoch| member.broker_epoch.0 == -1 || member.broker_epoch == epoch;
         let directory = partition.directory(member.broker_id).unwrap_or_default();
         self.image.brokers().get(member.broker_id).is_some_and(|broker| {
             broker.is_active()
                 && broker.has_online(directory)
-                && (known(broker.epoch) || bug!(StaleBrokerEpochJoinsIsr))
+                && (matches_epoch(broker.epoch) || bug!(StaleBrokerEpochJoinsIsr))
         })
     }
 }
 
-fn answer(
+fn partition_result(
     partition_index: PartitionIndex,
     after: &Partition,
     sender: BrokerId,
 ) -> AlterPartitionPartitionResult {
     if after.leader != Some(sender) {
         // The change was applied, and it moved leadership away from the sender.
-        return failed(partition_index, ErrorCode::NewLeaderElected);
+        return error_result(partition_index, ErrorCode::NewLeaderElected);
     }
     AlterPartitionPartitionResult {
         partition_index,
@@ -227,7 +229,10 @@ fn answer(
     }
 }
 
-fn failed(partition_index: PartitionIndex, error_code: ErrorCode) -> AlterPartitionPartitionResult {
+fn error_result(
+    partition_index: PartitionIndex,
+    error_code: ErrorCode,
+) -> AlterPartitionPartitionResult {
     AlterPartitionPartitionResult {
         partition_index,
         error_code,

@@ -12,7 +12,7 @@ use protocol::{
 
 use super::{Decision, Settings};
 use crate::{
-    BrokerRegistration, ClusterImage, MetadataRecord, Partition, election::Turn,
+    BrokerRegistration, ClusterImage, MetadataRecord, Partition, election::ElectionTrigger,
     record::PartitionChangeRecord,
 };
 
@@ -33,9 +33,10 @@ impl ClusterImage {
             self.assign_directories(id, epoch, &directories, settings);
         let response = match response {
             Err(error_code) => AssignReplicasToDirsResponse { error_code, ..Default::default() },
-            Ok(answers) => {
-                let answers = directories.into_keys().zip(answers).collect();
-                let directories = request.directories.iter().map(|dir| answered(dir, &answers));
+            Ok(responses) => {
+                let responses = directories.into_keys().zip(responses).collect();
+                let directories =
+                    request.directories.iter().map(|dir| directory_result(dir, &responses));
                 AssignReplicasToDirsResponse {
                     directories: directories.collect(),
                     ..Default::default()
@@ -57,21 +58,21 @@ impl ClusterImage {
         directories: &BTreeMap<(TopicId, PartitionIndex), DirectoryId>,
         settings: &Settings,
     ) -> Decision<Result<Vec<ErrorCode>, ErrorCode>> {
-        let broker = match self.registration(id, epoch) {
+        let broker = match self.check_broker_epoch(id, epoch) {
             Ok(broker) => broker,
             Err(error_code) => return Decision::unchanged(Err(error_code)),
         };
         let mut records = Vec::new();
-        let mut answers = Vec::with_capacity(directories.len());
+        let mut responses = Vec::with_capacity(directories.len());
         for ((topic_id, index), directory) in directories {
-            let answer = match self.moved(broker, *topic_id, *index, *directory) {
+            let response = match self.directory_change(broker, *topic_id, *index, *directory) {
                 Ok(change) => {
                     records.extend(change.map(MetadataRecord::from));
                     ErrorCode::None
                 }
                 Err(error_code) => error_code,
             };
-            answers.push(answer);
+            responses.push(response);
         }
         if !records.is_empty() {
             let mut after = self.clone();
@@ -79,14 +80,17 @@ impl ClusterImage {
             // A replica that moved out of an offline directory may now lead. A replica assigned to
             // a directory that has already failed goes offline.
             let offline = directories.values().filter(|dir| !broker.has_online(**dir)).copied();
-            let turns = [Turn::LoseDirectories(id, offline.collect()), Turn::Rules];
-            records.extend(after.partition_changes_in_turn(&turns, settings));
+            let triggers = [
+                ElectionTrigger::DirectoriesLost(id, offline.collect()),
+                ElectionTrigger::Reevaluate,
+            ];
+            records.extend(after.partition_changes_in_order(&triggers, settings));
         }
-        Decision { records, response: Ok(answers) }
+        Decision { records, response: Ok(responses) }
     }
 
     /// The record that assigns a replica to `directory`, or `None` if it is already there.
-    fn moved(
+    fn directory_change(
         &self,
         broker: &BrokerRegistration,
         topic_id: TopicId,
@@ -95,16 +99,16 @@ impl ClusterImage {
     ) -> Result<Option<PartitionChangeRecord>, ErrorCode> {
         let topic = self.topics().by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
         let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let present = partition.directory(broker.id).ok_or(ErrorCode::NotLeaderOrFollower)?;
-        if present == directory {
+        let current = partition.directory(broker.id).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        if current == directory {
             return Ok(None);
         }
         // A replica that leaves an offline directory was not moved: it restarts with an empty log.
         // A replica marked `LOST` only failed to open and may still have its log, unless its broker
         // first resets it to unassigned (zero).
-        let is_lost = match present {
+        let is_lost = match current {
             DirectoryId::LOST => directory == DirectoryId::ZERO,
-            _ => !broker.has_online(present),
+            _ => !broker.has_online(current),
         };
         let elr = &partition.elr;
         Ok(Some(PartitionChangeRecord {
@@ -112,8 +116,8 @@ impl ClusterImage {
             partition: index,
             replicas: Some(partition.replicas.clone()),
             directories: Some(with_directory(partition, broker.id, directory)),
-            elr: (is_lost && elr.contains(&broker.id)).then(|| others(elr, broker.id)),
-            last_known_elr: if is_lost { heirs(partition, broker.id) } else { None },
+            elr: (is_lost && elr.contains(&broker.id)).then(|| without(elr, broker.id)),
+            last_known_elr: if is_lost { successor_order(partition, broker.id) } else { None },
             ..PartitionChangeRecord::default()
         }))
     }
@@ -122,22 +126,22 @@ impl ClusterImage {
 /// The new `last_known_elr` after replica `lost` restarts with an empty log: the previous
 /// candidates first and `lost` last, because followers would truncate to an empty leader's log.
 /// `None` if the partition has a leader.
-fn heirs(partition: &Partition, lost: BrokerId) -> Option<Vec<BrokerId>> {
+fn successor_order(partition: &Partition, lost: BrokerId) -> Option<Vec<BrokerId>> {
     let Partition { leader, isr, elr, last_known_elr, replicas, .. } = partition;
     if leader.is_some() {
         return None;
     }
-    let whole = others(&[&isr[..], elr].concat(), lost);
-    let mut heirs = others(last_known_elr, lost);
-    for next in whole.into_iter().chain(others(replicas, lost)).chain([lost]) {
-        if !heirs.contains(&next) {
-            heirs.push(next);
+    let complete = without(&[&isr[..], elr].concat(), lost);
+    let mut successors = without(last_known_elr, lost);
+    for next in complete.into_iter().chain(without(replicas, lost)).chain([lost]) {
+        if !successors.contains(&next) {
+            successors.push(next);
         }
     }
-    Some(heirs)
+    Some(successors)
 }
 
-fn others(ids: &[BrokerId], lost: BrokerId) -> Vec<BrokerId> {
+fn without(ids: &[BrokerId], lost: BrokerId) -> Vec<BrokerId> {
     ids.iter().copied().filter(|id| *id != lost).collect()
 }
 
@@ -148,15 +152,15 @@ fn replicas(directory: &AssignedDirectory) -> impl Iterator<Item = (Replica, Dir
     })
 }
 
-fn answered(
+fn directory_result(
     directory: &AssignedDirectory,
-    answers: &BTreeMap<Replica, ErrorCode>,
+    responses: &BTreeMap<Replica, ErrorCode>,
 ) -> AssignedDirectoryResult {
     let topic = |topic: &AssignedTopic| {
         let indexes = topic.partitions.iter().map(|partition| partition.partition_index);
         let partitions = indexes.map(|partition_index| AssignedPartitionResult {
             partition_index,
-            error_code: answers[&(topic.topic_id, partition_index)],
+            error_code: responses[&(topic.topic_id, partition_index)],
         });
         AssignedTopicResult { topic_id: topic.topic_id, partitions: partitions.collect() }
     };
@@ -168,8 +172,8 @@ fn answered(
 
 /// The partition's directories, with that of broker `id` replaced.
 fn with_directory(partition: &Partition, id: BrokerId, directory: DirectoryId) -> Vec<DirectoryId> {
-    let places = partition.replicas.iter().zip(&partition.directories);
-    places.map(|(replica, present)| if *replica == id { directory } else { *present }).collect()
+    let pairs = partition.replicas.iter().zip(&partition.directories);
+    pairs.map(|(replica, current)| if *replica == id { directory } else { *current }).collect()
 }
 
 #[cfg(test)]

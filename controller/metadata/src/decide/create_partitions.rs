@@ -12,9 +12,11 @@ use protocol::{
 
 use super::{
     Decision, Refusal,
-    new_partitions::{PARTITIONS_PER_REQUEST_MAX, spend},
+    new_partitions::{PARTITIONS_PER_REQUEST_MAX, reserve_partitions},
 };
-use crate::{ClusterImage, MetadataRecord, Topic, placement::Row, record::PartitionRecord};
+use crate::{
+    ClusterImage, MetadataRecord, Topic, placement::ReplicaPlacer, record::PartitionRecord,
+};
 
 impl ClusterImage {
     /// Decides a CreatePartitions request. Each topic succeeds or fails on its own.
@@ -26,14 +28,14 @@ impl ClusterImage {
         for topic in &request.topics {
             *requested.entry(&topic.name).or_default() += 1;
         }
-        let mut left = PARTITIONS_PER_REQUEST_MAX;
-        let mut row = Row::of(self.brokers(), self.topics());
+        let mut budget = PARTITIONS_PER_REQUEST_MAX;
+        let mut placer = ReplicaPlacer::new(self.brokers(), self.topics());
         let mut decision = Decision::unchanged(CreatePartitionsResponse::default());
         for topic in &request.topics {
             // A duplicated topic name gets a single result.
             let created = match requested.remove(&topic.name) {
                 None => continue,
-                Some(1) => self.add_partitions(topic, &row, &mut left),
+                Some(1) => self.add_partitions(topic, &placer, &mut budget),
                 Some(_) => Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
             };
             let mut result = CreatePartitionsTopicResult {
@@ -43,7 +45,9 @@ impl ClusterImage {
             match created {
                 Ok(_) if request.validate_only => {}
                 Ok(records) => {
-                    records.iter().for_each(|partition| row.note(&partition.replicas));
+                    records
+                        .iter()
+                        .for_each(|partition| placer.record_placement(&partition.replicas));
                     decision.records.extend(records.into_iter().map(MetadataRecord::from));
                 }
                 Err(refusal) => {
@@ -59,8 +63,8 @@ impl ClusterImage {
     fn add_partitions(
         &self,
         request: &CreatePartitionsTopic,
-        row: &Row,
-        left: &mut usize,
+        placer: &ReplicaPlacer,
+        budget: &mut usize,
     ) -> Result<Vec<PartitionRecord>, Refusal> {
         let Some(topic) = self.topics().get(request.name.as_str()) else {
             return Err(Refusal::new(
@@ -68,16 +72,16 @@ impl ClusterImage {
                 "This server does not host this topic-partition.",
             ));
         };
-        let present =
+        let current =
             i32::try_from(topic.partition_count()).expect("the partition count fits in an i32");
-        let additional = usize::try_from(i64::from(request.count) - i64::from(present));
+        let additional = usize::try_from(i64::from(request.count) - i64::from(current));
         let Some(additional) = additional.ok().filter(|more| *more > 0) else {
-            return Err(not_more(topic, present, request.count));
+            return Err(not_an_increase(topic, current, request.count));
         };
-        spend(left, additional)?;
-        let indexes = (present..request.count).map(PartitionIndex);
+        reserve_partitions(budget, additional)?;
+        let indexes = (current..request.count).map(PartitionIndex);
         let Some(assignments) = &request.assignments else {
-            return self.place_more(topic, row, indexes);
+            return self.place_additional(topic, placer, indexes);
         };
         if assignments.len() != additional {
             return Err(Refusal::new(
@@ -100,21 +104,21 @@ impl ClusterImage {
     }
 
     /// Places the new partitions, continuing the rotation that started at the topic's partition 0.
-    fn place_more(
+    fn place_additional(
         &self,
         topic: &Topic,
-        row: &Row,
+        placer: &ReplicaPlacer,
         indexes: impl Iterator<Item = PartitionIndex>,
     ) -> Result<Vec<PartitionRecord>, Refusal> {
         let replication_factor = replication_factor(topic).expect("a topic has a partition");
-        row.check(replication_factor)?;
+        placer.check(replication_factor)?;
         let first = topic.partition(PartitionIndex(0)).map(|first| first.replicas[0]);
-        let start = first.and_then(|leader| row.position(leader));
-        let start = start.unwrap_or_else(|| row.start());
+        let start = first.and_then(|leader| placer.position(leader));
+        let start = start.unwrap_or_else(|| placer.start());
         indexes
             .map(|index| {
                 let step = usize::try_from(index.0).expect("partitions are numbered from 0");
-                let replicas = row.replicas(start + step, replication_factor);
+                let replicas = placer.replicas(start + step, replication_factor);
                 self.new_partition(topic.id, index, replicas)
             })
             .collect()
@@ -125,12 +129,12 @@ fn replication_factor(topic: &Topic) -> Option<usize> {
     topic.partition(PartitionIndex(0)).map(|partition| partition.replicas.len())
 }
 
-fn not_more(topic: &Topic, present: i32, count: i32) -> Refusal {
-    let message = if count == present {
-        format!("Topic already has {present} partition(s).")
+fn not_an_increase(topic: &Topic, current: i32, count: i32) -> Refusal {
+    let message = if count == current {
+        format!("Topic already has {current} partition(s).")
     } else {
         format!(
-            "The topic {} currently has {present} partition(s); {count} would not be an increase.",
+            "The topic {} currently has {current} partition(s); {count} would not be an increase.",
             topic.name
         )
     };

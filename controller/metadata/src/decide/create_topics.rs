@@ -12,12 +12,12 @@ use protocol::{
 
 use super::{
     DecideContext, Decision, Refusal,
-    new_partitions::{PARTITIONS_PER_REQUEST_MAX, spend},
+    new_partitions::{PARTITIONS_PER_REQUEST_MAX, reserve_partitions},
 };
 use crate::{
     ClusterImage, ConfigResource, MetadataRecord,
     config::{ConfigEntry, Layers, Overrides, describe_topic, validate_topic},
-    placement::Row,
+    placement::ReplicaPlacer,
     record::{ConfigRecord, PartitionRecord, TopicRecord},
     topic_name::{collision_key, validate_topic_name},
 };
@@ -36,10 +36,10 @@ impl ClusterImage {
         for topic in &request.topics {
             *requested.entry(&topic.name).or_default() += 1;
         }
-        let mut creation = Creation {
+        let mut creator = TopicCreator {
             image: self,
-            row: Row::of(self.brokers(), self.topics()),
-            similar: self.similar_names(),
+            placer: ReplicaPlacer::new(self.brokers(), self.topics()),
+            by_collision_key: self.names_by_collision_key(),
             partitions_left: PARTITIONS_PER_REQUEST_MAX,
             ids: BTreeSet::new(),
         };
@@ -48,7 +48,7 @@ impl ClusterImage {
             // A duplicated topic name gets a single result.
             let created = match requested.remove(&topic.name) {
                 None => continue,
-                Some(1) => creation.create(topic, context),
+                Some(1) => creator.create(topic, context),
                 Some(_) => Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
             };
             let result = match created {
@@ -71,22 +71,22 @@ impl ClusterImage {
     }
 
     /// The existing topic names that contain `.` or `_`, by collision key.
-    fn similar_names(&self) -> BTreeMap<String, TopicName> {
+    fn names_by_collision_key(&self) -> BTreeMap<String, TopicName> {
         let key = |name: &TopicName| Some((collision_key(name.as_str())?, name.clone()));
         self.topics().iter().filter_map(|topic| key(&topic.name)).collect()
     }
 }
 
 /// The state shared by the topics of one request, which are created in order.
-struct Creation<'a> {
+struct TopicCreator<'a> {
     image: &'a ClusterImage,
-    row: Row,
-    similar: BTreeMap<String, TopicName>,
+    placer: ReplicaPlacer,
+    by_collision_key: BTreeMap<String, TopicName>,
     partitions_left: usize,
     ids: BTreeSet<TopicId>,
 }
 
-impl Creation<'_> {
+impl TopicCreator<'_> {
     fn create(
         &mut self,
         topic: &CreatableTopic,
@@ -101,9 +101,9 @@ impl Creation<'_> {
             self.assign(topic, topic_id)?
         };
         // Later topics of the request must see this one in placement and collision checks.
-        partitions.iter().for_each(|partition| self.row.note(&partition.replicas));
+        partitions.iter().for_each(|partition| self.placer.record_placement(&partition.replicas));
         if let Some(key) = collision_key(topic.name.as_str()) {
-            self.similar.insert(key, topic.name.clone());
+            self.by_collision_key.insert(key, topic.name.clone());
         }
 
         let result = CreatableTopicResult {
@@ -144,7 +144,7 @@ impl Creation<'_> {
                 format!("Topic '{name}' already exists."),
             ));
         }
-        match collision_key(name.as_str()).and_then(|key| self.similar.get(&key)) {
+        match collision_key(name.as_str()).and_then(|key| self.by_collision_key.get(&key)) {
             None => Ok(()),
             Some(other) => Err(Refusal::new(
                 ErrorCode::InvalidTopicException,
@@ -183,14 +183,14 @@ impl Creation<'_> {
         context: &DecideContext<'_>,
     ) -> Vec<CreatableTopicConfigs> {
         let layers = self.image.configs().layers("", &context.settings.static_config);
-        let show = |entry: ConfigEntry| CreatableTopicConfigs {
+        let to_result = |entry: ConfigEntry| CreatableTopicConfigs {
             name: entry.name,
             value: entry.value,
             read_only: entry.is_read_only,
             config_source: entry.source.id(),
             is_sensitive: entry.is_sensitive,
         };
-        describe_topic(&Layers { topic: configs, ..layers }).into_iter().map(show).collect()
+        describe_topic(&Layers { topic: configs, ..layers }).into_iter().map(to_result).collect()
     }
 
     /// Generates a non-zero topic id that is not in use. A random collision is unlikely, but is
@@ -231,12 +231,12 @@ impl Creation<'_> {
                     "Number of partitions was set to an invalid non-positive value.",
                 )
             })?;
-        spend(&mut self.partitions_left, partitions)?;
-        self.row.check(replication_factor)?;
+        reserve_partitions(&mut self.partitions_left, partitions)?;
+        self.placer.check(replication_factor)?;
         (0..count)
-            .zip(self.row.start()..)
+            .zip(self.placer.start()..)
             .map(|(index, position)| {
-                let replicas = self.row.replicas(position, replication_factor);
+                let replicas = self.placer.replicas(position, replication_factor);
                 self.image.new_partition(topic_id, PartitionIndex(index), replicas)
             })
             .collect()
@@ -260,8 +260,8 @@ impl Creation<'_> {
                 "A manual partition assignment was specified, but numPartitions was not set to -1.",
             );
         }
-        spend(&mut self.partitions_left, topic.assignments.len())?;
-        let assignments = in_order(&topic.assignments)?;
+        reserve_partitions(&mut self.partitions_left, topic.assignments.len())?;
+        let assignments = sort_assignments(&topic.assignments)?;
         let mut replication_factor = None;
         let mut records = Vec::with_capacity(assignments.len());
         for (index, replicas) in assignments {
@@ -274,21 +274,21 @@ impl Creation<'_> {
 }
 
 /// Sorts the assignments by partition, and checks that they are consecutive from 0.
-fn in_order(
+fn sort_assignments(
     assignments: &[CreatableReplicaAssignment],
 ) -> Result<BTreeMap<PartitionIndex, &[BrokerId]>, Refusal> {
-    let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+    let invalid = |message: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
     let mut by_partition = BTreeMap::new();
     for assignment in assignments {
         let index = assignment.partition_index;
         if by_partition.insert(index, assignment.broker_ids.as_slice()).is_some() {
-            return refuse(format!(
+            return invalid(format!(
                 "Found multiple manual partition assignments for partition {index}"
             ));
         }
     }
     if !by_partition.keys().map(|index| index.0).eq((0..).take(by_partition.len())) {
-        return refuse("partitions should be a consecutive 0-based integer sequence".to_owned());
+        return invalid("partitions should be a consecutive 0-based integer sequence".to_owned());
     }
     Ok(by_partition)
 }

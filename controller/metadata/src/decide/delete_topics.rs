@@ -37,7 +37,7 @@ impl ClusterImage {
             let topic = match requested.remove(&(name, id)) {
                 None => continue,
                 Some(1) => self.topic_to_delete(name, id, settings),
-                Some(_) => Err(twice(name)),
+                Some(_) => Err(duplicate_error(name)),
             };
             let found = match topic.map(|topic| (topic, found.remove(&topic.id))) {
                 Ok((_, None)) => continue,
@@ -98,7 +98,7 @@ impl ClusterImage {
     }
 }
 
-fn twice(name: Option<&TopicName>) -> Refusal {
+fn duplicate_error(name: Option<&TopicName>) -> Refusal {
     let message = if name.is_some() { "Duplicate topic name." } else { "Duplicate topic id." };
     Refusal::new(ErrorCode::InvalidRequest, message)
 }

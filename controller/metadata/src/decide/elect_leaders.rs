@@ -13,17 +13,17 @@ use protocol::{
 
 use super::{
     Decision, Refusal, Settings,
-    full_log_dirs::{FullLogDirs, has_room},
+    full_log_dirs::{FullLogDirs, has_free_space},
 };
 use crate::{
     ClusterImage, MetadataRecord, Partition, Topic,
-    election::{Election, Outcome, Turn},
+    election::{Election, ElectionResult, ElectionTrigger},
     record::PartitionChangeRecord,
 };
 
 /// The maximum number of leader changes in one balancing round, as in Kafka. Each change makes the
 /// partition's clients look up the new leader.
-pub const BALANCED_AT_ONCE_MAX: usize = 1000;
+pub const ELECTIONS_PER_ROUND_MAX: usize = 1000;
 
 /// The election type of an ElectLeaders request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ impl ClusterImage {
             }
         };
         let is_for_all = request.topic_partitions.is_none();
-        for (topic, partitions) in self.candidates(request) {
+        for (topic, partitions) in self.requested_partitions(request) {
             let mut partition_result = Vec::new();
             for index in partitions {
                 let refusal = match self.elect_leader(&topic, index, election_type, settings) {
@@ -77,35 +77,38 @@ impl ClusterImage {
 
     /// Re-evaluates the leader and ELR of every partition that is leaderless or has an ELR, using
     /// the current configuration.
-    pub fn elect_by_the_rules(&self, settings: &Settings) -> Decision<()> {
-        Decision { records: self.partition_changes(&Turn::Rules, settings), response: () }
+    pub fn reevaluate_partitions(&self, settings: &Settings) -> Decision<()> {
+        Decision {
+            records: self.partition_changes(&ElectionTrigger::Reevaluate, settings),
+            response: (),
+        }
     }
 
     /// Moves leadership back to preferred replicas that are in the ISR and have free disk space,
     /// for at most [`ELECTIONS_PER_ROUND_MAX`] partitions. The response is the number of partitions
     /// moved.
     pub fn balance_leaders(&self, settings: &Settings, full: &FullLogDirs) -> Decision<usize> {
-        let may_return = |partition: &Partition| {
-            partition.replicas.first().is_some_and(|id| has_room(partition, *id, full))
+        let preferred_has_space = |partition: &Partition| {
+            partition.replicas.first().is_some_and(|id| has_free_space(partition, *id, full))
         };
         let records: Vec<MetadataRecord> = self
             .topics()
             .iter()
             .flat_map(|topic| topic.partitions().map(move |(index, of)| (topic, index, of)))
-            .filter(|(_, _, partition)| may_return(partition))
+            .filter(|(_, _, partition)| preferred_has_space(partition))
             .filter_map(|(topic, index, _)| {
                 let elected =
                     self.elect_leader(&topic.name, index, ElectionType::Preferred, settings);
                 elected.ok().map(MetadataRecord::from)
             })
-            .take(BALANCED_AT_ONCE_MAX)
+            .take(ELECTIONS_PER_ROUND_MAX)
             .collect();
         let response = records.len();
         Decision { records, response }
     }
 
     /// The partitions listed in the request, or all partitions if the list is null.
-    fn candidates(
+    fn requested_partitions(
         &self,
         request: &ElectLeadersRequest,
     ) -> BTreeMap<TopicName, BTreeSet<PartitionIndex>> {
@@ -145,27 +148,27 @@ impl ClusterImage {
                 "Leader election not needed for topic partition.",
             ));
         }
-        self.hold_election(topic, partition, election_type, settings)
+        self.run_election(topic, partition, election_type, settings)
             .and_then(|outcome| outcome.into_record(topic.id, index, partition))
             .ok_or_else(|| not_available(election_type))
     }
 
     /// Runs the election. Returns `None` if no suitable replica is available.
-    fn hold_election(
+    fn run_election(
         &self,
         topic: &Topic,
         partition: &Partition,
         election_type: ElectionType,
         settings: &Settings,
-    ) -> Option<Outcome> {
-        let may_lead = |id| Turn::Rules.may_lead(self.brokers(), partition, id);
+    ) -> Option<ElectionResult> {
+        let may_lead = |id| ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, id);
         let config = self.topic_config(topic, settings);
         let election = Election::new(partition, &config, &may_lead);
         match election_type {
-            ElectionType::Preferred => election.prefer(),
+            ElectionType::Preferred => election.elect_preferred(),
             ElectionType::Unclean => {
                 let election = Election { unclean: true, ..election };
-                let outcome = election.hold(partition.isr.clone(), None);
+                let outcome = election.elect_leader(partition.isr.clone(), None);
                 outcome.leader.is_some().then_some(outcome)
             }
         }

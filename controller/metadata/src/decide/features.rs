@@ -36,7 +36,7 @@ pub enum UpgradeType {
 }
 
 /// The last response version that has per-feature results.
-const RESULTS_UNTIL: i16 = 1;
+const LAST_VERSION_WITH_RESULTS: i16 = 1;
 
 impl ClusterImage {
     /// The first records of a new cluster's log: every feature at its highest level.
@@ -56,24 +56,24 @@ impl ClusterImage {
         request: &UpdateFeaturesRequest,
         version: i16,
     ) -> Decision<UpdateFeaturesResponse> {
-        let Decision { records, response } = match wanted(request, version) {
+        let Decision { records, response } = match parse_updates(request, version) {
             Ok(updates) => self.finalise_features(&updates, request.validate_only),
             Err(refusal) => Decision::unchanged(Err(refusal)),
         };
-        let mut answer = UpdateFeaturesResponse::default();
+        let mut result_message = UpdateFeaturesResponse::default();
         match response {
-            Ok(()) if version > RESULTS_UNTIL => {}
+            Ok(()) if version > LAST_VERSION_WITH_RESULTS => {}
             Ok(()) => {
                 let names = request.feature_updates.iter().map(|update| update.feature.clone());
                 let result = |feature| FeatureUpdateResult { feature, ..Default::default() };
-                answer.results = names.map(result).collect();
+                result_message.results = names.map(result).collect();
             }
             Err(refusal) => {
-                answer.error_code = refusal.error;
-                answer.error_message = Some(refusal.message);
+                result_message.error_code = refusal.error;
+                result_message.error_message = Some(refusal.message);
             }
         }
-        Decision { records, response: answer }
+        Decision { records, response: result_message }
     }
 
     /// Finalises all of the updates or none. The response is the first error, if any.
@@ -84,7 +84,7 @@ impl ClusterImage {
     ) -> Decision<Result<(), Refusal>> {
         let mut records = Vec::new();
         for update in updates {
-            if let Err(refusal) = self.may_finalise(update) {
+            if let Err(refusal) = self.validate_update(update) {
                 return Decision::unchanged(Err(refusal));
             }
             if update.level != self.features().level(&update.name) {
@@ -99,7 +99,7 @@ impl ClusterImage {
     }
 
     /// Whether the update would drop metadata that the new level cannot encode.
-    fn loses_by(&self, update: &FeatureUpdate) -> bool {
+    fn loses_metadata(&self, update: &FeatureUpdate) -> bool {
         let FeatureUpdate { name, level, .. } = update.clone();
         if name != MetadataVersion::FEATURE || MetadataVersion::from_level(level).is_none() {
             return false;
@@ -109,28 +109,30 @@ impl ClusterImage {
         after.brokers() != self.brokers()
     }
 
-    fn may_finalise(&self, update: &FeatureUpdate) -> Result<(), Refusal> {
+    fn validate_update(&self, update: &FeatureUpdate) -> Result<(), Refusal> {
         let FeatureUpdate { name, level, upgrade_type } = update;
-        let refuse = |reason: &str| {
+        let invalid = |reason: &str| {
             let message = format!("Invalid update version {level} for feature {name}. {reason}");
             Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message))
         };
-        let present = self.features().level(name);
+        let current = self.features().level(name);
         if *level < 0 {
-            return refuse("A feature version cannot be less than 0.");
+            return invalid("A feature version cannot be less than 0.");
         }
-        if *level < present && *upgrade_type == UpgradeType::Upgrade {
-            return refuse(
+        if *level < current && *upgrade_type == UpgradeType::Upgrade {
+            return invalid(
                 "Can't downgrade the version of this feature without setting the upgrade type to \
                  either safe or unsafe downgrade.",
             );
         }
-        if *level > present && *upgrade_type != UpgradeType::Upgrade {
-            return refuse("Can't upgrade the version of this feature by a downgrade.");
+        if *level > current && *upgrade_type != UpgradeType::Upgrade {
+            return invalid("Can't upgrade the version of this feature by a downgrade.");
         }
-        if *level < present && *upgrade_type == UpgradeType::SafeDowngrade && self.loses_by(update)
+        if *level < current
+            && *upgrade_type == UpgradeType::SafeDowngrade
+            && self.loses_metadata(update)
         {
-            return refuse(
+            return invalid(
                 "Refusing to perform the requested downgrade because it might delete metadata \
                  information.",
             );
@@ -138,11 +140,11 @@ impl ClusterImage {
         match Feature::by_name(name) {
             // The check of the brokers below is not enough: there may be none yet, and a finalised
             // unknown feature would block every later registration.
-            None if *level > 0 => return refuse("The controller does not support this feature."),
+            None if *level > 0 => return invalid("The controller does not support this feature."),
             Some(Feature { min_level, max_level, .. })
                 if !(min_level..=max_level).contains(level) =>
             {
-                return refuse(&format!(
+                return invalid(&format!(
                     "The controller only supports versions {min_level}-{max_level}"
                 ));
             }
@@ -152,9 +154,9 @@ impl ClusterImage {
             let id = broker.id;
             match broker.features.iter().find(|feature| feature.name == *name) {
                 _ if *level == 0 => {}
-                None => return refuse(&format!("Broker {id} does not support this feature.")),
+                None => return invalid(&format!("Broker {id} does not support this feature.")),
                 Some(f) if !(f.min_level..=f.max_level).contains(level) => {
-                    return refuse(&format!(
+                    return invalid(&format!(
                         "Broker {id} only supports versions {}-{}",
                         f.min_level, f.max_level
                     ));
@@ -167,7 +169,10 @@ impl ClusterImage {
 }
 
 /// Validates the request and converts it to feature updates.
-fn wanted(request: &UpdateFeaturesRequest, version: i16) -> Result<Vec<FeatureUpdate>, Refusal> {
+fn parse_updates(
+    request: &UpdateFeaturesRequest,
+    version: i16,
+) -> Result<Vec<FeatureUpdate>, Refusal> {
     let mut named = BTreeSet::new();
     let mut updates = Vec::with_capacity(request.feature_updates.len());
     for update in &request.feature_updates {

@@ -8,7 +8,7 @@ use protocol::{
 use super::{Decision, Settings};
 use crate::{
     BrokerRegistration, ClusterImage, MetadataRecord,
-    election::Turn,
+    election::ElectionTrigger,
     record::{BrokerRegistrationChangeRecord, FenceReason},
 };
 
@@ -23,7 +23,7 @@ impl ClusterImage {
         request: &BrokerHeartbeatRequest,
         settings: &Settings,
     ) -> Decision<BrokerHeartbeatResponse> {
-        let broker = match self.registration(request.broker_id, request.broker_epoch) {
+        let broker = match self.check_broker_epoch(request.broker_id, request.broker_epoch) {
             Ok(broker) => broker,
             Err(error_code) => {
                 let response =
@@ -32,7 +32,7 @@ impl ClusterImage {
             }
         };
         let is_caught_up = request.current_metadata_offset.0 > broker.registered_after;
-        let answer = |is_fenced, should_shut_down| BrokerHeartbeatResponse {
+        let respond = |is_fenced, should_shut_down| BrokerHeartbeatResponse {
             is_caught_up,
             is_fenced,
             should_shut_down,
@@ -42,26 +42,28 @@ impl ClusterImage {
         // heartbeat.
         let online = still_online(broker, &request.offline_log_dirs);
         if online != broker.log_dirs {
-            let records = self.lose_directories(broker, online, settings);
-            return Decision { records, response: answer(broker.fenced, false) };
+            let records = self.fail_directories(broker, online, settings);
+            return Decision { records, response: respond(broker.fenced, false) };
         }
-        match Step::of(broker, request, is_caught_up, || self.leads_any(broker.id)) {
-            Step::Stay => Decision::unchanged(answer(broker.fenced, false)),
-            Step::Unfence => {
-                Decision { records: self.unfence(broker, settings), response: answer(false, false) }
-            }
-            Step::Fence => Decision {
+        match Transition::for_heartbeat(broker, request, is_caught_up, || self.leads_any(broker.id))
+        {
+            Transition::Unchanged => Decision::unchanged(respond(broker.fenced, false)),
+            Transition::Unfence => Decision {
+                records: self.unfence(broker, settings),
+                response: respond(false, false),
+            },
+            Transition::Fence => Decision {
                 records: self.fence(broker, FenceReason::Wish, settings),
-                response: answer(true, false),
+                response: respond(true, false),
             },
-            Step::LeadOut => Decision {
-                records: self.lead_out(broker, settings),
-                response: answer(false, false),
+            Transition::StartControlledShutdown => Decision {
+                records: self.start_controlled_shutdown(broker, settings),
+                response: respond(false, false),
             },
-            Step::ShutDown if broker.fenced => Decision::unchanged(answer(true, true)),
-            Step::ShutDown => Decision {
+            Transition::ShutDown if broker.fenced => Decision::unchanged(respond(true, true)),
+            Transition::ShutDown => Decision {
                 records: self.fence(broker, FenceReason::ShutDown, settings),
-                response: answer(true, true),
+                response: respond(true, true),
             },
         }
     }
@@ -76,7 +78,7 @@ impl ClusterImage {
         reason: FenceReason,
         settings: &Settings,
     ) -> Decision<()> {
-        match self.registration(id, epoch) {
+        match self.check_broker_epoch(id, epoch) {
             Ok(broker) if !broker.fenced => {
                 Decision { records: self.fence(broker, reason, settings), response: () }
             }
@@ -92,42 +94,53 @@ impl ClusterImage {
     ) -> Vec<MetadataRecord> {
         let change = BrokerRegistrationChangeRecord {
             fenced: Some(true),
-            fence_reason: self.expressible(reason),
-            ..change_of(broker)
+            fence_reason: self.encodable_fence_reason(reason),
+            ..registration_change(broker)
         };
-        self.change_broker(change, &Turn::Out(broker.id), settings)
+        self.change_broker(change, &ElectionTrigger::BrokerInactive(broker.id), settings)
     }
 
     fn unfence(&self, broker: &BrokerRegistration, settings: &Settings) -> Vec<MetadataRecord> {
-        let change = BrokerRegistrationChangeRecord { fenced: Some(false), ..change_of(broker) };
-        self.change_broker(change, &Turn::In(broker.id), settings)
+        let change =
+            BrokerRegistrationChangeRecord { fenced: Some(false), ..registration_change(broker) };
+        self.change_broker(change, &ElectionTrigger::BrokerUnfenced(broker.id), settings)
     }
 
-    fn lead_out(&self, broker: &BrokerRegistration, settings: &Settings) -> Vec<MetadataRecord> {
+    fn start_controlled_shutdown(
+        &self,
+        broker: &BrokerRegistration,
+        settings: &Settings,
+    ) -> Vec<MetadataRecord> {
         let in_controlled_shutdown = Some(true);
-        let change = BrokerRegistrationChangeRecord { in_controlled_shutdown, ..change_of(broker) };
-        self.change_broker(change, &Turn::Out(broker.id), settings)
+        let change = BrokerRegistrationChangeRecord {
+            in_controlled_shutdown,
+            ..registration_change(broker)
+        };
+        self.change_broker(change, &ElectionTrigger::BrokerInactive(broker.id), settings)
     }
 
-    fn lose_directories(
+    fn fail_directories(
         &self,
         broker: &BrokerRegistration,
         online: Vec<DirectoryId>,
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
         let lost = broker.log_dirs.iter().filter(|dir| !online.contains(dir)).copied().collect();
-        let change = BrokerRegistrationChangeRecord { log_dirs: Some(online), ..change_of(broker) };
-        self.change_broker(change, &Turn::LoseDirectories(broker.id, lost), settings)
+        let change = BrokerRegistrationChangeRecord {
+            log_dirs: Some(online),
+            ..registration_change(broker)
+        };
+        self.change_broker(change, &ElectionTrigger::DirectoriesLost(broker.id, lost), settings)
     }
 
     fn change_broker(
         &self,
         change: BrokerRegistrationChangeRecord,
-        turn: &Turn,
+        trigger: &ElectionTrigger,
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
         let mut records = vec![change.into()];
-        records.extend(self.partition_changes(turn, settings));
+        records.extend(self.partition_changes(trigger, settings));
         records
     }
 
@@ -139,48 +152,48 @@ impl ClusterImage {
 
 /// The broker state transition that a heartbeat causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
-    Stay,
+enum Transition {
+    Unchanged,
     Unfence,
     Fence,
     /// Start the controlled shutdown, and move leadership to other brokers.
-    LeadOut,
+    StartControlledShutdown,
     /// Fence the broker, and allow it to shut down.
     ShutDown,
 }
 
-impl Step {
-    fn of(
+impl Transition {
+    fn for_heartbeat(
         broker: &BrokerRegistration,
         request: &BrokerHeartbeatRequest,
         is_caught_up: bool,
         leads_any: impl Fn() -> bool,
     ) -> Self {
         // A controlled shutdown cannot be cancelled: the broker has to register again.
-        let leaves = request.want_shut_down || broker.in_controlled_shutdown;
+        let is_shutting_down = request.want_shut_down || broker.in_controlled_shutdown;
         if broker.fenced {
-            return match (leaves, request.want_fence) {
+            return match (is_shutting_down, request.want_fence) {
                 (true, _) => Self::ShutDown,
                 // A broker that has not caught up could act on a stale leader epoch.
                 (false, false) if is_caught_up => Self::Unfence,
-                _ => Self::Stay,
+                _ => Self::Unchanged,
             };
         }
         if request.want_fence {
-            return if leaves { Self::ShutDown } else { Self::Fence };
+            return if is_shutting_down { Self::ShutDown } else { Self::Fence };
         }
-        if !leaves {
-            return Self::Stay;
+        if !is_shutting_down {
+            return Self::Unchanged;
         }
         match (leads_any(), broker.in_controlled_shutdown) {
             (false, _) => Self::ShutDown,
-            (true, true) => Self::Stay,
-            (true, false) => Self::LeadOut,
+            (true, true) => Self::Unchanged,
+            (true, false) => Self::StartControlledShutdown,
         }
     }
 }
 
-fn change_of(broker: &BrokerRegistration) -> BrokerRegistrationChangeRecord {
+fn registration_change(broker: &BrokerRegistration) -> BrokerRegistrationChangeRecord {
     BrokerRegistrationChangeRecord {
         broker_id: broker.id,
         broker_epoch: broker.epoch,

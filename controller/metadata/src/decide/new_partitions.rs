@@ -16,9 +16,9 @@ pub(super) const PARTITIONS_PER_REQUEST_MAX: usize = 10_000;
 const PARTITIONS_PER_TOPIC_MAX: i32 = 100_000;
 
 /// Deducts `partitions` from the request's remaining budget of [`PARTITIONS_PER_REQUEST_MAX`].
-pub(super) fn spend(left: &mut usize, partitions: usize) -> Result<(), Refusal> {
-    let total = (PARTITIONS_PER_REQUEST_MAX - *left).saturating_add(partitions);
-    *left = left.checked_sub(partitions).ok_or_else(|| {
+pub(super) fn reserve_partitions(budget: &mut usize, partitions: usize) -> Result<(), Refusal> {
+    let total = (PARTITIONS_PER_REQUEST_MAX - *budget).saturating_add(partitions);
+    *budget = budget.checked_sub(partitions).ok_or_else(|| {
         Refusal::new(
             ErrorCode::PolicyViolation,
             format!(
@@ -38,29 +38,29 @@ impl ClusterImage {
         replicas: &[BrokerId],
         replication_factor: Option<usize>,
     ) -> Result<(), Refusal> {
-        let refuse =
+        let invalid =
             |message: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
         if replicas.is_empty() {
-            return refuse(
+            return invalid(
                 "The manual partition assignment includes an empty replica list.".into(),
             );
         }
         let mut seen = BTreeSet::new();
         for id in replicas {
             if self.brokers().get(*id).is_none() {
-                return refuse(format!(
+                return invalid(format!(
                     "The manual partition assignment includes broker {id}, but no such broker is \
                      registered."
                 ));
             }
             if !seen.insert(id) {
-                return refuse(format!(
+                return invalid(format!(
                     "The manual partition assignment includes the broker {id} more than once."
                 ));
             }
         }
         match replication_factor {
-            Some(others) if others != replicas.len() => refuse(format!(
+            Some(others) if others != replicas.len() => invalid(format!(
                 "The manual partition assignment includes a partition with {} replica(s), but this \
                  is not consistent with previous partitions, which have {others} replica(s).",
                 replicas.len()

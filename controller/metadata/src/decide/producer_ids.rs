@@ -17,16 +17,16 @@ impl ClusterImage {
         &self,
         request: &AllocateProducerIdsRequest,
     ) -> Decision<AllocateProducerIdsResponse> {
-        let refuse = |error_code| {
+        let reject = |error_code| {
             let default = AllocateProducerIdsResponse::default();
             Decision::unchanged(AllocateProducerIdsResponse { error_code, ..default })
         };
-        if let Err(error_code) = self.registration(request.broker_id, request.broker_epoch) {
-            return refuse(error_code);
+        if let Err(error_code) = self.check_broker_epoch(request.broker_id, request.broker_epoch) {
+            return reject(error_code);
         }
         let start = self.next_producer_id();
         let Some(next) = start.0.checked_add(i64::from(BLOCK_LENGTH)) else {
-            return refuse(ErrorCode::UnknownServerError);
+            return reject(ErrorCode::UnknownServerError);
         };
         let record = ProducerIdsRecord {
             broker_id: request.broker_id,

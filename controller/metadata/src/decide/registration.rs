@@ -11,7 +11,7 @@ use protocol::{
 use super::{DecideContext, Decision, Refusal, Settings};
 use crate::{
     BrokerRegistration, ClusterImage,
-    election::Turn,
+    election::ElectionTrigger,
     record::{
         BrokerEndpoint, BrokerFeature, FenceReason, RegisterBrokerRecord, UnregisterBrokerRecord,
     },
@@ -32,8 +32,10 @@ impl ClusterImage {
         session_is_alive: bool,
         context: &DecideContext<'_>,
     ) -> Decision<BrokerRegistrationResponse> {
-        let known = self.brokers().get(request.broker_id);
-        if let Err(error_code) = self.may_register(request, known, session_is_alive, context) {
+        let existing = self.brokers().get(request.broker_id);
+        if let Err(error_code) =
+            self.validate_registration(request, existing, session_is_alive, context)
+        {
             let response =
                 BrokerRegistrationResponse { error_code, ..BrokerRegistrationResponse::default() };
             return Decision::unchanged(response);
@@ -41,34 +43,41 @@ impl ClusterImage {
 
         let mut record = new_registration(request);
         let mut records = Vec::new();
-        match known {
+        match existing {
             // The same incarnation registers again, because the response was lost or a listener
             // changed.
-            Some(known) if is_known_as(known, request, session_is_alive) => {
-                record.incarnation_id = known.incarnation_id;
-                record.broker_epoch = known.epoch;
-                record.registered_after = known.registered_after;
-                record.fenced = known.fenced;
-                record.fence_reason = known.fence_reason;
-                record.in_controlled_shutdown = known.in_controlled_shutdown;
+            Some(existing) if is_same_incarnation(existing, request, session_is_alive) => {
+                record.incarnation_id = existing.incarnation_id;
+                record.broker_epoch = existing.epoch;
+                record.registered_after = existing.registered_after;
+                record.fenced = existing.fenced;
+                record.fence_reason = existing.fence_reason;
+                record.in_controlled_shutdown = existing.in_controlled_shutdown;
             }
             _ => {
                 record.broker_epoch = BrokerEpoch(self.brokers().last_epoch().0 + 1);
                 record.registered_after = context.applied;
                 record.fenced = true;
-                record.fence_reason = self.expressible(FenceReason::Starting);
+                record.fence_reason = self.encodable_fence_reason(FenceReason::Starting);
             }
         }
         let broker_epoch = record.broker_epoch;
-        if let Some(known) = known {
-            let mut turns = vec![Turn::LoseDirectories(known.id, lost_directories(known, request))];
-            if known.epoch != broker_epoch {
-                let is_clean =
-                    known.epoch == request.previous_broker_epoch || bug!(LastReplicaCommitsAlone);
-                let out = if is_clean { Turn::Out } else { Turn::OutUncleanly };
-                turns.push(out(known.id));
+        if let Some(existing) = existing {
+            let mut triggers = vec![ElectionTrigger::DirectoriesLost(
+                existing.id,
+                lost_directories(existing, request),
+            )];
+            if existing.epoch != broker_epoch {
+                let is_clean = existing.epoch == request.previous_broker_epoch
+                    || bug!(LastReplicaCommitsAlone);
+                let shutdown = if is_clean {
+                    ElectionTrigger::BrokerInactive
+                } else {
+                    ElectionTrigger::UncleanShutdown
+                };
+                triggers.push(shutdown(existing.id));
             }
-            records.extend(self.partition_changes_in_turn(&turns, context.settings));
+            records.extend(self.partition_changes_in_order(&triggers, context.settings));
         }
         records.push(record.into());
         let response =
@@ -76,25 +85,25 @@ impl ClusterImage {
         Decision { records, response }
     }
 
-    fn may_register(
+    fn validate_registration(
         &self,
         request: &BrokerRegistrationRequest,
-        known: Option<&BrokerRegistration>,
+        existing: Option<&BrokerRegistration>,
         session_is_alive: bool,
         context: &DecideContext<'_>,
     ) -> Result<(), ErrorCode> {
         if request.cluster_id != context.cluster_id {
             return Err(ErrorCode::InconsistentClusterId);
         }
-        if request.broker_id.0 < 0 || request.listeners.is_empty() || has_twins(request) {
+        if request.broker_id.0 < 0 || request.listeners.is_empty() || has_duplicates(request) {
             return Err(ErrorCode::InvalidRegistration);
         }
         // Either two processes share the id, or the broker restarted before its session expired. A
         // broker in controlled shutdown may be replaced immediately.
-        if let Some(known) = known
-            && !is_known_as(known, request, session_is_alive)
+        if let Some(existing) = existing
+            && !is_same_incarnation(existing, request, session_is_alive)
             && session_is_alive
-            && !known.in_controlled_shutdown
+            && !existing.in_controlled_shutdown
         {
             return Err(ErrorCode::DuplicateBrokerRegistration);
         }
@@ -125,30 +134,30 @@ impl ClusterImage {
             );
             return Decision::unchanged(Err(refusal));
         };
-        let mut records = self.partition_changes(&Turn::OutUncleanly(id), settings);
+        let mut records = self.partition_changes(&ElectionTrigger::UncleanShutdown(id), settings);
         records.push(UnregisterBrokerRecord { broker_id: id, broker_epoch: broker.epoch }.into());
         Decision { records, response: Ok(()) }
     }
 }
 
 /// Whether the request comes from the incarnation that is already registered.
-fn is_known_as(
-    known: &BrokerRegistration,
+fn is_same_incarnation(
+    existing: &BrokerRegistration,
     request: &BrokerRegistrationRequest,
     session_is_alive: bool,
 ) -> bool {
-    known.incarnation_id == request.incarnation_id
+    existing.incarnation_id == request.incarnation_id
         || (bug!(RestartedBrokerKeepsRegistration) && session_is_alive)
 }
 
 /// The registered directories that are missing from the request. If there are any, the result
 /// includes zero (unassigned), because an unassigned replica may have been in one of them.
 fn lost_directories(
-    known: &BrokerRegistration,
+    existing: &BrokerRegistration,
     request: &BrokerRegistrationRequest,
 ) -> BTreeSet<DirectoryId> {
-    let had = known.log_dirs.iter().copied();
-    let mut lost: BTreeSet<_> = had.filter(|dir| !request.log_dirs.contains(dir)).collect();
+    let previous = existing.log_dirs.iter().copied();
+    let mut lost: BTreeSet<_> = previous.filter(|dir| !request.log_dirs.contains(dir)).collect();
     if !lost.is_empty() {
         lost.insert(DirectoryId::ZERO);
     }
@@ -156,7 +165,7 @@ fn lost_directories(
 }
 
 /// Whether the request has a duplicate listener name or log directory id.
-fn has_twins(request: &BrokerRegistrationRequest) -> bool {
+fn has_duplicates(request: &BrokerRegistrationRequest) -> bool {
     let mut names: Vec<_> = request.listeners.iter().map(|listener| &listener.name).collect();
     names.sort();
     let mut log_dirs = request.log_dirs.clone();

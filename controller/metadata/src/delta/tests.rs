@@ -6,7 +6,7 @@ use crate::{
 
 #[test]
 fn equal_images_have_an_empty_delta() {
-    let cluster = TestCluster::of(2);
+    let cluster = TestCluster::with_brokers(2);
     let mut rebuilt = ClusterImage::default();
     cluster.image.to_records().iter().for_each(|record| rebuilt.replay(record));
     assert!(cluster.image.delta(&rebuilt).is_empty());
@@ -14,7 +14,7 @@ fn equal_images_have_an_empty_delta() {
 
 #[test]
 fn changed_partition_has_its_old_and_new_state() {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     let id = cluster.create_on("t", &[&[1, 2], &[2, 3]]);
     let older = cluster.image.clone();
     cluster.fence(1);
@@ -30,7 +30,7 @@ fn changed_partition_has_its_old_and_new_state() {
 
 #[test]
 fn recreated_topic_is_both_removed_and_new() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     let old_id = cluster.create_on("t", &[&[1]]);
     let older = cluster.image.clone();
     cluster.commit(vec![RemoveTopicRecord { topic_id: old_id }.into()]);
@@ -43,7 +43,7 @@ fn recreated_topic_is_both_removed_and_new() {
 
 #[test]
 fn unregistered_broker_is_a_removal() {
-    let mut cluster = TestCluster::of(2);
+    let mut cluster = TestCluster::with_brokers(2);
     let older = cluster.image.clone();
     cluster
         .decide(|image, context| image.unregister_broker(BrokerId(2), context.settings))
@@ -54,7 +54,7 @@ fn unregistered_broker_is_a_removal() {
 
 #[test]
 fn deleting_the_last_override_yields_an_empty_config() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     cluster.create_with("t", &[&[1]], &[("retention.ms", "1000")]);
     let older = cluster.image.clone();
     let resource_type = ConfigResource::topic("t").kind.code();

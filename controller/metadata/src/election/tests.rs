@@ -23,12 +23,12 @@ struct Case {
     before: Partition,
     /// The new ISR.
     isr: &'static [i32],
-    loser: Option<i32>,
-    up: &'static [i32],
+    excluded_from_elr: Option<i32>,
+    available: &'static [i32],
     min: usize,
     unclean: bool,
     /// The expected ISR, ELR, last known ELR and leader.
-    then: (&'static [i32], &'static [i32], &'static [i32], Option<i32>),
+    expected: (&'static [i32], &'static [i32], &'static [i32], Option<i32>),
     recovering: bool,
 }
 
@@ -38,65 +38,65 @@ fn election_results_match_the_table() {
     let p = partition;
     let cases = [
         Case { name: "follower leaves, ISR still meets the minimum",
-            before: p(&[1, 2, 3], &[], &[], Some(1)), isr: &[1, 2], loser: None, up: &[1, 2], min: 2, unclean: false,
-            then: (&[1, 2], &[], &[], Some(1)), recovering: false },
+            before: p(&[1, 2, 3], &[], &[], Some(1)), isr: &[1, 2], excluded_from_elr: None, available: &[1, 2], min: 2, unclean: false,
+            expected: (&[1, 2], &[], &[], Some(1)), recovering: false },
         Case { name: "follower leaves, ISR below the minimum: it joins the ELR",
-            before: p(&[1, 2], &[], &[], Some(1)), isr: &[1], loser: None, up: &[1], min: 2, unclean: false,
-            then: (&[1], &[2], &[], Some(1)), recovering: false },
+            before: p(&[1, 2], &[], &[], Some(1)), isr: &[1], excluded_from_elr: None, available: &[1], min: 2, unclean: false,
+            expected: (&[1], &[2], &[], Some(1)), recovering: false },
         Case { name: "leader leaves: the next ISR member is elected",
-            before: p(&[1, 2, 3], &[], &[], Some(1)), isr: &[2, 3], loser: None, up: &[2, 3], min: 2, unclean: false,
-            then: (&[2, 3], &[], &[], Some(2)), recovering: false },
+            before: p(&[1, 2, 3], &[], &[], Some(1)), isr: &[2, 3], excluded_from_elr: None, available: &[2, 3], min: 2, unclean: false,
+            expected: (&[2, 3], &[], &[], Some(2)), recovering: false },
         Case { name: "last ISR member leaves: no leader, and it joins the ELR",
-            before: p(&[1], &[2], &[], Some(1)), isr: &[], loser: None, up: &[], min: 2, unclean: false,
-            then: (&[], &[1, 2], &[1], None), recovering: false },
+            before: p(&[1], &[2], &[], Some(1)), isr: &[], excluded_from_elr: None, available: &[], min: 2, unclean: false,
+            expected: (&[], &[1, 2], &[1], None), recovering: false },
         Case { name: "no leader, and the only ISR member lost its log: it becomes the last known leader",
-            before: p(&[2], &[], &[], None), isr: &[], loser: Some(2), up: &[], min: 2, unclean: false,
-            then: (&[], &[], &[2], None), recovering: false },
+            before: p(&[2], &[], &[], None), isr: &[], excluded_from_elr: Some(2), available: &[], min: 2, unclean: false,
+            expected: (&[], &[], &[2], None), recovering: false },
         Case { name: "leader loses its log: the earlier last known leader is not elected",
-            before: p(&[2], &[], &[1], Some(2)), isr: &[], loser: Some(2), up: &[1], min: 2, unclean: false,
-            then: (&[], &[], &[2], None), recovering: false },
+            before: p(&[2], &[], &[1], Some(2)), isr: &[], excluded_from_elr: Some(2), available: &[1], min: 2, unclean: false,
+            expected: (&[], &[], &[2], None), recovering: false },
         Case { name: "ELR member returns: clean election",
-            before: p(&[], &[1, 2], &[1], None), isr: &[], loser: None, up: &[2], min: 2, unclean: false,
-            then: (&[2], &[1], &[1], Some(2)), recovering: false },
+            before: p(&[], &[1, 2], &[1], None), isr: &[], excluded_from_elr: None, available: &[2], min: 2, unclean: false,
+            expected: (&[2], &[1], &[1], Some(2)), recovering: false },
         Case { name: "ELR member returns and meets the minimum: the ELR is cleared",
-            before: p(&[], &[1, 2], &[1], None), isr: &[], loser: None, up: &[2], min: 1, unclean: false,
-            then: (&[2], &[], &[], Some(2)), recovering: false },
+            before: p(&[], &[1, 2], &[1], None), isr: &[], excluded_from_elr: None, available: &[2], min: 1, unclean: false,
+            expected: (&[2], &[], &[], Some(2)), recovering: false },
         Case { name: "replica outside the ELR returns: no leader",
-            before: p(&[], &[1, 2], &[1], None), isr: &[], loser: None, up: &[3], min: 2, unclean: false,
-            then: (&[], &[1, 2], &[1], None), recovering: false },
+            before: p(&[], &[1, 2], &[1], None), isr: &[], excluded_from_elr: None, available: &[3], min: 2, unclean: false,
+            expected: (&[], &[1, 2], &[1], None), recovering: false },
         Case { name: "replica outside the ELR returns: unclean election if enabled",
-            before: p(&[], &[1, 2], &[1], None), isr: &[], loser: None, up: &[3], min: 2, unclean: true,
-            then: (&[3], &[], &[1], Some(3)), recovering: true },
+            before: p(&[], &[1, 2], &[1], None), isr: &[], excluded_from_elr: None, available: &[3], min: 2, unclean: true,
+            expected: (&[3], &[], &[1], Some(3)), recovering: true },
         Case { name: "ELR member shuts down uncleanly: it leaves the ELR",
-            before: p(&[1], &[2], &[], Some(1)), isr: &[1], loser: Some(2), up: &[1], min: 2, unclean: false,
-            then: (&[1], &[], &[], Some(1)), recovering: false },
+            before: p(&[1], &[2], &[], Some(1)), isr: &[1], excluded_from_elr: Some(2), available: &[1], min: 2, unclean: false,
+            expected: (&[1], &[], &[], Some(1)), recovering: false },
         Case { name: "last leader shuts down uncleanly and is still down",
-            before: p(&[1], &[], &[], Some(1)), isr: &[], loser: Some(1), up: &[2, 3], min: 2, unclean: false,
-            then: (&[], &[], &[1], None), recovering: false },
+            before: p(&[1], &[], &[], Some(1)), isr: &[], excluded_from_elr: Some(1), available: &[2, 3], min: 2, unclean: false,
+            expected: (&[], &[], &[1], None), recovering: false },
         Case { name: "last known leader returns, ISR and ELR are empty: it is elected",
-            before: p(&[], &[], &[1], None), isr: &[], loser: None, up: &[1], min: 2, unclean: false,
-            then: (&[1], &[], &[1], Some(1)), recovering: true },
+            before: p(&[], &[], &[1], None), isr: &[], excluded_from_elr: None, available: &[1], min: 2, unclean: false,
+            expected: (&[1], &[], &[1], Some(1)), recovering: true },
         Case { name: "last known leader returns, ELR is not empty: no leader",
-            before: p(&[], &[2], &[1], None), isr: &[], loser: None, up: &[1], min: 2, unclean: false,
-            then: (&[], &[2], &[1], None), recovering: false },
+            before: p(&[], &[2], &[1], None), isr: &[], excluded_from_elr: None, available: &[1], min: 2, unclean: false,
+            expected: (&[], &[2], &[1], None), recovering: false },
         Case { name: "other replicas return before the last known leader: no leader",
-            before: p(&[], &[], &[1], None), isr: &[], loser: None, up: &[2, 3], min: 2, unclean: false,
-            then: (&[], &[], &[1], None), recovering: false },
+            before: p(&[], &[], &[1], None), isr: &[], excluded_from_elr: None, available: &[2, 3], min: 2, unclean: false,
+            expected: (&[], &[], &[1], None), recovering: false },
         Case { name: "ISR meets the minimum again: ELR and last known ELR are cleared",
-            before: p(&[1], &[2], &[3], Some(1)), isr: &[1, 3], loser: None, up: &[1, 3], min: 2, unclean: false,
-            then: (&[1, 3], &[], &[], Some(1)), recovering: false },
+            before: p(&[1], &[2], &[3], Some(1)), isr: &[1, 3], excluded_from_elr: None, available: &[1, 3], min: 2, unclean: false,
+            expected: (&[1, 3], &[], &[], Some(1)), recovering: false },
     ];
     for case in cases {
-        let may_lead = |id: BrokerId| case.up.contains(&id.0);
+        let may_lead = |id: BrokerId| case.available.contains(&id.0);
         let election = Election {
             partition: &case.before,
             min_insync_replicas: case.min,
             unclean: case.unclean,
             may_lead: &may_lead,
         };
-        let outcome = election.hold(brokers(case.isr), case.loser.map(BrokerId));
-        let (isr, elr, last_known, leader) = case.then;
-        let expected = Outcome {
+        let outcome = election.elect_leader(brokers(case.isr), case.excluded_from_elr.map(BrokerId));
+        let (isr, elr, last_known, leader) = case.expected;
+        let expected = ElectionResult {
             isr: brokers(isr),
             elr: brokers(elr),
             last_known_elr: brokers(last_known),
@@ -114,7 +114,7 @@ fn election_results_match_the_table() {
 /// Restarts the broker of a single-replica partition. Also returns the partition's state between
 /// registration and unfencing.
 fn restarted(previous: impl Fn(&TestCluster) -> BrokerEpoch) -> (TestCluster, Partition) {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     cluster.create_on("t", &[&[1]]);
     let previous = previous(&cluster);
     cluster.register(1, previous).unwrap();
@@ -147,7 +147,7 @@ fn single_replica_is_elected_as_last_known_leader_after_an_unclean_restart() {
 
 #[test]
 fn fenced_leader_is_replaced_and_stays_out_of_the_isr_when_unfenced() {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     cluster.create_on("t", &[&[1, 2, 3]]);
     cluster.fence(1);
     let after = cluster.partition("t", 0).clone();
@@ -160,7 +160,7 @@ fn fenced_leader_is_replaced_and_stays_out_of_the_isr_when_unfenced() {
 
 #[test]
 fn unclean_restart_removes_a_replica_from_the_elr() {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     cluster.create_with("t", &[&[1, 2, 3]], &[("min.insync.replicas", "2")]);
     for id in [3, 2, 1] {
         cluster.fence(id);
@@ -179,7 +179,7 @@ fn unclean_restart_removes_a_replica_from_the_elr() {
 
 #[test]
 fn unaffected_partitions_keep_their_epochs() {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     cluster.create_on("t", &[&[1], &[2]]);
     cluster.fence(1);
     assert_eq!(cluster.partition("t", 0).partition_epoch, PartitionEpoch(1));

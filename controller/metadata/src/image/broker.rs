@@ -146,10 +146,10 @@ impl Brokers {
         // Only the same incarnation may register again with its old epoch, after a lost response.
         // The epoch is not compared with `last_epoch`, because a snapshot lists brokers by id and
         // restores the last epoch afterwards.
-        let known = self.get(id);
+        let existing = self.get(id);
         assert!(
-            known.is_none_or(|known| epoch > known.epoch
-                || (epoch == known.epoch && record.incarnation_id == known.incarnation_id)),
+            existing.is_none_or(|existing| epoch > existing.epoch
+                || (epoch == existing.epoch && record.incarnation_id == existing.incarnation_id)),
             "broker {id} registered with stale epoch {epoch}",
         );
         self.last_epoch = self.last_epoch.max(epoch);
@@ -191,7 +191,7 @@ impl Brokers {
     }
 
     /// Clears all fence reasons, after a downgrade to a `metadata.version` that cannot encode them.
-    pub(super) fn forget_fence_reasons(&mut self) {
+    pub(super) fn clear_fence_reasons(&mut self) {
         for broker in self.by_id.values_mut() {
             if broker.fence_reason != FenceReason::default() {
                 Arc::make_mut(broker).fence_reason = FenceReason::default();

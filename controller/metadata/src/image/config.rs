@@ -85,8 +85,8 @@ impl Configs {
     /// All overrides set directly on this resource.
     #[must_use]
     pub fn of(&self, resource: &ConfigResource) -> &Overrides {
-        const NOTHING: &Overrides = &Overrides::new();
-        self.by_resource.get(resource).unwrap_or(NOTHING)
+        const EMPTY: &Overrides = &Overrides::new();
+        self.by_resource.get(resource).unwrap_or(EMPTY)
     }
 
     /// The configuration layers of a topic: its overrides, the cluster default and the given static

@@ -39,8 +39,8 @@ impl Partition {
     /// is not a replica.
     #[must_use]
     pub fn directory(&self, broker: BrokerId) -> Option<DirectoryId> {
-        let place = self.replicas.iter().position(|replica| *replica == broker)?;
-        self.directories.get(place).copied()
+        let position = self.replicas.iter().position(|replica| *replica == broker)?;
+        self.directories.get(position).copied()
     }
 
     /// The effective minimum ISR size: `min.insync.replicas`, capped at the replication factor.

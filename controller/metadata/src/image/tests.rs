@@ -15,8 +15,8 @@ fn rebuilt(image: &ClusterImage) -> ClusterImage {
 }
 
 /// A cluster with brokers, topics, configs, a fenced broker and allocated producer ids.
-fn rich() -> TestCluster {
-    let mut cluster = TestCluster::of(3);
+fn populated() -> TestCluster {
+    let mut cluster = TestCluster::with_brokers(3);
     cluster.create_with("orders", &[&[1, 2, 3], &[2, 3, 1]], &[("min.insync.replicas", "2")]);
     cluster.create_on("trucks", &[&[3]]);
     cluster.fence(3);
@@ -28,7 +28,7 @@ fn rich() -> TestCluster {
 
 #[test]
 fn snapshot_rebuilds_the_image() {
-    for cluster in [TestCluster::empty(), TestCluster::of(1), rich()] {
+    for cluster in [TestCluster::empty(), TestCluster::with_brokers(1), populated()] {
         let rebuilt = rebuilt(&cluster.image);
         assert_eq!(rebuilt, cluster.image);
         assert_eq!(rebuilt.digest(), cluster.image.digest());
@@ -42,7 +42,7 @@ fn snapshot_of_an_empty_image_is_empty() {
 
 #[test]
 fn digest_changes_with_the_image() {
-    let mut cluster = rich();
+    let mut cluster = populated();
     let before = cluster.image.digest();
     cluster.fence(2);
     assert_ne!(cluster.image.digest(), before);
@@ -50,20 +50,20 @@ fn digest_changes_with_the_image() {
 
 #[test]
 fn epoch_of_an_unregistered_broker_survives_a_snapshot() {
-    let mut cluster = TestCluster::of(2);
-    let gone = cluster.epoch(2);
+    let mut cluster = TestCluster::with_brokers(2);
+    let old_epoch = cluster.epoch(2);
     cluster
         .decide(|image, context| image.unregister_broker(BrokerId(2), context.settings))
         .unwrap();
     cluster.image = rebuilt(&cluster.image);
-    assert_eq!(cluster.image.brokers().last_epoch(), gone);
+    assert_eq!(cluster.image.brokers().last_epoch(), old_epoch);
     cluster.join(2);
-    assert!(cluster.epoch(2) > gone);
+    assert!(cluster.epoch(2) > old_epoch);
 }
 
 #[test]
 fn clone_shares_unchanged_parts() {
-    let mut cluster = rich();
+    let mut cluster = populated();
     let published = cluster.image.clone();
     let trucks = cluster.image.topics().get("trucks").unwrap().id;
     cluster.commit(vec![
@@ -81,7 +81,7 @@ fn clone_shares_unchanged_parts() {
 
 #[test]
 fn changes_bump_the_partition_epoch_and_elections_the_leader_epoch() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     let topic_id = cluster.create_on("t", &[&[1]]);
     let nothing = PartitionChangeRecord { topic_id, ..PartitionChangeRecord::default() };
     let same_leader = PartitionChangeRecord { leader: Some(BrokerId(1)), ..nothing.clone() };
@@ -98,7 +98,7 @@ fn changes_bump_the_partition_epoch_and_elections_the_leader_epoch() {
 
 #[test]
 fn removing_a_topic_removes_its_configuration() {
-    let mut cluster = rich();
+    let mut cluster = populated();
     let topic_id = cluster.image.topics().get("orders").unwrap().id;
     cluster.commit(vec![RemoveTopicRecord { topic_id }.into()]);
     assert!(cluster.image.configs().of(&ConfigResource::topic("orders")).is_empty());
@@ -110,7 +110,7 @@ fn removing_a_topic_removes_its_configuration() {
 
 #[test]
 fn null_config_value_removes_the_override() {
-    let mut cluster = rich();
+    let mut cluster = populated();
     let unset = ConfigRecord {
         resource_type: 2,
         resource_name: "orders".to_owned(),
@@ -124,7 +124,7 @@ fn null_config_value_removes_the_override() {
 #[test]
 #[should_panic(expected = "producer ids below 3000 are already allocated")]
 fn decreasing_next_producer_id_panics() {
-    rich().commit(vec![
+    populated().commit(vec![
         ProducerIdsRecord { next_producer_id: ProducerId(2000), ..Default::default() }.into(),
     ]);
 }
@@ -132,7 +132,7 @@ fn decreasing_next_producer_id_panics() {
 #[test]
 #[should_panic(expected = "has a duplicate id")]
 fn duplicate_topic_id_panics() {
-    let mut cluster = rich();
+    let mut cluster = populated();
     let topic_id = cluster.image.topics().get("orders").unwrap().id;
     cluster.commit(vec![TopicRecord { name: "other".into(), topic_id }.into()]);
 }
@@ -140,7 +140,7 @@ fn duplicate_topic_id_panics() {
 #[test]
 #[should_panic(expected = "leader is not in the ISR")]
 fn leader_outside_the_isr_panics() {
-    let mut cluster = rich();
+    let mut cluster = populated();
     let topic_id = cluster.image.topics().get("orders").unwrap().id;
     let leader = Some(BrokerId(3));
     cluster.commit(vec![PartitionChangeRecord { topic_id, leader, ..Default::default() }.into()]);
@@ -149,7 +149,7 @@ fn leader_outside_the_isr_panics() {
 #[test]
 #[should_panic(expected = "this build does not support metadata.version 99")]
 fn unsupported_metadata_version_panics() {
-    let mut cluster = rich();
+    let mut cluster = populated();
     let name = MetadataVersion::FEATURE.to_owned();
     cluster.commit(vec![FeatureLevelRecord { name, level: 99 }.into()]);
 }
@@ -162,12 +162,12 @@ fn registration_change_with_a_wrong_epoch_panics() {
         broker_epoch: BrokerEpoch(77),
         ..Default::default()
     };
-    rich().commit(vec![change.into()]);
+    populated().commit(vec![change.into()]);
 }
 
 #[test]
 fn only_replicas_have_a_directory() {
-    let cluster = rich();
+    let cluster = populated();
     let partition = cluster.partition("trucks", 0);
     assert_eq!(partition.directory(BrokerId(3)), Some(crate::test_cluster::directory(3, 1)));
     assert_eq!(partition.directory(BrokerId(1)), None);

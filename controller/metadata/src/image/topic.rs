@@ -34,8 +34,8 @@ impl Topic {
 
     /// The partitions with their indexes, in ascending order.
     pub fn partitions(&self) -> impl ExactSizeIterator<Item = (PartitionIndex, &Partition)> {
-        self.partitions.iter().enumerate().map(|(place, partition)| {
-            let index = i32::try_from(place).expect("partition indexes fit in an i32");
+        self.partitions.iter().enumerate().map(|(position, partition)| {
+            let index = i32::try_from(position).expect("partition indexes fit in an i32");
             (PartitionIndex(index), &**partition)
         })
     }

@@ -34,11 +34,16 @@ async fn join_other(controller: &Controller) -> BrokerEpoch {
         ..Default::default()
     };
     let epoch = controller.register_broker(request).await.unwrap().broker_epoch;
-    beat(controller, OTHER, epoch, false).await;
+    send_heartbeat(controller, OTHER, epoch, false).await;
     epoch
 }
 
-async fn beat(controller: &Controller, id: BrokerId, epoch: BrokerEpoch, want_fence: bool) {
+async fn send_heartbeat(
+    controller: &Controller,
+    id: BrokerId,
+    epoch: BrokerEpoch,
+    want_fence: bool,
+) {
     let request = BrokerHeartbeatRequest {
         broker_id: id,
         broker_epoch: epoch,
@@ -52,7 +57,7 @@ async fn beat(controller: &Controller, id: BrokerId, epoch: BrokerEpoch, want_fe
 
 /// Creates topic `t` with one partition on brokers 1 and 2. Broker 2 leads, and the preferred
 /// broker 1 is back in the ISR.
-async fn led_by_the_other(controller: &Controller) -> TopicId {
+async fn create_topic_led_by_broker_2(controller: &Controller) -> TopicId {
     let (one, two) = (join(controller).await, join_other(controller).await);
     let assignment = CreatableReplicaAssignment {
         partition_index: PartitionIndex(0),
@@ -67,14 +72,14 @@ async fn led_by_the_other(controller: &Controller) -> TopicId {
     };
     let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
     let topic_id = controller.create_topics(request).await.unwrap().topics[0].topic_id;
-    beat(controller, NODE, one, true).await;
-    beat(controller, NODE, one, false).await;
+    send_heartbeat(controller, NODE, one, true).await;
+    send_heartbeat(controller, NODE, one, false).await;
 
     let image = controller.image();
     let partition = image.topics().partition(topic_id, PartitionIndex(0)).unwrap();
     assert_eq!((partition.leader, partition.isr.as_slice()), (Some(OTHER), &[OTHER][..]));
     let member = |broker_id, broker_epoch| BrokerState { broker_id, broker_epoch };
-    let wanted = AlterPartitionPartition {
+    let change = AlterPartitionPartition {
         leader_epoch: partition.leader_epoch,
         partition_epoch: partition.partition_epoch,
         new_isr_with_epochs: vec![member(NODE, one), member(OTHER, two)],
@@ -83,11 +88,11 @@ async fn led_by_the_other(controller: &Controller) -> TopicId {
     let request = AlterPartitionRequest {
         broker_id: OTHER,
         broker_epoch: two,
-        topics: vec![AlterPartitionTopic { topic_id, partitions: vec![wanted] }],
+        topics: vec![AlterPartitionTopic { topic_id, partitions: vec![change] }],
     };
     let response = controller.alter_partition(request, 3).await.unwrap();
-    let answer = &response.topics[0].partitions[0];
-    assert_eq!((answer.error_code, answer.isr.as_slice()), (ErrorCode::None, &[NODE, OTHER][..]));
+    let result = &response.topics[0].partitions[0];
+    assert_eq!((result.error_code, result.isr.as_slice()), (ErrorCode::None, &[NODE, OTHER][..]));
     topic_id
 }
 
@@ -100,7 +105,7 @@ fn leader(controller: &Controller, topic_id: TopicId) -> (Option<BrokerId>, Lead
 #[tokio::test]
 async fn elect_leaders_restores_the_preferred_leader() {
     let controller = in_memory(|_| {}).await;
-    let topic_id = led_by_the_other(&controller).await;
+    let topic_id = create_topic_led_by_broker_2(&controller).await;
     let none = ElectLeadersRequest { topic_partitions: Some(Vec::new()), ..Default::default() };
     let response = controller.elect_leaders(none).await.unwrap();
     assert_eq!(response.replica_election_results.len(), 0);
@@ -115,7 +120,7 @@ async fn elect_leaders_restores_the_preferred_leader() {
 async fn balancer_restores_the_preferred_leader() {
     let interval = Some(Duration::from_millis(20));
     let controller = in_memory(|config| config.leader_balance_interval = interval).await;
-    let topic_id = led_by_the_other(&controller).await;
+    let topic_id = create_topic_led_by_broker_2(&controller).await;
     while leader(&controller, topic_id).0 != Some(NODE) {
         sleep(Duration::from_millis(1)).await;
     }
@@ -232,9 +237,9 @@ async fn downgrade_replaces_the_log_and_polled_entries_with_a_snapshot() {
 
 /// An observer that records its calls in order.
 #[derive(Debug, Default)]
-struct Told(Mutex<Vec<String>>);
+struct RecordingObserver(Mutex<Vec<String>>);
 
-impl Witness for Told {
+impl Observer for RecordingObserver {
     fn applied(
         &self,
         node: BrokerId,
@@ -252,10 +257,10 @@ impl Witness for Told {
     }
 
     fn active(&self, node: BrokerId, _: u64) {
-        let mut told = locked(&self.0);
+        let mut recorded = locked(&self.0);
         let active = format!("{node} active");
-        if told.last() != Some(&active) {
-            told.push(active);
+        if recorded.last() != Some(&active) {
+            recorded.push(active);
         }
     }
 }
@@ -263,24 +268,24 @@ impl Witness for Told {
 #[tokio::test]
 async fn observer_sees_every_applied_entry_in_order() {
     let disk = OnDisk::formatted();
-    let told = Arc::new(Told::default());
+    let recorded = Arc::new(RecordingObserver::default());
     let start = || async {
-        let doors = ControllerDoors { witness: told.clone(), ..doors(RocksStores::default()) };
-        Controller::start(config(disk.dir.path()), doors).await.unwrap()
+        let env = ControllerEnv { observer: recorded.clone(), ..test_env(RocksStores::default()) };
+        Controller::start(config(disk.dir.path()), env).await.unwrap()
     };
     let controller = start().await;
     join(&controller).await;
     create(&controller, "orders").await;
     let last = controller.applied_index();
     controller.shut_down().await;
-    let lived = std::mem::take(&mut *locked(&told.0));
-    let applied: Vec<_> = lived.iter().filter(|line| line.contains("applied")).collect();
-    assert_eq!(applied.len(), usize::try_from(last + 1).unwrap(), "{lived:#?}");
+    let calls = std::mem::take(&mut *locked(&recorded.0));
+    let applied: Vec<_> = calls.iter().filter(|line| line.contains("applied")).collect();
+    assert_eq!(applied.len(), usize::try_from(last + 1).unwrap(), "{calls:#?}");
     assert_eq!(**applied.last().unwrap(), format!("1 applied {last}: 4 records, 1 topics"));
-    assert!(lived.contains(&"1 active".to_owned()) && !lived[0].contains("active"), "{lived:#?}");
+    assert!(calls.contains(&"1 active".to_owned()) && !calls[0].contains("active"), "{calls:#?}");
 
     let controller = start().await;
     controller.shut_down().await;
-    let lived = std::mem::take(&mut *locked(&told.0));
-    assert!(lived[0].contains("restored"), "{lived:#?}");
+    let calls = std::mem::take(&mut *locked(&recorded.0));
+    assert!(calls[0].contains("restored"), "{calls:#?}");
 }

@@ -16,36 +16,36 @@ use protocol::{
 use super::*;
 
 /// The controller behind one voter's address, or `None` while it is down.
-type Seat = Arc<Mutex<Option<Arc<Controller>>>>;
+type Slot = Arc<Mutex<Option<Arc<Controller>>>>;
 
-pub(super) struct Three {
+pub(super) struct ThreeVoters {
     pub(super) stores: MemoryStores,
     pub(super) configs: Vec<ControllerConfig>,
-    seats: Vec<Seat>,
+    slots: Vec<Slot>,
     addresses: BTreeMap<BrokerId, VoterEndpoint>,
 }
 
-impl Three {
+impl ThreeVoters {
     async fn start(change: impl Fn(&mut ControllerConfig)) -> Self {
-        let three = Self::formatted(change).await;
+        let cluster = Self::formatted(change).await;
         for number in 0..3 {
-            three.up(number).await;
+            cluster.start_voter(number).await;
         }
-        three
+        cluster
     }
 
     /// Three formatted, stopped voters that are configured only with each other's addresses.
     pub(super) async fn listed() -> Self {
-        let mut three = Self::formatted(|_| {}).await;
-        three.stores = MemoryStores::default();
-        let listed: BTreeMap<_, _> = three.addresses.clone();
-        for config in &mut three.configs {
+        let mut cluster = Self::formatted(|_| {}).await;
+        cluster.stores = MemoryStores::default();
+        let listed: BTreeMap<_, _> = cluster.addresses.clone();
+        for config in &mut cluster.configs {
             config.listed_voters = listed.clone();
         }
         for number in 0..3 {
-            three.format_listed(number, 1);
+            cluster.format_listed(number, 1);
         }
-        three
+        cluster
     }
 
     /// Formats an empty store for a voter. `disk` determines its directory id.
@@ -59,16 +59,16 @@ impl Three {
     }
 
     async fn formatted(change: impl Fn(&mut ControllerConfig)) -> Self {
-        let (mut voters, mut seats) = (BTreeMap::new(), Vec::new());
+        let (mut voters, mut slots) = (BTreeMap::new(), Vec::new());
         for number in 1..=3_u8 {
             let listener = Tcp.listen("127.0.0.1", 0).await.unwrap();
             let key =
                 VoterKey { node_id: BrokerId(number.into()), directory_id: Uuid([number; 16]) };
             let port = listener.local_addr().port();
             voters.insert(key, VoterEndpoint { host: "127.0.0.1".into(), port });
-            let seat = Seat::default();
-            tokio::spawn(serve(listener, seat.clone()));
-            seats.push(seat);
+            let slot = Slot::default();
+            tokio::spawn(serve(listener, slot.clone()));
+            slots.push(slot);
         }
         let stores = MemoryStores::default();
         let mut configs = Vec::new();
@@ -82,42 +82,42 @@ impl Three {
             configs.push(config);
         }
         let addresses = voters.into_iter().map(|(key, at)| (key.node_id, at)).collect();
-        Self { stores, configs, seats, addresses }
+        Self { stores, configs, slots, addresses }
     }
 
-    pub(super) async fn up(&self, number: usize) {
-        let doors = doors(self.stores.clone());
-        let controller = Controller::start(self.configs[number].clone(), doors).await.unwrap();
-        *locked(&self.seats[number]) = Some(Arc::new(controller));
+    pub(super) async fn start_voter(&self, number: usize) {
+        let env = test_env(self.stores.clone());
+        let controller = Controller::start(self.configs[number].clone(), env).await.unwrap();
+        *locked(&self.slots[number]) = Some(Arc::new(controller));
     }
 
-    pub(super) async fn down(&self, number: usize) {
-        let controller = locked(&self.seats[number]).take().unwrap();
+    pub(super) async fn stop_voter(&self, number: usize) {
+        let controller = locked(&self.slots[number]).take().unwrap();
         controller.shut_down().await;
     }
 
     pub(super) fn running(&self) -> Vec<Arc<Controller>> {
-        self.seats.iter().filter_map(|seat| locked(seat).clone()).collect()
+        self.slots.iter().filter_map(|slot| locked(slot).clone()).collect()
     }
 
     /// Waits for an active controller and returns its index.
     pub(super) async fn active(&self) -> usize {
         eventually(|| {
-            let is_active = |seat: &Seat| locked(seat).as_ref().is_some_and(|it| it.is_active());
-            self.seats.iter().position(is_active)
+            let is_active = |slot: &Slot| locked(slot).as_ref().is_some_and(|it| it.is_active());
+            self.slots.iter().position(is_active)
         })
         .await
     }
 
     pub(super) fn at(&self, number: usize) -> Arc<Controller> {
-        locked(&self.seats[number]).clone().unwrap()
+        locked(&self.slots[number]).clone().unwrap()
     }
 
     /// Creates a topic on the active controller, retrying across leader changes.
     pub(super) async fn create(&self, name: &str) {
         for _ in 0..100 {
             let active = self.at(self.active().await);
-            if heartbeat_of_a_broker(&active).await.is_ok()
+            if ensure_broker(&active).await.is_ok()
                 && matches!(
                     create(&active, name).await,
                     ErrorCode::None | ErrorCode::TopicAlreadyExists
@@ -131,7 +131,7 @@ impl Three {
     }
 
     /// Waits until all running controllers have equal images with exactly these topics.
-    pub(super) async fn agree_on(&self, names: &[&str]) {
+    pub(super) async fn wait_for_topics(&self, names: &[&str]) {
         eventually(|| {
             let running = self.running();
             let first = running[0].image();
@@ -143,7 +143,7 @@ impl Three {
 }
 
 /// Registers and unfences a broker, unless one is already unfenced.
-async fn heartbeat_of_a_broker(active: &Controller) -> Result<(), ErrorCode> {
+async fn ensure_broker(active: &Controller) -> Result<(), ErrorCode> {
     if active.image().brokers().get(NODE).is_some_and(|broker| !broker.fenced) {
         return Ok(());
     }
@@ -157,51 +157,54 @@ async fn heartbeat_of_a_broker(active: &Controller) -> Result<(), ErrorCode> {
     active.broker_heartbeat(request).await.map(drop)
 }
 
-pub(super) async fn eventually<T>(mut look: impl FnMut() -> Option<T>) -> T {
-    let looking = async {
+pub(super) async fn eventually<T>(mut check: impl FnMut() -> Option<T>) -> T {
+    let polling = async {
         loop {
-            match look() {
+            match check() {
                 Some(found) => return found,
                 None => sleep(Duration::from_millis(5)).await,
             }
         }
     };
-    timeout(Duration::from_secs(20), looking).await.expect("the condition is met within 20 s")
+    timeout(Duration::from_secs(20), polling).await.expect("the condition is met within 20 s")
 }
 
-async fn serve(mut listener: Box<dyn Listener>, seat: Seat) {
+async fn serve(mut listener: Box<dyn Listener>, slot: Slot) {
     loop {
         let (stream, _) = listener.accept().await.unwrap();
-        tokio::spawn(answer_all(stream, seat.clone()));
+        tokio::spawn(serve_connection(stream, slot.clone()));
     }
 }
 
 /// Serves one connection like a node's controller listener, until the controller is down.
-async fn answer_all(mut stream: Stream, seat: Seat) {
+async fn serve_connection(mut stream: Stream, slot: Slot) {
     let mut frames = FrameReader::new(64 << 20);
     while let Ok(Some(frame)) = frames.next(&mut stream).await {
         let mut from = Reader::new(frame);
         let header = RequestHeader::read(&mut from).unwrap();
         header.finish(&mut from, true).unwrap();
-        let Some(controller) = locked(&seat).clone() else { return };
+        let Some(controller) = locked(&slot).clone() else { return };
         let chunks = match ApiKey::try_from(header.api_key).unwrap() {
-            ApiKey::ApiVersions => answer::<ApiVersionsRequest>(&header, versions()),
+            ApiKey::ApiVersions => encode_response::<ApiVersionsRequest>(&header, versions()),
             ApiKey::RaftAppend => {
                 let request = RaftAppendRequest::read(&mut from, header.api_version).unwrap();
-                answer::<RaftAppendRequest>(&header, controller.raft_append(request).await)
+                encode_response::<RaftAppendRequest>(&header, controller.raft_append(request).await)
             }
             ApiKey::RaftVote => {
                 let request = RaftVoteRequest::read(&mut from, header.api_version).unwrap();
-                answer::<RaftVoteRequest>(&header, controller.raft_vote(request).await)
+                encode_response::<RaftVoteRequest>(&header, controller.raft_vote(request).await)
             }
             ApiKey::RaftSnapshot => {
                 let request = RaftSnapshotRequest::read(&mut from, header.api_version).unwrap();
-                answer::<RaftSnapshotRequest>(&header, controller.raft_snapshot(request).await)
+                encode_response::<RaftSnapshotRequest>(
+                    &header,
+                    controller.raft_snapshot(request).await,
+                )
             }
             ApiKey::VoterIdentity => {
                 let request = VoterIdentityRequest::read(&mut from, header.api_version).unwrap();
                 let identity = controller.voter_identity(request).await.unwrap();
-                answer::<VoterIdentityRequest>(&header, identity)
+                encode_response::<VoterIdentityRequest>(&header, identity)
             }
             other => panic!("{other:?}"),
         };
@@ -211,7 +214,7 @@ async fn answer_all(mut stream: Stream, seat: Seat) {
     }
 }
 
-fn answer<R: Request>(header: &RequestHeader, response: R::Response) -> Chunks {
+fn encode_response<R: Request>(header: &RequestHeader, response: R::Response) -> Chunks {
     let mut out = Chunks::default();
     let version = header.api_version;
     ResponseHeader { correlation_id: header.correlation_id }
@@ -247,41 +250,41 @@ fn versions() -> ApiVersionsResponse {
 
 #[tokio::test]
 async fn one_voter_is_active_and_all_images_agree() {
-    let three = Three::start(|_| {}).await;
-    three.create("orders").await;
-    three.agree_on(&["orders"]).await;
-    assert_eq!(three.running().iter().filter(|one| one.is_active()).count(), 1);
-    let active = three.active().await;
-    let standby = three.at((active + 1) % 3);
+    let cluster = ThreeVoters::start(|_| {}).await;
+    cluster.create("orders").await;
+    cluster.wait_for_topics(&["orders"]).await;
+    assert_eq!(cluster.running().iter().filter(|one| one.is_active()).count(), 1);
+    let active = cluster.active().await;
+    let standby = cluster.at((active + 1) % 3);
     assert_eq!(create(&standby, "payments").await, ErrorCode::NotController);
-    assert_eq!(three.at(active).quorum().voters.len(), 3);
-    for controller in three.running() {
+    assert_eq!(cluster.at(active).quorum().voters.len(), 3);
+    for controller in cluster.running() {
         controller.shut_down().await;
     }
 }
 
 #[tokio::test]
 async fn standby_takes_over_and_the_old_leader_catches_up() {
-    let three = Three::start(|_| {}).await;
-    three.create("one").await;
-    let first = three.active().await;
-    let term = three.at(first).quorum().term;
-    three.down(first).await;
-    three.create("two").await;
-    assert!(three.at(three.active().await).quorum().term > term);
-    three.agree_on(&["one", "two"]).await;
-    three.up(first).await;
-    eventually(|| (topics(&three.at(first)) == ["one", "two"]).then_some(())).await;
-    for controller in three.running() {
+    let cluster = ThreeVoters::start(|_| {}).await;
+    cluster.create("one").await;
+    let first = cluster.active().await;
+    let term = cluster.at(first).quorum().term;
+    cluster.stop_voter(first).await;
+    cluster.create("two").await;
+    assert!(cluster.at(cluster.active().await).quorum().term > term);
+    cluster.wait_for_topics(&["one", "two"]).await;
+    cluster.start_voter(first).await;
+    eventually(|| (topics(&cluster.at(first)) == ["one", "two"]).then_some(())).await;
+    for controller in cluster.running() {
         controller.shut_down().await;
     }
 }
 
 #[tokio::test]
 async fn metadata_version_upgrade_requires_every_voter() {
-    let three = Three::start(|_| {}).await;
-    three.create("orders").await;
-    let active = three.active().await;
+    let cluster = ThreeVoters::start(|_| {}).await;
+    cluster.create("orders").await;
+    let active = cluster.active().await;
     let finalise = async |level: MetadataVersion, upgrade_type| {
         let update = FeatureUpdate {
             feature: MetadataVersion::FEATURE.into(),
@@ -290,30 +293,30 @@ async fn metadata_version_upgrade_requires_every_voter() {
             ..Default::default()
         };
         let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-        let response = three.at(active).update_features(request, 2).await.unwrap();
+        let response = cluster.at(active).update_features(request, 2).await.unwrap();
         (response.error_code, response.error_message.unwrap_or_default())
     };
-    let fine = (ErrorCode::None, String::new());
-    assert_eq!(finalise(MetadataVersion::MIN, SAFE_DOWNGRADE).await, fine);
-    let away = (active + 1) % 3;
-    three.down(away).await;
+    let success = (ErrorCode::None, String::new());
+    assert_eq!(finalise(MetadataVersion::MIN, SAFE_DOWNGRADE).await, success);
+    let stopped = (active + 1) % 3;
+    cluster.stop_voter(stopped).await;
     let (code, message) = finalise(MetadataVersion::LATEST, UPGRADE).await;
     assert_eq!(code, ErrorCode::InvalidUpdateVersion);
-    assert!(message.contains(&format!("versions of controller {}", away + 1)), "{message}");
-    three.up(away).await;
-    assert_eq!(finalise(MetadataVersion::LATEST, UPGRADE).await, fine);
-    for controller in three.running() {
+    assert!(message.contains(&format!("versions of controller {}", stopped + 1)), "{message}");
+    cluster.start_voter(stopped).await;
+    assert_eq!(finalise(MetadataVersion::LATEST, UPGRADE).await, success);
+    for controller in cluster.running() {
         controller.shut_down().await;
     }
 }
 
 #[tokio::test]
 async fn leader_without_a_quorum_steps_down() {
-    let three = Three::start(|_| {}).await;
-    let active = three.active().await;
-    three.down((active + 1) % 3).await;
-    three.down((active + 2) % 3).await;
-    let last = three.at(active);
+    let cluster = ThreeVoters::start(|_| {}).await;
+    let active = cluster.active().await;
+    cluster.stop_voter((active + 1) % 3).await;
+    cluster.stop_voter((active + 2) % 3).await;
+    let last = cluster.at(active);
     eventually(|| (!last.is_active()).then_some(())).await;
     assert_eq!(create(&last, "orders").await, ErrorCode::NotController);
     last.shut_down().await;
@@ -321,25 +324,25 @@ async fn leader_without_a_quorum_steps_down() {
 
 #[tokio::test]
 async fn voter_behind_the_purged_log_gets_a_snapshot() {
-    let three = Three::start(|_| {}).await;
-    three.create("before").await;
-    three.agree_on(&["before"]).await;
-    let lagging = (three.active().await + 1) % 3;
-    three.down(lagging).await;
+    let cluster = ThreeVoters::start(|_| {}).await;
+    cluster.create("before").await;
+    cluster.wait_for_topics(&["before"]).await;
+    let lagging = (cluster.active().await + 1) % 3;
+    cluster.stop_voter(lagging).await;
     let names: Vec<_> = (0..20).map(|number| format!("topic-{number:02}")).collect();
     for name in &names {
-        three.create(name).await;
+        cluster.create(name).await;
     }
-    let active = three.at(three.active().await);
+    let active = cluster.at(cluster.active().await);
     active.quorum.snapshot_and_purge().await.unwrap();
-    three.up(lagging).await;
+    cluster.start_voter(lagging).await;
     let mut expected: Vec<&str> = names.iter().map(String::as_str).collect();
     expected.insert(0, "before");
-    three.agree_on(&expected).await;
-    three.create("zz-after").await;
+    cluster.wait_for_topics(&expected).await;
+    cluster.create("zz-after").await;
     expected.push("zz-after");
-    three.agree_on(&expected).await;
-    for controller in three.running() {
+    cluster.wait_for_topics(&expected).await;
+    for controller in cluster.running() {
         controller.shut_down().await;
     }
 }

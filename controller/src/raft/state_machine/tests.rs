@@ -33,18 +33,18 @@ fn open(store: Arc<dyn Store>) -> Result<(LogStore, StateMachine), Error> {
     let log = LogStore::open(
         store.clone(),
         BrokerId(1),
-        Arc::new(crate::Nobody),
+        Arc::new(crate::NoopObserver),
         Arc::default(),
         Arc::default(),
     )?;
     let snapshots = Arc::new(Snapshots::new(store));
-    let shown = Shown {
+    let publisher = Publisher {
         node: BrokerId(1),
         published: Arc::default(),
         events: Arc::default(),
-        witness: Arc::new(crate::Nobody),
+        observer: Arc::new(crate::NoopObserver),
     };
-    let machine = StateMachine::load(&log, snapshots, shown, Arc::default())?;
+    let machine = StateMachine::load(&log, snapshots, publisher, Arc::default())?;
     Ok((log, machine))
 }
 

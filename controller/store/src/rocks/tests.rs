@@ -66,10 +66,10 @@ proptest! {
         limit in 0..6_usize,
     ) {
         let dir = tempfile::tempdir().unwrap();
-        let twin = MemoryStores::default().open(dir.path()).unwrap();
+        let model = MemoryStores::default().open(dir.path()).unwrap();
         let mut store = open(dir.path());
         for (index, operations) in batches.iter().enumerate() {
-            twin.write(batch(operations), Durability::Synced).unwrap();
+            model.write(batch(operations), Durability::Synced).unwrap();
             store.write(batch(operations), Durability::Buffered).unwrap();
             if index % 5 == 4 {
                 drop(store);
@@ -79,11 +79,11 @@ proptest! {
         for order in [Order::Ascending, Order::Descending] {
             prop_assert_eq!(
                 store.scan(&start..&end, order, limit).unwrap(),
-                twin.scan(&start..&end, order, limit).unwrap()
+                model.scan(&start..&end, order, limit).unwrap()
             );
             prop_assert_eq!(
                 store.scan(b""..b"z", order, usize::MAX).unwrap(),
-                twin.scan(b""..b"z", order, usize::MAX).unwrap()
+                model.scan(b""..b"z", order, usize::MAX).unwrap()
             );
         }
     }
@@ -216,17 +216,17 @@ fn files(dir: &Path) -> std::collections::BTreeMap<String, Vec<u8>> {
 fn corruption_of_any_file_is_harmless_or_reported_without_modifying_files() {
     let original = tempfile::tempdir().unwrap();
     written_in_three_runs(original.path());
-    let whole = files(original.path());
+    let intact = files(original.path());
     let mut reported = std::collections::BTreeSet::new();
-    for (name, bytes) in whole.iter().filter(|(name, _)| !name.starts_with("OPTIONS")) {
-        let places =
+    for (name, bytes) in intact.iter().filter(|(name, _)| !name.starts_with("OPTIONS")) {
+        let positions =
             || (0..8).map(|eighth| bytes.len() * eighth / 8).filter(|at| *at < bytes.len());
         let flipped =
-            places().map(|at| [&bytes[..at], &[bytes[at] ^ 1], &bytes[at + 1..]].concat());
-        let truncated = places().map(|at| bytes[..at].to_vec());
+            positions().map(|at| [&bytes[..at], &[bytes[at] ^ 1], &bytes[at + 1..]].concat());
+        let truncated = positions().map(|at| bytes[..at].to_vec());
         for damaged in flipped.chain(truncated).map(Some).chain([None]) {
             let dir = tempfile::tempdir().unwrap();
-            let others = whole.iter().filter(|(other, _)| *other != name);
+            let others = intact.iter().filter(|(other, _)| *other != name);
             for (name, bytes) in others.chain(damaged.iter().map(|bytes| (name, bytes))) {
                 std::fs::write(dir.path().join(name), bytes).unwrap();
             }

@@ -16,7 +16,7 @@ fn log_file(base_offset: Offset) -> PathBuf {
 }
 
 /// Writes and cleanly closes a log. Returns its model and its segments' base offsets.
-fn written(disk: &SimDisk, appends: usize) -> (Model, Vec<Offset>) {
+fn write_closed_log(disk: &SimDisk, appends: usize) -> (Model, Vec<Offset>) {
     let mut rng = Rng::new(7);
     let mut model = Model { epoch: LeaderEpoch(3), ..Model::default() };
     let (mut log, _) = open_log(disk, config()).unwrap();
@@ -31,7 +31,7 @@ fn written(disk: &SimDisk, appends: usize) -> (Model, Vec<Offset>) {
 
 /// Asserts that every read returns the written bytes or `Error::Corrupt`. Returns whether any read
 /// found corruption.
-fn serves_nothing_false(log: &Log, model: &Model, segment: Range<Offset>) -> bool {
+fn reads_find_corruption(log: &Log, model: &Model, segment: Range<Offset>) -> bool {
     let end = log.log_end_offset();
     let mut found = false;
     for header in model.headers().filter(|header| segment.contains(&header.base_offset)) {
@@ -64,7 +64,7 @@ fn serves_nothing_false(log: &Log, model: &Model, segment: Range<Offset>) -> boo
 #[test]
 fn flipped_bit_in_a_batch_is_never_served() {
     let disk = SimDisk::new(1);
-    let (model, segments) = written(&disk, 60);
+    let (model, segments) = write_closed_log(&disk, 60);
     assert!(segments.len() > 3);
     disk.crash(Crash::Power);
     let disk = disk.reopen();
@@ -91,18 +91,18 @@ fn flipped_bit_in_a_batch_is_never_served() {
             disk.flip_bit(&path, bit).unwrap();
             disk.evict();
             assert!(
-                serves_nothing_false(&log, &model, segment..end),
+                reads_find_corruption(&log, &model, segment..end),
                 "the flip of bit {bit} was not detected"
             );
             disk.flip_bit(&path, bit).unwrap();
         }
-        assert!(!serves_nothing_false(&log, &model, Offset(0)..model.end()));
+        assert!(!reads_find_corruption(&log, &model, Offset(0)..model.end()));
     }
 }
 
 /// Opens a log with one bit of a batch's base offset flipped. An unsynced log is truncated before
 /// that batch. In a cleanly closed log, the open or a read reports the corruption.
-fn open_with_a_damaged_offset(is_closed: bool, compact: bool, batch: usize, bit: usize) {
+fn open_with_corrupt_base_offset(is_closed: bool, compact: bool, batch: usize, bit: usize) {
     let config = || LogConfig { compact, ..config() };
     let disk = SimDisk::new(1);
     let mut rng = Rng::new(7);
@@ -131,7 +131,7 @@ fn open_with_a_damaged_offset(is_closed: bool, compact: bool, batch: usize, bit:
     };
     let end = log.log_end_offset();
     assert_eq!(end, if is_closed { model.end() } else { damaged }, "batch {batch}, bit {bit}");
-    let is_found = serves_nothing_false(&log, &model, Offset(0)..end);
+    let is_found = reads_find_corruption(&log, &model, Offset(0)..end);
     assert_eq!(is_found, is_closed, "batch {batch}, bit {bit}");
 }
 
@@ -143,7 +143,7 @@ fn corrupt_base_offset_is_not_mistaken_for_a_gap() {
             // 32-bit range is plausible.
             let is_in_doubt = compact && !is_closed && batch == BATCHES - 1;
             for bit in 0..if is_in_doubt { 32 } else { 64 } {
-                open_with_a_damaged_offset(is_closed, compact, batch, bit);
+                open_with_corrupt_base_offset(is_closed, compact, batch, bit);
             }
         }
     }
@@ -152,7 +152,7 @@ fn corrupt_base_offset_is_not_mistaken_for_a_gap() {
 #[test]
 fn cached_reads_are_validated_too() {
     let disk = SimDisk::new(1);
-    let (model, _) = written(&disk, 3);
+    let (model, _) = write_closed_log(&disk, 3);
     let disk = {
         disk.crash(Crash::Power);
         disk.reopen()
@@ -163,7 +163,7 @@ fn cached_reads_are_validated_too() {
     assert!(matches!(read(&log, Offset(0), 1, end), Err(Error::Corrupt { .. })));
     let slice = log.locate(Offset(0), 1, end, FirstBatch::Whole).unwrap();
     assert!(
-        matches!(slice.read_hot(), Err(Error::Corrupt { .. })),
+        matches!(slice.read_cached(), Err(Error::Corrupt { .. })),
         "the corrupt batch is cached by now"
     );
     assert!(!model.batches.is_empty());
@@ -172,7 +172,7 @@ fn cached_reads_are_validated_too() {
 #[test]
 fn flipped_bit_in_an_index_does_not_affect_reads() {
     let disk = SimDisk::new(1);
-    let (model, segments) = written(&disk, 60);
+    let (model, segments) = write_closed_log(&disk, 60);
     let disk = {
         disk.crash(Crash::Power);
         disk.reopen()
@@ -181,7 +181,7 @@ fn flipped_bit_in_an_index_does_not_affect_reads() {
     let (log, _) = open_log(&disk, config()).unwrap();
     for bit in 0..8 * 8 * 3 {
         disk.flip_bit(&path, bit).unwrap();
-        assert!(!serves_nothing_false(&log, &model, segments[1]..segments[2]), "bit {bit}");
+        assert!(!reads_find_corruption(&log, &model, segments[1]..segments[2]), "bit {bit}");
         disk.flip_bit(&path, bit).unwrap();
     }
 }
@@ -211,10 +211,10 @@ fn corruption_below_recovery_point_fails_open_without_truncating() {
 #[test]
 fn truncation_that_hits_corruption_is_not_retriable() {
     let disk = SimDisk::new(1);
-    written(&disk, 3);
+    write_closed_log(&disk, 3);
     let (mut log, _) = open_log(&disk, config()).unwrap();
     disk.flip_bit(&log_file(Offset(0)), 16 * 8).unwrap();
-    let fault = log.truncate_to(Offset(1), Timestamp(1)).unwrap_err();
-    assert!(matches!(fault, Error::Corrupt { .. }));
-    assert!(!log.can_be_cut_later(&fault));
+    let error = log.truncate_to(Offset(1), Timestamp(1)).unwrap_err();
+    assert!(matches!(error, Error::Corrupt { .. }));
+    assert!(!log.can_retry_truncation(&error));
 }

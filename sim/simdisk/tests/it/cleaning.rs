@@ -91,7 +91,7 @@ fn config(delete: bool) -> LogConfig {
 
 type Values = BTreeMap<Bytes, Bytes>;
 
-fn take(values: &mut Values, record: &Record) {
+fn apply(values: &mut Values, record: &Record) {
     let key = record.key.clone().unwrap();
     match &record.value {
         Some(value) => values.insert(key, value.clone()),
@@ -101,7 +101,7 @@ fn take(values: &mut Values, record: &Record) {
 
 fn values<'a>(records: impl IntoIterator<Item = &'a Record>) -> Values {
     let mut values = Values::new();
-    records.into_iter().for_each(|record| take(&mut values, record));
+    records.into_iter().for_each(|record| apply(&mut values, record));
     values
 }
 
@@ -132,7 +132,7 @@ fn read_all(log: &Log) -> Vec<Bytes> {
 }
 
 /// A slow consumer that reads the log from its start, one batch at a time.
-struct Reader {
+struct Consumer {
     since: i64,
     at: Offset,
     values: Values,
@@ -148,11 +148,11 @@ struct Run {
     batches: Vec<Bytes>,
     /// The batches in the log once the swap in progress completes.
     next_batches: Option<Vec<Bytes>>,
-    promised: Offset,
+    durable_end: Offset,
     high_watermark: Offset,
     producers: BTreeMap<i64, ProducerStateEntry>,
     cleaner: Option<Cleaner>,
-    reader: Reader,
+    consumer: Consumer,
     recovering: Vec<(u64, bool)>,
 }
 
@@ -165,11 +165,11 @@ impl Run {
             written: BTreeMap::new(),
             batches: Vec::new(),
             next_batches: None,
-            promised: Offset(0),
+            durable_end: Offset(0),
             high_watermark: Offset(0),
             producers: BTreeMap::new(),
             cleaner: None,
-            reader: Reader { since: 1000, at: Offset(0), values: Values::new() },
+            consumer: Consumer { since: 1000, at: Offset(0), values: Values::new() },
             recovering: Vec::new(),
         }
     }
@@ -187,11 +187,12 @@ impl Run {
             }
             Step::Truncate(count) => {
                 let offset = self.high_watermark.max(end.plus(-count)).min(end);
-                let cut = self.batches.iter().find(|batch| end_of(batch) > offset);
-                let least = cut.map_or(end, |b| BatchHeader::parse(b).unwrap().base_offset);
-                self.promised = self.promised.min(least);
+                let first_removed = self.batches.iter().find(|batch| end_of(batch) > offset);
+                let min_end =
+                    first_removed.map_or(end, |b| BatchHeader::parse(b).unwrap().base_offset);
+                self.durable_end = self.durable_end.min(min_end);
                 let end = log.truncate_to(offset, Timestamp(self.now))?;
-                self.truncated(end);
+                self.on_truncation(end);
             }
             Step::Clean { steps, memory_bytes, crash_after } => {
                 self.clean(log, *steps, *memory_bytes, *crash_after)?;
@@ -203,7 +204,7 @@ impl Run {
                 assert!(log.log_start_offset() <= self.high_watermark.max(start));
                 if log.log_start_offset() > start {
                     self.check_expired(log.log_start_offset());
-                    self.started_at(log.log_start_offset());
+                    self.on_log_start(log.log_start_offset());
                 }
             }
             Step::Read => self.read(log),
@@ -250,11 +251,11 @@ impl Run {
         }
         self.batches.push(batch.clone());
         log.append(&batch, &header, Timestamp(self.now), || producers)?;
-        self.note_producer(&header);
+        self.update_producer(&header);
         Ok(())
     }
 
-    fn note_producer(&mut self, header: &BatchHeader) {
+    fn update_producer(&mut self, header: &BatchHeader) {
         if header.has_producer_id() {
             self.producers.insert(
                 header.producer_id.0,
@@ -276,7 +277,7 @@ impl Run {
         if let Some(job) = log.begin_sync() {
             job.run()?;
             log.finish_sync(job);
-            self.promised = log.synced_end();
+            self.durable_end = log.recovery_point();
         }
         Ok(())
     }
@@ -289,7 +290,7 @@ impl Run {
         crash_after: Option<u64>,
     ) -> Result<(), Error> {
         if self.cleaner.is_none() {
-            let to_clean = log.to_clean(Timestamp(self.now), self.high_watermark)?;
+            let to_clean = log.log_to_clean(Timestamp(self.now), self.high_watermark)?;
             let Some(to_clean) = to_clean else { return Ok(()) };
             let producers = self.snapshot();
             self.cleaner = Some(Cleaner::start(to_clean, &producers, memory_bytes, [3; 16])?);
@@ -303,9 +304,9 @@ impl Run {
                     if let Some(changes) = crash_after {
                         self.disk.crash_after(changes);
                     }
-                    let is_taken = log.replace_segments(&cleaned)?;
+                    let is_swapped = log.replace_segments(&cleaned)?;
                     let next = self.next_batches.take();
-                    if !is_taken {
+                    if !is_swapped {
                         self.cleaner = None;
                         break;
                     }
@@ -338,17 +339,17 @@ impl Run {
     /// correct value of every key.
     fn read(&mut self, log: &Log) {
         let up_to = self.high_watermark;
-        let Reader { since, at, values: seen } = &mut self.reader;
+        let Consumer { since, at, values: seen } = &mut self.consumer;
         let bytes = log.locate(*at, 1, up_to, FirstBatch::Whole).unwrap().read().unwrap();
         if !bytes.is_empty() {
-            decode(&bytes).owned_records().for_each(|record| take(seen, &record.unwrap()));
+            decode(&bytes).owned_records().for_each(|record| apply(seen, &record.unwrap()));
             *at = end_of(&bytes);
             return;
         }
         if self.now - *since < DELETE_RETENTION_MS {
             assert_eq!(*seen, values(self.written.range(..*at).map(|(_, record)| record)));
         }
-        self.read_anew(log.log_start_offset());
+        self.restart_consumer(log.log_start_offset());
     }
 
     /// Asserts that retention deleted only expired records, and only under the `delete` policy. A
@@ -360,31 +361,31 @@ impl Run {
         }
     }
 
-    fn started_at(&mut self, start: Offset) {
+    fn on_log_start(&mut self, start: Offset) {
         for batches in [Some(&mut self.batches), self.next_batches.as_mut()].into_iter().flatten() {
             batches.retain(|batch| end_of(batch) > start);
         }
         self.written = self.written.split_off(&start);
         self.producers.retain(|_, producer| producer.last_offset >= start);
         self.high_watermark = self.high_watermark.max(start);
-        self.read_anew(start);
+        self.restart_consumer(start);
     }
 
-    fn read_anew(&mut self, at: Offset) {
-        self.reader = Reader { since: self.now, at, values: Values::new() };
+    fn restart_consumer(&mut self, at: Offset) {
+        self.consumer = Consumer { since: self.now, at, values: Values::new() };
     }
 
-    fn truncated(&mut self, end: Offset) {
+    fn on_truncation(&mut self, end: Offset) {
         self.batches.retain(|batch| end_of(batch) <= end);
         self.written.split_off(&end);
-        self.promised = self.promised.min(end);
+        self.durable_end = self.durable_end.min(end);
         self.high_watermark = self.high_watermark.min(end);
         self.producers.retain(|_, producer| producer.last_offset < end);
         for header in self.batches.clone().iter().map(|batch| BatchHeader::parse(batch).unwrap()) {
-            self.note_producer(&header);
+            self.update_producer(&header);
         }
-        if self.reader.at > end {
-            self.read_anew(end);
+        if self.consumer.at > end {
+            self.restart_consumer(end);
         }
     }
 
@@ -425,12 +426,12 @@ impl Run {
         }
         let log = open_log(&self.disk, self.config.clone()).unwrap().0;
         // In a new log, the first segment may be lost while the second survives.
-        self.started_at(log.log_start_offset());
+        self.on_log_start(log.log_start_offset());
         let (found, end) = (read_all(&log), log.log_end_offset());
         assert!(
-            end >= self.promised,
+            end >= self.durable_end,
             "the log ends at {end}, below the durable offset {}",
-            self.promised
+            self.durable_end
         );
         let candidates = [Some(&self.batches), self.next_batches.as_ref()];
         let is_candidate = |batches: &&Vec<Bytes>| batches.starts_with(&found);
@@ -439,13 +440,13 @@ impl Run {
             "the log matches neither the old nor the new batches"
         );
         let names = self.disk.list(&Path::new(DIR).join("orders-0")).unwrap();
-        let is_left = |name: &str| name.ends_with(".cleaned") || name.ends_with(".swap");
-        assert!(!names.iter().any(|entry| is_left(&entry.name)), "{names:?}");
+        let is_leftover = |name: &str| name.ends_with(".cleaned") || name.ends_with(".swap");
+        assert!(!names.iter().any(|entry| is_leftover(&entry.name)), "{names:?}");
 
         self.next_batches = None;
         self.batches = found;
-        self.truncated(end);
-        self.promised = end;
+        self.on_truncation(end);
+        self.durable_end = end;
         self.check(&log);
         log
     }
@@ -473,7 +474,7 @@ impl Run {
         self.sync(log).unwrap();
         self.high_watermark = log.log_end_offset();
         self.clean(log, usize::MAX, 10_000, None).unwrap();
-        assert!(log.to_clean(Timestamp(self.now), self.high_watermark).unwrap().is_none());
+        assert!(log.log_to_clean(Timestamp(self.now), self.high_watermark).unwrap().is_none());
         records(&self.batches)
     }
 }
@@ -497,7 +498,7 @@ proptest! {
                 log = run.recover(power_lost);
             }
         }
-        run.disk.mend();
+        run.disk.clear_faults();
         if run.disk.is_down() {
             drop(log);
             log = run.recover(power_lost);
@@ -513,7 +514,7 @@ fn truncated_clean_log_keeps_its_end_offset_after_reopen() {
         let mut run = Run::new(1, false);
         let (mut log, _) = open_log(&run.disk, run.config.clone()).unwrap();
         let write = |key| Step::Write(vec![(key, false)], Compression::None, None);
-        let keys = [5].into_iter().chain((0..30).map(|turn| turn % 4));
+        let keys = [5].into_iter().chain((0..30).map(|index| index % 4));
         let all_steps =
             keys.map(write).chain([Step::Roll, Step::Sync, Step::Replicate(0)]).chain([
                 Step::Clean { steps: 1000, memory_bytes: 10_000, crash_after: None },

@@ -11,26 +11,26 @@ use crate::model::{Model, append, config, open_log};
 
 /// The operation in progress, which determines the states that a crash may leave.
 #[derive(Clone, Copy, Debug)]
-enum Doing {
+enum InFlight {
     Nothing,
     /// A truncation: the log may end at any offset from this one on.
     Truncating(Offset),
     /// A full truncation: the log must be intact or empty. A partial log would be mistaken for a
     /// valid one.
-    StartingAnew,
+    TruncatingFully,
 }
 
 struct Run {
     rng: Rng,
     disk: SimDisk,
     model: Model,
-    doing: Doing,
+    in_flight: InFlight,
 }
 
 impl Run {
     fn new(seed: u64) -> Self {
         let model = Model { epoch: LeaderEpoch(0), ..Model::default() };
-        Self { rng: Rng::new(seed), disk: SimDisk::new(seed), model, doing: Doing::Nothing }
+        Self { rng: Rng::new(seed), disk: SimDisk::new(seed), model, in_flight: InFlight::Nothing }
     }
 
     fn offset_below(&mut self, end: Offset) -> Offset {
@@ -38,14 +38,14 @@ impl Run {
     }
 
     fn step(&mut self, log: &mut Log) -> Result<(), Error> {
-        let dice = self.rng.below(100);
+        let choice = self.rng.below(100);
         if std::env::var_os("TRACE").is_some() {
             let (start, end, synced) =
-                (log.log_start_offset(), log.log_end_offset(), log.synced_end());
+                (log.log_start_offset(), log.log_end_offset(), log.recovery_point());
             let segments: Vec<i64> = log.segment_base_offsets().map(|base| base.0).collect();
-            eprintln!("{start}..{end} synced {synced} segments {segments:?}: step {dice}");
+            eprintln!("{start}..{end} synced {synced} segments {segments:?}: step {choice}");
         }
-        match dice {
+        match choice {
             0..50 => append(log, &mut self.model, &mut self.rng)?,
             50..55 => self.append_fetched(log)?,
             55..70 => self.sync(log)?,
@@ -94,7 +94,7 @@ impl Run {
             self.truncate(log)?;
         }
         log.finish_sync(job);
-        self.model.promised = log.synced_end();
+        self.model.durable_end = log.recovery_point();
         Ok(())
     }
 
@@ -119,18 +119,18 @@ impl Run {
             start.plus(self.offset_below(Offset(end.0 - start.0)).0)
         };
         if target > end || target < start {
-            self.doing = Doing::StartingAnew;
+            self.in_flight = InFlight::TruncatingFully;
             log.truncate_fully_and_start_at(target, Timestamp(0))?;
             self.model.batches.clear();
-            self.model.promised = target;
+            self.model.durable_end = target;
         } else {
             let expected = self.model.truncated_end(target);
-            self.doing = Doing::Truncating(expected);
+            self.in_flight = InFlight::Truncating(expected);
             let found = log.truncate_to(target, Timestamp(0))?;
             assert_eq!(found, if target == end { end } else { expected });
             self.model.truncate(found);
         }
-        self.doing = Doing::Nothing;
+        self.in_flight = InFlight::Nothing;
         Ok(())
     }
 
@@ -138,7 +138,7 @@ impl Run {
     fn restart(&mut self, log: &mut Log) -> Result<(), Error> {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         log.close(&self.model.snapshot())?;
-        self.model.promised = end;
+        self.model.durable_end = end;
         log.log_dir().close(BrokerEpoch(1))?;
         self.disk.crash(Crash::Power);
         self.disk = self.disk.reopen();
@@ -150,7 +150,7 @@ impl Run {
             self.disk.changes() <= changes + 2,
             "a start after a clean shutdown must not write"
         );
-        assert_eq!(opened.synced_end(), end);
+        assert_eq!(opened.recovery_point(), end);
         assert_eq!(opened.log_dir().previous_broker_epoch(), Some(BrokerEpoch(1)));
         self.model.check(&opened, &mut self.rng);
         self.model.check_producers(&opened, &producers);
@@ -163,7 +163,10 @@ impl Run {
     /// log.
     fn recover(&mut self) -> Log {
         if std::env::var_os("TRACE").is_some() {
-            eprintln!("crash during {:?}, durable up to {}", self.doing, self.model.promised);
+            eprintln!(
+                "crash during {:?}, durable up to {}",
+                self.in_flight, self.model.durable_end
+            );
         }
         let crash = if self.rng.percent(70) { Crash::Power } else { Crash::Process };
         self.disk.crash(crash);
@@ -199,32 +202,32 @@ impl Run {
     /// Asserts that the recovered log is a permitted state, and updates the model to match.
     fn accept(&mut self, log: &Log) {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
-        match self.doing {
-            Doing::StartingAnew => {
-                let promised = self.model.promised;
+        match self.in_flight {
+            InFlight::TruncatingFully => {
+                let promised = self.model.durable_end;
                 assert!(
                     start == end || end >= promised,
                     "partial log {start}..{end} after a full truncation, durable up to {promised}"
                 );
             }
-            Doing::Truncating(least) => {
+            InFlight::Truncating(least) => {
                 assert!(
-                    end >= least.min(self.model.promised),
+                    end >= least.min(self.model.durable_end),
                     "the log ends at {end}, below the truncation target {least}"
                 );
             }
-            Doing::Nothing => {
-                let promised = self.model.promised;
+            InFlight::Nothing => {
+                let promised = self.model.durable_end;
                 assert!(
                     end >= promised,
                     "the log ends at {end}, below the durable offset {promised}"
                 );
             }
         }
-        self.doing = Doing::Nothing;
+        self.in_flight = InFlight::Nothing;
         self.model.truncate(end);
-        assert_eq!(log.synced_end(), end, "the recovered log must be synced");
-        self.model.promised = end;
+        assert_eq!(log.recovery_point(), end, "the recovered log must be synced");
+        self.model.durable_end = end;
     }
 }
 
@@ -239,12 +242,12 @@ fn run(seed: u64) {
         }
         while !run.disk.is_down() && !run.disk.has_failed() {
             if let Err(error) = run.step(&mut log) {
-                let is_struck = run.disk.is_down() || run.disk.has_failed();
-                assert!(is_struck, "a step failed without an injected fault: {error}");
+                let has_fault = run.disk.is_down() || run.disk.has_failed();
+                assert!(has_fault, "a step failed without an injected fault: {error}");
             }
         }
         drop(log);
-        run.disk.mend();
+        run.disk.clear_faults();
         log = run.recover();
     }
 }

@@ -8,7 +8,7 @@ use storage::{Error, Log, LogConfig};
 
 use crate::model::{Model, append, config, open_dir, open_log, read};
 
-fn some_appends(disk: &SimDisk) -> (Log, Model, Rng) {
+fn populated_log(disk: &SimDisk) -> (Log, Model, Rng) {
     let mut rng = Rng::new(3);
     let mut model = Model { epoch: LeaderEpoch(0), ..Model::default() };
     let (mut log, _) = open_log(disk, config()).unwrap();
@@ -25,7 +25,7 @@ fn is_offline(result: Result<impl Sized, Error>) -> bool {
 #[test]
 fn failed_sync_takes_the_log_dir_offline_and_is_never_retried() {
     let disk = SimDisk::new(1);
-    let (mut log, mut model, mut rng) = some_appends(&disk);
+    let (mut log, mut model, mut rng) = populated_log(&disk);
     disk.fail_after(Call::Sync, 0);
     let job = log.begin_sync().unwrap();
     assert!(matches!(job.run(), Err(Error::Io { .. })));
@@ -37,28 +37,28 @@ fn failed_sync_takes_the_log_dir_offline_and_is_never_retried() {
     assert!(is_offline(log.close(&[])));
     assert!(is_offline(log.log_dir().checkpoint()));
     assert!(is_offline(log.log_dir().close(protocol::BrokerEpoch(1))), "no clean shutdown");
-    assert_eq!(log.synced_end(), Offset(0));
+    assert_eq!(log.recovery_point(), Offset(0));
 }
 
 #[test]
 fn enospc_on_checkpoint_dir_sync_takes_the_log_dir_offline() {
     // The first sync is the temporary file's, and the second is the directory's.
-    for (syncs_before, is_unknown) in [(0, false), (1, true)] {
+    for (syncs_before, goes_offline) in [(0, false), (1, true)] {
         let disk = SimDisk::new(1);
-        let (mut log, ..) = some_appends(&disk);
+        let (mut log, ..) = populated_log(&disk);
         let job = log.begin_sync().unwrap();
         job.run().unwrap();
         log.finish_sync(job);
         disk.lack_space_after(Call::Sync, syncs_before);
         assert!(log.log_dir().checkpoint().is_err());
-        assert_eq!(is_offline(log.log_dir().checkpoint()), is_unknown);
+        assert_eq!(is_offline(log.log_dir().checkpoint()), goes_offline);
     }
 }
 
 #[test]
 fn read_error_takes_the_log_dir_offline() {
     let disk = SimDisk::new(1);
-    let (log, ..) = some_appends(&disk);
+    let (log, ..) = populated_log(&disk);
     disk.fail_after(Call::Read, 0);
     let end = log.log_end_offset();
     assert!(matches!(read(&log, Offset(0), 1, end), Err(Error::Io { .. })));
@@ -68,16 +68,16 @@ fn read_error_takes_the_log_dir_offline() {
 #[test]
 fn full_disk_fails_only_appends() {
     let disk = SimDisk::new(1);
-    let (mut log, mut model, mut rng) = some_appends(&disk);
-    disk.leave_room(30);
+    let (mut log, mut model, mut rng) = populated_log(&disk);
+    disk.limit_free_space(30);
     let end = log.log_end_offset();
-    let mut refused = model.clone();
-    assert!(matches!(append(&mut log, &mut refused, &mut rng), Err(Error::Io { .. })));
+    let mut rejected = model.clone();
+    assert!(matches!(append(&mut log, &mut rejected, &mut rng), Err(Error::Io { .. })));
     assert_eq!(log.log_end_offset(), end);
     assert_eq!(log.log_dir().failure(), None);
     model.check(&log, &mut rng);
 
-    disk.make_room();
+    disk.restore_capacity();
     for _ in 0..20 {
         append(&mut log, &mut model, &mut rng).unwrap();
     }
@@ -90,14 +90,14 @@ fn full_disk_fails_only_appends() {
 
 #[test]
 fn full_disk_during_roll_loses_nothing() {
-    for room in 0..120 {
+    for free_bytes in 0..120 {
         let disk = SimDisk::new(1);
-        let (mut log, mut model, mut rng) = some_appends(&disk);
-        disk.leave_room(room);
+        let (mut log, mut model, mut rng) = populated_log(&disk);
+        disk.limit_free_space(free_bytes);
         if log.roll(Timestamp(0), &model.snapshot()).is_err() {
             assert_eq!(log.log_dir().failure(), None);
         }
-        disk.make_room();
+        disk.restore_capacity();
         for _ in 0..10 {
             append(&mut log, &mut model, &mut rng).unwrap();
         }
@@ -107,80 +107,82 @@ fn full_disk_during_roll_loses_nothing() {
 
 #[test]
 fn log_creation_can_be_retried_after_full_disk() {
-    let mut refused = 0;
-    for room in 0..60 {
+    let mut rejected = 0;
+    for free_bytes in 0..60 {
         let disk = SimDisk::new(1);
-        let (log, ..) = some_appends(&disk);
+        let (log, ..) = populated_log(&disk);
         let dir = log.log_dir();
         let create = || {
             let (next, id) = ("next", Some(Uuid([1; 16])));
             let partition = TopicPartition { topic: next.into(), partition: PartitionIndex(0) };
             dir.create_log(&partition, id, config(), Timestamp(1))
         };
-        disk.leave_room(room);
+        disk.limit_free_space(free_bytes);
         if create().is_err() {
-            refused += 1;
-            disk.make_room();
+            rejected += 1;
+            disk.restore_capacity();
             create().unwrap();
         }
     }
-    assert!(refused > 0, "the disk was never full");
+    assert!(rejected > 0, "the disk was never full");
 }
 
 #[test]
 fn truncation_can_be_retried_after_full_disk() {
-    let mut refused = 0;
-    for (room, offset) in (0..60).flat_map(|room| [(room, Offset(3)), (room, Offset(0))]) {
+    let mut rejected = 0;
+    for (free_bytes, offset) in
+        (0..60).flat_map(|free_bytes| [(free_bytes, Offset(3)), (free_bytes, Offset(0))])
+    {
         let disk = SimDisk::new(1);
-        let (mut log, mut model, mut rng) = some_appends(&disk);
+        let (mut log, mut model, mut rng) = populated_log(&disk);
         if let Some(job) = log.begin_sync() {
             job.run().unwrap();
             log.finish_sync(job);
         }
         log.log_dir().checkpoint().unwrap();
-        disk.leave_room(room);
+        disk.limit_free_space(free_bytes);
         let end = model.truncated_end(offset);
-        if let Err(fault) = log.truncate_to(offset, Timestamp(1)) {
-            refused += 1;
-            assert!(log.can_be_cut_later(&fault));
+        if let Err(error) = log.truncate_to(offset, Timestamp(1)) {
+            rejected += 1;
+            assert!(log.can_retry_truncation(&error));
             model.check(&log, &mut rng);
-            disk.make_room();
+            disk.restore_capacity();
             assert_eq!(log.truncate_to(offset, Timestamp(1)).unwrap(), end);
         }
         model.truncate(end);
         model.check(&log, &mut rng);
     }
-    assert!(refused > 0, "the disk was never full");
+    assert!(rejected > 0, "the disk was never full");
 }
 
 #[test]
 fn failed_full_truncation_keeps_the_log_start_offset() {
-    let mut refused = 0;
-    for room in 0..60 {
+    let mut rejected = 0;
+    for free_bytes in 0..60 {
         let disk = SimDisk::new(1);
-        let (mut log, ..) = some_appends(&disk);
+        let (mut log, ..) = populated_log(&disk);
         let start = Offset(log.log_end_offset().0 - 1);
         log.advance_log_start_offset(start).unwrap();
         let dir = Arc::clone(log.log_dir());
         dir.checkpoint().unwrap();
-        disk.leave_room(room);
+        disk.limit_free_space(free_bytes);
         if log.truncate_fully_and_start_at(Offset(0), Timestamp(1)).is_ok() {
             continue;
         }
-        refused += 1;
-        disk.make_room();
+        rejected += 1;
+        disk.restore_capacity();
         dir.checkpoint().unwrap();
         drop((log, dir));
         disk.crash(Crash::Process);
         let (log, _) = open_log(&disk.reopen(), config()).unwrap();
         assert_eq!(log.log_start_offset(), start);
     }
-    assert!(refused > 0, "the disk was never full");
+    assert!(rejected > 0, "the disk was never full");
 }
 
 #[test]
 fn deletion_works_on_a_full_disk() {
-    for room in (0..100).step_by(5) {
+    for free_bytes in (0..100).step_by(5) {
         let disk = SimDisk::new(1);
         let mut rng = Rng::new(3);
         let mut model = Model { epoch: LeaderEpoch(0), ..Model::default() };
@@ -191,14 +193,14 @@ fn deletion_works_on_a_full_disk() {
         }
         let dir = Arc::clone(log.log_dir());
         dir.checkpoint().unwrap();
-        disk.leave_room(room);
+        disk.limit_free_space(free_bytes);
         let (later, end) = (Timestamp(1 << 40), log.log_end_offset());
         for _ in 0..2 {
             log.delete_old_segments(later, end, || model.snapshot()).unwrap();
         }
         assert_eq!(log.log_start_offset(), end, "the first deletions free space for the roll");
 
-        disk.leave_room(room);
+        disk.limit_free_space(free_bytes);
         dir.delete_log(log.topic_partition(), Uuid([7; 16])).unwrap().run().unwrap();
         assert!(dir.partitions().unwrap().is_empty());
     }

@@ -33,7 +33,7 @@ pub(crate) fn config() -> LogConfig {
 pub(crate) struct Model {
     pub(crate) batches: BTreeMap<Offset, Bytes>,
     /// All records below this offset must survive any crash.
-    pub(crate) promised: Offset,
+    pub(crate) durable_end: Offset,
     pub(crate) epoch: LeaderEpoch,
 }
 
@@ -53,11 +53,11 @@ impl Replay for Replayed {
     }
 
     fn batch(&mut self, header: &BatchHeader) {
-        note_producer(&mut self.0, header);
+        update_producer(&mut self.0, header);
     }
 }
 
-fn note_producer(producers: &mut Producers, header: &BatchHeader) {
+fn update_producer(producers: &mut Producers, header: &BatchHeader) {
     if header.has_producer_id() {
         let state = (header.producer_epoch, header.last_sequence(), header.last_offset());
         producers.insert(header.producer_id, state);
@@ -75,7 +75,7 @@ impl Model {
 
     pub(crate) fn producers(&self) -> Producers {
         let mut producers = Producers::new();
-        self.headers().for_each(|header| note_producer(&mut producers, &header));
+        self.headers().for_each(|header| update_producer(&mut producers, &header));
         producers
     }
 
@@ -134,7 +134,7 @@ impl Model {
     /// Truncates the model to the log's new end offset.
     pub(crate) fn truncate(&mut self, end: Offset) {
         self.batches.retain(|_, batch| BatchHeader::parse(batch).unwrap().next_offset() <= end);
-        self.promised = self.promised.min(end);
+        self.durable_end = self.durable_end.min(end);
     }
 
     /// The expected log end offset after a truncation to `offset`.
@@ -166,7 +166,10 @@ impl Model {
             self.check_timestamp(log, rng);
         }
         for header in self.headers().filter(|header| header.base_offset >= start) {
-            assert_eq!(log.epoch_of(header.base_offset), Some(header.partition_leader_epoch));
+            assert_eq!(
+                log.epoch_for_offset(header.base_offset),
+                Some(header.partition_leader_epoch)
+            );
         }
     }
 
@@ -187,7 +190,7 @@ impl Model {
         let batch = self.batch_of(offset);
         let visible = BatchHeader::parse(batch).unwrap().next_offset() <= up_to;
         let expected = if visible { batch.clone() } else { Bytes::new() };
-        if let Some(hot) = slice.read_hot().unwrap() {
+        if let Some(hot) = slice.read_cached().unwrap() {
             assert_eq!(hot, expected);
         }
         assert_eq!(slice.read().unwrap(), expected, "offset {offset} up to {up_to}");

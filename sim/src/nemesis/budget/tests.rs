@@ -3,13 +3,13 @@ use futures_util::future::LocalBoxFuture;
 
 use super::*;
 use crate::{
+    cluster_spec::ClusterSpec,
     run::{Plan, Scenario, run},
-    shape::Shape,
     workload::{create, small_topic},
 };
 
-fn three(play: fn(World) -> LocalBoxFuture<'static, Result<()>>) {
-    let three_nodes = || Shape::combined(3);
+fn run_on_three_nodes(play: fn(World) -> LocalBoxFuture<'static, Result<()>>) {
+    let three_nodes = || ClusterSpec::combined(3);
     let scenario = Box::leak(Box::new(Scenario::new("a_test", three_nodes, play)));
     run(Plan::new(scenario, 1)).expect("the scenario succeeds");
 }
@@ -17,24 +17,24 @@ fn three(play: fn(World) -> LocalBoxFuture<'static, Result<()>>) {
 async fn replicated(world: &World) -> Result<()> {
     world.start().await?;
     create(&world.client().await?, small_topic("t", 1, Flush::Sometime)).await?;
-    world.until("full replication", || world.cast.is_fully_replicated()).await
+    world.wait_for("full replication", || world.cast.is_fully_replicated()).await
 }
 
 /// Queries the budget like a fault schedule does.
-fn may(world: &World, chaos: Chaos, on: i32) -> bool {
-    let on = world.machine(BrokerId(on));
-    let hold = on.take_hold().expect("the machine is not reserved");
-    allows(world, chaos, on, Some(&hold), Flush::Sometime)
+fn is_allowed(world: &World, fault: FaultKind, target: i32) -> bool {
+    let target = world.machine(BrokerId(target));
+    let hold = target.try_reserve().expect("the machine is not reserved");
+    allows(world, fault, target, Some(&hold), Flush::Sometime)
 }
 
 #[test]
 fn no_loss_is_allowed_while_a_dead_broker_is_in_the_isr() {
-    three(|world| {
+    run_on_three_nodes(|world| {
         Box::pin(async move {
             replicated(&world).await?;
             world.machine(BrokerId(1)).kill();
             assert!(world.cast.is_fully_replicated(), "the controller has not noticed the kill");
-            assert!(!may(&world, Chaos::Wipe, 2));
+            assert!(!is_allowed(&world, FaultKind::Wipe, 2));
             Ok(())
         })
     });
@@ -42,13 +42,13 @@ fn no_loss_is_allowed_while_a_dead_broker_is_in_the_isr() {
 
 #[test]
 fn no_loss_is_allowed_during_a_fault_on_another_broker() {
-    three(|world| {
+    run_on_three_nodes(|world| {
         Box::pin(async move {
             replicated(&world).await?;
-            let under_way = world.machine(BrokerId(1)).take_hold();
-            assert!(!may(&world, Chaos::BitRot, 2));
-            drop(under_way);
-            assert!(may(&world, Chaos::BitRot, 2));
+            let reservation = world.machine(BrokerId(1)).try_reserve();
+            assert!(!is_allowed(&world, FaultKind::BitRot, 2));
+            drop(reservation);
+            assert!(is_allowed(&world, FaultKind::BitRot, 2));
             Ok(())
         })
     });
@@ -56,17 +56,22 @@ fn no_loss_is_allowed_during_a_fault_on_another_broker() {
 
 #[test]
 fn no_unclean_shutdown_elsewhere_until_a_loss_is_repaired() {
-    three(|world| {
+    run_on_three_nodes(|world| {
         Box::pin(async move {
             replicated(&world).await?;
-            assert!(may(&world, Chaos::Wipe, 2));
+            assert!(is_allowed(&world, FaultKind::Wipe, 2));
             world.machine(BrokerId(2)).wipe()?;
-            assert!(!may(&world, Chaos::Kill, 1) && !may(&world, Chaos::FullDisk, 1));
-            assert!(may(&world, Chaos::Kill, 2) && may(&world, Chaos::Restart, 1));
+            assert!(
+                !is_allowed(&world, FaultKind::Kill, 1)
+                    && !is_allowed(&world, FaultKind::FullDisk, 1)
+            );
+            assert!(
+                is_allowed(&world, FaultKind::Kill, 2) && is_allowed(&world, FaultKind::Restart, 1)
+            );
             world.machine(BrokerId(2)).start();
-            world.until_all_serve().await?;
-            world.until("full replication", || world.cast.is_fully_replicated()).await?;
-            assert!(may(&world, Chaos::FullDisk, 1));
+            world.wait_until_all_serve().await?;
+            world.wait_for("full replication", || world.cast.is_fully_replicated()).await?;
+            assert!(is_allowed(&world, FaultKind::FullDisk, 1));
             Ok(())
         })
     });

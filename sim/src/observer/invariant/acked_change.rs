@@ -26,21 +26,21 @@ pub(crate) fn check(quorum: &Quorum, node: BrokerId, after: i64) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn acknowledgement_after_apply_passes() {
-        let mut story = Story::new();
-        let after = story.last_entry();
-        story.decide(&[1, 2], None).acknowledges_change(1, after);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        let after = fixture.last_entry();
+        fixture.commit_isr(&[1, 2], None).acknowledges_change(1, after);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn acknowledgement_before_apply_is_detected() {
-        let mut story = Story::new();
-        let after = story.last_entry();
-        story.acknowledges_change(1, after);
-        assert_eq!(story.violated(), Some(ACKED_CHANGE_DURABLE));
+        let mut fixture = Fixture::new();
+        let after = fixture.last_entry();
+        fixture.acknowledges_change(1, after);
+        assert_eq!(fixture.violated(), Some(ACKED_CHANGE_DURABLE));
     }
 }

@@ -8,10 +8,10 @@
 //!
 //! This is the main guarantee of Kafka's replication.
 
-use broker::witness::Event;
+use broker::observer::Event;
 use replica::Acks;
 
-use super::Scene;
+use super::EventContext;
 use crate::{
     observer::{
         model::Model,
@@ -21,9 +21,9 @@ use crate::{
 };
 
 /// Checks an acknowledgement, and the log of a new leader.
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    let Scene { model, of, broker, partition, replica, .. } = scene;
-    match scene.event {
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    let EventContext { model, partition_id, broker, partition, replica, .. } = context;
+    match context.event {
         Event::Acknowledged { end, acks: Acks::All, leader_epoch, .. } => {
             let batch = replica.log.before(*end);
             demand!(
@@ -32,7 +32,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
                 "broker {broker} acknowledges offsets before {end}, but no batch of its log \
                  ends there"
             );
-            if !partition.counts(*leader_epoch) || !scene.is_synced() {
+            if !partition.is_epoch_valid(*leader_epoch) || !context.is_synced() {
                 return Ok(());
             }
             // Check the controller's ISR, not the leader's: a follower may have lost its disk since
@@ -48,16 +48,17 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
             }
             Ok(())
         }
-        Event::Assigned(assignment) if scene.begins_to_lead() => {
+        Event::Assigned(assignment) if context.begins_to_lead() => {
             let (end, epoch) = (partition.acked_end, assignment.leader_epoch);
-            let is_permitted = partition.losses.permit(epoch, model.min_insync_replicas(*of));
+            let is_permitted =
+                partition.losses.permits_loss(epoch, model.min_insync_replicas(*partition_id));
             demand!(
                 is_permitted || replica.log.has_prefix(&partition.committed, end),
                 ACKED_DURABLE,
                 "broker {broker} leads epoch {epoch} but lacks acknowledged records before \
                  offset {end}: its log ends at {}{}",
                 replica.log.end(),
-                diverging(scene)
+                diverging(context)
             );
             Ok(())
         }
@@ -81,38 +82,38 @@ pub(crate) fn check_candidates(model: &Model, _: PartitionId, partition: &Partit
 }
 
 /// Describes the first batch that diverges from the committed log, if there is one.
-fn diverging(scene: &Scene<'_>) -> String {
-    let common = scene.replica.log.common_end(&scene.partition.committed);
-    let next = scene.replica.log.beyond(common).next();
-    next.map_or_else(String::new, |mark| format!(", and diverges at {mark}"))
+fn diverging(context: &EventContext<'_>) -> String {
+    let common = context.replica.log.common_end(&context.partition.committed);
+    let next = context.replica.log.beyond(common).next();
+    next.map_or_else(String::new, |batch| format!(", and diverges at {batch}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{observer::story::Story, property::REPLICATION_QUORUM_SUPERSET};
+    use crate::{observer::fixture::Fixture, property::REPLICATION_QUORUM_SUPERSET};
 
     #[test]
     fn acknowledged_batch_survives_an_election() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().acknowledge(1, 5);
-        story.kill(1).decide(&[2, 3], Some(2)).assign(2).append(2, 1);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().acknowledge(1, 5);
+        fixture.kill(1).commit_isr(&[2, 3], Some(2)).assign(2).append(2, 1);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn leader_without_acknowledged_records_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);
         // The high watermark advanced without broker 3, which is in the ISR.
-        assert_eq!(story.violated(), Some(REPLICATION_QUORUM_SUPERSET));
+        assert_eq!(fixture.violated(), Some(REPLICATION_QUORUM_SUPERSET));
 
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().acknowledge(1, 5);
-        story.lose_power(2, 0).decide(&[1, 2, 3], Some(2));
-        story.opens(2).assign(2);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().acknowledge(1, 5);
+        fixture.lose_power(2, 0).commit_isr(&[1, 2, 3], Some(2));
+        fixture.opens(2).assign(2);
         assert_eq!(
-            story.violated(),
+            fixture.violated(),
             Some(ACKED_DURABLE),
             "broker 2 lost its log and was elected from the ISR"
         );
@@ -120,85 +121,95 @@ mod tests {
 
     #[test]
     fn isr_member_that_lost_acknowledged_records_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().acknowledge(1, 5);
-        story.lose_power(2, 0).opens(2);
-        assert_eq!(story.violated(), None, "the broker has not registered again yet");
-        story.register(2);
-        assert_eq!(story.violated(), Some(ACKED_DURABLE));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().acknowledge(1, 5);
+        fixture.lose_power(2, 0).opens(2);
+        assert_eq!(fixture.violated(), None, "the broker has not registered again yet");
+        fixture.register(2);
+        assert_eq!(fixture.violated(), Some(ACKED_DURABLE));
     }
 
     #[test]
     fn last_known_leader_may_lose_records_only_after_enough_unclean_shutdowns() {
         for (stops, violated) in [(&[3][..], Some(ACKED_DURABLE)), (&[2, 3][..], None)] {
-            let mut story = Story::new();
-            story.append(1, 5).replicate_to_all().acknowledge(1, 5);
+            let mut fixture = Fixture::new();
+            fixture.append(1, 5).replicate_to_all().acknowledge(1, 5);
             for broker in stops {
-                story.lose_power(*broker, 0);
+                fixture.lose_power(*broker, 0);
             }
             // The ISR and the ELR are empty, and broker 3 is the last known leader.
-            story.decide_last_known(3);
-            story.opens(3).register(3).decide(&[3], Some(3)).assign(3);
-            assert_eq!(story.violated(), violated, "{stops:?} stopped");
+            fixture.commit_last_known(3);
+            fixture.opens(3).register(3).commit_isr(&[3], Some(3)).assign(3);
+            assert_eq!(fixture.violated(), violated, "{stops:?} stopped");
         }
     }
 
     #[test]
     fn one_power_loss_may_lose_records_after_an_unclean_election_until_the_isr_expands() {
         for (has_joined, violated) in [(false, None), (true, Some(ACKED_DURABLE))] {
-            let mut story = Story::new();
-            story.append(1, 5).replicate_to_all().acknowledge(1, 5);
-            story.decide(&[1, 2], None).kill(1).request_unclean().decide(&[3], Some(3)).assign(3);
+            let mut fixture = Fixture::new();
+            fixture.append(1, 5).replicate_to_all().acknowledge(1, 5);
+            fixture
+                .commit_isr(&[1, 2], None)
+                .kill(1)
+                .request_unclean()
+                .commit_isr(&[3], Some(3))
+                .assign(3);
             if has_joined {
-                story.fetched(3, 2).propose(3, &[2, 3]).decide(&[2, 3], None).assign(3);
+                fixture.fetched(3, 2).propose(3, &[2, 3]).commit_isr(&[2, 3], None).assign(3);
             }
-            story.lose_power(3, 0).decide_last_known(3);
-            story.opens(3).register(3).decide(&[3], Some(3)).assign(3);
-            assert_eq!(story.violated(), violated, "ISR expanded: {has_joined}");
+            fixture.lose_power(3, 0).commit_last_known(3);
+            fixture.opens(3).register(3).commit_isr(&[3], Some(3)).assign(3);
+            assert_eq!(fixture.violated(), violated, "ISR expanded: {has_joined}");
         }
     }
 
     #[test]
     fn synced_topic_is_durable_on_all_replicas_when_acknowledged() {
-        let mut story = Story::synced_first();
-        story.append(1, 5).sync(1, 5).replicate_to_all();
-        story.sync(2, 5).sync(3, 5).acknowledge(1, 5);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::with_sync_per_batch();
+        fixture.append(1, 5).sync(1, 5).replicate_to_all();
+        fixture.sync(2, 5).sync(3, 5).acknowledge(1, 5);
+        assert_eq!(fixture.violated(), None);
 
-        let mut story = Story::synced_first();
-        story.append(1, 5).sync(1, 5).replicate_to_all().sync(2, 5).acknowledge(1, 5);
-        assert_eq!(story.violated(), Some(ACKED_DURABLE), "broker 3 has not synced the batch");
+        let mut fixture = Fixture::with_sync_per_batch();
+        fixture.append(1, 5).sync(1, 5).replicate_to_all().sync(2, 5).acknowledge(1, 5);
+        assert_eq!(fixture.violated(), Some(ACKED_DURABLE), "broker 3 has not synced the batch");
     }
 
     #[test]
     fn follower_wiped_after_its_fetch_is_exempt_until_it_rejoins_the_isr() {
-        let mut story = Story::synced_first();
-        story.append(1, 5).sync(1, 5);
+        let mut fixture = Fixture::with_sync_per_batch();
+        fixture.append(1, 5).sync(1, 5);
         for follower in [2, 3] {
-            story.replicate(follower).sync(follower, 5).fetched(1, follower);
+            fixture.replicate(follower).sync(follower, 5).fetched(1, follower);
         }
         // The leader handles the fetches late, and learns of broker 2's removal even later.
-        story.wipe(2).opens(2).decide(&[1, 3], None).register(2);
-        story.claim_high_watermark(1, 5).acknowledge(1, 5);
-        assert_eq!(story.violated(), None);
+        fixture.wipe(2).opens(2).commit_isr(&[1, 3], None).register(2);
+        fixture.claim_high_watermark(1, 5).acknowledge(1, 5);
+        assert_eq!(fixture.violated(), None);
 
-        story.fetched(1, 2).decide(&[1, 2, 3], None);
-        assert_eq!(story.violated(), Some(ACKED_DURABLE), "broker 2 rejoined with an empty log");
+        fixture.fetched(1, 2).commit_isr(&[1, 2, 3], None);
+        assert_eq!(fixture.violated(), Some(ACKED_DURABLE), "broker 2 rejoined with an empty log");
     }
 
     #[test]
     fn stale_leader_assignment_passes_after_topic_deletion() {
-        let mut story = Story::new();
-        story.decide(&[1, 2, 3], Some(3)).decide(&[1, 2], Some(2)).assign(2);
-        story.append(2, 5).replicate(1).fetched(2, 1).claim_high_watermark(2, 5).acknowledge(2, 5);
-        story.delete_topic().assign_as(3, 3, 1);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2, 3], Some(3)).commit_isr(&[1, 2], Some(2)).assign(2);
+        fixture
+            .append(2, 5)
+            .replicate(1)
+            .fetched(2, 1)
+            .claim_high_watermark(2, 5)
+            .acknowledge(2, 5);
+        fixture.delete_topic().assign_as(3, 3, 1);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn acknowledgement_beyond_the_log_end_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().acknowledge(1, 7);
-        assert_eq!(story.violated(), Some(ACKED_DURABLE));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().acknowledge(1, 7);
+        assert_eq!(fixture.violated(), Some(ACKED_DURABLE));
     }
 }

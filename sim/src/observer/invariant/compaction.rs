@@ -1,14 +1,14 @@
 //! Compaction stays below the high watermark. A record above it may still be truncated, so it must
 //! not supersede a committed one. Detects the planted bug `CompactionAboveHighWatermark`.
 
-use broker::witness::Event;
+use broker::observer::Event;
 
-use super::Scene;
+use super::EventContext;
 use crate::property::{COMPACTION_KEEPS_LATEST, Verdict, demand};
 
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    let Scene { broker, replica, .. } = scene;
-    let Event::Compacted { end_offset } = *scene.event else { return Ok(()) };
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    let EventContext { broker, replica, .. } = context;
+    let Event::Compacted { end_offset } = *context.event else { return Ok(()) };
     demand!(
         end_offset <= replica.high_watermark,
         COMPACTION_KEEPS_LATEST,
@@ -21,19 +21,19 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn compaction_below_the_high_watermark_passes() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().append(1, 2).compact_log(1, 5);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().append(1, 2).compact_log(1, 5);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn compaction_above_the_high_watermark_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().append(1, 2).compact_log(1, 7);
-        assert_eq!(story.violated(), Some(COMPACTION_KEEPS_LATEST));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().append(1, 2).compact_log(1, 7);
+        assert_eq!(fixture.violated(), Some(COMPACTION_KEEPS_LATEST));
     }
 }

@@ -27,26 +27,26 @@ pub(crate) fn check(quorum: &Quorum, node: BrokerId, term: u64) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn one_active_controller_per_term_passes() {
-        let mut story = Story::new();
-        story.active(1, 1).active(1, 1).active(2, 2).active(1, 3).active(1, 3);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.active(1, 1).active(1, 1).active(2, 2).active(1, 3).active(1, 3);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn two_active_controllers_in_one_term_are_detected() {
-        let mut story = Story::new();
-        story.active(1, 1).active(2, 1);
-        assert_eq!(story.violated(), Some(ELECTION_SAFETY));
+        let mut fixture = Fixture::new();
+        fixture.active(1, 1).active(2, 1);
+        assert_eq!(fixture.violated(), Some(ELECTION_SAFETY));
     }
 
     #[test]
     fn active_deposed_controller_is_detected() {
-        let mut story = Story::new();
-        story.active(1, 1).active(2, 2).active(1, 1);
-        assert_eq!(story.violated(), Some(ELECTION_SAFETY));
+        let mut fixture = Fixture::new();
+        fixture.active(1, 1).active(2, 2).active(1, 1);
+        assert_eq!(fixture.violated(), Some(ELECTION_SAFETY));
     }
 }

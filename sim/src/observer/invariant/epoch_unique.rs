@@ -5,18 +5,18 @@
 //! `PublishUncommittedMetadata` (an uncommitted epoch) and `RestartedBrokerKeepsRegistration` (an
 //! undetected restart).
 
-use broker::witness::Event;
+use broker::observer::Event;
 
-use super::Scene;
+use super::EventContext;
 use crate::{
     observer::partition::Appender,
     property::{ONE_LEADER_PER_EPOCH, Verdict, demand},
 };
 
 /// Checks an append, and a broker that becomes leader.
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    let Scene { broker, partition, replica, .. } = scene;
-    match scene.event {
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    let EventContext { broker, partition, replica, .. } = context;
+    match context.event {
         Event::Appended { header, as_leader, leader_epoch } => {
             let epoch = header.partition_leader_epoch;
             let last = replica.log.last().map(|last| last.epoch);
@@ -33,7 +33,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
                 ONE_LEADER_PER_EPOCH,
                 "broker {broker}, leading epoch {leader_epoch}, appends a batch of epoch {epoch}"
             );
-            let appender = Appender { broker: *broker, life: scene.life() };
+            let appender = Appender { broker: *broker, incarnation: context.incarnation() };
             let other = partition.appenders.get(&epoch).filter(|other| **other != appender);
             demand!(
                 other.is_none(),
@@ -60,42 +60,42 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn successive_leaders_pass() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all();
-        story.decide(&[1, 2, 3], Some(2)).assign(2).append(2, 1);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all();
+        fixture.commit_isr(&[1, 2, 3], Some(2)).assign(2).append(2, 1);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn unelected_leader_is_detected() {
-        let mut story = Story::new();
-        story.assign_as(2, 2, 1);
-        assert_eq!(story.violated(), Some(ONE_LEADER_PER_EPOCH));
+        let mut fixture = Fixture::new();
+        fixture.assign_as(2, 2, 1);
+        assert_eq!(fixture.violated(), Some(ONE_LEADER_PER_EPOCH));
     }
 
     #[test]
     fn two_leaders_in_one_epoch_are_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).appends_as_leader(2, 0, 1, 0);
-        assert_eq!(story.violated(), Some(ONE_LEADER_PER_EPOCH));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).appends_as_leader(2, 0, 1, 0);
+        assert_eq!(fixture.violated(), Some(ONE_LEADER_PER_EPOCH));
     }
 
     #[test]
     fn restarted_leader_in_the_same_epoch_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).kill(1).opens(1).assign(1).append(1, 1);
-        assert_eq!(story.violated(), Some(ONE_LEADER_PER_EPOCH));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).kill(1).opens(1).assign(1).append(1, 1);
+        assert_eq!(fixture.violated(), Some(ONE_LEADER_PER_EPOCH));
     }
 
     #[test]
     fn decreasing_epoch_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).decide(&[1, 2, 3], Some(2)).assign(2).append(2, 5);
-        story.assign(3).copies(3, 2, 0).appends_as_follower(3, 5, 6, 0, 0);
-        assert_eq!(story.violated(), Some(ONE_LEADER_PER_EPOCH));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).commit_isr(&[1, 2, 3], Some(2)).assign(2).append(2, 5);
+        fixture.assign(3).copies(3, 2, 0).appends_as_follower(3, 5, 6, 0, 0);
+        assert_eq!(fixture.violated(), Some(ONE_LEADER_PER_EPOCH));
     }
 }

@@ -18,20 +18,23 @@ use crate::{
 
 /// Checks an entry and the resulting image.
 pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionId>)> {
-    of_brokers(entry).and_then(|()| of_producers(entry)).map_err(|finding| (finding, None))?;
+    check_broker_epochs(entry)
+        .and_then(|()| check_producer_ids(entry))
+        .map_err(|finding| (finding, None))?;
     for step in entry.steps {
-        let last = entry.steps.iter().rev().find(|last| last.of == step.of);
+        let last = entry.steps.iter().rev().find(|last| last.partition_id == step.partition_id);
         let expected = last.and_then(|last| last.after.as_ref());
-        let there = entry.image.topics().partition(step.of.topic, step.of.partition);
-        let judge = || {
+        let actual =
+            entry.image.topics().partition(step.partition_id.topic, step.partition_id.partition);
+        let verdict = || {
             demand!(
-                there == expected,
+                actual == expected,
                 EPOCHS_INCREASE,
-                "the records yield {expected:?}, but the image has {there:?}"
+                "the records yield {expected:?}, but the image has {actual:?}"
             );
             Ok(())
         };
-        judge().map_err(|finding| (finding, Some(step.of)))?;
+        verdict().map_err(|finding| (finding, Some(step.partition_id)))?;
     }
     Ok(())
 }
@@ -50,7 +53,7 @@ pub(crate) fn check_serving(model: &Model, broker: BrokerId) -> Verdict {
     Ok(())
 }
 
-fn of_brokers(entry: &Entry<'_>) -> Verdict {
+fn check_broker_epochs(entry: &Entry<'_>) -> Verdict {
     let mut last: BrokerEpoch = entry.model.quorum.last_broker_epoch;
     let known = entry.model.quorum.image.brokers().iter();
     let mut known: BTreeMap<_, _> =
@@ -59,9 +62,9 @@ fn of_brokers(entry: &Entry<'_>) -> Verdict {
         let MetadataRecord::RegisterBroker(record) = record else { continue };
         let registration = (record.broker_epoch, record.incarnation_id);
         // A retried registration keeps its epoch, even within one entry.
-        let asks_again = known.insert(record.broker_id, registration) == Some(registration);
+        let is_retry = known.insert(record.broker_id, registration) == Some(registration);
         demand!(
-            record.broker_epoch > last || asks_again,
+            record.broker_epoch > last || is_retry,
             EPOCHS_INCREASE,
             "broker {} gets broker epoch {}, but {last} was already assigned",
             record.broker_id,
@@ -72,7 +75,7 @@ fn of_brokers(entry: &Entry<'_>) -> Verdict {
     Ok(())
 }
 
-fn of_producers(entry: &Entry<'_>) -> Verdict {
+fn check_producer_ids(entry: &Entry<'_>) -> Verdict {
     let mut next = entry.model.quorum.image.next_producer_id();
     for record in entry.records {
         let MetadataRecord::ProducerIds(record) = record else { continue };
@@ -86,11 +89,11 @@ fn of_producers(entry: &Entry<'_>) -> Verdict {
         );
         next = record.next_producer_id;
     }
-    let there = entry.image.next_producer_id();
+    let actual = entry.image.next_producer_id();
     demand!(
-        there == next,
+        actual == next,
         EPOCHS_INCREASE,
-        "the records yield next producer id {next}, but the image has {there}"
+        "the records yield next producer id {next}, but the image has {actual}"
     );
     Ok(())
 }
@@ -98,49 +101,53 @@ fn of_producers(entry: &Entry<'_>) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn changes_that_increment_their_epochs_pass() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).decide(&[1, 2], Some(2)).register(3).take_producer_ids(1_000);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture
+            .commit_isr(&[1, 2], None)
+            .commit_isr(&[1, 2], Some(2))
+            .register(3)
+            .take_producer_ids(1_000);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn change_applied_twice_is_detected() {
-        let mut story = Story::new();
-        story.decide_twice(&[1, 2]);
-        assert_eq!(story.violated(), Some(EPOCHS_INCREASE));
+        let mut fixture = Fixture::new();
+        fixture.apply_change_twice(&[1, 2]);
+        assert_eq!(fixture.violated(), Some(EPOCHS_INCREASE));
     }
 
     #[test]
     fn reused_broker_epoch_is_detected() {
-        let mut story = Story::new();
-        story.register_with(4, 3);
-        assert_eq!(story.violated(), Some(EPOCHS_INCREASE));
+        let mut fixture = Fixture::new();
+        fixture.register_with(4, 3);
+        assert_eq!(fixture.violated(), Some(EPOCHS_INCREASE));
     }
 
     #[test]
     fn retried_registration_in_one_entry_passes() {
-        let mut story = Story::new();
-        story.register_twice(3);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.register_twice(3);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn reused_producer_id_block_is_detected() {
-        let mut story = Story::new();
-        story.take_producer_ids(1_000).take_producer_ids(1_000);
-        assert_eq!(story.violated(), Some(EPOCHS_INCREASE));
+        let mut fixture = Fixture::new();
+        fixture.take_producer_ids(1_000).take_producer_ids(1_000);
+        assert_eq!(fixture.violated(), Some(EPOCHS_INCREASE));
     }
 
     #[test]
     fn restart_without_a_new_broker_epoch_is_detected() {
-        let mut story = Story::new();
-        story.serves(1).kill(1).opens(1).register(1).serves(1);
-        assert_eq!(story.violated(), None);
-        story.kill(1).opens(1).serves(1);
-        assert_eq!(story.violated(), Some(EPOCHS_INCREASE));
+        let mut fixture = Fixture::new();
+        fixture.serves(1).kill(1).opens(1).register(1).serves(1);
+        assert_eq!(fixture.violated(), None);
+        fixture.kill(1).opens(1).serves(1);
+        assert_eq!(fixture.violated(), Some(EPOCHS_INCREASE));
     }
 }

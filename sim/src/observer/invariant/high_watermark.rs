@@ -5,17 +5,17 @@
 //!
 //! Planted bugs `AckBeforeReplication`, `MinIsrCheckedOnlyOnAppend`, `LastReplicaCommitsAlone`.
 
-use broker::witness::Event;
+use broker::observer::Event;
 use protocol::{LeaderEpoch, Offset};
 use replica::Acks;
 
-use super::Scene;
+use super::EventContext;
 use crate::property::{HIGH_WATERMARK_BOUNDS, Verdict, demand};
 
 /// Checks a change of the high watermark, and an acks=all acknowledgement.
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    let Scene { broker, replica, .. } = scene;
-    match *scene.event {
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    let EventContext { broker, replica, .. } = context;
+    match *context.event {
         Event::HighWatermark { high_watermark, as_leader, leader_epoch } => {
             let (start, end) = (replica.log.start(), replica.log.end());
             demand!(
@@ -24,7 +24,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
                 "broker {broker} has high watermark {high_watermark} outside its log \
                  {start}..{end}"
             );
-            if as_leader { leads_to(scene, high_watermark, leader_epoch) } else { Ok(()) }
+            if as_leader { check_leader(context, high_watermark, leader_epoch) } else { Ok(()) }
         }
         Event::Acknowledged { end, acks: Acks::All, .. } => {
             demand!(
@@ -41,8 +41,12 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
 }
 
 /// Checks a leader's new high watermark.
-fn leads_to(scene: &Scene<'_>, high_watermark: Offset, leader_epoch: LeaderEpoch) -> Verdict {
-    let Scene { model, of, broker, replica, .. } = scene;
+fn check_leader(
+    context: &EventContext<'_>,
+    high_watermark: Offset,
+    leader_epoch: LeaderEpoch,
+) -> Verdict {
+    let EventContext { model, partition_id, broker, replica, .. } = context;
     demand!(
         high_watermark >= replica.high_watermark,
         HIGH_WATERMARK_BOUNDS,
@@ -61,12 +65,12 @@ fn leads_to(scene: &Scene<'_>, high_watermark: Offset, leader_epoch: LeaderEpoch
     if high_watermark == replica.high_watermark {
         return Ok(());
     }
-    let least = model.min_insync_replicas(*of);
+    let min_isr = model.min_insync_replicas(*partition_id);
     demand!(
-        leading.isr.len() >= least,
+        leading.isr.len() >= min_isr,
         HIGH_WATERMARK_BOUNDS,
         "broker {broker} advances its high watermark to {high_watermark} with ISR {:?}, below \
-         the minimum of {least}",
+         the minimum of {min_isr}",
         leading.isr
     );
     for member in leading.isr.iter().filter(|member| *member != broker) {
@@ -84,49 +88,49 @@ fn leads_to(scene: &Scene<'_>, high_watermark: Offset, leader_epoch: LeaderEpoch
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn high_watermark_at_the_fetch_offsets_of_the_isr_passes() {
-        let mut story = Story::new();
-        story.append(1, 5).append(1, 2).replicate_to_all().acknowledge(1, 7);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).append(1, 2).replicate_to_all().acknowledge(1, 7);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn acknowledgement_above_the_high_watermark_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).acknowledge(1, 5);
-        assert_eq!(story.violated(), Some(HIGH_WATERMARK_BOUNDS));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).acknowledge(1, 5);
+        assert_eq!(fixture.violated(), Some(HIGH_WATERMARK_BOUNDS));
     }
 
     #[test]
     fn decreasing_high_watermark_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).append(1, 2).replicate_to_all().claim_high_watermark(1, 5);
-        assert_eq!(story.violated(), Some(HIGH_WATERMARK_BOUNDS));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).append(1, 2).replicate_to_all().claim_high_watermark(1, 5);
+        assert_eq!(fixture.violated(), Some(HIGH_WATERMARK_BOUNDS));
     }
 
     #[test]
     fn commit_below_min_isr_is_detected() {
-        let mut story = Story::new();
-        story.decide(&[1], None).assign(1).append(1, 5).claim_high_watermark(1, 5);
-        assert_eq!(story.violated(), Some(HIGH_WATERMARK_BOUNDS));
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1], None).assign(1).append(1, 5).claim_high_watermark(1, 5);
+        assert_eq!(fixture.violated(), Some(HIGH_WATERMARK_BOUNDS));
     }
 
     #[test]
     fn high_watermark_beyond_the_log_end_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).follower_high_watermark(2, 5);
-        assert_eq!(story.violated(), Some(HIGH_WATERMARK_BOUNDS));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).follower_high_watermark(2, 5);
+        assert_eq!(fixture.violated(), Some(HIGH_WATERMARK_BOUNDS));
     }
 
     #[test]
     fn deposed_leader_that_ignores_its_followers_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).decide(&[2, 3], Some(2));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).commit_isr(&[2, 3], Some(2));
         // The controller is in a later epoch, but the leader's own ISR still has three members.
-        story.claim_high_watermark(1, 5);
-        assert_eq!(story.violated(), Some(HIGH_WATERMARK_BOUNDS));
+        fixture.claim_high_watermark(1, 5);
+        assert_eq!(fixture.violated(), Some(HIGH_WATERMARK_BOUNDS));
     }
 }

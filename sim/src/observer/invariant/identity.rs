@@ -5,23 +5,23 @@
 //! KIP-516. With the planted bug `LogOpenedByTopicName`, a broker that was down while a topic was
 //! deleted and recreated brings back the old records.
 
-use broker::witness::Event;
+use broker::observer::Event;
 
-use super::Scene;
+use super::EventContext;
 use crate::property::{TOPIC_IDENTITY, Verdict, demand};
 
 /// Checks a replica as it is opened.
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    let Scene { of, broker, partition, .. } = scene;
-    let Event::Opened { log_start_offset, log_end_offset, .. } = *scene.event else {
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    let EventContext { partition_id, broker, partition, .. } = context;
+    let Event::Opened { log_start_offset, log_end_offset, .. } = *context.event else {
         return Ok(());
     };
-    if let Some(topic) = scene.found.and_then(|found| found.topic) {
+    if let Some(topic) = context.found.and_then(|found| found.topic) {
         demand!(
-            topic == of.topic,
+            topic == partition_id.topic,
             TOPIC_IDENTITY,
             "broker {broker} opens a replica of topic {}, in a directory of topic {topic}",
-            of.topic
+            partition_id.topic
         );
     }
     let is_new = !partition.replicas.contains_key(broker);
@@ -37,26 +37,26 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn empty_new_replica_and_non_empty_old_replica_pass() {
-        let mut story = Story::new();
-        story.append(1, 5).kill(1).opens(1).wipe(2).opens(2);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).kill(1).opens(1).wipe(2).opens(2);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn non_empty_new_replica_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).wipe(2).opens_with(2, 5);
-        assert_eq!(story.violated(), Some(TOPIC_IDENTITY));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).wipe(2).opens_with(2, 5);
+        assert_eq!(fixture.violated(), Some(TOPIC_IDENTITY));
     }
 
     #[test]
     fn directory_of_another_topic_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).kill(1).opens_as_another_topics(1);
-        assert_eq!(story.violated(), Some(TOPIC_IDENTITY));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).kill(1).opens_with_wrong_topic_id(1);
+        assert_eq!(fixture.violated(), Some(TOPIC_IDENTITY));
     }
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use metadata::{ClusterImage, MetadataRecord, Partition};
 use protocol::BrokerId;
 
-use super::{Entry, Step};
+use super::{Entry, PartitionTransition};
 use crate::{
     observer::partition::PartitionId,
     property::{Finding, ISR_RULES, Verdict, demand},
@@ -26,21 +26,22 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
     }
     for topic in entry.image.topics().iter() {
         for (partition, decided) in topic.partitions() {
-            let of = PartitionId { topic: topic.id, partition };
-            judge(decided, entry.image).map_err(|finding| (finding, Some(of)))?;
+            let partition_id = PartitionId { topic: topic.id, partition };
+            check_partition(decided, entry.image)
+                .map_err(|finding| (finding, Some(partition_id)))?;
         }
     }
     for step in entry.steps {
-        joins(entry, step).map_err(|finding| (finding, Some(step.of)))?;
+        check_new_members(entry, step).map_err(|finding| (finding, Some(step.partition_id)))?;
     }
     Ok(())
 }
 
 /// Checks that each new ISR member has the broker epoch that the leader proposed. Other invariants
 /// check its log.
-fn joins(entry: &Entry<'_>, step: &Step) -> Verdict {
+fn check_new_members(entry: &Entry<'_>, step: &PartitionTransition) -> Verdict {
     let (Some(before), Some(after)) = (&step.before, &step.after) else { return Ok(()) };
-    let partition = entry.model.partitions.get(&step.of);
+    let partition = entry.model.partitions.get(&step.partition_id);
     let leader = partition.zip(after.leader).and_then(|(known, id)| known.replicas.get(&id));
     let leading = leader.and_then(|leader| leader.leading());
     let epoch = after.leader_epoch;
@@ -55,7 +56,7 @@ fn joins(entry: &Entry<'_>, step: &Step) -> Verdict {
     let joining = after.isr.iter().filter(|member| !before.isr.contains(member));
     for member in joining.filter(|member| !registers_later(**member)) {
         let registered = entry.image.brokers().get(*member).map(|broker| broker.epoch);
-        let proposed_in = leading.proposed_in.get(member).copied();
+        let proposed_in = leading.proposed_broker_epochs.get(member).copied();
         demand!(
             proposed_in.is_none() || proposed_in == registered,
             ISR_RULES,
@@ -66,24 +67,24 @@ fn joins(entry: &Entry<'_>, step: &Step) -> Verdict {
     Ok(())
 }
 
-fn judge(decided: &Partition, image: &ClusterImage) -> Verdict {
+fn check_partition(decided: &Partition, image: &ClusterImage) -> Verdict {
     let Partition { replicas, isr, elr, leader, .. } = decided;
-    for (name, some) in [("replicas", replicas), ("ISR", isr), ("ELR", elr)] {
-        let distinct: BTreeSet<&BrokerId> = some.iter().collect();
+    for (name, members) in [("replicas", replicas), ("ISR", isr), ("ELR", elr)] {
+        let distinct: BTreeSet<&BrokerId> = members.iter().collect();
         demand!(
-            distinct.len() == some.len(),
+            distinct.len() == members.len(),
             ISR_RULES,
             "duplicate broker in the {name}: {decided:?}"
         );
-        let stranger = some.iter().find(|broker| !replicas.contains(broker));
+        let unknown = members.iter().find(|broker| !replicas.contains(broker));
         demand!(
-            stranger.is_none(),
+            unknown.is_none(),
             ISR_RULES,
-            "{stranger:?} in the {name} is not a replica: {decided:?}"
+            "{unknown:?} in the {name} is not a replica: {decided:?}"
         );
     }
-    let stranger = replicas.iter().find(|broker| image.brokers().get(**broker).is_none());
-    demand!(stranger.is_none(), ISR_RULES, "{stranger:?} isn't registered: {decided:?}");
+    let unknown = replicas.iter().find(|broker| image.brokers().get(**broker).is_none());
+    demand!(unknown.is_none(), ISR_RULES, "{unknown:?} isn't registered: {decided:?}");
     let both = elr.iter().find(|broker| isr.contains(broker));
     demand!(both.is_none(), ISR_RULES, "{both:?} is in the ISR and in the ELR: {decided:?}");
     demand!(
@@ -92,11 +93,11 @@ fn judge(decided: &Partition, image: &ClusterImage) -> Verdict {
         "the leader isn't in the ISR: {decided:?}"
     );
     if isr.len() > 1 {
-        let out = isr.iter().find(|broker| !image.brokers().is_active(**broker));
+        let inactive = isr.iter().find(|broker| !image.brokers().is_active(**broker));
         demand!(
-            out.is_none(),
+            inactive.is_none(),
             ISR_RULES,
-            "{out:?} is in the ISR but fenced or in controlled shutdown: {decided:?}"
+            "{inactive:?} is in the ISR but fenced or in controlled shutdown: {decided:?}"
         );
     }
     Ok(())
@@ -105,45 +106,51 @@ fn judge(decided: &Partition, image: &ClusterImage) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn fenced_broker_outside_the_isr_passes() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).fence(3);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).fence(3);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn joining_with_a_stale_broker_epoch_is_detected() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
-        story.propose(1, &[1, 2, 3]).register(3).decide(&[1, 2, 3], None);
-        assert_eq!(story.violated(), Some(ISR_RULES));
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
+        fixture.propose(1, &[1, 2, 3]).register(3).commit_isr(&[1, 2, 3], None);
+        assert_eq!(fixture.violated(), Some(ISR_RULES));
 
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).assign(1).append(1, 5).register(3).replicate(3).fetched(1, 3);
-        story.propose(1, &[1, 2, 3]).decide(&[1, 2, 3], None);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture
+            .commit_isr(&[1, 2], None)
+            .assign(1)
+            .append(1, 5)
+            .register(3)
+            .replicate(3)
+            .fetched(1, 3);
+        fixture.propose(1, &[1, 2, 3]).commit_isr(&[1, 2, 3], None);
+        assert_eq!(fixture.violated(), None);
 
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
-        story.propose(1, &[1, 2, 3]).decide_and_register(&[1, 2, 3], 3);
-        assert_eq!(story.violated(), None, "the broker registered again only after it joined");
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
+        fixture.propose(1, &[1, 2, 3]).commit_isr_and_register(&[1, 2, 3], 3);
+        assert_eq!(fixture.violated(), None, "the broker registered again only after it joined");
     }
 
     #[test]
     fn stale_proposal_is_detected_despite_a_later_fetch() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
-        story.propose(1, &[1, 2, 3]).register(3).fetched(1, 3).decide(&[1, 2, 3], None);
-        assert_eq!(story.violated(), Some(ISR_RULES));
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).assign(1).append(1, 5).replicate(3).fetched(1, 3);
+        fixture.propose(1, &[1, 2, 3]).register(3).fetched(1, 3).commit_isr(&[1, 2, 3], None);
+        assert_eq!(fixture.violated(), Some(ISR_RULES));
     }
 
     #[test]
     fn fenced_broker_in_the_isr_is_detected() {
-        let mut story = Story::new();
-        story.fence(3);
-        assert_eq!(story.violated(), Some(ISR_RULES));
+        let mut fixture = Fixture::new();
+        fixture.fence(3);
+        assert_eq!(fixture.violated(), Some(ISR_RULES));
     }
 }

@@ -6,9 +6,9 @@
 //! `TruncateToHighWatermark`, `LastReplicaCommitsAlone`, `StaleBrokerEpochJoinsIsr` and
 //! `ExpandIsrBeforeEpochStart`.
 
-use broker::witness::Event;
+use broker::observer::Event;
 
-use super::Scene;
+use super::EventContext;
 use crate::{
     observer::{
         model::Model,
@@ -18,14 +18,15 @@ use crate::{
 };
 
 /// Checks a leader when it takes over, and when it advances the high watermark.
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    let Scene { model, of, broker, partition, replica, .. } = scene;
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    let EventContext { model, partition_id, broker, partition, replica, .. } = context;
     let end = partition.true_high_watermark();
     let has_everything = || replica.log.has_prefix(&partition.committed, end);
-    match scene.event {
-        Event::Assigned(assignment) if scene.begins_to_lead() => {
+    match context.event {
+        Event::Assigned(assignment) if context.begins_to_lead() => {
             let epoch = assignment.leader_epoch;
-            let is_permitted = partition.losses.permit(epoch, model.min_insync_replicas(*of));
+            let is_permitted =
+                partition.losses.permits_loss(epoch, model.min_insync_replicas(*partition_id));
             demand!(
                 is_permitted || has_everything(),
                 LEADER_COMPLETENESS,
@@ -35,9 +36,9 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
             );
         }
         Event::HighWatermark { high_watermark, as_leader: true, leader_epoch } => {
-            let commits = *high_watermark > end && partition.counts(*leader_epoch);
+            let commits = *high_watermark > end && partition.is_epoch_valid(*leader_epoch);
             demand!(
-                !commits || partition.losses.is_open() || has_everything(),
+                !commits || partition.losses.is_election_pending() || has_everything(),
                 LEADER_COMPLETENESS,
                 "broker {broker}, leading epoch {leader_epoch}, commits offsets before \
                  {high_watermark} but lacks committed records before {end}"
@@ -66,34 +67,34 @@ pub(crate) fn check_candidates(model: &Model, _: PartitionId, partition: &Partit
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn lagging_replica_outside_the_isr_passes() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).assign(1);
-        story.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).assign(1);
+        fixture.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn isr_member_without_committed_records_is_detected() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).assign(1);
-        story.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).assign(1);
+        fixture.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);
         // KAFKA-7128: the controller adds broker 3 to the ISR although it lags.
-        story.decide(&[1, 2, 3], None);
-        assert_eq!(story.violated(), Some(LEADER_COMPLETENESS));
+        fixture.commit_isr(&[1, 2, 3], None);
+        assert_eq!(fixture.violated(), Some(LEADER_COMPLETENESS));
     }
 
     #[test]
     fn unclean_election_may_lose_committed_records() {
-        let mut story = Story::unclean_allowed();
-        story.decide(&[1, 2], None).assign(1);
-        story.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);
-        story.kill(1).kill(2).decide(&[3], Some(3)).assign(3);
-        story.append(3, 2).claim_high_watermark(3, 2);
-        assert_eq!(story.violated(), None);
-        assert_eq!(story.reached("an election loses committed records"), 1);
+        let mut fixture = Fixture::unclean_allowed();
+        fixture.commit_isr(&[1, 2], None).assign(1);
+        fixture.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);
+        fixture.kill(1).kill(2).commit_isr(&[3], Some(3)).assign(3);
+        fixture.append(3, 2).claim_high_watermark(3, 2);
+        assert_eq!(fixture.violated(), None);
+        assert_eq!(fixture.reached("an election loses committed records"), 1);
     }
 }

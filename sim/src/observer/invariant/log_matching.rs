@@ -10,41 +10,43 @@
 //! This is Raft's log matching (Ongaro 2014, 3.5), which KIP-101, KIP-279 and KIP-320 brought to
 //! Kafka.
 
-use broker::witness::Event;
+use broker::observer::Event;
 use protocol::Offset;
 
-use super::Scene;
+use super::EventContext;
 use crate::{
-    observer::log::Mark,
+    observer::log::BatchInfo,
     property::{LOG_MATCHING, Verdict, demand},
 };
 
 /// Checks an append, a new high watermark, and a recovered log.
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    match scene.event {
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    match context.event {
         Event::Appended { header, as_leader, .. } => {
-            appended(scene, &scene.mark(header), *as_leader)
+            check_append(context, &context.batch_info(header), *as_leader)
         }
         // After an unclean election, another replica may have to truncate several times (KIP-279).
         // Until the last truncation, its old high watermark covers lost records.
         Event::HighWatermark { high_watermark, leader_epoch, .. }
-            if scene.partition.counts(scene.replica.epoch_of(*high_watermark, *leader_epoch)) =>
+            if context
+                .partition
+                .is_epoch_valid(context.replica.epoch_of(*high_watermark, *leader_epoch)) =>
         {
-            below_both(scene, *high_watermark)
+            check_below_high_watermark(context, *high_watermark)
         }
-        Event::Opened { .. } => read_back(scene),
+        Event::Opened { .. } => check_recovered(context),
         _ => Ok(()),
     }
 }
 
-fn appended(scene: &Scene<'_>, mark: &Mark, as_leader: bool) -> Verdict {
-    let Scene { broker, partition, replica, .. } = scene;
-    let known = partition.batches.get(mark);
+fn check_append(context: &EventContext<'_>, batch: &BatchInfo, as_leader: bool) -> Verdict {
+    let EventContext { broker, partition, replica, .. } = context;
+    let known = partition.batches.get(batch);
     if as_leader {
         demand!(
             known.is_none(),
             LOG_MATCHING,
-            "broker {broker} appends {mark} as leader, but a batch with that offset and epoch \
+            "broker {broker} appends {batch} as leader, but a batch with that offset and epoch \
              already exists"
         );
         return Ok(());
@@ -53,41 +55,41 @@ fn appended(scene: &Scene<'_>, mark: &Mark, as_leader: bool) -> Verdict {
         demand!(
             false,
             LOG_MATCHING,
-            "broker {broker} replicates {mark}, which no leader has appended"
+            "broker {broker} replicates {batch}, which no leader has appended"
         );
         return Ok(());
     };
     demand!(
-        known.mark == *mark,
+        known.batch == *batch,
         LOG_MATCHING,
-        "broker {broker} replicates {mark}, but the leader appended {}",
-        known.mark
+        "broker {broker} replicates {batch}, but the leader appended {}",
+        known.batch
     );
     let before = replica.log.last().map(|last| (last.base, last.epoch));
     demand!(
         before.is_none()
             || known.previous.is_none()
             || before == known.previous
-            || scene.is_compacted(),
+            || context.is_compacted(),
         LOG_MATCHING,
-        "broker {broker} appends {mark} after {}, but its predecessor elsewhere is the batch at \
+        "broker {broker} appends {batch} after {}, but its predecessor elsewhere is the batch at \
          {:?}",
         replica.log.last().map(ToString::to_string).unwrap_or_default(),
         known.previous
     );
     // A leader only ever deletes a prefix of its log.
-    let leader = scene.leader().filter(|leader| mark.end > leader.start());
+    let leader = context.leader().filter(|leader| batch.end > leader.start());
     demand!(
-        leader.is_none_or(|leader| leader.has(mark)),
+        leader.is_none_or(|leader| leader.has(batch)),
         LOG_MATCHING,
-        "broker {broker} replicates {mark}, which its current leader does not have"
+        "broker {broker} replicates {batch}, which its current leader does not have"
     );
     Ok(())
 }
 
 /// Checks that the log below a replica's high watermark matches the committed log.
-fn below_both(scene: &Scene<'_>, high_watermark: Offset) -> Verdict {
-    let Scene { broker, partition, replica, .. } = scene;
+fn check_below_high_watermark(context: &EventContext<'_>, high_watermark: Offset) -> Verdict {
+    let EventContext { broker, partition, replica, .. } = context;
     let end = high_watermark.min(partition.true_high_watermark());
     if let (Some(ours), Some(committed)) =
         (replica.log.before(end), partition.committed.before(end))
@@ -103,16 +105,16 @@ fn below_both(scene: &Scene<'_>, high_watermark: Offset) -> Verdict {
 
 /// Checks that the recovered batches equal those that were appended. An unknown batch is allowed,
 /// since a process may die before it reports an append.
-fn read_back(scene: &Scene<'_>) -> Verdict {
-    let Some(Ok(log)) = scene.found.map(|found| &found.log) else { return Ok(()) };
-    for mark in log.marks() {
-        if let Some(known) = scene.partition.batches.get(mark) {
+fn check_recovered(context: &EventContext<'_>) -> Verdict {
+    let Some(Ok(log)) = context.found.map(|found| &found.log) else { return Ok(()) };
+    for batch in log.batches() {
+        if let Some(known) = context.partition.batches.get(batch) {
             demand!(
-                known.mark == *mark,
+                known.batch == *batch,
                 LOG_MATCHING,
-                "broker {} recovered {mark}, but {} was appended",
-                scene.broker,
-                known.mark
+                "broker {} recovered {batch}, but {} was appended",
+                context.broker,
+                known.batch
             );
         }
     }
@@ -122,78 +124,83 @@ fn read_back(scene: &Scene<'_>) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn followers_with_the_leaders_batches_pass() {
-        let mut story = Story::new();
-        story.append(1, 5).append(1, 2).replicate_to_all();
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).append(1, 2).replicate_to_all();
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn batch_altered_in_replication_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).appends_as_follower(2, 0, 5, 0, 4711);
-        assert_eq!(story.violated(), Some(LOG_MATCHING));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).appends_as_follower(2, 0, 5, 0, 4711);
+        assert_eq!(fixture.violated(), Some(LOG_MATCHING));
     }
 
     #[test]
     fn follower_may_replicate_a_compacted_log() {
-        let mut story = Story::compacted();
-        story.append(1, 5).append(1, 2).append(1, 1);
-        story.appends_as_follower(2, 0, 5, 0, 4711).copies(2, 1, 2);
-        assert_eq!(story.violated(), None);
-        story.appends_as_follower(2, 8, 9, 0, 0);
-        assert_eq!(story.violated(), Some(LOG_MATCHING), "no leader appended that batch");
+        let mut fixture = Fixture::compacted();
+        fixture.append(1, 5).append(1, 2).append(1, 1);
+        fixture.appends_as_follower(2, 0, 5, 0, 4711).copies(2, 1, 2);
+        assert_eq!(fixture.violated(), None);
+        fixture.appends_as_follower(2, 8, 9, 0, 0);
+        assert_eq!(fixture.violated(), Some(LOG_MATCHING), "no leader appended that batch");
     }
 
     #[test]
     fn batch_that_no_leader_appended_is_detected() {
-        let mut story = Story::new();
-        story.appends_as_follower(2, 0, 5, 0, 0);
-        assert_eq!(story.violated(), Some(LOG_MATCHING));
+        let mut fixture = Fixture::new();
+        fixture.appends_as_follower(2, 0, 5, 0, 0);
+        assert_eq!(fixture.violated(), Some(LOG_MATCHING));
     }
 
     #[test]
     fn batch_after_a_different_predecessor_is_detected() {
-        let mut story = Story::new();
+        let mut fixture = Fixture::new();
         // Broker 2 keeps broker 1's batch of epoch 0, and then appends broker 3's of epoch 1.
-        story.append(1, 5).replicate(2);
-        story.kill(1).decide(&[2, 3], Some(3)).assign(3).assign(2);
-        story.append(3, 5).append(3, 1).copies(2, 3, 1);
-        assert_eq!(story.violated(), Some(LOG_MATCHING));
+        fixture.append(1, 5).replicate(2);
+        fixture.kill(1).commit_isr(&[2, 3], Some(3)).assign(3).assign(2);
+        fixture.append(3, 5).append(3, 1).copies(2, 3, 1);
+        assert_eq!(fixture.violated(), Some(LOG_MATCHING));
     }
 
     #[test]
     fn batch_that_the_current_leader_lacks_is_detected() {
-        let mut story = Story::new();
+        let mut fixture = Fixture::new();
         // Broker 3's fetch from broker 1 completes after broker 2 has become leader.
-        story.append(1, 5).replicate_to_all().append(1, 2);
-        story.decide(&[2, 3], Some(2)).assign(2).assign(3).copies(3, 1, 1);
-        assert_eq!(story.violated(), Some(LOG_MATCHING));
+        fixture.append(1, 5).replicate_to_all().append(1, 2);
+        fixture.commit_isr(&[2, 3], Some(2)).assign(2).assign(3).copies(3, 1, 1);
+        assert_eq!(fixture.violated(), Some(LOG_MATCHING));
     }
 
     #[test]
     fn divergent_batch_below_the_high_watermark_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate(2);
-        story.decide(&[1, 3], Some(3)).assign(3).append(3, 5);
-        story.assign(1).truncate(1, 0).copies(1, 3, 0).fetched(3, 1).claim_high_watermark(3, 5);
-        story.follower_high_watermark(2, 5);
-        assert_eq!(story.violated(), Some(LOG_MATCHING));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate(2);
+        fixture.commit_isr(&[1, 3], Some(3)).assign(3).append(3, 5);
+        fixture.assign(1).truncate(1, 0).copies(1, 3, 0).fetched(3, 1).claim_high_watermark(3, 5);
+        fixture.follower_high_watermark(2, 5);
+        assert_eq!(fixture.violated(), Some(LOG_MATCHING));
     }
 
     #[test]
     fn high_watermark_may_fall_but_not_rise_within_records_lost_by_an_unclean_election() {
-        let mut story = Story::unclean_allowed();
-        story.decide(&[1], None).assign(1);
-        story.append(1, 2).append(1, 2).append(1, 2).claim_high_watermark(1, 6);
-        story.decide(&[2], Some(2)).assign(2).append(2, 3).append(2, 3).claim_high_watermark(2, 6);
-        story.assign(1).truncate(1, 4).follower_high_watermark(1, 4);
-        story.follower_high_watermark(1, 2);
-        assert_eq!(story.violated(), None);
-        story.follower_high_watermark(1, 4);
-        assert_eq!(story.violated(), Some(LOG_MATCHING));
+        let mut fixture = Fixture::unclean_allowed();
+        fixture.commit_isr(&[1], None).assign(1);
+        fixture.append(1, 2).append(1, 2).append(1, 2).claim_high_watermark(1, 6);
+        fixture
+            .commit_isr(&[2], Some(2))
+            .assign(2)
+            .append(2, 3)
+            .append(2, 3)
+            .claim_high_watermark(2, 6);
+        fixture.assign(1).truncate(1, 4).follower_high_watermark(1, 4);
+        fixture.follower_high_watermark(1, 2);
+        assert_eq!(fixture.violated(), None);
+        fixture.follower_high_watermark(1, 4);
+        assert_eq!(fixture.violated(), Some(LOG_MATCHING));
     }
 }

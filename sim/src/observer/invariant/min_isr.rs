@@ -4,26 +4,26 @@
 //! The leader must check this both at the append and at the acknowledgement. Planted bug
 //! `MinIsrCheckedOnlyOnAppend`.
 
-use broker::witness::Event;
+use broker::observer::Event;
 use replica::Acks;
 
-use super::Scene;
+use super::EventContext;
 use crate::property::{MIN_ISR, Verdict, demand};
 
 /// Checks an acknowledgement.
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    let Scene { model, of, broker, replica, .. } = scene;
-    let Event::Acknowledged { end, acks: Acks::All, isr, min_insync_replicas, .. } = *scene.event
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    let EventContext { model, partition_id, broker, replica, .. } = context;
+    let Event::Acknowledged { end, acks: Acks::All, isr, min_insync_replicas, .. } = *context.event
     else {
         return Ok(());
     };
     // The broker's setting may be stale, but not lower than any value ever configured.
-    let least = min_insync_replicas.max(model.min_insync_replicas(*of));
+    let min_isr = min_insync_replicas.max(model.min_insync_replicas(*partition_id));
     demand!(
-        isr.len() >= least,
+        isr.len() >= min_isr,
         MIN_ISR,
         "broker {broker} acknowledges offsets before {end} with ISR {isr:?}, below the minimum \
-         of {least}"
+         of {min_isr}"
     );
     let known = replica.leading().map(|leading| &leading.isr);
     demand!(
@@ -38,26 +38,31 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn two_of_three_replicas_suffice() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).assign(1).append(1, 5).replicate_to_all().acknowledge(1, 5);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture
+            .commit_isr(&[1, 2], None)
+            .assign(1)
+            .append(1, 5)
+            .replicate_to_all()
+            .acknowledge(1, 5);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn isr_shrink_before_the_acknowledgement_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().decide(&[1], None).assign(1).acknowledge(1, 5);
-        assert_eq!(story.violated(), Some(MIN_ISR));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().commit_isr(&[1], None).assign(1).acknowledge(1, 5);
+        assert_eq!(fixture.violated(), Some(MIN_ISR));
     }
 
     #[test]
     fn isr_shrink_without_the_controller_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().acknowledge_with(1, 5, &[1, 2]);
-        assert_eq!(story.violated(), Some(MIN_ISR));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().acknowledge_with(1, 5, &[1, 2]);
+        assert_eq!(fixture.violated(), Some(MIN_ISR));
     }
 }

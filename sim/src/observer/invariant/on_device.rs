@@ -7,18 +7,18 @@
 //! replicated corrupt (planted bug `FollowerSkipsCrcCheck`). Planted bugs
 //! `RecoveryPointAheadOfSync` (KAFKA-10101) and `IndexNotTruncated`.
 
-use broker::witness::Event;
+use broker::observer::Event;
 
-use super::Scene;
+use super::EventContext;
 use crate::property::{INDEX_MATCHES_LOG, SYNCED_DATA_DURABLE, Verdict, demand};
 
 /// Checks the device's contents at a `Synced` event.
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    let Scene { model, broker, replica, .. } = scene;
-    let (Event::Synced { synced_end }, Some(found)) = (scene.event, scene.found) else {
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    let EventContext { model, broker, replica, .. } = context;
+    let (Event::Synced { synced_end }, Some(found)) = (context.event, context.found) else {
         return Ok(());
     };
-    if !model.is_sound(*broker) || scene.is_compacted() {
+    if !model.is_disk_intact(*broker) || context.is_compacted() {
         return Ok(());
     }
     let log = match &found.log {
@@ -32,19 +32,20 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
             return Ok(());
         }
     };
-    let said = replica.log.beyond(replica.synced_end).take_while(|mark| mark.end <= *synced_end);
-    for mark in said {
+    let newly_synced =
+        replica.log.beyond(replica.synced_end).take_while(|batch| batch.end <= *synced_end);
+    for batch in newly_synced {
         demand!(
-            log.has(mark),
+            log.has(batch),
             SYNCED_DATA_DURABLE,
-            "broker {broker} reports a sync up to {synced_end}, but {mark} is not durable"
+            "broker {broker} reports a sync up to {synced_end}, but {batch} is not durable"
         );
     }
     demand!(
-        found.misleading.is_none(),
+        found.bad_entry.is_none(),
         INDEX_MATCHES_LOG,
         "broker {broker}: {}",
-        found.misleading.as_deref().unwrap_or_default()
+        found.bad_entry.as_deref().unwrap_or_default()
     );
     Ok(())
 }
@@ -52,33 +53,33 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn sync_of_durable_batches_passes() {
-        let mut story = Story::new();
-        story.append(1, 5).append(1, 2).sync_with(1, 5, 5).sync_with(1, 5, 7);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).append(1, 2).sync_with(1, 5, 5).sync_with(1, 5, 7);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn reported_sync_of_non_durable_batches_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).append(1, 2).sync_with(1, 7, 5);
-        assert_eq!(story.violated(), Some(SYNCED_DATA_DURABLE));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).append(1, 2).sync_with(1, 7, 5);
+        assert_eq!(fixture.violated(), Some(SYNCED_DATA_DURABLE));
     }
 
     #[test]
     fn damaged_device_is_not_checked() {
-        let mut story = Story::new();
-        story.append(1, 5).append(1, 2).damage(1).sync_with(1, 7, 5);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).append(1, 2).damage(1).sync_with(1, 7, 5);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn wrong_index_entry_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).sync_misled(1, 5);
-        assert_eq!(story.violated(), Some(INDEX_MATCHES_LOG));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).sync_with_bad_index(1, 5);
+        assert_eq!(fixture.violated(), Some(INDEX_MATCHES_LOG));
     }
 }

@@ -26,7 +26,7 @@ pub(crate) fn check(
     );
     let Ok(index) = u64::try_from(index) else { return Ok(()) };
     demand!(
-        quorum.reaches(index),
+        quorum.is_applied(index),
         PUBLISHED_PREFIX,
         "broker {broker} publishes the image of entry {index}, which is not committed"
     );
@@ -44,33 +44,33 @@ pub(crate) fn check(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn stale_image_passes() {
-        let mut story = Story::new();
-        story.publish(1).decide(&[1, 2], None).publish(1).decide(&[1], None);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.publish(1).commit_isr(&[1, 2], None).publish(1).commit_isr(&[1], None);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn uncommitted_image_is_detected() {
-        let mut story = Story::new();
-        story.publish_ahead(1);
-        assert_eq!(story.violated(), Some(PUBLISHED_PREFIX));
+        let mut fixture = Fixture::new();
+        fixture.publish_ahead(1);
+        assert_eq!(fixture.violated(), Some(PUBLISHED_PREFIX));
     }
 
     #[test]
     fn divergent_image_is_detected() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).publish_an_empty_image(1);
-        assert_eq!(story.violated(), Some(PUBLISHED_PREFIX));
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).publish_an_empty_image(1);
+        assert_eq!(fixture.violated(), Some(PUBLISHED_PREFIX));
     }
 
     #[test]
     fn decreasing_image_index_is_detected() {
-        let mut story = Story::new();
-        story.publish(1).decide(&[1, 2], None).publish(1).publish_the_first(1);
-        assert_eq!(story.violated(), Some(PUBLISHED_PREFIX));
+        let mut fixture = Fixture::new();
+        fixture.publish(1).commit_isr(&[1, 2], None).publish(1).publish_the_first(1);
+        assert_eq!(fixture.violated(), Some(PUBLISHED_PREFIX));
     }
 }

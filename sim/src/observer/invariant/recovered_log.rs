@@ -9,20 +9,20 @@
 //! A disk with injected damage is not checked. Planted bugs `RecoveryTrustsFileLength` and
 //! `RecoveryPointAheadOfSync`.
 
-use broker::witness::Event;
+use broker::observer::Event;
 use protocol::Offset;
 
-use super::Scene;
+use super::EventContext;
 use crate::{
     observer::log::Log,
     property::{RECOVERED_LOG_VALID, SYNCED_DATA_DURABLE, Verdict, demand},
 };
 
 /// Checks the log of an opened replica, and the offset of a reported sync.
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    let Scene { broker, replica, .. } = scene;
-    match *scene.event {
-        Event::Opened { log_end_offset, .. } => opened(scene, log_end_offset),
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    let EventContext { broker, replica, .. } = context;
+    match *context.event {
+        Event::Opened { log_end_offset, .. } => check_opened(context, log_end_offset),
         Event::Synced { synced_end } => {
             demand!(
                 synced_end <= replica.log.end(),
@@ -36,10 +36,10 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     }
 }
 
-fn opened(scene: &Scene<'_>, end: Offset) -> Verdict {
-    let Scene { model, broker, .. } = scene;
-    let Some(found) = scene.found else { return Ok(()) };
-    if !model.is_sound(*broker) {
+fn check_opened(context: &EventContext<'_>, end: Offset) -> Verdict {
+    let EventContext { model, broker, .. } = context;
+    let Some(found) = context.found else { return Ok(()) };
+    if !model.is_disk_intact(*broker) {
         return Ok(());
     }
     let log = match &found.log {
@@ -55,38 +55,38 @@ fn opened(scene: &Scene<'_>, end: Offset) -> Verdict {
         "broker {broker} opens a log with end offset {end}, but on disk it ends at {}",
         log.end()
     );
-    survived(scene, log)
+    check_survivors(context, log)
 }
 
 /// Compares the recovered log with the log before the restart.
-fn survived(scene: &Scene<'_>, log: &Log) -> Verdict {
-    let Scene { broker, partition, replica, .. } = scene;
+fn check_survivors(context: &EventContext<'_>, log: &Log) -> Verdict {
+    let EventContext { broker, partition, replica, .. } = context;
     let (before, synced_end) = (&replica.log, replica.synced_end);
     let starts = partition.replicas.values().map(|replica| replica.log.start());
     let deleted_end = starts.max().unwrap_or_default().max(before.start());
     demand!(
-        scene.may_lose_its_beginning() || log.start() <= deleted_end,
+        context.may_lose_prefix() || log.start() <= deleted_end,
         RECOVERED_LOG_VALID,
         "broker {broker} opens a log that starts at {}, but only offsets before {deleted_end} \
          were deleted",
         log.start()
     );
     // Compaction may remove any batch but the last.
-    let first = if scene.is_compacted() { log.end() } else { log.start() };
-    let gone = before.marks().find(|mark| mark.end > first && !log.has(mark));
-    let Some(gone) = gone else { return Ok(()) };
+    let first = if context.is_compacted() { log.end() } else { log.start() };
+    let missing = before.batches().find(|batch| batch.end > first && !log.has(batch));
+    let Some(missing) = missing else { return Ok(()) };
     demand!(
-        gone.end > synced_end,
+        missing.end > synced_end,
         SYNCED_DATA_DURABLE,
-        "broker {broker} had synced up to offset {synced_end}, but {gone} is missing"
+        "broker {broker} had synced up to offset {synced_end}, but {missing} is missing"
     );
     // A process may die between truncating and reporting it. It never truncates committed batches,
     // unless other replicas have deleted them and it discards its whole log.
-    let is_promised = partition.committed.has(gone) && gone.end > deleted_end;
+    let must_survive = partition.committed.has(missing) && missing.end > deleted_end;
     demand!(
-        replica.power_lost || partition.losses.is_open() || !is_promised,
+        replica.power_lost || partition.losses.is_election_pending() || !must_survive,
         RECOVERED_LOG_VALID,
-        "broker {broker} lost the committed {gone} in a process crash, without a power loss"
+        "broker {broker} lost the committed {missing} in a process crash, without a power loss"
     );
     Ok(())
 }
@@ -94,78 +94,78 @@ fn survived(scene: &Scene<'_>, log: &Log) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn power_loss_may_lose_unsynced_batches() {
-        let mut story = Story::new();
-        story.append(1, 5).append(1, 2).append(1, 1).sync(1, 5).lose_power(1, 7).opens(1);
-        assert_eq!(story.violated(), None);
-        assert_eq!(story.reached("a power loss takes records"), 1);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).append(1, 2).append(1, 1).sync(1, 5).lose_power(1, 7).opens(1);
+        assert_eq!(fixture.violated(), None);
+        assert_eq!(fixture.reached("a power loss takes records"), 1);
     }
 
     #[test]
     fn power_loss_may_not_lose_a_prefix() {
-        let mut story = Story::new();
-        story.append(1, 5).append(1, 2).lose_power(1, 7).forget_before(1, 5).opens(1);
-        assert_eq!(story.violated(), Some(RECOVERED_LOG_VALID));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).append(1, 2).lose_power(1, 7).lose_prefix(1, 5).opens(1);
+        assert_eq!(fixture.violated(), Some(RECOVERED_LOG_VALID));
     }
 
     #[test]
     fn power_loss_may_not_lose_synced_batches() {
-        let mut story = Story::new();
-        story.append(1, 5).append(1, 2).sync(1, 7).lose_power(1, 5).opens(1);
-        assert_eq!(story.violated(), Some(SYNCED_DATA_DURABLE));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).append(1, 2).sync(1, 7).lose_power(1, 5).opens(1);
+        assert_eq!(fixture.violated(), Some(SYNCED_DATA_DURABLE));
     }
 
     #[test]
     fn crash_during_truncation_may_lose_synced_batches() {
         for left in [5, 7] {
-            let mut story = Story::new();
-            story.append(1, 5).append(1, 2).sync(1, 7).begin_truncation(1, 5);
-            story.kill(1).forget(1, left).opens(1);
-            assert_eq!(story.violated(), None, "the log ends at {left} after the crash");
+            let mut fixture = Fixture::new();
+            fixture.append(1, 5).append(1, 2).sync(1, 7).begin_truncation(1, 5);
+            fixture.kill(1).lose_suffix(1, left).opens(1);
+            assert_eq!(fixture.violated(), None, "the log ends at {left} after the crash");
         }
-        let mut story = Story::new();
-        story.append(1, 3).append(1, 2).append(1, 2).sync(1, 7).begin_truncation(1, 5);
-        story.lose_power(1, 3).opens(1);
-        assert_eq!(story.violated(), Some(SYNCED_DATA_DURABLE), "offsets before 5 must survive");
+        let mut fixture = Fixture::new();
+        fixture.append(1, 3).append(1, 2).append(1, 2).sync(1, 7).begin_truncation(1, 5);
+        fixture.lose_power(1, 3).opens(1);
+        assert_eq!(fixture.violated(), Some(SYNCED_DATA_DURABLE), "offsets before 5 must survive");
     }
 
     #[test]
     fn crash_during_truncation_may_not_lose_committed_batches() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().begin_truncation(1, 0);
-        story.kill(1).forget(1, 0).opens(1);
-        assert_eq!(story.violated(), Some(RECOVERED_LOG_VALID));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().begin_truncation(1, 0);
+        fixture.kill(1).lose_suffix(1, 0).opens(1);
+        assert_eq!(fixture.violated(), Some(RECOVERED_LOG_VALID));
     }
 
     #[test]
     fn crash_while_restarting_at_the_leaders_log_start_may_lose_deleted_batches() {
         for (deleted, violated) in [(9, None), (5, Some(RECOVERED_LOG_VALID))] {
-            let mut story = Story::new();
-            story.append(1, 5).append(1, 2).replicate_to_all().kill(3);
-            story.append(1, 2).replicate(2).decide(&[1, 2], None).assign(1).fetched(1, 2);
-            story.claim_high_watermark(1, 9).delete_before(1, deleted);
-            story.opens(3).assign(3).begin_truncation(3, 0).kill(3).forget(3, 5).opens(3);
-            assert_eq!(story.violated(), violated, "the leader's log starts at {deleted}");
+            let mut fixture = Fixture::new();
+            fixture.append(1, 5).append(1, 2).replicate_to_all().kill(3);
+            fixture.append(1, 2).replicate(2).commit_isr(&[1, 2], None).assign(1).fetched(1, 2);
+            fixture.claim_high_watermark(1, 9).delete_before(1, deleted);
+            fixture.opens(3).assign(3).begin_truncation(3, 0).kill(3).lose_suffix(3, 5).opens(3);
+            assert_eq!(fixture.violated(), violated, "the leader's log starts at {deleted}");
         }
     }
 
     #[test]
     fn process_crash_may_not_lose_committed_batches() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().kill(1).forget(1, 0).opens(1);
-        assert_eq!(story.violated(), Some(RECOVERED_LOG_VALID));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().kill(1).lose_suffix(1, 0).opens(1);
+        assert_eq!(fixture.violated(), Some(RECOVERED_LOG_VALID));
     }
 
     #[test]
     fn compaction_may_remove_any_batch_but_the_last() {
-        let compacted = |place| {
-            let mut story = Story::compacted();
-            story.append(1, 5).append(1, 2).append(1, 1).replicate_to_all();
-            story.kill(1).compact(1, place).opens(1);
-            story.violated()
+        let compacted = |index| {
+            let mut fixture = Fixture::compacted();
+            fixture.append(1, 5).append(1, 2).append(1, 1).replicate_to_all();
+            fixture.kill(1).compact(1, index).opens(1);
+            fixture.violated()
         };
         assert_eq!(
             (compacted(0), compacted(1), compacted(2)),
@@ -175,26 +175,26 @@ mod tests {
 
     #[test]
     fn log_shorter_than_reported_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).lose_power(1, 0).opens_with(1, 5);
-        assert_eq!(story.violated(), Some(RECOVERED_LOG_VALID));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).lose_power(1, 0).opens_with(1, 5);
+        assert_eq!(fixture.violated(), Some(RECOVERED_LOG_VALID));
     }
 
     #[test]
     fn torn_batch_is_detected_unless_the_disk_was_damaged() {
-        let mut story = Story::new();
-        story.append(1, 5).lose_power(1, 5).opens_torn(1);
-        assert_eq!(story.violated(), Some(RECOVERED_LOG_VALID));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).lose_power(1, 5).opens_torn(1);
+        assert_eq!(fixture.violated(), Some(RECOVERED_LOG_VALID));
 
-        let mut story = Story::new();
-        story.append(1, 5).lose_power(1, 5).damage(1).opens_torn(1);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).lose_power(1, 5).damage(1).opens_torn(1);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn sync_beyond_the_log_end_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).sync(1, 6);
-        assert_eq!(story.violated(), Some(SYNCED_DATA_DURABLE));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).sync(1, 6);
+        assert_eq!(fixture.violated(), Some(SYNCED_DATA_DURABLE));
     }
 }

@@ -7,24 +7,24 @@
 //! `ReplicationQuorumSuperset` in Vanlightly's TLA+ specification of KIP-966. Planted bugs
 //! `ShrinkIsrBeforeCommit`, `HighWatermarkIgnoresPendingIsr` and `ExpandIsrBeforeEpochStart`.
 
-use broker::witness::Event;
+use broker::observer::Event;
 use protocol::{BrokerId, Offset};
 
-use super::Scene;
+use super::EventContext;
 use crate::{
     observer::{
         model::Model,
         partition::{Partition, PartitionId},
-        replica::Leading,
+        replica::LeaderState,
     },
     property::{REPLICATION_QUORUM_SUPERSET, Verdict, demand},
 };
 
 /// Checks a leader's new high watermark, and its ISR proposals.
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    let Scene { broker, partition, replica, .. } = scene;
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    let EventContext { broker, partition, replica, .. } = context;
     let Some(leading) = replica.leading() else { return Ok(()) };
-    match scene.event {
+    match context.event {
         Event::HighWatermark { high_watermark, as_leader: true, leader_epoch } => {
             let decided = partition.decided.as_ref();
             let decided = decided.filter(|decided| decided.leader_epoch == *leader_epoch);
@@ -57,7 +57,7 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
     Ok(())
 }
 
-fn fetched(leading: &Leading, leader: BrokerId, member: BrokerId) -> Option<Offset> {
+fn fetched(leading: &LeaderState, leader: BrokerId, member: BrokerId) -> Option<Offset> {
     if leader == member {
         return None;
     }
@@ -67,7 +67,7 @@ fn fetched(leading: &Leading, leader: BrokerId, member: BrokerId) -> Option<Offs
 /// Checks that the leader's maximal ISR contains the controller's ISR.
 pub(crate) fn check_leader(model: &Model, _: PartitionId, partition: &Partition) -> Verdict {
     let Some(decided) = &partition.decided else { return Ok(()) };
-    let Some(leader) = decided.leader.filter(|leader| model.is_itself(*leader)) else {
+    let Some(leader) = decided.leader.filter(|leader| model.is_registered_process(*leader)) else {
         return Ok(());
     };
     let leading = partition.replicas.get(&leader).and_then(|replica| replica.leading());
@@ -77,7 +77,7 @@ pub(crate) fn check_leader(model: &Model, _: PartitionId, partition: &Partition)
     };
     for member in &decided.isr {
         demand!(
-            leading.counts_on(*member),
+            leading.is_in_maximal_isr(*member),
             REPLICATION_QUORUM_SUPERSET,
             "broker {member} is in the controller's ISR, but leader {leader} has ISR {:?} and \
              has proposed {:?}",
@@ -91,42 +91,42 @@ pub(crate) fn check_leader(model: &Model, _: PartitionId, partition: &Partition)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn leader_that_waits_for_proposed_replicas_passes() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).assign(1);
-        story.append(1, 5).replicate_to_all().propose(1, &[1, 2, 3]).decide(&[1, 2, 3], None);
-        story.append(1, 1).replicate_to_all();
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).assign(1);
+        fixture.append(1, 5).replicate_to_all().propose(1, &[1, 2, 3]).commit_isr(&[1, 2, 3], None);
+        fixture.append(1, 1).replicate_to_all();
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn leader_that_ignores_an_isr_member_is_detected() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).assign(1).append(1, 5).replicate_to_all();
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).assign(1).append(1, 5).replicate_to_all();
         // The leader ignores its proposal of broker 3, which the controller has accepted.
-        story.propose(1, &[1, 2, 3]).decide(&[1, 2, 3], None);
-        story.append(1, 1).replicate(2).fetched(1, 2).claim_high_watermark(1, 6);
-        assert_eq!(story.violated(), Some(REPLICATION_QUORUM_SUPERSET));
+        fixture.propose(1, &[1, 2, 3]).commit_isr(&[1, 2, 3], None);
+        fixture.append(1, 1).replicate(2).fetched(1, 2).claim_high_watermark(1, 6);
+        assert_eq!(fixture.violated(), Some(REPLICATION_QUORUM_SUPERSET));
     }
 
     #[test]
     fn isr_member_that_was_never_proposed_is_detected() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).assign(1).append(1, 5).replicate_to_all();
-        story.decide(&[1, 2, 3], None);
-        assert_eq!(story.violated(), Some(REPLICATION_QUORUM_SUPERSET));
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).assign(1).append(1, 5).replicate_to_all();
+        fixture.commit_isr(&[1, 2, 3], None);
+        assert_eq!(fixture.violated(), Some(REPLICATION_QUORUM_SUPERSET));
     }
 
     #[test]
     fn proposal_of_a_replica_below_the_epoch_start_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().append(1, 1).replicate(2);
-        story.decide(&[2], Some(2)).assign(2).fetched(2, 3).propose(2, &[2, 3]);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().append(1, 1).replicate(2);
+        fixture.commit_isr(&[2], Some(2)).assign(2).fetched(2, 3).propose(2, &[2, 3]);
         assert_eq!(
-            story.violated(),
+            fixture.violated(),
             Some(REPLICATION_QUORUM_SUPERSET),
             "broker 3 ends at 5, and the epoch starts at 6"
         );

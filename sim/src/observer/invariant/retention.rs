@@ -2,16 +2,16 @@
 //!
 //! Planted bug `RetentionAboveHighWatermark`.
 
-use broker::witness::Event;
+use broker::observer::Event;
 
-use super::Scene;
+use super::EventContext;
 use crate::property::{SAFE_RETENTION, Verdict, demand};
 
 /// Checks a new log start offset. A follower adopts its leader's, which may be above its own high
 /// watermark.
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    let Scene { broker, replica, .. } = scene;
-    let Event::LogStartMoved { log_start_offset } = *scene.event else { return Ok(()) };
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    let EventContext { broker, replica, .. } = context;
+    let Event::LogStartMoved { log_start_offset } = *context.event else { return Ok(()) };
     demand!(
         log_start_offset >= replica.log.start(),
         SAFE_RETENTION,
@@ -34,26 +34,31 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn deletion_of_committed_records_passes() {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().delete_before(1, 5);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().delete_before(1, 5);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn decreasing_log_start_offset_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).append(1, 5).replicate_to_all().delete_before(1, 10).delete_before(1, 5);
-        assert_eq!(story.violated(), Some(SAFE_RETENTION));
+        let mut fixture = Fixture::new();
+        fixture
+            .append(1, 5)
+            .append(1, 5)
+            .replicate_to_all()
+            .delete_before(1, 10)
+            .delete_before(1, 5);
+        assert_eq!(fixture.violated(), Some(SAFE_RETENTION));
     }
 
     #[test]
     fn deletion_above_the_high_watermark_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).append(1, 2).delete_before(1, 5);
-        assert_eq!(story.violated(), Some(SAFE_RETENTION));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).append(1, 2).delete_before(1, 5);
+        assert_eq!(fixture.violated(), Some(SAFE_RETENTION));
     }
 }

@@ -23,7 +23,7 @@ pub(crate) fn check(
     digest: u64,
 ) -> Verdict {
     // The first controller to reach an index has no reference to compare with.
-    let Some((known_index, known)) = quorum.at(index).filter(|_| quorum.reaches(index)) else {
+    let Some((known_index, known)) = quorum.at(index).filter(|_| quorum.is_applied(index)) else {
         return Ok(());
     };
     if known_index == index
@@ -60,40 +60,40 @@ pub(crate) fn check_order(quorum: &Quorum, node: BrokerId, index: u64) -> Verdic
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn equal_entries_and_images_pass() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).follow(2).decide(&[1], None).follow(2).restore(3);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).follow(2).commit_isr(&[1], None).follow(2).restore(3);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn different_entry_at_the_same_index_is_detected() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).follow_in_another_term(2);
-        assert_eq!(story.violated(), Some(METADATA_LOG_DURABLE));
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).follow_in_another_term(2);
+        assert_eq!(fixture.violated(), Some(METADATA_LOG_DURABLE));
     }
 
     #[test]
     fn different_image_at_the_same_index_is_detected() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).follow_with_an_empty_image(2);
-        assert_eq!(story.violated(), Some(STATE_MACHINE_SAFETY));
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).follow_with_an_empty_image(2);
+        assert_eq!(fixture.violated(), Some(STATE_MACHINE_SAFETY));
     }
 
     #[test]
     fn entry_applied_twice_is_detected() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).follow(2).follow(2);
-        assert_eq!(story.violated(), Some(STATE_MACHINE_SAFETY));
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).follow(2).follow(2);
+        assert_eq!(fixture.violated(), Some(STATE_MACHINE_SAFETY));
     }
 
     #[test]
     fn restored_image_that_differs_from_its_index_is_detected() {
-        let mut story = Story::new();
-        story.decide(&[1, 2], None).restore_an_empty_image(2);
-        assert_eq!(story.violated(), Some(STATE_MACHINE_SAFETY));
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1, 2], None).restore_an_empty_image(2);
+        assert_eq!(fixture.violated(), Some(STATE_MACHINE_SAFETY));
     }
 }

@@ -19,11 +19,12 @@ pub(crate) fn check_applied(quorum: &Quorum, node: BrokerId, term: u64, index: u
         METADATA_LOG_DURABLE,
         "controller {node} applies entry {index}, but its commit index is {committed:?}"
     );
-    let have_it = quorum.vows.values().filter(|vowed| vowed.may_have(term, index)).count();
+    let holders =
+        quorum.voter_states.values().filter(|persisted| persisted.may_have(term, index)).count();
     demand!(
-        quorum.reaches(index) || have_it > quorum.voters / 2,
+        quorum.is_applied(index) || holders > quorum.voters / 2,
         METADATA_LOG_DURABLE,
-        "controller {node} applies entry {index}, which only {have_it} of {} voters have",
+        "controller {node} applies entry {index}, which only {holders} of {} voters have",
         quorum.voters
     );
     Ok(())
@@ -37,7 +38,7 @@ pub(crate) fn check_milestone(
     index: u64,
 ) -> Verdict {
     let progress = quorum.progress_of(node);
-    let last = quorum.vows.get(&node).and_then(|vowed| vowed.end().checked_sub(1));
+    let last = quorum.voter_states.get(&node).and_then(|persisted| persisted.end().checked_sub(1));
     let (limit, before) = match milestone {
         Milestone::Committed => (last.max(progress.in_snapshot), progress.committed),
         // A local snapshot may complete after a later one has arrived from the leader.
@@ -62,41 +63,41 @@ mod tests {
     use controller::Milestone::{Committed, InSnapshot, Purged};
 
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn ordered_indexes_pass() {
-        let mut story = Story::new();
-        let last = story.last_entry();
-        story.reaches(1, InSnapshot, last - 1).reaches(1, Purged, last - 2);
-        story.reaches(1, InSnapshot, last).reaches(1, Purged, last).reaches(1, Committed, last);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        let last = fixture.last_entry();
+        fixture.reaches(1, InSnapshot, last - 1).reaches(1, Purged, last - 2);
+        fixture.reaches(1, InSnapshot, last).reaches(1, Purged, last).reaches(1, Committed, last);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn index_beyond_its_limit_is_detected() {
         for (milestone, beyond) in [(Committed, 1), (InSnapshot, 1), (Purged, 0)] {
-            let mut story = Story::new();
-            let last = story.last_entry();
-            story.reaches(1, milestone, last + beyond);
-            assert_eq!(story.violated(), Some(METADATA_LOG_DURABLE), "{milestone:?}");
+            let mut fixture = Fixture::new();
+            let last = fixture.last_entry();
+            fixture.reaches(1, milestone, last + beyond);
+            assert_eq!(fixture.violated(), Some(METADATA_LOG_DURABLE), "{milestone:?}");
         }
     }
 
     #[test]
     fn decreasing_index_is_detected() {
-        let mut story = Story::new();
-        let last = story.last_entry();
-        story.reaches(1, Committed, last - 1);
-        assert_eq!(story.violated(), Some(METADATA_LOG_DURABLE));
+        let mut fixture = Fixture::new();
+        let last = fixture.last_entry();
+        fixture.reaches(1, Committed, last - 1);
+        assert_eq!(fixture.violated(), Some(METADATA_LOG_DURABLE));
     }
 
     #[test]
     fn entry_applied_without_a_quorum_is_detected() {
-        let mut story = Story::new();
-        story.commit_on(&[1, 2]);
-        assert_eq!(story.violated(), None);
-        story.commit_on(&[1]);
-        assert_eq!(story.violated(), Some(METADATA_LOG_DURABLE));
+        let mut fixture = Fixture::new();
+        fixture.commit_on(&[1, 2]);
+        assert_eq!(fixture.violated(), None);
+        fixture.commit_on(&[1]);
+        assert_eq!(fixture.violated(), Some(METADATA_LOG_DURABLE));
     }
 }

@@ -14,12 +14,12 @@ use crate::{
 
 /// Checks the topics that an entry creates.
 pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionId>)> {
-    let mut now = BTreeSet::new();
+    let mut created = BTreeSet::new();
     for record in entry.records {
         let MetadataRecord::Topic(record) = record else { continue };
         let id = record.topic_id;
-        let is_new = now.insert(id) && !entry.model.quorum.topic_ids.contains(&id);
-        let judge = || {
+        let is_new = created.insert(id) && !entry.model.quorum.topic_ids.contains(&id);
+        let verdict = || {
             demand!(
                 is_new,
                 UNIQUE_TOPIC_IDS,
@@ -28,7 +28,7 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
             );
             Ok(())
         };
-        judge().map_err(|finding| (finding, None))?;
+        verdict().map_err(|finding| (finding, None))?;
     }
     Ok(())
 }
@@ -36,20 +36,20 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn recreated_topic_with_a_new_id_passes() {
-        let mut story = Story::new();
-        story.delete_topic().create_topic(2);
-        assert_eq!(story.violated(), None);
-        assert_eq!(story.reached("a topic is created again under its name"), 1);
+        let mut fixture = Fixture::new();
+        fixture.delete_topic().create_topic(2);
+        assert_eq!(fixture.violated(), None);
+        assert_eq!(fixture.reached("a topic is created again under its name"), 1);
     }
 
     #[test]
     fn reused_id_of_a_deleted_topic_is_detected() {
-        let mut story = Story::new();
-        story.delete_topic().create_topic(1);
-        assert_eq!(story.violated(), Some(UNIQUE_TOPIC_IDS));
+        let mut fixture = Fixture::new();
+        fixture.delete_topic().create_topic(1);
+        assert_eq!(fixture.violated(), Some(UNIQUE_TOPIC_IDS));
     }
 }

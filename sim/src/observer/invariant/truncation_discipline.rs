@@ -7,33 +7,33 @@
 //! committed records. A replica of a compacted topic outside the ISR and the ELR may discard its
 //! whole log.
 
-use broker::witness::Event;
+use broker::observer::Event;
 use protocol::Offset;
 
-use super::Scene;
+use super::EventContext;
 use crate::{
     observer::log::Log,
     property::{SAFE_TRUNCATION, Verdict, demand},
 };
 
 /// Checks a truncation.
-pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
-    let Scene { broker, partition, replica, .. } = scene;
-    let Event::Truncated { log_end_offset: end } = *scene.event else { return Ok(()) };
+pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
+    let EventContext { broker, partition, replica, .. } = context;
+    let Event::Truncated { log_end_offset: end } = *context.event else { return Ok(()) };
     demand!(
         replica.leading().is_none(),
         SAFE_TRUNCATION,
         "broker {broker} truncates its log to {end} as leader"
     );
-    if scene.is_compacted() && end <= replica.log.start() && !partition.may_elect(*broker) {
+    if context.is_compacted() && end <= replica.log.start() && !partition.may_elect(*broker) {
         return Ok(());
     }
-    let leader = scene.leader();
+    let leader = context.leader();
     // Batches that the leader has deleted are exempt.
     let deleted = leader.map_or(Offset(0), Log::start);
-    let mut cut = replica.log.beyond(end).filter(|mark| mark.end > deleted);
-    if !partition.losses.is_open() {
-        let committed = cut.find(|mark| partition.committed.has(mark));
+    let mut removed = replica.log.beyond(end).filter(|batch| batch.end > deleted);
+    if !partition.losses.is_election_pending() {
+        let committed = removed.find(|batch| partition.committed.has(batch));
         demand!(
             committed.is_none(),
             SAFE_TRUNCATION,
@@ -57,53 +57,53 @@ pub(crate) fn check(scene: &Scene<'_>) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     /// Broker 1 has one batch more than the others, and broker 2 is the new leader.
-    fn deposed() -> Story {
-        let mut story = Story::new();
-        story.append(1, 5).replicate_to_all().append(1, 2);
-        story.decide(&[2, 3], Some(2)).assign(2).assign(1).append(2, 1);
-        story
+    fn deposed() -> Fixture {
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).replicate_to_all().append(1, 2);
+        fixture.commit_isr(&[2, 3], Some(2)).assign(2).assign(1).append(2, 1);
+        fixture
     }
 
     #[test]
     fn truncation_to_the_divergence_point_passes() {
-        let mut story = deposed();
-        story.truncate(1, 5);
-        assert_eq!(story.violated(), None);
-        assert_eq!(story.reached("a follower truncates"), 1);
+        let mut fixture = deposed();
+        fixture.truncate(1, 5);
+        assert_eq!(fixture.violated(), None);
+        assert_eq!(fixture.reached("a follower truncates"), 1);
     }
 
     #[test]
     fn truncation_of_committed_records_is_detected() {
-        let mut story = deposed();
-        story.truncate(1, 0);
-        assert_eq!(story.violated(), Some(SAFE_TRUNCATION));
+        let mut fixture = deposed();
+        fixture.truncate(1, 0);
+        assert_eq!(fixture.violated(), Some(SAFE_TRUNCATION));
     }
 
     #[test]
     fn truncation_of_records_that_the_leader_has_is_detected() {
-        let mut story = Story::new();
+        let mut fixture = Fixture::new();
         // KIP-101: the batch is above the high watermark, but must still be kept.
-        story.append(1, 5).replicate(2);
-        story.decide(&[1, 2, 3], Some(2)).assign(2).assign(1).truncate(1, 0);
-        assert_eq!(story.violated(), Some(SAFE_TRUNCATION));
+        fixture.append(1, 5).replicate(2);
+        fixture.commit_isr(&[1, 2, 3], Some(2)).assign(2).assign(1).truncate(1, 0);
+        assert_eq!(fixture.violated(), Some(SAFE_TRUNCATION));
     }
 
     #[test]
     fn follower_whose_log_starts_after_the_leaders_end_may_discard_it() {
-        let mut story = Story::unclean_allowed();
-        story.append(1, 5).replicate_to_all().decide(&[1], None).assign(1);
-        story.append(1, 3).claim_high_watermark(1, 8).delete_before(1, 8).append(1, 2);
-        story.decide(&[2], Some(2)).assign(2).assign(1).truncate(1, 0);
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::unclean_allowed();
+        fixture.append(1, 5).replicate_to_all().commit_isr(&[1], None).assign(1);
+        fixture.append(1, 3).claim_high_watermark(1, 8).delete_before(1, 8).append(1, 2);
+        fixture.commit_isr(&[2], Some(2)).assign(2).assign(1).truncate(1, 0);
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn truncation_by_a_leader_is_detected() {
-        let mut story = Story::new();
-        story.append(1, 5).truncate(1, 0);
-        assert_eq!(story.violated(), Some(SAFE_TRUNCATION));
+        let mut fixture = Fixture::new();
+        fixture.append(1, 5).truncate(1, 0);
+        assert_eq!(fixture.violated(), Some(SAFE_TRUNCATION));
     }
 }

@@ -16,9 +16,9 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
         if step.election() != Some(Election::Unclean) {
             continue;
         }
-        let topic = entry.model.topics.get(&step.of.topic);
+        let topic = entry.model.topics.get(&step.partition_id.topic);
         let is_allowed = topic.is_some_and(|topic| topic.is_unclean_allowed);
-        let judge = || {
+        let verdict = || {
             demand!(
                 is_allowed,
                 UNCLEAN_ONLY_IF_ALLOWED,
@@ -28,7 +28,7 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
             );
             Ok(())
         };
-        judge().map_err(|finding| (finding, Some(step.of)))?;
+        verdict().map_err(|finding| (finding, Some(step.partition_id)))?;
     }
     Ok(())
 }
@@ -36,51 +36,51 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::story::Story;
+    use crate::observer::fixture::Fixture;
 
     #[test]
     fn clean_and_allowed_unclean_elections_pass() {
-        let mut story = Story::new();
-        story.kill(1).decide(&[2, 3], Some(2));
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.kill(1).commit_isr(&[2, 3], Some(2));
+        assert_eq!(fixture.violated(), None);
 
-        let mut story = Story::unclean_allowed();
-        story.decide(&[1], None).kill(1).decide(&[2], Some(2));
-        assert_eq!(story.violated(), None);
-        assert_eq!(story.reached("a leader is elected uncleanly"), 1);
+        let mut fixture = Fixture::unclean_allowed();
+        fixture.commit_isr(&[1], None).kill(1).commit_isr(&[2], Some(2));
+        assert_eq!(fixture.violated(), None);
+        assert_eq!(fixture.reached("a leader is elected uncleanly"), 1);
     }
 
     #[test]
     fn disallowed_unclean_election_is_detected() {
-        let mut story = Story::new();
-        story.decide(&[1], None).kill(1).decide(&[2], Some(2));
-        assert_eq!(story.violated(), Some(UNCLEAN_ONLY_IF_ALLOWED));
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1], None).kill(1).commit_isr(&[2], Some(2));
+        assert_eq!(fixture.violated(), Some(UNCLEAN_ONLY_IF_ALLOWED));
     }
 
     #[test]
     fn electing_the_last_known_leader_is_unclean_while_an_elr_member_is_offline() {
-        let mut story = Story::new();
-        story.kill(2).decide(&[1, 3], None).fence(2);
-        story.decide_eligible(&[2], 1).decide(&[1], Some(1));
-        assert_eq!(story.violated(), Some(UNCLEAN_ONLY_IF_ALLOWED));
+        let mut fixture = Fixture::new();
+        fixture.kill(2).commit_isr(&[1, 3], None).fence(2);
+        fixture.commit_elr(&[2], 1).commit_isr(&[1], Some(1));
+        assert_eq!(fixture.violated(), Some(UNCLEAN_ONLY_IF_ALLOWED));
 
-        let mut story = Story::new();
-        story.decide_last_known(1).decide(&[1], Some(1));
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.commit_last_known(1).commit_isr(&[1], Some(1));
+        assert_eq!(fixture.violated(), None);
     }
 
     #[test]
     fn electing_an_earlier_leader_is_unclean() {
-        let mut story = Story::unclean_allowed();
-        story.decide_last_known(1).decide(&[2], Some(2)).kill(2).decide(&[1], Some(1));
-        assert_eq!(story.violated(), None);
-        assert_eq!(story.reached("a leader is elected uncleanly"), 2);
+        let mut fixture = Fixture::unclean_allowed();
+        fixture.commit_last_known(1).commit_isr(&[2], Some(2)).kill(2).commit_isr(&[1], Some(1));
+        assert_eq!(fixture.violated(), None);
+        assert_eq!(fixture.reached("a leader is elected uncleanly"), 2);
     }
 
     #[test]
     fn requested_unclean_election_passes() {
-        let mut story = Story::new();
-        story.decide(&[1], None).kill(1).request_unclean().decide(&[2], Some(2));
-        assert_eq!(story.violated(), None);
+        let mut fixture = Fixture::new();
+        fixture.commit_isr(&[1], None).kill(1).request_unclean().commit_isr(&[2], Some(2));
+        assert_eq!(fixture.violated(), None);
     }
 }

@@ -4,15 +4,15 @@
 mod failover;
 mod groups;
 mod latency;
+mod many_partitions;
 mod produce;
 mod rebalance;
 mod simulation;
-mod upkeep;
 
 use crate::bench::{Bench, Side, TOPIC};
 use crate::cell::Cell;
 use crate::cluster::{Cluster, NODES};
-use crate::topics::{Spread, create_topic, wait_until_in_sync};
+use crate::topics::{TopicLayout, create_topic, wait_for_full_isr};
 use anyhow::Result;
 use protocol::TopicName;
 
@@ -23,7 +23,7 @@ pub(super) fn cells() -> Vec<Cell> {
         failover::cells(),
         groups::cells(),
         rebalance::cells(),
-        upkeep::cells(),
+        many_partitions::cells(),
         simulation::cells(),
     ]
     .into_iter()
@@ -41,11 +41,11 @@ fn start(bench: &Bench, side: Side, partitions: i32) -> Result<Cluster> {
     let cluster = Cluster::ottla(&bench.ottla, &directory)?;
     let topic = TopicName::from(TOPIC);
     let (_, address) = cluster.addresses()[0];
-    create_topic(address, &topic, spread(partitions), &[])?;
-    wait_until_in_sync(&mut cluster.connect()?, &[topic], spread(partitions))?;
+    create_topic(address, &topic, layout(partitions), &[])?;
+    wait_for_full_isr(&mut cluster.connect()?, &[topic], layout(partitions))?;
     Ok(cluster)
 }
 
-fn spread(partitions: i32) -> Spread {
-    Spread { partitions, replicas: NODES }
+fn layout(partitions: i32) -> TopicLayout {
+    TopicLayout { partitions, replicas: NODES }
 }

@@ -2,7 +2,7 @@
 //! scheduled send time.
 
 use crate::bench::{Bench, Setup, TOPIC};
-use crate::cell::{Cell, Findings};
+use crate::cell::{Cell, CellResults};
 use crate::fetcher::Fetcher;
 use crate::load::{self, Latencies, paced};
 use crate::measure::Quantity;
@@ -25,11 +25,11 @@ const BURST: [Quantity; 3] = [
     Quantity::new("p99 after it", "ms"),
 ];
 
-const CALM_PER_SECOND: u64 = 2_000;
-const BURST_PER_SECOND: u64 = 10 * CALM_PER_SECOND;
+const BASE_PER_SECOND: u64 = 2_000;
+const BURST_PER_SECOND: u64 = 10 * BASE_PER_SECOND;
 
 /// The time allowed for connecting before the first record is due.
-const LEAD: Duration = Duration::from_millis(100);
+const START_DELAY: Duration = Duration::from_millis(100);
 
 pub(crate) fn cells() -> Vec<Cell> {
     vec![
@@ -40,14 +40,14 @@ pub(crate) fn cells() -> Vec<Cell> {
 }
 
 /// Each record is its own request, as with `linger.ms=0`, and one consumer long-polls for it.
-fn end_to_end(bench: &Bench, per_second: u64) -> Result<Findings> {
+fn end_to_end(bench: &Bench, per_second: u64) -> Result<CellResults> {
     let shape = Shape { partitions: 0..1, batch_bytes: 0, ..Shape::default() };
-    let lasts = Duration::from_secs(if bench.quick { 1 } else { 4 });
-    let schedule = Schedule::steady(per_second, lasts);
+    let duration = Duration::from_secs(if bench.quick { 1 } else { 4 });
+    let schedule = Schedule::steady(per_second, duration);
     let total = i64::try_from(schedule.requests()).context("request count out of range")?;
     bench.alternate(&END_TO_END, |side| {
-        let server = bench.start(side, Setup { keep: true, ..Setup::partitions(1) })?;
-        let begins = Instant::now() + LEAD;
+        let server = bench.start(side, Setup { keep_all: true, ..Setup::partitions(1) })?;
+        let starts_at = Instant::now() + START_DELAY;
         let consume = || -> Result<Latencies> {
             let mut fetcher = Fetcher::open(server.address, TOPIC.into(), 0..1)?;
             let mut latencies = Latencies::default();
@@ -59,7 +59,7 @@ fn end_to_end(bench: &Bench, per_second: u64) -> Result<Findings> {
                     let number = u64::try_from(number).context("negative offset")?;
                     let (due, _) =
                         schedule.due(number).context("fetched a record that was not sent")?;
-                    latencies.record(begins + due);
+                    latencies.record(starts_at + due);
                 }
                 next = fetcher.position();
             }
@@ -68,7 +68,7 @@ fn end_to_end(bench: &Bench, per_second: u64) -> Result<Findings> {
         let before = server.cpu()?;
         let latencies = thread::scope(|scope| {
             let consumer = scope.spawn(consume);
-            paced(server.address, shape.requests(), &schedule, begins)?;
+            paced(server.address, shape.requests(), &schedule, starts_at)?;
             load::join(consumer)
         })?;
         let used = server.cpu()? - before;
@@ -78,14 +78,15 @@ fn end_to_end(bench: &Bench, per_second: u64) -> Result<Findings> {
 }
 
 /// Ten times the base rate for one second. Measures the time to the acknowledgement.
-fn burst(bench: &Bench) -> Result<Findings> {
+fn burst(bench: &Bench) -> Result<CellResults> {
     let shape = Shape { batch_bytes: 0, ..Shape::default() };
-    let calm = Phase { per_second: CALM_PER_SECOND, lasts: Duration::from_secs(1) };
-    let ten_times = Phase { per_second: BURST_PER_SECOND, ..calm };
-    let schedule = Schedule::of(&[calm, ten_times, calm]);
+    let base = Phase { per_second: BASE_PER_SECOND, duration: Duration::from_secs(1) };
+    let ten_times = Phase { per_second: BURST_PER_SECOND, ..base };
+    let schedule = Schedule::new(&[base, ten_times, base]);
     bench.alternate(&BURST, |side| {
         let server = bench.start(side, Setup::partitions(shape.partitions.end))?;
-        let phases = paced(server.address, shape.requests(), &schedule, Instant::now() + LEAD)?;
+        let phases =
+            paced(server.address, shape.requests(), &schedule, Instant::now() + START_DELAY)?;
         let longest = phases.iter().map(|phase| phase.milliseconds(1.0)).fold(0.0, f64::max);
         Ok([phases[1].milliseconds(0.99), longest, phases[2].milliseconds(0.99)])
     })

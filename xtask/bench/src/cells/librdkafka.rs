@@ -1,10 +1,10 @@
 //! Produce throughput with librdkafka as the client, and a check that the built-in generator causes
 //! a comparable load.
 
-use super::produce::FLAT_OUT;
+use super::produce::SATURATION;
 use crate::bench::{Bench, Setup, Side, TOPIC};
-use crate::cell::{Cell, Findings};
-use crate::load::{DEPTH, Volume, flat_out};
+use crate::cell::{Cell, CellResults};
+use crate::load::{DEPTH, Volume, saturate};
 use crate::measure::{Measure, median};
 use crate::prepared::Shape;
 use crate::server::Server;
@@ -28,12 +28,12 @@ pub(crate) fn cells() -> Vec<Cell> {
     ]
 }
 
-fn throughput(bench: &Bench, record_bytes: u64, settings: &[&str]) -> Result<Findings> {
+fn throughput(bench: &Bench, record_bytes: u64, settings: &[&str]) -> Result<CellResults> {
     let records = bench.gigabytes(1) / record_bytes;
-    let mut findings = bench.alternate(&FLAT_OUT, |side| {
+    let mut findings = bench.alternate(&SATURATION, |side| {
         let server = bench.start(side, Setup::partitions(PARTITIONS))?;
         produce(bench, &server, records / 10, record_bytes, settings)?;
-        bench.touch(records * record_bytes)?;
+        bench.pretouch_memory(records * record_bytes)?;
         let before = server.cpu()?;
         let volume = produce(bench, &server, records, record_bytes, settings)?;
         let used = server.cpu()? - before;
@@ -63,7 +63,7 @@ fn produce(
     let result: Value =
         serde_json::from_slice(&output.stdout).context("parsing the librdkafka results")?;
     let seconds = result["seconds"].as_f64().context("no seconds in the librdkafka results")?;
-    Ok(Volume { records, bytes: records * record_bytes, took: Duration::from_secs_f64(seconds) })
+    Ok(Volume { records, bytes: records * record_bytes, elapsed: Duration::from_secs_f64(seconds) })
 }
 
 /// Compares the stub's CPU cost under the built-in generator with its cost under librdkafka.
@@ -84,15 +84,15 @@ fn compare(
     let server = bench.start(Side::Ceiling, Setup::partitions(PARTITIONS))?;
     let requests = shape.requests();
     let bytes = bench.gigabytes(1);
-    flat_out(server.address, &requests, 1, DEPTH, bytes / 10)?;
-    bench.touch(bytes)?;
+    saturate(server.address, &requests, 1, DEPTH, bytes / 10)?;
+    bench.pretouch_memory(bytes)?;
     let before = server.cpu()?;
-    let volume = flat_out(server.address, &requests, 1, DEPTH, bytes)?;
-    let own = volume.seconds_per_gigabyte(server.cpu()? - before);
-    let its = median(&librdkafka.ceiling).context("no measurement of the stub")?;
+    let volume = saturate(server.address, &requests, 1, DEPTH, bytes)?;
+    let generator_cost = volume.seconds_per_gigabyte(server.cpu()? - before);
+    let librdkafka_cost = median(&librdkafka.ceiling).context("no measurement of the stub")?;
     Ok(format!(
         "Generator check, {record_bytes} B records in batches of up to {} B: the stub uses \
-         {own:.2} s/GB with the built-in generator and {its:.2} s/GB with librdkafka.",
+         {generator_cost:.2} s/GB with the built-in generator and {librdkafka_cost:.2} s/GB with librdkafka.",
         shape.batch_bytes
     ))
 }

@@ -1,9 +1,9 @@
 //! A node's memory use: idle, after a load, and per connection.
 
 use crate::bench::{Bench, Setup, Side};
-use crate::cell::{Cell, Findings};
+use crate::cell::{Cell, CellResults};
 use crate::connection::Connection;
-use crate::load::{DEPTH, flat_out};
+use crate::load::{DEPTH, saturate};
 use crate::measure::{Aim, Quantity};
 use crate::prepared::Shape;
 use anyhow::{Context, Result};
@@ -28,7 +28,7 @@ const CONNECTIONS: u64 = 10_000;
 const OTHER_FILES: u64 = 500;
 
 /// The time for the node to go idle after a start or a load.
-const REST: Duration = Duration::from_secs(2);
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 const API_VERSIONS_VERSION: i16 = 3;
 
@@ -39,47 +39,50 @@ pub(crate) fn cells() -> Vec<Cell> {
     ]
 }
 
-fn resident(bench: &Bench) -> Result<Findings> {
+fn resident(bench: &Bench) -> Result<CellResults> {
     let shape = Shape::default();
     bench.alternate(&RESIDENT, |side| {
         let server = bench.start(side, Setup::partitions(shape.partitions.end))?;
-        thread::sleep(REST);
+        thread::sleep(SETTLE_TIME);
         let idle = server.memory()?.resident;
-        flat_out(server.address, &shape.requests(), 2, DEPTH, 1_000_000_000)?;
-        thread::sleep(REST);
+        saturate(server.address, &shape.requests(), 2, DEPTH, 1_000_000_000)?;
+        thread::sleep(SETTLE_TIME);
         let loaded = server.memory()?.resident;
         Ok([idle, loaded].map(|bytes| bytes as f64 / 1024.0 / 1024.0))
     })
 }
 
 /// Each connection sends one request first, so that any buffers that it keeps are counted.
-fn idle_connections(bench: &Bench) -> Result<Findings> {
+fn idle_connections(bench: &Bench) -> Result<CellResults> {
     let allowed = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let count = CONNECTIONS.min(allowed.saturating_sub(OTHER_FILES));
     let mut findings = bench.repeat(&IDLE_CONNECTIONS, 1, || {
         let server = bench.start(Side::Ottla, Setup::partitions(1))?;
         let open = || -> Result<TcpStream> {
             let mut connection = Connection::open(server.address)?;
-            let hello = ApiVersionsRequest {
+            let request = ApiVersionsRequest {
                 client_software_name: "bench".to_owned(),
                 client_software_version: "1".to_owned(),
             };
-            connection.call(&hello, API_VERSIONS_VERSION)?;
+            connection.call(&request, API_VERSIONS_VERSION)?;
             Ok(connection.sender)
         };
         let _first = open()?;
-        thread::sleep(REST);
+        thread::sleep(SETTLE_TIME);
         let before = server.memory()?.anonymous;
         let connections = (0..count)
             .map(|number| open().with_context(|| format!("connection {number}")))
             .collect::<Result<Vec<_>>>()?;
-        thread::sleep(REST);
+        thread::sleep(SETTLE_TIME);
         let heap = server.memory()?.anonymous.saturating_sub(before);
         let used_before = server.cpu()?;
-        thread::sleep(REST);
+        thread::sleep(SETTLE_TIME);
         let used = server.cpu()? - used_before;
         drop(connections);
-        Ok([heap as f64 / 1024.0 / count as f64, used.as_secs_f64() / REST.as_secs_f64() * 100.0])
+        Ok([
+            heap as f64 / 1024.0 / count as f64,
+            used.as_secs_f64() / SETTLE_TIME.as_secs_f64() * 100.0,
+        ])
     })?;
     if count < CONNECTIONS {
         findings.notes.push(format!(

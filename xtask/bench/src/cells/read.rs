@@ -1,9 +1,9 @@
 //! Fetch performance: from the page cache, from the disk, and at the log's tail.
 
 use crate::bench::{Bench, Setup, Side, TOPIC};
-use crate::cell::{Cell, Findings};
+use crate::cell::{Cell, CellResults};
 use crate::fetcher::Fetcher;
-use crate::load::{self, DEPTH, Latencies, Volume, flat_out, paced, read_all};
+use crate::load::{self, DEPTH, Latencies, Volume, paced, read_all, saturate};
 use crate::measure::Quantity;
 use crate::prepared::Shape;
 use crate::schedule::Schedule;
@@ -34,10 +34,10 @@ const TAIL_BATCH_BYTES: usize = 64_000;
 const TAIL_BATCHES_PER_SECOND: u64 = 800;
 
 /// The rate of the single-record producer that runs during a cold read.
-const BESIDE_PER_SECOND: u64 = 500;
+const BACKGROUND_PER_SECOND: u64 = 500;
 /// That producer runs in slices of this length, and checks after each whether the read has
 /// finished.
-const PIECE: Duration = Duration::from_millis(250);
+const SLICE: Duration = Duration::from_millis(250);
 
 pub(crate) fn cells() -> Vec<Cell> {
     let mut cells = vec![
@@ -51,10 +51,10 @@ pub(crate) fn cells() -> Vec<Cell> {
     cells
 }
 
-fn warm(bench: &Bench) -> Result<Findings> {
+fn warm(bench: &Bench) -> Result<CellResults> {
     let bytes = bench.gigabytes(2);
     bench.alternate(&READ, |side| {
-        let server = filled(bench, side, bytes)?;
+        let server = start_filled(bench, side, bytes)?;
         let mut fetcher = Fetcher::open(server.address, TOPIC.into(), 0..PARTITIONS)?;
         let before = server.cpu()?;
         let volume = read_all(&mut fetcher)?;
@@ -64,40 +64,40 @@ fn warm(bench: &Bench) -> Result<Findings> {
 }
 
 /// Reads from the disk while a producer writes to a separate partition.
-fn cold(bench: &Bench) -> Result<Findings> {
+fn cold(bench: &Bench) -> Result<CellResults> {
     let bytes = bench.gigabytes(4);
     bench.alternate(&COLD, |side| {
-        let server = filled(bench, side, bytes)?;
+        let server = start_filled(bench, side, bytes)?;
         rustix::fs::sync();
         drop_page_cache(server.directory())?;
-        bench.touch(bytes)?;
-        let calm = produce_beside(&server, || false)?;
+        bench.pretouch_memory(bytes)?;
+        let baseline = produce_in_background(&server, || false)?;
         let (volume, meanwhile) = thread::scope(|scope| {
             let reading = scope.spawn(|| -> Result<Volume> {
                 read_all(&mut Fetcher::open(server.address, TOPIC.into(), 0..PARTITIONS)?)
             });
-            let meanwhile = produce_beside(&server, || !reading.is_finished())?;
+            let meanwhile = produce_in_background(&server, || !reading.is_finished())?;
             anyhow::Ok((load::join(reading)?, meanwhile))
         })?;
         let p99 = |latencies: &Latencies| latencies.milliseconds(0.99);
-        Ok([volume.megabytes_per_second(), p99(&calm), p99(&meanwhile)])
+        Ok([volume.megabytes_per_second(), p99(&baseline), p99(&meanwhile)])
     })
 }
 
 /// Produces single records at a fixed rate to the last partition, for at least a second and while
 /// `keep_going` holds.
-fn produce_beside(server: &Server, go_on: impl Fn() -> bool) -> Result<Latencies> {
+fn produce_in_background(server: &Server, keep_going: impl Fn() -> bool) -> Result<Latencies> {
     let shape =
         Shape { partitions: PARTITIONS..PARTITIONS + 1, batch_bytes: 0, ..Shape::default() };
     let requests = shape.requests();
-    let piece = Schedule::steady(BESIDE_PER_SECOND, PIECE);
+    let slice = Schedule::steady(BACKGROUND_PER_SECOND, SLICE);
     let mut latencies = Latencies::default();
     for number in 0.. {
-        let shortest = 4;
-        if number >= shortest && !go_on() {
+        let slices_min = 4;
+        if number >= slices_min && !keep_going() {
             break;
         }
-        for phase in paced(server.address, requests.clone(), &piece, Instant::now())? {
+        for phase in paced(server.address, requests.clone(), &slice, Instant::now())? {
             latencies.add(&phase);
         }
     }
@@ -105,18 +105,18 @@ fn produce_beside(server: &Server, go_on: impl Fn() -> bool) -> Result<Latencies
 }
 
 /// One producer at a fixed rate, and consumers that each read every record.
-fn fan_out(bench: &Bench, consumers: usize) -> Result<Findings> {
+fn fan_out(bench: &Bench, consumers: usize) -> Result<CellResults> {
     let shape = Shape { batch_bytes: TAIL_BATCH_BYTES, ..Shape::default() };
     let requests = shape.requests();
-    let lasts = Duration::from_secs(if bench.quick { 1 } else { 2 });
-    let schedule = Schedule::steady(TAIL_BATCHES_PER_SECOND, lasts);
+    let duration = Duration::from_secs(if bench.quick { 1 } else { 2 });
+    let schedule = Schedule::steady(TAIL_BATCHES_PER_SECOND, duration);
     let records_per_batch =
         i64::try_from(requests[0].records).context("record count out of range")?;
     let batches = i64::try_from(schedule.requests()).context("request count out of range")?;
     bench.alternate(&FAN_OUT, |side| {
-        let setup = Setup { keep: true, ..Setup::partitions(PARTITIONS) };
+        let setup = Setup { keep_all: true, ..Setup::partitions(PARTITIONS) };
         let server = bench.start(side, setup)?;
-        let begins = Instant::now() + Duration::from_millis(100);
+        let starts_at = Instant::now() + Duration::from_millis(100);
         let consume = || -> Result<(u64, Latencies)> {
             let mut fetcher = Fetcher::open(server.address, TOPIC.into(), 0..PARTITIONS)?;
             let (mut bytes, mut latencies, mut seen) = (0, Latencies::default(), 0);
@@ -129,7 +129,7 @@ fn fan_out(bench: &Bench, consumers: usize) -> Result<Findings> {
                     let number = u64::try_from(number).context("negative batch number")?;
                     let (due, _) =
                         schedule.due(number).context("fetched a batch that was not sent")?;
-                    latencies.record(begins + due);
+                    latencies.record(starts_at + due);
                 }
                 seen = batches_read;
             }
@@ -138,7 +138,7 @@ fn fan_out(bench: &Bench, consumers: usize) -> Result<Findings> {
         let before = server.cpu()?;
         let delivered = thread::scope(|scope| {
             let consumers: Vec<_> = (0..consumers).map(|_| scope.spawn(consume)).collect();
-            paced(server.address, requests.clone(), &schedule, begins)?;
+            paced(server.address, requests.clone(), &schedule, starts_at)?;
             consumers.into_iter().map(load::join).collect::<Result<Vec<_>>>()
         })?;
         let used = server.cpu()? - before;
@@ -150,11 +150,11 @@ fn fan_out(bench: &Bench, consumers: usize) -> Result<Findings> {
 }
 
 /// Starts a broker with `bytes` of records in six partitions, plus one empty partition.
-fn filled(bench: &Bench, side: Side, bytes: u64) -> Result<Server> {
-    let setup = Setup { keep: true, ..Setup::partitions(PARTITIONS + 1) };
+fn start_filled(bench: &Bench, side: Side, bytes: u64) -> Result<Server> {
+    let setup = Setup { keep_all: true, ..Setup::partitions(PARTITIONS + 1) };
     let server = bench.start(side, setup)?;
-    bench.touch(bytes)?;
-    flat_out(server.address, &Shape::default().requests(), 2, DEPTH, bytes)?;
+    bench.pretouch_memory(bytes)?;
+    saturate(server.address, &Shape::default().requests(), 2, DEPTH, bytes)?;
     Ok(server)
 }
 

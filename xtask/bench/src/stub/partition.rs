@@ -26,17 +26,17 @@ struct Log {
     position: u64,
     next_offset: i64,
     /// The batches that have not been overwritten, in offset order.
-    batches: VecDeque<Stored>,
+    batches: VecDeque<IndexEntry>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Stored {
+struct IndexEntry {
     base_offset: i64,
     position: u64,
     size: u64,
 }
 
-impl Stored {
+impl IndexEntry {
     fn end(self) -> u64 {
         self.position + self.size
     }
@@ -44,7 +44,7 @@ impl Stored {
 
 /// The file range and high watermark for a fetch response.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Found {
+pub(super) struct FetchRange {
     pub(super) high_watermark: i64,
     pub(super) position: u64,
     /// 0 if there are no records at the offset yet.
@@ -67,7 +67,7 @@ impl Partition {
     pub(super) fn append(&self, batch: &mut [u8]) -> Result<i64> {
         let header = validate_produced(batch).context("validating a batch")?;
         let mut log = self.log.lock().expect("mutex poisoned");
-        let stored = log.place(batch.len(), self.wrap_bytes);
+        let stored = log.allocate(batch.len(), self.wrap_bytes);
         set_base_offset(batch, Offset(stored.base_offset));
         set_partition_leader_epoch(batch, LeaderEpoch(0));
         self.file.write_all_at(batch, stored.position).context("writing a batch")?;
@@ -80,29 +80,29 @@ impl Partition {
 
     /// Finds whole batches, starting with the one that contains `offset`. The first batch may
     /// exceed `bytes_max`.
-    pub(super) fn find(&self, offset: i64, bytes_max: u64) -> Result<Found> {
+    pub(super) fn find(&self, offset: i64, bytes_max: u64) -> Result<FetchRange> {
         let log = self.log.lock().expect("mutex poisoned");
         let high_watermark = log.next_offset;
         if offset >= high_watermark {
-            return Ok(Found { high_watermark, position: 0, size: 0 });
+            return Ok(FetchRange { high_watermark, position: 0, size: 0 });
         }
         let after = log.batches.partition_point(|batch| batch.base_offset <= offset);
         ensure!(after > 0, "offset {offset} has been overwritten");
-        let Stored { position, mut size, .. } = log.batches[after - 1];
+        let IndexEntry { position, mut size, .. } = log.batches[after - 1];
         for batch in log.batches.range(after..) {
             if batch.position != position + size || size + batch.size > bytes_max {
                 break;
             }
             size += batch.size;
         }
-        Ok(Found {
+        Ok(FetchRange {
             high_watermark,
             position,
             size: usize::try_from(size).expect("size fits in usize"),
         })
     }
 
-    pub(super) fn read(&self, found: Found, into: &mut [u8]) -> Result<()> {
+    pub(super) fn read(&self, found: FetchRange, into: &mut [u8]) -> Result<()> {
         self.file.read_exact_at(into, found.position).context("reading batches")
     }
 }
@@ -110,14 +110,15 @@ impl Partition {
 impl Log {
     /// Allocates the next batch's position, and drops the batches that it overwrites from the
     /// index.
-    fn place(&mut self, size: usize, wrap_bytes: u64) -> Stored {
+    fn allocate(&mut self, size: usize, wrap_bytes: u64) -> IndexEntry {
         let size = u64::try_from(size).expect("size fits in u64");
         if self.position + size > wrap_bytes {
             self.position = 0;
         }
-        let stored = Stored { base_offset: self.next_offset, position: self.position, size };
-        let is_lost = |old: &Stored| old.position < stored.end() && stored.position < old.end();
-        while self.batches.front().is_some_and(is_lost) {
+        let stored = IndexEntry { base_offset: self.next_offset, position: self.position, size };
+        let is_overwritten =
+            |old: &IndexEntry| old.position < stored.end() && stored.position < old.end();
+        while self.batches.front().is_some_and(is_overwritten) {
             self.batches.pop_front();
         }
         self.batches.push_back(stored);
@@ -128,15 +129,15 @@ impl Log {
 
 /// Wakes fetches that are waiting for an append.
 #[derive(Debug, Default)]
-pub(super) struct Arrivals {
+pub(super) struct AppendSignal {
     count: Mutex<u64>,
     arrived: Condvar,
     /// The number of waiters. With none, an append skips the wake-up system call.
     waiting: AtomicUsize,
 }
 
-impl Arrivals {
-    pub(super) fn announce(&self) {
+impl AppendSignal {
+    pub(super) fn notify(&self) {
         *self.count.lock().expect("mutex poisoned") += 1;
         if self.waiting.load(Ordering::SeqCst) > 0 {
             self.arrived.notify_all();
@@ -144,7 +145,7 @@ impl Arrivals {
     }
 
     /// The current append count. Read it before checking for records, so that no wake-up is missed.
-    pub(super) fn seen(&self) -> u64 {
+    pub(super) fn append_count(&self) -> u64 {
         *self.count.lock().expect("mutex poisoned")
     }
 
@@ -153,11 +154,11 @@ impl Arrivals {
         let mut count = self.count.lock().expect("mutex poisoned");
         self.waiting.fetch_add(1, Ordering::SeqCst);
         while *count == seen {
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
                 break;
             }
-            count = self.arrived.wait_timeout(count, left).expect("mutex poisoned").0;
+            count = self.arrived.wait_timeout(count, remaining).expect("mutex poisoned").0;
         }
         self.waiting.fetch_sub(1, Ordering::SeqCst);
         *count != seen

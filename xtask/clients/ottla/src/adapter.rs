@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use client::{
     Acks, Admin, Cluster, ClusterOptions, ConfigResource, Consumer, ConsumerOptions,
-    ConsumerRecord, Doors, Endpoint, Error, Isolation, NewTopic, OffsetReset, Place, Producer,
+    ConsumerRecord, Endpoint, Env, Error, Isolation, NewTopic, OffsetReset, OffsetSpec, Producer,
     ProducerOptions,
     admin::TopicResults,
     protocol::{Offset, TopicPartition, records::Compression},
@@ -16,10 +16,10 @@ use client::{
 use serde_json::{Map, Value, json};
 
 use crate::groups;
-use crate::json::{integer, partition, record, small, stored, timestamp};
+use crate::json::{int32, integer, partition, record, record_to_json, timestamp};
 
 /// The limit for one call, after which the check fails.
-const PATIENCE: Duration = Duration::from_secs(30);
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Adapter {
     cluster: Cluster,
@@ -36,11 +36,11 @@ impl Adapter {
         let topic = request["topic"].as_str().unwrap_or_default();
         match request["op"].as_str().unwrap_or_default() {
             "create_topic" => self.create_topic(topic, request).await,
-            "delete_topic" => done(self.admin.delete_topics(&[topic.into()]).await?),
+            "delete_topic" => check_results(self.admin.delete_topics(&[topic.into()]).await?),
             "grow_topic" => {
-                let total = small(&request["partitions"])?;
+                let total = int32(&request["partitions"])?;
                 let counts = BTreeMap::from([(topic.into(), total)]);
-                done(self.admin.create_partitions(&counts, false).await?)
+                check_results(self.admin.create_partitions(&counts, false).await?)
             }
             "topics" => self.topics().await,
             "topic_config" => self.topic_config(topic, &request["key"]).await,
@@ -51,14 +51,14 @@ impl Adapter {
             "read" => self.read(topic, request).await,
             "bounds" => {
                 let at = self.partition(topic, request)?;
-                let first = self.offset(&at, Place::Beginning).await?;
-                let end = self.offset(&at, Place::End).await?;
+                let first = self.offset(&at, OffsetSpec::Beginning).await?;
+                let end = self.offset(&at, OffsetSpec::End).await?;
                 Ok(json!([first, end]))
             }
             "offset_at" => {
                 let at = self.partition(topic, request)?;
                 let time = timestamp(&request["timestamp"])?;
-                Ok(json!(self.offset(&at, Place::Time(time)).await?))
+                Ok(json!(self.offset(&at, OffsetSpec::Time(time)).await?))
             }
             "tail" => self.tail(topic, request).await,
             op => groups::perform(&self.admin, op, request).await,
@@ -66,14 +66,15 @@ impl Adapter {
     }
 
     async fn create_topic(&self, topic: &str, request: &Value) -> Result<Value> {
-        let partitions: i32 = small(&request["partitions"])?;
-        let replicas = i16::try_from(small(&request["replication_factor"])?)?;
-        let mut wanted = NewTopic::new(topic).partitions(partitions).replication_factor(replicas);
+        let partitions: i32 = int32(&request["partitions"])?;
+        let replicas = i16::try_from(int32(&request["replication_factor"])?)?;
+        let mut new_topic =
+            NewTopic::new(topic).partitions(partitions).replication_factor(replicas);
         for (key, value) in request["configs"].as_object().context("configs")? {
             let value = value.as_str().context("config value is not a string")?;
-            wanted = wanted.config(key, value);
+            new_topic = new_topic.config(key, value);
         }
-        done(self.admin.create_topics(&[wanted], false).await?)
+        check_results(self.admin.create_topics(&[new_topic], false).await?)
     }
 
     async fn topics(&self) -> Result<Value> {
@@ -99,7 +100,7 @@ impl Adapter {
             compression: codec.context("codec")?,
             linger: Duration::from_millis(20),
             request_bytes_max: 2 << 20,
-            delivery_timeout: PATIENCE,
+            delivery_timeout: CALL_TIMEOUT,
             ..ProducerOptions::default()
         };
         let producer = Producer::new(self.cluster.clone(), options);
@@ -115,25 +116,25 @@ impl Adapter {
     }
 
     async fn read(&self, topic: &str, request: &Value) -> Result<Value> {
-        let mut places = BTreeMap::new();
+        let mut positions = BTreeMap::new();
         for start in request["starts"].as_array().context("starts")? {
-            let place = match &start[1] {
-                Value::Null => Place::Beginning,
-                offset => Place::At(Offset(integer(offset)?)),
+            let position = match &start[1] {
+                Value::Null => OffsetSpec::Beginning,
+                offset => OffsetSpec::At(Offset(integer(offset)?)),
             };
             let partition = partition(&start[0])?;
-            places.insert(TopicPartition { topic: topic.into(), partition }, place);
+            positions.insert(TopicPartition { topic: topic.into(), partition }, position);
         }
-        let mut consumer = self.consumer(&places)?;
+        let mut consumer = self.consumer(&positions)?;
         let count = usize::try_from(integer(&request["count"])?)?;
         let records = receive(&mut consumer, count).await?;
-        Ok(records.iter().map(stored).collect())
+        Ok(records.iter().map(record_to_json).collect())
     }
 
     /// Starts a consumer at the log end, then produces one record and expects to receive it.
     async fn tail(&self, topic: &str, request: &Value) -> Result<Value> {
         let at = self.partition(topic, request)?;
-        let mut consumer = self.consumer(&BTreeMap::from([(at.clone(), Place::End)]))?;
+        let mut consumer = self.consumer(&BTreeMap::from([(at.clone(), OffsetSpec::End)]))?;
         consumer.position(&at).await?;
         let early = consumer.poll(Duration::from_millis(100)).await?;
         ensure!(
@@ -146,24 +147,28 @@ impl Adapter {
         });
         self.produce(topic, &one).await?;
         let records = receive(&mut consumer, 1).await?;
-        Ok(stored(&records[0]))
+        Ok(record_to_json(&records[0]))
     }
 
-    fn consumer(&self, places: &BTreeMap<TopicPartition, Place>) -> Result<Consumer> {
+    fn consumer(&self, positions: &BTreeMap<TopicPartition, OffsetSpec>) -> Result<Consumer> {
         let options =
             ConsumerOptions { offset_reset: OffsetReset::None, ..ConsumerOptions::default() };
         let mut consumer = Consumer::new(self.cluster.clone(), options);
-        consumer.assign(places.keys().cloned());
-        for (partition, place) in places {
-            consumer.seek(partition, *place)?;
+        consumer.assign(positions.keys().cloned());
+        for (partition, position) in positions {
+            consumer.seek(partition, *position)?;
         }
         Ok(consumer)
     }
 
-    async fn offset(&self, of: &TopicPartition, place: Place) -> Result<Option<i64>> {
-        let places = BTreeMap::from([(of.clone(), place)]);
-        let found = self.admin.list_offsets(&places, Isolation::ReadUncommitted).await?;
-        Ok(found[of].offset.map(|offset| offset.0))
+    async fn offset(
+        &self,
+        partition: &TopicPartition,
+        position: OffsetSpec,
+    ) -> Result<Option<i64>> {
+        let positions = BTreeMap::from([(partition.clone(), position)]);
+        let found = self.admin.list_offsets(&positions, Isolation::ReadUncommitted).await?;
+        Ok(found[partition].offset.map(|offset| offset.0))
     }
 
     fn partition(&self, topic: &str, request: &Value) -> Result<TopicPartition> {
@@ -172,8 +177,8 @@ impl Adapter {
 }
 
 pub(crate) async fn cluster(bootstrap: &str) -> Result<Cluster> {
-    let options = ClusterOptions { retry_for: PATIENCE, ..ClusterOptions::default() };
-    Ok(Cluster::connect(Doors::system(), Endpoint::parse_list(bootstrap)?, options).await?)
+    let options = ClusterOptions { retry_for: CALL_TIMEOUT, ..ClusterOptions::default() };
+    Ok(Cluster::connect(Env::system(), Endpoint::parse_list(bootstrap)?, options).await?)
 }
 
 fn acks(value: &Value) -> Result<Acks> {
@@ -187,23 +192,23 @@ fn acks(value: &Value) -> Result<Acks> {
 
 /// Receives exactly `count` records.
 async fn receive(consumer: &mut Consumer, count: usize) -> Result<Vec<ConsumerRecord>> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + CALL_TIMEOUT;
     let mut records = Vec::new();
     while records.len() < count {
-        let left = deadline.saturating_duration_since(Instant::now());
+        let remaining = deadline.saturating_duration_since(Instant::now());
         ensure!(
-            !left.is_zero(),
-            "received only {} of {count} records within {PATIENCE:?}",
+            !remaining.is_zero(),
+            "received only {} of {count} records within {CALL_TIMEOUT:?}",
             records.len()
         );
-        records.extend(consumer.poll(left).await?);
+        records.extend(consumer.poll(remaining).await?);
     }
     // Surplus records are dropped here: the caller checks where the log ends.
     records.truncate(count);
     Ok(records)
 }
 
-fn done(results: TopicResults) -> Result<Value> {
+fn check_results(results: TopicResults) -> Result<Value> {
     let all: Result<Vec<()>, Error> = results.into_values().collect();
     all?;
     Ok(Value::Null)

@@ -17,7 +17,7 @@ use crate::adapter::cluster;
 
 /// Consumes in a group until stdin closes, printing each record's partition and offset. `times` is
 /// empty, or the session timeout and heartbeat interval in milliseconds.
-pub(crate) async fn be_member(
+pub(crate) async fn run_member(
     bootstrap: &str,
     group: &str,
     topic: &str,
@@ -42,8 +42,8 @@ pub(crate) async fn be_member(
         true => consumer.subscribe_pattern(topic),
         false => consumer.subscribe([topic]),
     }
-    let told = tokio::task::spawn_blocking(|| stdin().read(&mut [0]));
-    while !told.is_finished() {
+    let stop_signal = tokio::task::spawn_blocking(|| stdin().read(&mut [0]));
+    while !stop_signal.is_finished() {
         for record in consumer.poll(Duration::from_millis(100)).await? {
             writeln!(stdout(), "{} {}", record.partition.partition, record.offset)?;
         }

@@ -9,23 +9,23 @@ use client::{
 use serde_json::{Value, json};
 
 /// Parses a record to produce.
-pub(crate) fn record(topic: &str, of: &Value) -> Result<ProducerRecord> {
+pub(crate) fn record(topic: &str, fields: &Value) -> Result<ProducerRecord> {
     let mut record = ProducerRecord::to(topic);
-    record.key = bytes(&of["key"])?;
-    record.value = bytes(&of["value"])?;
-    for header in of["headers"].as_array().context("headers")? {
+    record.key = bytes(&fields["key"])?;
+    record.value = bytes(&fields["value"])?;
+    for header in fields["headers"].as_array().context("headers")? {
         let key = header[0].as_str().context("header name is not a string")?;
         record.headers.push((key.to_owned(), bytes(&header[1])?));
     }
-    record.timestamp = Some(timestamp(&of["timestamp"])?);
-    if !of["partition"].is_null() {
-        record.partition = Some(partition(&of["partition"])?);
+    record.timestamp = Some(timestamp(&fields["timestamp"])?);
+    if !fields["partition"].is_null() {
+        record.partition = Some(partition(&fields["partition"])?);
     }
     Ok(record)
 }
 
 /// Converts a consumed record to JSON.
-pub(crate) fn stored(record: &ConsumerRecord) -> Value {
+pub(crate) fn record_to_json(record: &ConsumerRecord) -> Value {
     let headers = record.headers.iter();
     let headers: Vec<Value> =
         headers.map(|(key, value)| json!([key, hex(value.as_deref())])).collect();
@@ -44,10 +44,10 @@ pub(crate) fn timestamp(value: &Value) -> Result<Timestamp> {
 }
 
 pub(crate) fn partition(value: &Value) -> Result<PartitionIndex> {
-    Ok(PartitionIndex(small(value)?))
+    Ok(PartitionIndex(int32(value)?))
 }
 
-pub(crate) fn small(value: &Value) -> Result<i32> {
+pub(crate) fn int32(value: &Value) -> Result<i32> {
     Ok(i32::try_from(integer(value)?)?)
 }
 

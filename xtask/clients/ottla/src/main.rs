@@ -21,7 +21,7 @@ fn main() -> Result<()> {
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [bootstrap] => runtime.block_on(serve(bootstrap)),
         [bootstrap, "member", group, topic, protocol, ref times @ ..] => {
-            runtime.block_on(groups::be_member(bootstrap, group, topic, protocol, times))
+            runtime.block_on(groups::run_member(bootstrap, group, topic, protocol, times))
         }
         _ => bail!("usage: ottla-client-checks HOST:PORT [member GROUP TOPIC PROTOCOL [MS MS]]"),
     }
@@ -33,20 +33,20 @@ async fn serve(bootstrap: &str) -> Result<()> {
     let mut out = std::io::stdout().lock();
     for line in std::io::stdin().lock().lines() {
         let request: Value = serde_json::from_str(&line?)?;
-        let answer = match adapter.perform(&request).await {
+        let response = match adapter.perform(&request).await {
             Ok(value) => json!({ "ok": value }),
-            Err(error) => match refusal(&error) {
+            Err(error) => match broker_error_code(&error) {
                 Some(code) => json!({ "refused": code.code() }),
                 None => json!({ "error": format!("{error:#}") }),
             },
         };
-        writeln!(out, "{answer}")?;
+        writeln!(out, "{response}")?;
         out.flush()?;
     }
     Ok(())
 }
 
 /// The Kafka error code, if the error came from a broker.
-fn refusal(error: &anyhow::Error) -> Option<ErrorCode> {
+fn broker_error_code(error: &anyhow::Error) -> Option<ErrorCode> {
     error.downcast_ref::<Error>()?.code()
 }

@@ -7,29 +7,29 @@ use protocol::{
 
 use super::{SECOND, stay_alive, two_members};
 use crate::{
-    GroupConfig, Joiner, Response, Ticket,
+    ClientContext, GroupConfig, RequestId, Response,
     scenario::{Client, GROUP, Scenario, subscription},
 };
 
 fn error(group: &mut Scenario, client: &Client) -> ErrorCode {
-    let ticket = group.join(client);
-    group.joined(&mut client.clone(), ticket).error_code
+    let request_id = group.join(client);
+    group.take_join_response(&mut client.clone(), request_id).error_code
 }
 
 #[test]
 fn new_member_must_rejoin_with_its_assigned_id() {
     let mut group = Scenario::new();
     let mut a = Client::new("a");
-    let ticket = group.join(&a);
-    let told = group.joined(&mut a, ticket);
-    assert_eq!(told.error_code, ErrorCode::MemberIdRequired);
-    assert!(told.member_id.as_str().starts_with("a-"));
+    let request_id = group.join(&a);
+    let response = group.take_join_response(&mut a, request_id);
+    assert_eq!(response.error_code, ErrorCode::MemberIdRequired);
+    assert!(response.member_id.as_str().starts_with("a-"));
 
-    a.member_id = told.member_id;
-    let ticket = group.join(&a);
-    assert_eq!(group.answer(ticket), None, "the initial rebalance delay is running");
-    group.after(3 * SECOND);
-    let joined = group.joined(&mut a, ticket);
+    a.member_id = response.member_id;
+    let request_id = group.join(&a);
+    assert_eq!(group.take_response(request_id), None, "the initial rebalance delay is running");
+    group.advance_time(3 * SECOND);
+    let joined = group.take_join_response(&mut a, request_id);
     assert_eq!((joined.error_code, joined.generation_id), (ErrorCode::None, GenerationId(1)));
     assert_eq!(joined.leader, joined.member_id);
     assert_eq!(joined.protocol_name.as_deref(), Some("range"));
@@ -39,26 +39,26 @@ fn new_member_must_rejoin_with_its_assigned_id() {
 fn member_id_is_not_required_before_version_4() {
     let mut group = Scenario::new();
     let mut a = Client::new("a").with_version(3);
-    let ticket = group.join(&a);
-    group.after(3 * SECOND);
-    assert_eq!(group.joined(&mut a, ticket).error_code, ErrorCode::None);
+    let request_id = group.join(&a);
+    group.advance_time(3 * SECOND);
+    assert_eq!(group.take_join_response(&mut a, request_id).error_code, ErrorCode::None);
 }
 
 #[test]
 fn initial_delay_is_extended_up_to_the_rebalance_timeout() {
     let mut group = Scenario::new();
     let mut clients: Vec<Client> = (0..40).map(|i| Client::new(&format!("c{i}"))).collect();
-    let mut tickets = Vec::new();
+    let mut request_ids = Vec::new();
     for client in &mut clients {
-        tickets.push(group.enter(client));
-        assert_eq!(group.answer(tickets[0]), None);
-        group.after(SECOND + SECOND / 2);
-        if tickets.len() == 39 {
+        request_ids.push(group.join_with_member_id(client));
+        assert_eq!(group.take_response(request_ids[0]), None);
+        group.advance_time(SECOND + SECOND / 2);
+        if request_ids.len() == 39 {
             break;
         }
     }
-    group.after(2 * SECOND);
-    let joined = group.joined(&mut clients[0], tickets[0]);
+    group.advance_time(2 * SECOND);
+    let joined = group.take_join_response(&mut clients[0], request_ids[0]);
     assert_eq!(joined.members.len(), 39, "the join completes at the 60 s rebalance timeout");
 }
 
@@ -66,22 +66,25 @@ fn initial_delay_is_extended_up_to_the_rebalance_timeout() {
 fn initial_delay_counts_from_the_last_join() {
     let mut group = Scenario::new();
     let (mut a, mut b) = (Client::new("a"), Client::new("b"));
-    let first = group.enter(&mut a);
-    group.after(2 * SECOND);
-    group.enter(&mut b);
-    group.after(3 * SECOND - SECOND / 100);
-    assert_eq!(group.answer(first), None);
-    group.after(SECOND / 100);
-    assert_eq!(group.joined(&mut a, first).members.len(), 2);
+    let first = group.join_with_member_id(&mut a);
+    group.advance_time(2 * SECOND);
+    group.join_with_member_id(&mut b);
+    group.advance_time(3 * SECOND - SECOND / 100);
+    assert_eq!(group.take_response(first), None);
+    group.advance_time(SECOND / 100);
+    assert_eq!(group.take_join_response(&mut a, first).members.len(), 2);
 }
 
 #[test]
 fn only_the_leader_receives_the_member_list() {
     let mut group = Scenario::new();
     let (mut a, mut b) = (Client::new("a"), Client::new("b"));
-    let tickets = [group.enter(&mut a), group.enter(&mut b)];
-    group.after(6 * SECOND);
-    let joined = [group.joined(&mut a, tickets[0]), group.joined(&mut b, tickets[1])];
+    let request_ids = [group.join_with_member_id(&mut a), group.join_with_member_id(&mut b)];
+    group.advance_time(6 * SECOND);
+    let joined = [
+        group.take_join_response(&mut a, request_ids[0]),
+        group.take_join_response(&mut b, request_ids[1]),
+    ];
     assert_eq!(joined.each_ref().map(|joined| joined.members.len()), [2, 0]);
     assert_eq!(joined.each_ref().map(|joined| &joined.leader), [&a.member_id, &a.member_id]);
     assert_eq!(joined[0].members[0].metadata, subscription("range", "orders").metadata);
@@ -92,20 +95,20 @@ fn unknown_member_and_inconsistent_protocols_are_rejected() {
     let (mut group, a, _) = two_members();
     let unknown = Client { member_id: "nobody".into(), ..a };
     assert_eq!(error(&mut group, &unknown), ErrorCode::UnknownMemberId);
-    let foreign = Client::new("c").with_protocols(&["sticky"]);
-    assert_eq!(error(&mut group, &foreign), ErrorCode::InconsistentGroupProtocol);
-    let silent = Client::new("c").with_protocols(&[]);
-    assert_eq!(error(&mut group, &silent), ErrorCode::InconsistentGroupProtocol);
-    let verbose = Client::new("c").with_protocols(&["range"; 101]);
-    assert_eq!(error(&mut group, &verbose), ErrorCode::InconsistentGroupProtocol);
+    let incompatible = Client::new("c").with_protocols(&["sticky"]);
+    assert_eq!(error(&mut group, &incompatible), ErrorCode::InconsistentGroupProtocol);
+    let no_protocols = Client::new("c").with_protocols(&[]);
+    assert_eq!(error(&mut group, &no_protocols), ErrorCode::InconsistentGroupProtocol);
+    let too_many_protocols = Client::new("c").with_protocols(&["range"; 101]);
+    assert_eq!(error(&mut group, &too_many_protocols), ErrorCode::InconsistentGroupProtocol);
     assert_eq!(error(&mut Scenario::new(), &unknown), ErrorCode::UnknownMemberId);
 }
 
 #[test]
 fn invalid_join_requests_are_rejected() {
-    let ask = |group_id: &str, session_timeout_ms, protocol_type: &str| {
+    let join_error_code = |group_id: &str, session_timeout_ms, protocol_type: &str| {
         let mut group = Scenario::new();
-        let joiner = Joiner {
+        let context = ClientContext {
             api_version: 9,
             client_id: "a".to_owned(),
             client_host: String::new(),
@@ -118,20 +121,20 @@ fn invalid_join_requests_are_rejected() {
             protocols: vec![subscription("range", "orders")],
             ..Default::default()
         };
-        let ticket = group.ticket();
-        let effects = group.groups.join_group(ticket, &joiner, request, group.now);
+        let request_id = group.next_request_id();
+        let effects = group.groups.join_group(request_id, &context, request, group.now);
         group.apply(effects);
-        match group.answer(ticket) {
+        match group.take_response(request_id) {
             Some(Response::JoinGroup(JoinGroupResponse { error_code, .. })) => error_code,
             other => panic!("expected a JoinGroup response, got {other:?}"),
         }
     };
-    assert_eq!(ask("", 10_000, "consumer"), ErrorCode::InvalidGroupId);
-    assert_eq!(ask(GROUP, 5_999, "consumer"), ErrorCode::InvalidSessionTimeout);
-    assert_eq!(ask(GROUP, 1_800_001, "consumer"), ErrorCode::InvalidSessionTimeout);
-    assert_eq!(ask(GROUP, -1, "consumer"), ErrorCode::InvalidSessionTimeout);
-    assert_eq!(ask(GROUP, 10_000, ""), ErrorCode::InconsistentGroupProtocol);
-    assert_eq!(ask(GROUP, 10_000, "connect"), ErrorCode::MemberIdRequired);
+    assert_eq!(join_error_code("", 10_000, "consumer"), ErrorCode::InvalidGroupId);
+    assert_eq!(join_error_code(GROUP, 5_999, "consumer"), ErrorCode::InvalidSessionTimeout);
+    assert_eq!(join_error_code(GROUP, 1_800_001, "consumer"), ErrorCode::InvalidSessionTimeout);
+    assert_eq!(join_error_code(GROUP, -1, "consumer"), ErrorCode::InvalidSessionTimeout);
+    assert_eq!(join_error_code(GROUP, 10_000, ""), ErrorCode::InconsistentGroupProtocol);
+    assert_eq!(join_error_code(GROUP, 10_000, "connect"), ErrorCode::MemberIdRequired);
 }
 
 #[test]
@@ -149,23 +152,27 @@ fn members_vote_for_a_common_protocol() {
     let mut a = Client::new("a").with_protocols(&["sticky", "range", "roundrobin"]);
     let mut b = Client::new("b").with_protocols(&["roundrobin", "range"]);
     let mut c = Client::new("c").with_protocols(&["roundrobin", "range", "sticky"]);
-    let tickets = [group.enter(&mut a), group.enter(&mut b), group.enter(&mut c)];
-    group.after(6 * SECOND);
-    let joined = group.joined(&mut a, tickets[0]);
+    let request_ids = [
+        group.join_with_member_id(&mut a),
+        group.join_with_member_id(&mut b),
+        group.join_with_member_id(&mut c),
+    ];
+    group.advance_time(6 * SECOND);
+    let joined = group.take_join_response(&mut a, request_ids[0]);
     assert_eq!(joined.protocol_name.as_deref(), Some("roundrobin"), "two of three prefer it");
 }
 
 #[test]
 fn follower_rejoin_rebalances_only_if_its_metadata_changed() {
     let (mut group, a, mut b) = two_members();
-    let ticket = group.join(&b);
-    let joined = group.joined(&mut b, ticket);
+    let request_id = group.join(&b);
+    let joined = group.take_join_response(&mut b, request_id);
     assert_eq!((joined.error_code, joined.generation_id), (ErrorCode::None, GenerationId(1)));
     assert_eq!(group.heartbeat(&a), ErrorCode::None, "an unchanged rejoin starts no rebalance");
 
     b.protocols = vec![subscription("range", "payments")];
-    let ticket = group.join(&b);
-    assert_eq!(group.answer(ticket), None);
+    let request_id = group.join(&b);
+    assert_eq!(group.take_response(request_id), None);
     assert_eq!(group.heartbeat(&a), ErrorCode::RebalanceInProgress);
 }
 
@@ -173,55 +180,55 @@ fn follower_rejoin_rebalances_only_if_its_metadata_changed() {
 fn leader_that_misses_the_rebalance_timeout_is_replaced() {
     let (mut group, a, mut b) = two_members();
     b.protocols = vec![subscription("range", "payments")];
-    let ticket = group.join(&b);
+    let request_id = group.join(&b);
     stay_alive(&mut group, &[&a], 59 * SECOND);
-    assert_eq!(group.answer(ticket), None);
+    assert_eq!(group.take_response(request_id), None);
     stay_alive(&mut group, &[&a], 2 * SECOND);
-    let joined = group.joined(&mut b, ticket);
+    let joined = group.take_join_response(&mut b, request_id);
     assert_eq!((joined.leader, joined.members.len()), (b.member_id.clone(), 1));
     assert_eq!(group.heartbeat(&a), ErrorCode::UnknownMemberId);
 }
 
 /// Two members rejoin while a third is pending: it has a member id but hasn't used it.
-fn joining_with_a_promised_third() -> (Scenario, [(Client, Ticket); 2], Client) {
+fn rejoining_with_pending_member() -> (Scenario, [(Client, RequestId); 2], Client) {
     let (mut group, a, b) = two_members();
-    let ticket = group.join(&Client::new("c"));
-    let promised = group.joined(&mut Client::new("c"), ticket);
-    assert_eq!(promised.error_code, ErrorCode::MemberIdRequired);
+    let request_id = group.join(&Client::new("c"));
+    let pending = group.take_join_response(&mut Client::new("c"), request_id);
+    assert_eq!(pending.error_code, ErrorCode::MemberIdRequired);
     let joining = [a, b].map(|client| {
-        let ticket = group.join(&client);
-        (client, ticket)
+        let request_id = group.join(&client);
+        (client, request_id)
     });
-    assert_eq!(group.answer(joining[0].1), None);
-    (group, joining, Client { member_id: promised.member_id, ..Client::new("c") })
+    assert_eq!(group.take_response(joining[0].1), None);
+    (group, joining, Client { member_id: pending.member_id, ..Client::new("c") })
 }
 
 #[test]
 fn rebalance_waits_briefly_for_a_pending_member() {
-    let (mut group, joining, late) = joining_with_a_promised_third();
-    group.after(3 * SECOND);
-    for (mut client, ticket) in joining {
-        assert_eq!(group.joined(&mut client, ticket).error_code, ErrorCode::None);
+    let (mut group, joining, late) = rejoining_with_pending_member();
+    group.advance_time(3 * SECOND);
+    for (mut client, request_id) in joining {
+        assert_eq!(group.take_join_response(&mut client, request_id).error_code, ErrorCode::None);
     }
     // The pending member joins late, which starts another rebalance.
-    let ticket = group.join(&late);
-    assert_eq!(group.answer(ticket), None);
+    let request_id = group.join(&late);
+    assert_eq!(group.take_response(request_id), None);
 }
 
 #[test]
 fn pending_member_id_expires_after_the_session_timeout() {
-    let (mut group, _, late) = joining_with_a_promised_third();
-    group.after(10 * SECOND);
+    let (mut group, _, late) = rejoining_with_pending_member();
+    group.advance_time(10 * SECOND);
     assert_eq!(error(&mut group, &late), ErrorCode::UnknownMemberId);
 }
 
 #[test]
 fn group_is_not_created_if_the_append_fails() {
     let mut group = Scenario::new();
-    group.refuses = Some(ErrorCode::NotEnoughReplicas);
+    group.append_error = Some(ErrorCode::NotEnoughReplicas);
     let a = Client::new("a").with_version(3);
     assert_eq!(error(&mut group, &a), ErrorCode::CoordinatorNotAvailable);
-    group.refuses = None;
-    let invented = Client { member_id: MemberId::from("a-1"), ..a };
-    assert_eq!(error(&mut group, &invented), ErrorCode::UnknownMemberId);
+    group.append_error = None;
+    let unknown = Client { member_id: MemberId::from("a-1"), ..a };
+    assert_eq!(error(&mut group, &unknown), ErrorCode::UnknownMemberId);
 }

@@ -12,22 +12,22 @@ fn leave_starts_a_rebalance_immediately() {
     assert_eq!(left.error_code, ErrorCode::None);
     assert_eq!(left.members[0].error_code, ErrorCode::None);
     assert_eq!(group.heartbeat(&a), ErrorCode::RebalanceInProgress);
-    let ticket = group.join(&a);
-    assert_eq!(group.joined(&mut a, ticket).members.len(), 1);
+    let request_id = group.join(&a);
+    assert_eq!(group.take_join_response(&mut a, request_id).members.len(), 1);
 }
 
 #[test]
 fn batch_leave_returns_a_result_per_member() {
     let (mut group, a, b) = two_members();
-    let nobody = Client { member_id: "nobody".into(), ..a.clone() };
-    let left = group.leave_together(&[&a, &nobody, &b]);
-    let answers: Vec<_> =
+    let unknown = Client { member_id: "nobody".into(), ..a.clone() };
+    let left = group.leave_together(&[&a, &unknown, &b]);
+    let results: Vec<_> =
         left.members.into_iter().map(|member| (member.member_id, member.error_code)).collect();
     assert_eq!(
-        answers,
+        results,
         [
             (a.member_id, ErrorCode::None),
-            (nobody.member_id, ErrorCode::UnknownMemberId),
+            (unknown.member_id, ErrorCode::UnknownMemberId),
             (b.member_id, ErrorCode::None),
         ]
     );
@@ -40,10 +40,10 @@ fn batch_leave_returns_a_result_per_member() {
 #[test]
 fn leave_completes_a_waiting_rebalance() {
     let (mut group, mut a, b) = two_members();
-    let ticket = group.join(&a);
-    assert_eq!(group.answer(ticket), None);
+    let request_id = group.join(&a);
+    assert_eq!(group.take_response(request_id), None);
     group.leave(&b);
-    assert_eq!(group.joined(&mut a, ticket).error_code, ErrorCode::None);
+    assert_eq!(group.take_join_response(&mut a, request_id).error_code, ErrorCode::None);
 }
 
 #[test]
@@ -62,16 +62,16 @@ fn last_leave_bumps_the_generation() {
 #[test]
 fn unknown_member_cannot_leave() {
     let (mut group, a, _) = two_members();
-    let nobody = Client { member_id: "nobody".into(), ..a.clone() };
-    let left = group.leave(&nobody);
+    let unknown = Client { member_id: "nobody".into(), ..a.clone() };
+    let left = group.leave(&unknown);
     assert_eq!(left.error_code, ErrorCode::None);
     assert_eq!(left.members[0].error_code, ErrorCode::UnknownMemberId);
     assert_eq!(group.heartbeat(&a), ErrorCode::None);
 
-    let left = group.leave(&nobody.clone().with_version(2));
+    let left = group.leave(&unknown.clone().with_version(2));
     assert_eq!(left.error_code, ErrorCode::UnknownMemberId, "version 2 has only a top-level error");
     assert!(left.members.is_empty());
-    let left = Scenario::new().leave(&nobody);
+    let left = Scenario::new().leave(&unknown);
     assert_eq!(left.members[0].error_code, ErrorCode::UnknownMemberId);
 }
 

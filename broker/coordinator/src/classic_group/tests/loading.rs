@@ -8,23 +8,23 @@ use crate::scenario::Client;
 #[test]
 fn members_survive_a_coordinator_failover() {
     let (mut group, a, b) = two_members();
-    group.after(9 * SECOND);
+    group.advance_time(9 * SECOND);
     assert_eq!(group.fail_over(), 0);
-    group.after(9 * SECOND);
+    group.advance_time(9 * SECOND);
     assert_eq!(group.heartbeat(&a), ErrorCode::None, "loading restarts the session");
     assert_eq!(group.commit(&b, "orders", 1), ErrorCode::None);
-    let ticket = group.sync(&b, &Default::default());
-    assert_eq!(group.synced(ticket).unwrap().assignment, b.member_id.as_str());
+    let request_id = group.sync(&b, &Default::default());
+    assert_eq!(group.take_sync_response(request_id).unwrap().assignment, b.member_id.as_str());
 }
 
 #[test]
 fn reset_sessions_extends_every_session() {
     let (mut group, a, b) = two_members();
-    group.after(9 * SECOND);
-    group.groups.excuse_silence(group.now);
-    group.after(9 * SECOND);
+    group.advance_time(9 * SECOND);
+    group.groups.reset_sessions(group.now);
+    group.advance_time(9 * SECOND);
     assert_eq!(group.heartbeat(&a), ErrorCode::None);
-    group.after(2 * SECOND);
+    group.advance_time(2 * SECOND);
     assert_eq!(group.heartbeat(&b), ErrorCode::UnknownMemberId, "the new session expired");
 }
 
@@ -46,7 +46,10 @@ fn pending_requests_get_not_coordinator_on_failover() {
     group.is_lagging = true;
     let commit = group.send_commit(&b, "orders", 7);
     assert_eq!(group.fail_over(), 2);
-    assert_eq!(group.joined(&mut a.clone(), join).error_code, ErrorCode::NotCoordinator);
+    assert_eq!(
+        group.take_join_response(&mut a.clone(), join).error_code,
+        ErrorCode::NotCoordinator
+    );
     assert_eq!(group.commit_result(commit), Some(ErrorCode::NotCoordinator));
 }
 
@@ -61,6 +64,6 @@ fn lowered_max_size_rejects_the_last_members_to_rejoin() {
         "members can still commit before rejoining"
     );
     let (first, last) = (group.join(&a), group.join(&b));
-    assert_eq!(group.joined(&mut b, last).error_code, ErrorCode::GroupMaxSizeReached);
-    assert_eq!(group.joined(&mut a, first).members.len(), 1);
+    assert_eq!(group.take_join_response(&mut b, last).error_code, ErrorCode::GroupMaxSizeReached);
+    assert_eq!(group.take_join_response(&mut a, first).members.len(), 1);
 }

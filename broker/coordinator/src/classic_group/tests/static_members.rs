@@ -20,33 +20,33 @@ fn restarted(client: &Client) -> Client {
 #[test]
 fn restart_fences_the_old_member_without_a_rebalance() {
     let (mut group, a, b) = led_by_static_member();
-    let mut twin = restarted(&a);
-    let ticket = group.join(&twin);
-    let joined = group.joined(&mut twin, ticket);
+    let mut replacement = restarted(&a);
+    let request_id = group.join(&replacement);
+    let joined = group.take_join_response(&mut replacement, request_id);
     assert_eq!((joined.error_code, joined.generation_id), (ErrorCode::None, GenerationId(1)));
-    assert_ne!(twin.member_id, a.member_id);
-    assert_eq!(joined.leader, twin.member_id);
+    assert_ne!(replacement.member_id, a.member_id);
+    assert_eq!(joined.leader, replacement.member_id);
     assert!(joined.skip_assignment, "the leader must keep the existing assignment");
     assert_eq!(joined.members.len(), 2);
 
-    let ticket = group.sync(&twin, &Default::default());
+    let request_id = group.sync(&replacement, &Default::default());
     assert_eq!(
-        group.synced(ticket).unwrap().assignment,
+        group.take_sync_response(request_id).unwrap().assignment,
         a.member_id.as_str(),
         "the assignment is unchanged"
     );
     assert_eq!(group.heartbeat(&b), ErrorCode::None);
     assert_eq!(group.heartbeat(&a), ErrorCode::FencedInstanceId);
     assert_eq!(group.commit(&a, "orders", 1), ErrorCode::FencedInstanceId);
-    assert_eq!(group.commit(&twin, "orders", 1), ErrorCode::None);
+    assert_eq!(group.commit(&replacement, "orders", 1), ErrorCode::None);
 }
 
 #[test]
 fn restarted_leader_before_version_9_sees_the_old_leader_id() {
     let (mut group, a, _) = led_by_static_member();
-    let mut twin = restarted(&a).with_version(8);
-    let ticket = group.join(&twin);
-    let joined = group.joined(&mut twin, ticket);
+    let mut replacement = restarted(&a).with_version(8);
+    let request_id = group.join(&replacement);
+    let joined = group.take_join_response(&mut replacement, request_id);
     assert_eq!(joined.leader, a.member_id);
     assert!(joined.members.is_empty() && !joined.skip_assignment);
 }
@@ -56,9 +56,9 @@ fn restart_with_another_protocol_starts_a_rebalance() {
     let mut group = Scenario::new();
     let mut a = Client::new("a").with_instance("one").with_protocols(&["range", "sticky"]);
     group.form_group(&mut [&mut a]);
-    let mut twin = restarted(&a).with_protocols(&["sticky", "range"]);
-    let ticket = group.join(&twin);
-    let joined = group.joined(&mut twin, ticket);
+    let mut replacement = restarted(&a).with_protocols(&["sticky", "range"]);
+    let request_id = group.join(&replacement);
+    let joined = group.take_join_response(&mut replacement, request_id);
     assert_eq!(joined.protocol_name.as_deref(), Some("sticky"));
     assert_eq!(joined.generation_id, GenerationId(2));
 }
@@ -66,41 +66,41 @@ fn restart_with_another_protocol_starts_a_rebalance() {
 #[test]
 fn restart_with_other_topics_starts_a_rebalance() {
     let (mut group, a, b) = led_by_static_member();
-    let mut twin = restarted(&a);
-    twin.protocols = vec![subscription("range", "payments")];
-    let ticket = group.join(&twin);
-    assert_eq!(group.answer(ticket), None);
+    let mut replacement = restarted(&a);
+    replacement.protocols = vec![subscription("range", "payments")];
+    let request_id = group.join(&replacement);
+    assert_eq!(group.take_response(request_id), None);
     assert_eq!(group.heartbeat(&b), ErrorCode::RebalanceInProgress);
 }
 
 #[test]
 fn restart_with_a_pending_revocation_starts_a_rebalance() {
-    for (given, generation) in [(&[0, 1][..], 1), (&[0][..], 2)] {
+    for (assigned, generation) in [(&[0, 1][..], 1), (&[0][..], 2)] {
         let mut group = Scenario::new();
         let mut a = Client::new("a").with_instance("one").owning(&[0, 1]);
-        let ticket = group.enter(&mut a);
-        group.after(6 * SECOND);
-        let joined = group.joined(&mut a, ticket);
-        let assignment = assignment(given);
-        let part = SyncGroupRequestAssignment { member_id: joined.member_id, assignment };
-        let ticket = group.sync_with(&a, vec![part]);
-        assert_eq!(group.synced(ticket).unwrap().error_code, ErrorCode::None);
+        let request_id = group.join_with_member_id(&mut a);
+        group.advance_time(6 * SECOND);
+        let joined = group.take_join_response(&mut a, request_id);
+        let assignment = assignment(assigned);
+        let entry = SyncGroupRequestAssignment { member_id: joined.member_id, assignment };
+        let request_id = group.sync_with(&a, vec![entry]);
+        assert_eq!(group.take_sync_response(request_id).unwrap().error_code, ErrorCode::None);
 
         group.fail_over();
-        let mut twin = restarted(&a).owning(&[]);
-        let ticket = group.join(&twin);
-        let joined = group.joined(&mut twin, ticket);
-        assert_eq!(joined.generation_id, GenerationId(generation), "assigned {given:?}");
+        let mut replacement = restarted(&a).owning(&[]);
+        let request_id = group.join(&replacement);
+        let joined = group.take_join_response(&mut replacement, request_id);
+        assert_eq!(joined.generation_id, GenerationId(generation), "assigned {assigned:?}");
     }
 }
 
 #[test]
 fn replacement_is_reverted_if_the_append_fails() {
     let (mut group, a, _) = led_by_static_member();
-    group.refuses = Some(ErrorCode::NotEnoughReplicas);
-    let mut twin = restarted(&a);
-    let ticket = group.join(&twin);
-    let joined = group.joined(&mut twin, ticket);
+    group.append_error = Some(ErrorCode::NotEnoughReplicas);
+    let mut replacement = restarted(&a);
+    let request_id = group.join(&replacement);
+    let joined = group.take_join_response(&mut replacement, request_id);
     assert_eq!(joined.error_code, ErrorCode::CoordinatorNotAvailable);
     assert_eq!(group.heartbeat(&a), ErrorCode::None);
 }
@@ -109,26 +109,26 @@ fn replacement_is_reverted_if_the_append_fails() {
 fn pending_join_of_the_old_member_is_fenced() {
     let (mut group, a, mut b) = led_by_static_member();
     let old = group.join(&a);
-    let mut twin = restarted(&a);
-    let new = group.join(&twin);
-    let fenced = group.joined(&mut a.clone(), old);
+    let mut replacement = restarted(&a);
+    let new = group.join(&replacement);
+    let fenced = group.take_join_response(&mut a.clone(), old);
     assert_eq!((fenced.error_code, fenced.member_id), (ErrorCode::FencedInstanceId, a.member_id));
-    let ticket = group.join(&b);
-    assert_eq!(group.joined(&mut b, ticket).error_code, ErrorCode::None);
-    assert_eq!(group.joined(&mut twin, new).members.len(), 2);
+    let request_id = group.join(&b);
+    assert_eq!(group.take_join_response(&mut b, request_id).error_code, ErrorCode::None);
+    assert_eq!(group.take_join_response(&mut replacement, new).members.len(), 2);
 }
 
 #[test]
 fn rebalance_completes_an_uncommitted_static_rejoin() {
     let (mut group, a, mut b) = led_by_static_member();
     group.is_lagging = true;
-    let mut twin = restarted(&a);
-    let restart = group.join(&twin);
-    assert_eq!(group.answer(restart), None, "the new member id is not committed");
+    let mut replacement = restarted(&a);
+    let restart = group.join(&replacement);
+    assert_eq!(group.take_response(restart), None, "the new member id is not committed");
     b.protocols = vec![subscription("range", "payments")];
     let join = group.join(&b);
-    assert_eq!(group.joined(&mut twin, restart).generation_id, GenerationId(2));
-    assert_eq!(group.joined(&mut b, join).generation_id, GenerationId(2));
+    assert_eq!(group.take_join_response(&mut replacement, restart).generation_id, GenerationId(2));
+    assert_eq!(group.take_join_response(&mut b, join).generation_id, GenerationId(2));
     group.catch_up();
 }
 
@@ -139,11 +139,11 @@ fn rebalance_waits_for_a_static_member_until_its_session_expires() {
     joining.protocols = vec![subscription("range", "payments")];
     group.heartbeat(&a);
     group.leave(&b);
-    let ticket = group.enter(&mut Client::new("c"));
-    group.after(9 * SECOND);
-    assert_eq!(group.answer(ticket), None);
-    group.after(2 * SECOND);
-    assert_eq!(group.joined(&mut Client::new("c"), ticket).members.len(), 1);
+    let request_id = group.join_with_member_id(&mut Client::new("c"));
+    group.advance_time(9 * SECOND);
+    assert_eq!(group.take_response(request_id), None);
+    group.advance_time(2 * SECOND);
+    assert_eq!(group.take_join_response(&mut Client::new("c"), request_id).members.len(), 1);
 }
 
 #[test]
@@ -152,11 +152,11 @@ fn group_without_a_leader_candidate_does_not_busy_loop() {
     let mut a = Client::new("a").with_instance("one");
     let mut b = Client::new("b").with_instance("two");
     group.form_group(&mut [&mut a, &mut b]);
-    let mut twin = Client { rebalance_timeout_ms: 0, ..restarted(&a) };
-    let ticket = group.join(&twin);
-    assert_eq!(group.joined(&mut twin, ticket).error_code, ErrorCode::None);
+    let mut replacement = Client { rebalance_timeout_ms: 0, ..restarted(&a) };
+    let request_id = group.join(&replacement);
+    assert_eq!(group.take_join_response(&mut replacement, request_id).error_code, ErrorCode::None);
     group.leave(&b);
-    let effects = group.groups.time_passed(&group.offsets, group.now);
+    let effects = group.groups.process_timeouts(&group.offsets, group.now);
     group.apply(effects);
     assert!(
         group.groups.deadline() > group.now.elapsed,

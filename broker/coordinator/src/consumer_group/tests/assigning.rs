@@ -15,21 +15,21 @@ fn topic(number: u8) -> TopicId {
 }
 
 /// Each member's subscribed topics.
-type Readers = BTreeMap<MemberId, BTreeSet<TopicId>>;
+type Subscriptions = BTreeMap<MemberId, BTreeSet<TopicId>>;
 
 /// Runs an assignor, given the previous assignments.
 fn assign(
     assignor: Assignor,
-    readers: &Readers,
-    had: &BTreeMap<MemberId, Assignment>,
+    subscriptions: &Subscriptions,
+    previous: &BTreeMap<MemberId, Assignment>,
     sizes: &TopicSizes,
 ) -> BTreeMap<MemberId, Assignment> {
-    let nothing = Assignment::new();
+    let empty = Assignment::new();
     let to_subscriber = |(member_id, topics): (_, &BTreeSet<TopicId>)| {
-        let target = had.get(member_id).unwrap_or(&nothing);
+        let target = previous.get(member_id).unwrap_or(&empty);
         (member_id, Subscriber { instance: None, topics: topics.clone(), target })
     };
-    assignor.assign(&readers.iter().map(to_subscriber).collect(), sizes)
+    assignor.assign(&subscriptions.iter().map(to_subscriber).collect(), sizes)
 }
 
 fn numbers(assignment: &Assignment) -> Vec<i32> {
@@ -40,8 +40,9 @@ fn numbers(assignment: &Assignment) -> Vec<i32> {
 fn range_assigns_the_same_range_of_each_topic() {
     let sizes = TopicSizes::from([(topic(1), 5), (topic(2), 5)]);
     let topics = BTreeSet::from([topic(1), topic(2)]);
-    let readers: Readers = ["a", "b", "c"].map(|name| (name.into(), topics.clone())).into();
-    let assigned = assign(Assignor::Range, &readers, &BTreeMap::new(), &sizes);
+    let subscriptions: Subscriptions =
+        ["a", "b", "c"].map(|name| (name.into(), topics.clone())).into();
+    let assigned = assign(Assignor::Range, &subscriptions, &BTreeMap::new(), &sizes);
     assert_eq!(numbers(&assigned["a"]), [0, 1, 0, 1]);
     assert_eq!(numbers(&assigned["b"]), [2, 3, 2, 3]);
     assert_eq!(numbers(&assigned["c"]), [4, 4]);
@@ -51,14 +52,11 @@ fn range_assigns_the_same_range_of_each_topic() {
 fn range_is_stable_for_static_members_with_new_member_ids() {
     let sizes = TopicSizes::from([(topic(1), 3)]);
     let instances = ["1", "2"].map(GroupInstanceId::from);
-    let nothing = Assignment::new();
+    let empty = Assignment::new();
     for ids in [["x", "y", "a"], ["y", "x", "a"]] {
         let ids = ids.map(MemberId::from);
-        let subscriber = |instance| Subscriber {
-            instance,
-            topics: BTreeSet::from([topic(1)]),
-            target: &nothing,
-        };
+        let subscriber =
+            |instance| Subscriber { instance, topics: BTreeSet::from([topic(1)]), target: &empty };
         let subscribers = BTreeMap::from([
             (&ids[0], subscriber(Some(&instances[0]))),
             (&ids[1], subscriber(Some(&instances[1]))),
@@ -72,25 +70,26 @@ fn range_is_stable_for_static_members_with_new_member_ids() {
 #[test]
 fn uniform_moves_the_fewest_partitions() {
     let sizes = TopicSizes::from([(topic(1), 6)]);
-    let reads = BTreeSet::from([topic(1)]);
-    let mut readers: Readers = ["a", "b"].map(|name| (name.into(), reads.clone())).into();
-    let two = assign(Assignor::Uniform, &readers, &BTreeMap::new(), &sizes);
-    readers.insert("0".into(), reads);
-    let three = assign(Assignor::Uniform, &readers, &two, &sizes);
+    let subscribed = BTreeSet::from([topic(1)]);
+    let mut subscriptions: Subscriptions =
+        ["a", "b"].map(|name| (name.into(), subscribed.clone())).into();
+    let two = assign(Assignor::Uniform, &subscriptions, &BTreeMap::new(), &sizes);
+    subscriptions.insert("0".into(), subscribed);
+    let three = assign(Assignor::Uniform, &subscriptions, &two, &sizes);
     assert!(three["a"].is_subset(&two["a"]) && three["b"].is_subset(&two["b"]));
     assert_eq!(three.values().map(BTreeSet::len).collect::<Vec<_>>(), [2, 2, 2]);
 }
 
 /// Up to 5 topics, and up to 6 members that subscribe to some or all of them.
-fn group() -> impl Strategy<Value = (TopicSizes, Readers)> {
+fn group() -> impl Strategy<Value = (TopicSizes, Subscriptions)> {
     let sizes = prop::collection::btree_map((0..5_u8).prop_map(topic), 0..12_i32, 1..=5);
-    let reads = prop_oneof![Just(u8::MAX), any::<u8>()];
-    (sizes, prop::collection::vec(reads, 1..=6)).prop_map(|(sizes, reads)| {
-        let readers = reads.into_iter().enumerate().map(|(number, reads)| {
-            let topics = sizes.keys().filter(|topic| reads & (1 << topic.0[0]) != 0);
+    let subscribed = prop_oneof![Just(u8::MAX), any::<u8>()];
+    (sizes, prop::collection::vec(subscribed, 1..=6)).prop_map(|(sizes, subscribed)| {
+        let subscriptions = subscribed.into_iter().enumerate().map(|(number, subscribed)| {
+            let topics = sizes.keys().filter(|topic| subscribed & (1 << topic.0[0]) != 0);
             (MemberId::from(format!("m{number}")), topics.copied().collect())
         });
-        (sizes.clone(), readers.collect())
+        (sizes.clone(), subscriptions.collect())
     })
 }
 
@@ -99,32 +98,32 @@ proptest! {
 
     #[test]
     fn every_partition_has_one_subscribed_owner(
-        (before, (sizes, readers)) in (group(), group()),
+        (before, (sizes, subscriptions)) in (group(), group()),
         assignor in prop::sample::select(Assignor::ALL),
     ) {
-        let had = assign(assignor, &before.1, &BTreeMap::new(), &before.0);
-        let assigned = assign(assignor, &readers, &had, &sizes);
+        let previous = assign(assignor, &before.1, &BTreeMap::new(), &before.0);
+        let assigned = assign(assignor, &subscriptions, &previous, &sizes);
         let mut owned = Assignment::new();
         for (member_id, assignment) in &assigned {
-            prop_assert!(assignment.iter().all(|(topic, _)| readers[member_id].contains(topic)));
+            prop_assert!(assignment.iter().all(|(topic, _)| subscriptions[member_id].contains(topic)));
             prop_assert!(assignment.is_disjoint(&owned), "a partition has two owners");
             owned.extend(assignment);
         }
-        let is_read = |topic: &TopicId| readers.values().any(|reads| reads.contains(topic));
-        let read = sizes.iter().filter(|(topic, _)| is_read(topic)).flat_map(|(topic, size)| {
+        let is_subscribed = |topic: &TopicId| subscriptions.values().any(|subscribed| subscribed.contains(topic));
+        let read = sizes.iter().filter(|(topic, _)| is_subscribed(topic)).flat_map(|(topic, size)| {
             (0..*size).map(|partition| (*topic, PartitionIndex(partition)))
         });
         prop_assert_eq!(owned, read.collect::<Assignment>());
-        prop_assert_eq!(assign(assignor, &readers, &assigned, &sizes), assigned, "not stable");
+        prop_assert_eq!(assign(assignor, &subscriptions, &assigned, &sizes), assigned, "not stable");
     }
 
     #[test]
     fn uniform_is_balanced_for_equal_subscriptions(
-        (before, (sizes, mut readers)) in (group(), group()),
+        (before, (sizes, mut subscriptions)) in (group(), group()),
     ) {
-        readers.values_mut().for_each(|reads| *reads = sizes.keys().copied().collect());
-        let had = assign(Assignor::Uniform, &before.1, &BTreeMap::new(), &before.0);
-        let assigned = assign(Assignor::Uniform, &readers, &had, &sizes);
+        subscriptions.values_mut().for_each(|subscribed| *subscribed = sizes.keys().copied().collect());
+        let previous = assign(Assignor::Uniform, &before.1, &BTreeMap::new(), &before.0);
+        let assigned = assign(Assignor::Uniform, &subscriptions, &previous, &sizes);
         let loads = || assigned.values().map(BTreeSet::len);
         prop_assert!(loads().max() <= loads().min().map(|fewest| fewest + 1));
     }

@@ -31,17 +31,17 @@ fn commit(group: &mut Scenario, member: &Consumer, epoch: i32, partitions: &[i32
         topics: vec![topic],
         ..Default::default()
     };
-    let ticket = group.send_commit_request(9, request);
-    group.commit_result(ticket).unwrap()
+    let request_id = group.send_commit_request(9, request);
+    group.commit_result(request_id).unwrap()
 }
 
 /// A member in epoch 2 that got partition 0 in epoch 1, and partition 1 in epoch 2.
 fn member_of_two_epochs() -> (Scenario, Consumer) {
     let mut group = Scenario::with_topics(&[("orders", 1)]);
     let mut a = Consumer::new("a").with_instance("one");
-    group.beat(&mut a);
+    group.consumer_heartbeat(&mut a);
     group.set_topic("orders", 2);
-    group.beat(&mut a);
+    group.consumer_heartbeat(&mut a);
     assert_eq!((a.epoch, a.partitions()), (MemberEpoch(2), vec![0, 1]));
     (group, a)
 }
@@ -65,13 +65,13 @@ fn an_earlier_epoch_commits_only_partitions_held_since_then() {
 fn a_partition_keeps_its_epoch_until_it_is_revoked() {
     let mut group = Scenario::with_topics(&[("orders", 2), ("payments", 1)]);
     let mut a = Consumer::new("a");
-    group.beat(&mut a);
+    group.consumer_heartbeat(&mut a);
     group.set_topic("orders", 3);
-    group.beat(&mut a);
+    group.consumer_heartbeat(&mut a);
     let mut resubscribe = |group: &mut Scenario, topic| {
         a = a.clone().with_topics(&[topic]);
-        let ticket = group.send_heartbeat(1, &a.full_request());
-        a.hear(&group.heard(ticket).unwrap());
+        let request_id = group.send_heartbeat(1, &a.full_request());
+        a.apply_response(&group.take_heartbeat_response(request_id).unwrap());
         a.clone()
     };
 
@@ -95,7 +95,7 @@ fn a_record_without_assignment_epochs_allows_only_its_member_epoch() {
     group.fail_over();
     assert_eq!(commit(&mut group, &a, 1, &[0]), ErrorCode::StaleMemberEpoch);
     group.set_topic("orders", 3);
-    group.beat(&mut a);
+    group.consumer_heartbeat(&mut a);
     assert_eq!(a.epoch, MemberEpoch(3));
     assert_eq!(commit(&mut group, &a, 2, &[0, 1]), ErrorCode::None);
 }
@@ -103,10 +103,10 @@ fn a_record_without_assignment_epochs_allows_only_its_member_epoch() {
 #[test]
 fn a_static_replacement_holds_its_partitions_since_epoch_0() {
     let (mut group, a) = member_of_two_epochs();
-    group.depart(&a, -2);
+    group.leave_with_epoch(&a, -2);
     assert_eq!(commit(&mut group, &a, 2, &[0]), ErrorCode::StaleMemberEpoch);
     let mut next = Consumer::new("next").with_instance("one");
-    group.beat(&mut next);
+    group.consumer_heartbeat(&mut next);
     assert_eq!(commit(&mut group, &next, 0, &[0, 1]), ErrorCode::None);
     assert_eq!(commit(&mut group, &a, 1, &[0]), ErrorCode::UnknownMemberId);
 }

@@ -52,8 +52,8 @@ fn invalid_heartbeats_are_rejected() {
         ),
     ];
     for (request, expected) in cases {
-        let ticket = group.send_heartbeat(1, &request);
-        let response = group.heard(ticket).unwrap();
+        let request_id = group.send_heartbeat(1, &request);
+        let response = group.take_heartbeat_response(request_id).unwrap();
         assert_eq!(response.error_code, expected, "{request:?}");
         assert!(response.error_message.is_some());
     }
@@ -64,28 +64,28 @@ fn invalid_heartbeats_are_rejected() {
 fn version_0_member_gets_a_generated_id() {
     let mut group = Scenario::with_topics(&[("orders", 2)]);
     let mut a = Consumer::new("");
-    let ticket = group.send_heartbeat(0, &a.full_request());
-    a.hear(&group.heard(ticket).unwrap());
+    let request_id = group.send_heartbeat(0, &a.full_request());
+    a.apply_response(&group.take_heartbeat_response(request_id).unwrap());
     assert_eq!(
         (a.member_id.as_str().len(), a.epoch, a.partitions().len()),
         (22, MemberEpoch(1), 2)
     );
-    assert_eq!(group.beat(&mut a), ErrorCode::None);
+    assert_eq!(group.consumer_heartbeat(&mut a), ErrorCode::None);
 }
 
 #[test]
 fn unchanged_assignment_is_sent_only_for_a_full_request() {
     let mut group = Scenario::with_topics(&[("orders", 2)]);
     let mut a = Consumer::new("a");
-    group.beat(&mut a);
-    let mut told = |request| {
-        let ticket = group.send_heartbeat(1, &request);
-        let response = group.heard(ticket).unwrap();
+    group.consumer_heartbeat(&mut a);
+    let mut has_assignment = |request| {
+        let request_id = group.send_heartbeat(1, &request);
+        let response = group.take_heartbeat_response(request_id).unwrap();
         assert_eq!(response.heartbeat_interval_ms, 5000);
         response.assignment.is_some()
     };
-    assert!(!told(a.request()));
-    assert!(told(a.full_request()));
+    assert!(!has_assignment(a.request()));
+    assert!(has_assignment(a.full_request()));
 }
 
 #[test]
@@ -94,7 +94,11 @@ fn repeated_join_resolves_to_the_same_member() {
     let mut a = Consumer::new("a");
     group.send_heartbeat(1, &a.full_request());
     let records = group.log.len();
-    assert_eq!(group.beat(&mut a), ErrorCode::None, "a retry after a lost response succeeds");
+    assert_eq!(
+        group.consumer_heartbeat(&mut a),
+        ErrorCode::None,
+        "a retry after a lost response succeeds"
+    );
     assert_eq!((a.epoch, a.partitions().as_slice()), (MemberEpoch(1), &[0, 1][..]));
     assert_eq!(group.log.len(), records);
 }
@@ -105,32 +109,32 @@ fn full_group_rejects_new_members() {
     group.config.consumer_max_size = 1;
     group.fail_over();
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
-    assert_eq!(group.beat(&mut a), ErrorCode::None);
-    assert_eq!(group.beat(&mut b), ErrorCode::GroupMaxSizeReached);
-    assert_eq!(group.beat(&mut a), ErrorCode::None);
+    assert_eq!(group.consumer_heartbeat(&mut a), ErrorCode::None);
+    assert_eq!(group.consumer_heartbeat(&mut b), ErrorCode::GroupMaxSizeReached);
+    assert_eq!(group.consumer_heartbeat(&mut a), ErrorCode::None);
 }
 
 #[test]
 fn wrong_epoch_is_fenced_unless_a_response_was_lost() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
-    group.beat(&mut a);
+    group.consumer_heartbeat(&mut a);
     group.reconcile(&mut [&mut a, &mut b]);
     let before = a.clone();
-    group.depart(&b, -1);
+    group.leave_with_epoch(&b, -1);
     group.send_heartbeat(1, &a.request());
     assert_eq!(
-        group.beat(&mut a),
+        group.consumer_heartbeat(&mut a),
         ErrorCode::None,
         "the previous epoch is accepted after a lost response"
     );
     assert_eq!(a.epoch, MemberEpoch(before.epoch.0 + 1));
 
     let mut ahead = Consumer { epoch: MemberEpoch(9), ..a.clone() };
-    assert_eq!(group.beat(&mut ahead), ErrorCode::FencedMemberEpoch);
+    assert_eq!(group.consumer_heartbeat(&mut ahead), ErrorCode::FencedMemberEpoch);
     let mut behind = Consumer { epoch: MemberEpoch(1), ..a.clone() };
-    assert_eq!(group.beat(&mut behind), ErrorCode::FencedMemberEpoch);
-    assert_eq!(group.beat(&mut behind), ErrorCode::None, "the fenced member rejoins");
+    assert_eq!(group.consumer_heartbeat(&mut behind), ErrorCode::FencedMemberEpoch);
+    assert_eq!(group.consumer_heartbeat(&mut behind), ErrorCode::None, "the fenced member rejoins");
 }
 
 #[test]
@@ -138,25 +142,32 @@ fn session_expires_after_a_coordinator_failover() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
     group.reconcile(&mut [&mut a, &mut b]);
-    group.after(30 * SECOND);
+    group.advance_time(30 * SECOND);
     group.fail_over();
-    group.after(30 * SECOND);
-    assert_eq!(group.beat(&mut a), ErrorCode::None, "loading restarts the session");
-    group.refuses = Some(ErrorCode::NotEnoughReplicas);
-    group.after(20 * SECOND);
-    assert_eq!(group.beat(&mut b), ErrorCode::None, "the removal could not be appended");
-    group.refuses = None;
-    group.after(44 * SECOND);
-    assert_eq!(group.beat(&mut b), ErrorCode::None);
-    assert_eq!(group.beat(&mut a), ErrorCode::UnknownMemberId);
+    group.advance_time(30 * SECOND);
+    assert_eq!(group.consumer_heartbeat(&mut a), ErrorCode::None, "loading restarts the session");
+    group.append_error = Some(ErrorCode::NotEnoughReplicas);
+    group.advance_time(20 * SECOND);
+    assert_eq!(
+        group.consumer_heartbeat(&mut b),
+        ErrorCode::None,
+        "the removal could not be appended"
+    );
+    group.append_error = None;
+    group.advance_time(44 * SECOND);
+    assert_eq!(group.consumer_heartbeat(&mut b), ErrorCode::None);
+    assert_eq!(group.consumer_heartbeat(&mut a), ErrorCode::UnknownMemberId);
     assert_eq!(b.partitions(), [0, 1, 2, 3]);
 }
 
 #[test]
 fn group_is_not_created_if_the_append_fails() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
-    group.refuses = Some(ErrorCode::NotEnoughReplicas);
-    assert_eq!(group.beat(&mut Consumer::new("a")), ErrorCode::CoordinatorNotAvailable);
+    group.append_error = Some(ErrorCode::NotEnoughReplicas);
+    assert_eq!(
+        group.consumer_heartbeat(&mut Consumer::new("a")),
+        ErrorCode::CoordinatorNotAvailable
+    );
     let described = group.groups.describe_consumer_group(&GroupId::from(GROUP));
     assert_eq!(described.error_code, ErrorCode::GroupIdNotFound);
 }
@@ -165,14 +176,14 @@ fn group_is_not_created_if_the_append_fails() {
 fn offset_commit_and_fetch_check_the_member_epoch() {
     let mut group = Scenario::with_topics(&[("orders", 1)]);
     let mut a = Consumer::new("a");
-    group.beat(&mut a);
+    group.consumer_heartbeat(&mut a);
     let stale = Consumer { epoch: MemberEpoch(7), ..a.clone() };
-    let nobody = Consumer { member_id: "nobody".into(), ..a.clone() };
-    let stranger = Consumer { epoch: MemberEpoch(-1), ..nobody.clone() };
+    let unknown_member = Consumer { member_id: "nobody".into(), ..a.clone() };
+    let non_member = Consumer { epoch: MemberEpoch(-1), ..unknown_member.clone() };
     assert_eq!(group.commit(&a.client(), "orders", 5), ErrorCode::None);
     assert_eq!(group.commit(&stale.client(), "orders", 6), ErrorCode::StaleMemberEpoch);
-    assert_eq!(group.commit(&nobody.client(), "orders", 6), ErrorCode::UnknownMemberId);
-    assert_eq!(group.commit(&stranger.client(), "orders", 6), ErrorCode::UnknownMemberId);
+    assert_eq!(group.commit(&unknown_member.client(), "orders", 6), ErrorCode::UnknownMemberId);
+    assert_eq!(group.commit(&non_member.client(), "orders", 6), ErrorCode::UnknownMemberId);
     assert_eq!(group.committed("orders"), Some(Offset(5)));
 
     let fetch = |member_id: Option<&MemberId>, epoch| {
@@ -181,7 +192,7 @@ fn offset_commit_and_fetch_check_the_member_epoch() {
     assert_eq!(fetch(Some(&a.member_id), a.epoch), Ok(()));
     assert_eq!(fetch(None, MemberEpoch(-1)), Ok(()));
     assert_eq!(fetch(Some(&a.member_id), stale.epoch), Err(ErrorCode::StaleMemberEpoch));
-    assert_eq!(fetch(Some(&nobody.member_id), a.epoch), Err(ErrorCode::UnknownMemberId));
+    assert_eq!(fetch(Some(&unknown_member.member_id), a.epoch), Err(ErrorCode::UnknownMemberId));
 }
 
 #[test]
@@ -191,19 +202,19 @@ fn empty_group_converts_to_the_other_type() {
     group.form_group(&mut [&mut old]);
     group.commit(&old, "orders", 5);
     assert_eq!(
-        group.beat(&mut new),
+        group.consumer_heartbeat(&mut new),
         ErrorCode::GroupIdNotFound,
         "an unparsable assignment prevents the upgrade"
     );
     group.leave(&old);
-    assert_eq!(group.beat(&mut new), ErrorCode::None);
+    assert_eq!(group.consumer_heartbeat(&mut new), ErrorCode::None);
     group.fail_over();
 
-    group.depart(&new, -1);
-    group.refuses = Some(ErrorCode::NotEnoughReplicas);
+    group.leave_with_epoch(&new, -1);
+    group.append_error = Some(ErrorCode::NotEnoughReplicas);
     group.join(&Client::new("old"));
     assert_eq!(group.state(), "Empty", "the failed append must leave the group unchanged");
-    group.refuses = None;
+    group.append_error = None;
     group.form_group(&mut [&mut Client::new("old")]);
     group.fail_over();
     assert_eq!(group.groups.describe_group(6, &GroupId::from(GROUP)).group_state, "Stable");

@@ -9,9 +9,9 @@ use crate::scenario::{Consumer, GROUP, Scenario};
 fn partition_is_reassigned_only_after_revocation() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
-    group.beat(&mut a);
+    group.consumer_heartbeat(&mut a);
     assert_eq!((a.epoch, a.partitions().len()), (MemberEpoch(1), 4));
-    group.beat(&mut b);
+    group.consumer_heartbeat(&mut b);
     assert_eq!(
         (b.epoch, b.partitions().len()),
         (MemberEpoch(2), 0),
@@ -19,21 +19,21 @@ fn partition_is_reassigned_only_after_revocation() {
     );
 
     let mut before = a.clone();
-    group.beat(&mut a);
+    group.consumer_heartbeat(&mut a);
     assert_eq!(
         (a.epoch, a.partitions().len()),
         (MemberEpoch(1), 2),
         "the member must revoke two partitions"
     );
-    group.beat(&mut b);
+    group.consumer_heartbeat(&mut b);
     assert_eq!(b.partitions().len(), 0, "the revocation is not acknowledged yet");
-    group.beat(&mut before);
-    group.beat(&mut b);
+    group.consumer_heartbeat(&mut before);
+    group.consumer_heartbeat(&mut b);
     assert_eq!(b.partitions().len(), 0, "the member still reports all four partitions");
-    group.beat(&mut a);
+    group.consumer_heartbeat(&mut a);
     assert_eq!((a.epoch, a.partitions().len()), (MemberEpoch(2), 2));
     assert_eq!(group.state(), "Reconciling");
-    group.beat(&mut b);
+    group.consumer_heartbeat(&mut b);
     assert_eq!(b.partitions().len(), 2);
     assert!(a.owned.is_disjoint(&b.owned));
     assert_eq!(group.state(), "Stable");
@@ -43,20 +43,20 @@ fn partition_is_reassigned_only_after_revocation() {
 fn member_that_misses_the_revocation_timeout_is_removed() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
-    group.beat(&mut a);
-    group.beat(&mut b);
+    group.consumer_heartbeat(&mut a);
+    group.consumer_heartbeat(&mut b);
     for _ in 0..59 {
-        group.after(SECOND);
+        group.advance_time(SECOND);
         assert_eq!(
-            group.beat(&mut a.clone()),
+            group.consumer_heartbeat(&mut a.clone()),
             ErrorCode::None,
             "the member never acknowledges the revocation"
         );
-        assert_eq!(group.beat(&mut b), ErrorCode::None);
+        assert_eq!(group.consumer_heartbeat(&mut b), ErrorCode::None);
     }
-    group.after(2 * SECOND);
-    assert_eq!(group.beat(&mut a), ErrorCode::UnknownMemberId);
-    group.beat(&mut b);
+    group.advance_time(2 * SECOND);
+    assert_eq!(group.consumer_heartbeat(&mut a), ErrorCode::UnknownMemberId);
+    group.consumer_heartbeat(&mut b);
     assert_eq!(b.partitions().len(), 4);
 }
 
@@ -66,7 +66,7 @@ fn failover_preserves_the_reconciliation_state() {
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
     for _ in 0..4 {
         for member in [&mut a, &mut b] {
-            assert_eq!(group.beat(member), ErrorCode::None);
+            assert_eq!(group.consumer_heartbeat(member), ErrorCode::None);
             let group_id = GroupId::from(GROUP);
             let before = group.groups.describe_consumer_group(&group_id);
             group.fail_over();
@@ -81,12 +81,12 @@ fn partitions_of_a_leaving_member_are_reassigned() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let (mut a, mut b) = (Consumer::new("a"), Consumer::new("b"));
     group.reconcile(&mut [&mut a, &mut b]);
-    assert_eq!(group.depart(&b, -1), ErrorCode::None);
+    assert_eq!(group.leave_with_epoch(&b, -1), ErrorCode::None);
     assert_eq!(group.state(), "Assigning");
-    assert_eq!(group.depart(&b, -1), ErrorCode::UnknownMemberId);
-    group.beat(&mut a);
+    assert_eq!(group.leave_with_epoch(&b, -1), ErrorCode::UnknownMemberId);
+    group.consumer_heartbeat(&mut a);
     assert_eq!(a.partitions(), [0, 1, 2, 3]);
-    group.depart(&a, -1);
+    group.leave_with_epoch(&a, -1);
     assert_eq!(group.state(), "Empty");
 }
 
@@ -100,7 +100,7 @@ fn majority_selects_the_assignor() {
         Consumer::new("d").with_assignor("uniform"),
     ];
     let chosen = members.each_mut().map(|member| {
-        group.beat(member);
+        group.consumer_heartbeat(member);
         group.groups.describe_consumer_group(&GroupId::from(GROUP)).assignor_name
     });
     assert_eq!(chosen, ["uniform", "range", "range", "range"]);
@@ -110,10 +110,10 @@ fn majority_selects_the_assignor() {
 fn a_change_of_the_preferred_assignor_bumps_the_group_epoch() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let mut a = Consumer::new("a");
-    group.beat(&mut a);
+    group.consumer_heartbeat(&mut a);
     let epochs = ["uniform", "range", "range"].map(|assignor| {
-        let ticket = group.send_heartbeat(1, &a.clone().with_assignor(assignor).full_request());
-        a.hear(&group.heard(ticket).unwrap());
+        let request_id = group.send_heartbeat(1, &a.clone().with_assignor(assignor).full_request());
+        a.apply_response(&group.take_heartbeat_response(request_id).unwrap());
         a.epoch.0
     });
     assert_eq!(epochs, [1, 2, 2], "uniform is the default");
@@ -124,15 +124,15 @@ fn an_unsubscribed_topic_joins_the_revocation_in_progress() {
     let mut group = Scenario::with_topics(&[("orders", 4), ("payments", 1)]);
     let mut a = Consumer::new("a").with_topics(&["orders", "payments"]);
     let mut b = Consumer::new("b");
-    group.beat(&mut a);
-    group.beat(&mut b);
+    group.consumer_heartbeat(&mut a);
+    group.consumer_heartbeat(&mut b);
     let mut revoking = a.clone();
-    group.beat(&mut revoking);
+    group.consumer_heartbeat(&mut revoking);
     assert!(revoking.owned.len() < a.owned.len());
 
     a = a.with_topics(&["orders"]);
-    let ticket = group.send_heartbeat(1, &a.full_request());
-    a.hear(&group.heard(ticket).unwrap());
+    let request_id = group.send_heartbeat(1, &a.full_request());
+    a.apply_response(&group.take_heartbeat_response(request_id).unwrap());
     assert_eq!((a.epoch, a.owned.len()), (MemberEpoch(1), revoking.owned.len() - 1));
     group.reconcile(&mut [&mut a, &mut b]);
 }
@@ -141,8 +141,8 @@ fn an_unsubscribed_topic_joins_the_revocation_in_progress() {
 fn an_empty_group_has_the_target_assignment_of_its_epoch() {
     let mut group = Scenario::with_topics(&[("orders", 4)]);
     let mut a = Consumer::new("a");
-    group.beat(&mut a);
-    group.depart(&a, -1);
+    group.consumer_heartbeat(&mut a);
+    group.leave_with_epoch(&a, -1);
     let described = group.groups.describe_consumer_group(&GroupId::from(GROUP));
     assert_eq!((described.group_epoch.0, described.assignment_epoch.0), (2, 2));
 }

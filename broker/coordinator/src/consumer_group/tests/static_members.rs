@@ -15,22 +15,26 @@ fn with_static_member() -> (Scenario, Consumer, Consumer) {
 #[test]
 fn restart_keeps_the_assignment_without_a_rebalance() {
     let (mut group, a, mut b) = with_static_member();
-    let (a_had, b_had) = (a.owned.clone(), b.clone());
-    let mut twin = Consumer::new("twin").with_instance("one");
+    let (a_owned, b_before) = (a.owned.clone(), b.clone());
+    let mut replacement = Consumer::new("twin").with_instance("one");
     assert_eq!(
-        group.beat(&mut twin),
+        group.consumer_heartbeat(&mut replacement),
         ErrorCode::UnreleasedInstanceId,
         "the old member has not left"
     );
-    assert_eq!(group.depart(&a, -2), ErrorCode::None);
-    group.beat(&mut b);
-    assert_eq!((&b.owned, b.epoch), (&b_had.owned, b_had.epoch), "the partitions stay reserved");
-    assert_eq!(group.beat(&mut twin), ErrorCode::None);
-    assert_eq!((&twin.owned, twin.epoch), (&a_had, b.epoch));
+    assert_eq!(group.leave_with_epoch(&a, -2), ErrorCode::None);
+    group.consumer_heartbeat(&mut b);
+    assert_eq!(
+        (&b.owned, b.epoch),
+        (&b_before.owned, b_before.epoch),
+        "the partitions stay reserved"
+    );
+    assert_eq!(group.consumer_heartbeat(&mut replacement), ErrorCode::None);
+    assert_eq!((&replacement.owned, replacement.epoch), (&a_owned, b.epoch));
     group.fail_over();
-    assert_eq!(group.beat(&mut twin), ErrorCode::None);
-    assert_eq!(group.beat(&mut a.clone()), ErrorCode::FencedInstanceId);
-    assert_eq!(group.depart(&a, -1), ErrorCode::FencedInstanceId);
+    assert_eq!(group.consumer_heartbeat(&mut replacement), ErrorCode::None);
+    assert_eq!(group.consumer_heartbeat(&mut a.clone()), ErrorCode::FencedInstanceId);
+    assert_eq!(group.leave_with_epoch(&a, -1), ErrorCode::FencedInstanceId);
     assert_eq!(group.commit(&a.client(), "orders", 1), ErrorCode::UnknownMemberId);
     assert_eq!(group.state(), "Stable");
 }
@@ -51,11 +55,11 @@ fn admin_removes_a_static_member_without_its_epoch() {
 #[test]
 fn partitions_stay_reserved_until_the_session_expires() {
     let (mut group, a, mut b) = with_static_member();
-    group.depart(&a, -2);
+    group.leave_with_epoch(&a, -2);
     for _ in 0..45 {
         assert_eq!(b.partitions().len(), 2);
-        group.after(SECOND);
-        group.beat(&mut b);
+        group.advance_time(SECOND);
+        group.consumer_heartbeat(&mut b);
     }
     assert_eq!(b.partitions().len(), 4);
 }
@@ -63,12 +67,12 @@ fn partitions_stay_reserved_until_the_session_expires() {
 #[test]
 fn static_member_can_rejoin_with_the_same_member_id() {
     let (mut group, a, _) = with_static_member();
-    group.depart(&a, -2);
+    group.leave_with_epoch(&a, -2);
     let mut again = Consumer::new("a").with_instance("one");
-    assert_eq!(group.beat(&mut again), ErrorCode::None);
+    assert_eq!(group.consumer_heartbeat(&mut again), ErrorCode::None);
     assert_eq!((&again.owned, again.epoch), (&a.owned, a.epoch));
-    let mut invented = Consumer { instance: Some("two".into()), ..a };
-    assert_eq!(group.beat(&mut invented), ErrorCode::UnknownMemberId);
+    let mut wrong_instance = Consumer { instance: Some("two".into()), ..a };
+    assert_eq!(group.consumer_heartbeat(&mut wrong_instance), ErrorCode::UnknownMemberId);
 }
 
 #[test]
@@ -76,11 +80,15 @@ fn a_static_member_restarts_in_a_full_group() {
     let (mut group, a, _) = with_static_member();
     group.config.consumer_max_size = 2;
     group.fail_over();
-    group.depart(&a, -2);
-    assert_eq!(group.beat(&mut Consumer::new("next").with_instance("one")), ErrorCode::None);
+    group.leave_with_epoch(&a, -2);
+    assert_eq!(
+        group.consumer_heartbeat(&mut Consumer::new("next").with_instance("one")),
+        ErrorCode::None
+    );
 
-    let ticket = group.send_heartbeat(1, &Consumer::new("c").with_instance("two").full_request());
-    let refused = group.heard(ticket).unwrap();
+    let request_id =
+        group.send_heartbeat(1, &Consumer::new("c").with_instance("two").full_request());
+    let refused = group.take_heartbeat_response(request_id).unwrap();
     assert_eq!(refused.error_code, ErrorCode::GroupMaxSizeReached);
     assert!(refused.error_message.unwrap().contains("group.consumer.max.size is 2"));
 }

@@ -42,7 +42,7 @@ fn describe_returns_the_group_and_its_members() {
 #[test]
 fn a_rebalancing_group_is_described_with_assignments_but_no_metadata() {
     let (mut group, a) = one_member();
-    group.enter(&mut Client::new("b"));
+    group.join_with_member_id(&mut Client::new("b"));
     let described = group.groups.describe_group(6, &GroupId::from(GROUP));
     assert_eq!((&*described.group_state, described.members.len()), ("PreparingRebalance", 2));
     assert!(described.members.iter().all(|member| member.member_metadata.is_empty()));
@@ -84,12 +84,12 @@ fn groups_are_listed_by_state_and_type() {
 fn only_an_empty_group_is_deleted_with_its_offsets() {
     let (mut group, a) = one_member();
     let delete = |group: &mut Scenario| {
-        let ticket = group.ticket();
+        let request_id = group.next_request_id();
         let group_ids = vec![GroupId::from(GROUP)];
         let effects =
-            group.groups.delete_groups(ticket, group_ids, &group.offsets.clone(), group.now);
+            group.groups.delete_groups(request_id, group_ids, &group.offsets.clone(), group.now);
         group.apply(effects);
-        match group.answer(ticket) {
+        match group.take_response(request_id) {
             Some(Response::DeleteGroups(response)) => response.results[0].error_code,
             other => panic!("expected a DeleteGroups response, got {other:?}"),
         }
@@ -110,11 +110,11 @@ fn only_offsets_of_unsubscribed_topics_can_be_deleted() {
         let topic =
             OffsetDeleteRequestTopic { name: TopicName::from(topic), partitions: vec![partition] };
         let request = OffsetDeleteRequest { group_id: GroupId::from(GROUP), topics: vec![topic] };
-        let ticket = group.ticket();
+        let request_id = group.next_request_id();
         let effects =
-            group.groups.offset_delete(ticket, request, &group.offsets.clone(), group.now);
+            group.groups.offset_delete(request_id, request, &group.offsets.clone(), group.now);
         group.apply(effects);
-        match group.answer(ticket) {
+        match group.take_response(request_id) {
             Some(Response::OffsetDelete(response)) => match response.topics.first() {
                 Some(topic) => topic.partitions[0].error_code,
                 None => response.error_code,
@@ -132,6 +132,6 @@ fn only_offsets_of_unsubscribed_topics_can_be_deleted() {
 
     // Before the first generation, a consumer may be subscribed to any topic.
     let mut joining = Scenario::new();
-    joining.enter(&mut Client::new("a"));
+    joining.join_with_member_id(&mut Client::new("a"));
     assert_eq!(delete(&mut joining, "payments"), ErrorCode::GroupSubscribedToTopic);
 }

@@ -19,48 +19,48 @@ fn one_member() -> (Scenario, Client) {
 }
 
 /// A client that is not a member of any group.
-fn stranger() -> Client {
+fn non_member() -> Client {
     Client { generation_id: GenerationId(-1), ..Client::new("stranger") }
 }
 
 #[test]
 fn commit_requires_a_member_of_the_current_generation() {
     let (mut group, a) = one_member();
-    let nobody = Client { member_id: "nobody".into(), ..a.clone() };
-    let late = Client { generation_id: GenerationId(0), ..a.clone() };
+    let unknown = Client { member_id: "nobody".into(), ..a.clone() };
+    let stale = Client { generation_id: GenerationId(0), ..a.clone() };
     let instance = Some(GroupInstanceId::from("one"));
-    let invented = Client { instance, ..a.clone() };
+    let wrong_instance = Client { instance, ..a.clone() };
     assert_eq!(group.commit(&a, "orders", 1), ErrorCode::None);
-    assert_eq!(group.commit(&nobody, "orders", 2), ErrorCode::UnknownMemberId);
-    assert_eq!(group.commit(&late, "orders", 2), ErrorCode::IllegalGeneration);
-    assert_eq!(group.commit(&invented, "orders", 2), ErrorCode::UnknownMemberId);
-    assert_eq!(group.commit(&stranger(), "orders", 2), ErrorCode::UnknownMemberId);
+    assert_eq!(group.commit(&unknown, "orders", 2), ErrorCode::UnknownMemberId);
+    assert_eq!(group.commit(&stale, "orders", 2), ErrorCode::IllegalGeneration);
+    assert_eq!(group.commit(&wrong_instance, "orders", 2), ErrorCode::UnknownMemberId);
+    assert_eq!(group.commit(&non_member(), "orders", 2), ErrorCode::UnknownMemberId);
     assert_eq!(group.committed("orders"), Some(Offset(1)));
 
     group.leave(&a);
     assert_eq!(group.commit(&a, "orders", 2), ErrorCode::UnknownMemberId);
-    assert_eq!(group.commit(&stranger(), "orders", 2), ErrorCode::None, "the group is empty");
+    assert_eq!(group.commit(&non_member(), "orders", 2), ErrorCode::None, "the group is empty");
 }
 
 #[test]
 fn commit_is_allowed_in_preparing_but_not_in_completing_rebalance() {
     let (mut group, mut a) = one_member();
     let mut b = Client::new("b");
-    let b_joins = group.enter(&mut b);
+    let b_joins = group.join_with_member_id(&mut b);
     assert_eq!(group.heartbeat(&a), ErrorCode::RebalanceInProgress);
     assert_eq!(group.commit(&a, "orders", 1), ErrorCode::None);
     let a_joins = group.join(&a);
-    group.joined(&mut a, a_joins);
-    group.joined(&mut b, b_joins);
+    group.take_join_response(&mut a, a_joins);
+    group.take_join_response(&mut b, b_joins);
     assert_eq!(group.commit(&a, "orders", 2), ErrorCode::RebalanceInProgress);
 }
 
 #[test]
 fn non_member_can_commit_to_a_new_group() {
     let mut group = Scenario::new();
-    assert_eq!(group.commit(&stranger(), "orders", 1), ErrorCode::None);
+    assert_eq!(group.commit(&non_member(), "orders", 1), ErrorCode::None);
     group.fail_over();
-    assert_eq!(group.commit(&stranger(), "orders", 2), ErrorCode::None);
+    assert_eq!(group.commit(&non_member(), "orders", 2), ErrorCode::None);
     let request = |generation_id_or_member_epoch| OffsetCommitRequest {
         group_id: GroupId::from("unknown"),
         generation_id_or_member_epoch,
@@ -73,8 +73,8 @@ fn non_member_can_commit_to_a_new_group() {
     };
     for (version, expected) in [(8, ErrorCode::IllegalGeneration), (9, ErrorCode::GroupIdNotFound)]
     {
-        let ticket = group.send_commit_request(version, request(1));
-        assert_eq!(group.commit_result(ticket), Some(expected), "version {version}");
+        let request_id = group.send_commit_request(version, request(1));
+        assert_eq!(group.commit_result(request_id), Some(expected), "version {version}");
     }
 }
 
@@ -82,15 +82,15 @@ fn non_member_can_commit_to_a_new_group() {
 fn commit_response_waits_for_replication() {
     let (mut group, a) = one_member();
     group.is_lagging = true;
-    let ticket = group.send_commit(&a, "orders", 1);
-    assert_eq!(group.commit_result(ticket), None);
+    let request_id = group.send_commit(&a, "orders", 1);
+    assert_eq!(group.commit_result(request_id), None);
     group.catch_up();
-    assert_eq!(group.commit_result(ticket), Some(ErrorCode::None));
-    let ticket = group.send_commit(&a, "orders", 1);
+    assert_eq!(group.commit_result(request_id), Some(ErrorCode::None));
+    let request_id = group.send_commit(&a, "orders", 1);
     group.time_out();
-    assert_eq!(group.commit_result(ticket), Some(ErrorCode::CoordinatorNotAvailable));
+    assert_eq!(group.commit_result(request_id), Some(ErrorCode::CoordinatorNotAvailable));
     group.catch_up();
-    group.refuses = Some(ErrorCode::NotEnoughReplicas);
+    group.append_error = Some(ErrorCode::NotEnoughReplicas);
     assert_eq!(group.commit(&a, "orders", 2), ErrorCode::CoordinatorNotAvailable);
     assert_eq!(group.committed("orders"), Some(Offset(1)));
 }
@@ -112,8 +112,8 @@ fn oversized_metadata_fails_only_its_partition() {
         topics: vec![OffsetCommitRequestTopic { name, partitions, ..Default::default() }],
         ..Default::default()
     };
-    let ticket = group.send_commit_request(4, request);
-    let Some(crate::Response::OffsetCommit(response)) = group.answer(ticket) else {
+    let request_id = group.send_commit_request(4, request);
+    let Some(crate::Response::OffsetCommit(response)) = group.take_response(request_id) else {
         panic!("expected an OffsetCommit response")
     };
     let results = response.topics[0].partitions.iter().map(|partition| partition.error_code);
@@ -134,8 +134,8 @@ fn oversized_metadata_fails_only_its_partition() {
 #[test]
 fn commit_renews_the_session() {
     let (mut group, a) = one_member();
-    group.after(Duration::from_secs(9));
+    group.advance_time(Duration::from_secs(9));
     assert_eq!(group.commit(&a, "orders", 1), ErrorCode::None);
-    group.after(Duration::from_secs(9));
+    group.advance_time(Duration::from_secs(9));
     assert_eq!(group.heartbeat(&a), ErrorCode::None);
 }

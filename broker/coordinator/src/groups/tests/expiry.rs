@@ -19,7 +19,7 @@ fn stay_alive(group: &mut Scenario, member: &Client, time: Duration) {
     let end = group.now.elapsed + time;
     while group.now.elapsed < end {
         assert_eq!(group.heartbeat(member), ErrorCode::None);
-        group.after(Duration::from_secs(9));
+        group.advance_time(Duration::from_secs(9));
     }
 }
 
@@ -34,9 +34,9 @@ fn offsets_expire_a_week_after_the_group_became_empty() {
     assert_eq!(group.commit(&a, "orders", 1), ErrorCode::None);
     stay_alive(&mut group, &a, DAY);
     group.leave(&a);
-    group.after(7 * DAY - Duration::from_hours(1));
+    group.advance_time(7 * DAY - Duration::from_hours(1));
     assert_eq!(group.committed("orders"), Some(Offset(1)));
-    group.after(Duration::from_hours(2));
+    group.advance_time(Duration::from_hours(2));
     assert_eq!(group.committed("orders"), None);
     assert!(is_deleted(&group), "the group must be deleted");
 }
@@ -48,13 +48,13 @@ fn commit_to_an_empty_group_expires_a_week_after_the_commit() {
     group.commit(&a, "orders", 1);
     group.commit(&a, "payments", 1);
     group.leave(&a);
-    group.after(6 * DAY);
+    group.advance_time(6 * DAY);
     // An operator resets the group's offsets.
-    let stranger = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
-    assert_eq!(group.commit(&stranger, "orders", 0), ErrorCode::None);
-    group.after(6 * DAY);
+    let non_member = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
+    assert_eq!(group.commit(&non_member, "orders", 0), ErrorCode::None);
+    group.advance_time(6 * DAY);
     assert_eq!((group.committed("orders"), group.committed("payments")), (Some(Offset(0)), None));
-    group.after(2 * DAY);
+    group.advance_time(2 * DAY);
     assert_eq!(group.committed("orders"), None);
 }
 
@@ -71,13 +71,13 @@ fn active_group_expires_offsets_of_unsubscribed_topics() {
 #[test]
 fn standalone_offsets_expire_a_week_after_the_commit() {
     let mut group = Scenario::new();
-    let stranger = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
-    group.commit(&stranger, "orders", 1);
-    group.after(6 * DAY);
-    group.commit(&stranger, "payments", 1);
-    group.after(2 * DAY);
+    let non_member = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
+    group.commit(&non_member, "orders", 1);
+    group.advance_time(6 * DAY);
+    group.commit(&non_member, "payments", 1);
+    group.advance_time(2 * DAY);
     assert_eq!((group.committed("orders"), group.committed("payments")), (None, Some(Offset(1))));
-    group.after(6 * DAY);
+    group.advance_time(6 * DAY);
     assert!(is_deleted(&group));
 }
 
@@ -100,36 +100,36 @@ fn retention_time_in_the_request_overrides_the_default() {
         ..Default::default()
     };
     group.send_commit_request(4, request);
-    group.after(DAY - Duration::from_hours(1));
+    group.advance_time(DAY - Duration::from_hours(1));
     assert_eq!(group.committed("orders"), Some(Offset(1)));
-    group.after(Duration::from_hours(2));
+    group.advance_time(Duration::from_hours(2));
     assert_eq!(group.committed("orders"), None);
 }
 
 #[test]
 fn failed_expiration_is_retried_after_the_check_interval() {
     let mut group = Scenario::new();
-    let stranger = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
-    group.commit(&stranger, "orders", 1);
-    group.refuses = Some(ErrorCode::NotEnoughReplicas);
-    group.after(8 * DAY);
+    let non_member = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
+    group.commit(&non_member, "orders", 1);
+    group.append_error = Some(ErrorCode::NotEnoughReplicas);
+    group.advance_time(8 * DAY);
     assert_eq!(group.committed("orders"), Some(Offset(1)));
-    group.refuses = None;
-    group.after(Duration::from_mins(10));
+    group.append_error = None;
+    group.advance_time(Duration::from_mins(10));
     assert_eq!(group.committed("orders"), None);
 }
 
 #[test]
 fn failed_commits_do_not_postpone_expiration() {
     let mut group = Scenario::new();
-    let stranger = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
-    group.commit(&stranger, "orders", 1);
-    group.after(7 * DAY - Duration::from_mins(5));
+    let non_member = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
+    group.commit(&non_member, "orders", 1);
+    group.advance_time(7 * DAY - Duration::from_mins(5));
     for _ in 0..10 {
-        group.refuses = Some(ErrorCode::MessageTooLarge);
-        assert_ne!(group.commit(&stranger, "payments", 1), ErrorCode::None);
-        group.refuses = None;
-        group.after(Duration::from_mins(5));
+        group.append_error = Some(ErrorCode::MessageTooLarge);
+        assert_ne!(group.commit(&non_member, "payments", 1), ErrorCode::None);
+        group.append_error = None;
+        group.advance_time(Duration::from_mins(5));
     }
     assert_eq!(group.committed("orders"), None);
 }
@@ -137,8 +137,8 @@ fn failed_commits_do_not_postpone_expiration() {
 #[test]
 fn long_group_id_does_not_block_expiration() {
     let mut group = Scenario::new();
-    let stranger = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
-    group.commit(&stranger, "orders", 1);
+    let non_member = Client { generation_id: GenerationId(-1), ..Client::new("stranger") };
+    group.commit(&non_member, "orders", 1);
     // This group id sorts first, so it is scanned before the other group.
     let long = GroupId::from("a".repeat(30_000).as_str());
     for partition_index in (0..40).map(PartitionIndex) {
@@ -157,7 +157,7 @@ fn long_group_id_does_not_block_expiration() {
         group.send_commit_request(9, request);
     }
     assert_eq!(group.offsets.0.len(), 41);
-    group.after(8 * DAY);
+    group.advance_time(8 * DAY);
     assert!(group.offsets.0.is_empty(), "{} are left", group.offsets.0.len());
 }
 
@@ -166,16 +166,16 @@ fn long_group_id_does_not_block_expiration() {
 fn topic_deletion_does_not_delete_an_unrelated_empty_group() {
     let (mut group, mut a) = (Scenario::new(), Client::new("a"));
     group.form_group(&mut [&mut a]);
-    group.after(Duration::from_mins(1));
+    group.advance_time(Duration::from_mins(1));
     group.groups.topics_deleted(["payments".into()], group.now);
-    group.after(Duration::ZERO);
+    group.advance_time(Duration::ZERO);
     assert!(!is_deleted(&group));
     assert_eq!(
         group.commit(&a, "orders", 1),
         ErrorCode::UnknownMemberId,
         "this error makes the member rejoin"
     );
-    group.after(Duration::from_mins(20));
+    group.advance_time(Duration::from_mins(20));
     assert!(is_deleted(&group));
 }
 
@@ -185,11 +185,11 @@ fn topic_deletion_removes_only_earlier_offsets() {
     group.form_group(&mut [&mut a]);
     group.commit(&a, "orders", 1);
     group.commit(&a, "payments", 1);
-    group.after(Duration::from_secs(1));
+    group.advance_time(Duration::from_secs(1));
     group.groups.topics_deleted(["orders".into(), "payments".into()], group.now);
     group.now.timestamp.0 += 1;
     group.commit(&a, "orders", 2);
-    group.after(Duration::ZERO);
+    group.advance_time(Duration::ZERO);
     assert_eq!((group.committed("orders"), group.committed("payments")), (Some(Offset(2)), None));
 }
 
@@ -210,7 +210,7 @@ fn offsets_of_a_recreated_topic_survive_a_clock_step_back() {
             ..Default::default()
         };
         group.send_commit_request(9, request);
-        group.after(Duration::ZERO);
+        group.advance_time(Duration::ZERO);
         group.committed("orders").is_some()
     };
     group.now.timestamp.0 -= 1;

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use protocol::{ErrorCode, GroupId, MemberEpoch};
 
 use crate::{
-    Assignor, Ticket,
+    Assignor, RequestId,
     scenario::{ClassicConsumer, Consumer, GROUP, Scenario},
 };
 
@@ -24,7 +24,7 @@ enum Step {
     /// The response to a process's heartbeat is lost.
     LoseResponse(usize),
     /// A process sends a full request next.
-    Repeat(usize),
+    SendFullRequest(usize),
     /// A process changes its subscription.
     Subscribe(usize, usize),
     Leave(usize),
@@ -39,7 +39,7 @@ enum Step {
     Wait(u64),
     Lag(bool),
     TimeOut,
-    Refuse(bool),
+    FailAppends(bool),
     FailOver {
         with_loss: bool,
     },
@@ -50,7 +50,7 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         80 => process.clone().prop_map(Step::Poll),
         20 => process.clone().prop_map(Step::LoseResponse),
-        2 => process.clone().prop_map(Step::Repeat),
+        2 => process.clone().prop_map(Step::SendFullRequest),
         2 => (process.clone(), 0..SUBSCRIPTIONS.len()).prop_map(|(n, topics)| Step::Subscribe(n, topics)),
         1 => process.clone().prop_map(Step::Leave),
         2 => process.clone().prop_map(Step::Restart),
@@ -61,7 +61,7 @@ fn step() -> impl Strategy<Value = Step> {
         10 => (0..8_u64).prop_map(Step::Wait),
         4 => prop::bool::weighted(0.2).prop_map(Step::Lag),
         1 => Just(Step::TimeOut),
-        3 => prop::bool::weighted(0.2).prop_map(Step::Refuse),
+        3 => prop::bool::weighted(0.2).prop_map(Step::FailAppends),
         1 => any::<bool>().prop_map(|with_loss| Step::FailOver { with_loss }),
     ]
 }
@@ -75,17 +75,17 @@ const SUBSCRIPTIONS: [(&[&str], &str); 4] =
 struct Process {
     consumer: Consumer,
     /// The heartbeat in flight, and when it was sent.
-    asks: Option<(Ticket, Duration)>,
+    in_flight: Option<(RequestId, Duration)>,
     /// Whether the next heartbeat must be a full request.
-    says_all: bool,
+    needs_full_request: bool,
     /// When the session expires, by the process's own clock.
-    session_until: Duration,
+    session_deadline: Duration,
 }
 
 impl Process {
     /// The first two are static members.
-    fn new(number: usize, life: u64) -> Self {
-        let mut consumer = Consumer::new(&format!("m{number}-{life}"));
+    fn new(number: usize, incarnation: u64) -> Self {
+        let mut consumer = Consumer::new(&format!("m{number}-{incarnation}"));
         // A member that misses a revocation for longer than this is removed, yet keeps consuming
         // until its next heartbeat. Only commit fencing covers that case, so the test avoids it.
         consumer.rebalance_timeout_ms = 3_600_000;
@@ -94,58 +94,63 @@ impl Process {
             2 => consumer.with_assignor(Assignor::Range.name()),
             _ => consumer,
         };
-        Self { consumer, asks: None, says_all: true, session_until: Duration::ZERO }
+        Self {
+            consumer,
+            in_flight: None,
+            needs_full_request: true,
+            session_deadline: Duration::ZERO,
+        }
     }
 }
 
-struct Story {
+struct Model {
     group: Scenario,
     processes: Vec<Process>,
     /// The classic consumers, each with its session deadline by its own clock.
     classic: Vec<(ClassicConsumer, Duration)>,
-    lives: u64,
+    incarnations: u64,
 }
 
-impl Story {
+impl Model {
     fn new() -> Self {
         let processes = (0..PROCESSES).map(|number| Process::new(number, 0)).collect();
         let classic = (0..CLASSIC_PROCESSES).map(|_| (ClassicConsumer::new("old"), Duration::ZERO));
         let group = Scenario::with_topics(&[("orders", 4)]);
-        Self { group, processes, classic: classic.collect(), lives: 0 }
+        Self { group, processes, classic: classic.collect(), incarnations: 0 }
     }
 
-    fn play(&mut self, step: Step) {
+    fn apply(&mut self, step: Step) {
         match step {
             Step::Poll(number) => self.poll(number),
             Step::LoseResponse(number) => {
                 let process = &mut self.processes[number];
-                process.says_all |= process.asks.take().is_some();
+                process.needs_full_request |= process.in_flight.take().is_some();
             }
-            Step::Repeat(number) => self.processes[number].says_all = true,
+            Step::SendFullRequest(number) => self.processes[number].needs_full_request = true,
             Step::Subscribe(number, topics) => {
                 let process = &mut self.processes[number];
                 let (names, regex) = SUBSCRIPTIONS[topics];
                 process.consumer = process.consumer.clone().with_topics(names);
                 process.consumer.regex = Some(regex.to_owned());
-                process.says_all = true;
+                process.needs_full_request = true;
             }
-            Step::Leave(number) => self.end(number, MemberEpoch(-1)),
-            Step::Restart(number) => self.end(number, MemberEpoch(-2)),
+            Step::Leave(number) => self.stop(number, MemberEpoch(-1)),
+            Step::Restart(number) => self.stop(number, MemberEpoch(-2)),
             Step::Commit(number) => {
                 let client = self.processes[number].consumer.client();
                 self.group.send_commit(&client, "orders", 1);
             }
             Step::PollClassic(number) => {
-                let (consumer, session_until) = &mut self.classic[number];
+                let (consumer, session_deadline) = &mut self.classic[number];
                 if self.group.poll(consumer) {
-                    *session_until = self.group.now.elapsed + CLASSIC_SESSION;
+                    *session_deadline = self.group.now.elapsed + CLASSIC_SESSION;
                 }
             }
             Step::RestartClassic(number) => {
                 self.classic[number] = (ClassicConsumer::new("old"), Duration::ZERO);
             }
             Step::SetTopic(topic, size) => self.group.set_topic(TOPICS[topic], size),
-            Step::Wait(seconds) => self.group.after(Duration::from_secs(seconds)),
+            Step::Wait(seconds) => self.group.advance_time(Duration::from_secs(seconds)),
             Step::Lag(is_lagging) => {
                 self.group.is_lagging = is_lagging;
                 if !is_lagging {
@@ -153,8 +158,8 @@ impl Story {
                 }
             }
             Step::TimeOut => self.group.time_out(),
-            Step::Refuse(refuses) => {
-                self.group.refuses = refuses.then_some(ErrorCode::NotEnoughReplicas);
+            Step::FailAppends(fails) => {
+                self.group.append_error = fails.then_some(ErrorCode::NotEnoughReplicas);
             }
             Step::FailOver { with_loss: true } => self.group.fail_over_with_loss(),
             Step::FailOver { with_loss: false } => drop(self.group.fail_over()),
@@ -165,43 +170,43 @@ impl Story {
         let Self { group, processes, .. } = self;
         let process = &mut processes[number];
         let now = group.now.elapsed;
-        let Some((ticket, sent_at)) = process.asks else {
+        let Some((request_id, sent_at)) = process.in_flight else {
             let is_new = process.consumer.epoch == MemberEpoch(0);
-            let request = match process.says_all || is_new {
+            let request = match process.needs_full_request || is_new {
                 true => process.consumer.full_request(),
                 false => process.consumer.request(),
             };
-            process.asks = Some((group.send_heartbeat(1, &request), now));
+            process.in_flight = Some((group.send_heartbeat(1, &request), now));
             return;
         };
-        let Some(response) = group.heard(ticket) else { return };
+        let Some(response) = group.take_heartbeat_response(request_id) else { return };
         // These processes follow the protocol, so only a lost response could get one fenced.
         assert_ne!(response.error_code, ErrorCode::FencedMemberEpoch, "{process:?}");
-        process.asks = None;
-        process.says_all = response.error_code != ErrorCode::None;
-        process.consumer.hear(&response);
+        process.in_flight = None;
+        process.needs_full_request = response.error_code != ErrorCode::None;
+        process.consumer.apply_response(&response);
         if response.error_code == ErrorCode::None {
-            process.session_until = sent_at + SESSION;
+            process.session_deadline = sent_at + SESSION;
         }
         if response.error_code == ErrorCode::FencedInstanceId {
-            self.begin_anew(number);
+            self.restart(number);
         }
     }
 
     /// Stops a process, sends its leave heartbeat if it has one, and starts its replacement.
-    fn end(&mut self, number: usize, epoch: MemberEpoch) {
+    fn stop(&mut self, number: usize, epoch: MemberEpoch) {
         let consumer = &self.processes[number].consumer;
         if epoch == MemberEpoch(-1) || consumer.instance.is_some() {
             let mut request = consumer.request();
             request.member_epoch = epoch;
             self.group.send_heartbeat(1, &request);
         }
-        self.begin_anew(number);
+        self.restart(number);
     }
 
-    fn begin_anew(&mut self, number: usize) {
-        self.lives += 1;
-        self.processes[number] = Process::new(number, self.lives);
+    fn restart(&mut self, number: usize) {
+        self.incarnations += 1;
+        self.processes[number] = Process::new(number, self.incarnations);
     }
 
     /// Checks that no partition has two owners. A process whose session has expired has stopped
@@ -210,10 +215,11 @@ impl Story {
         let now = self.group.now.elapsed;
         let mut owned = BTreeSet::new();
         let processes = self.processes.iter();
-        let processes = processes.map(|process| (&process.consumer.owned, process.session_until));
-        let classic = self.classic.iter().map(|(consumer, until)| (&consumer.owned, *until));
-        for (theirs, _) in processes.chain(classic).filter(|(_, until)| now < *until) {
-            for partition in theirs {
+        let processes =
+            processes.map(|process| (&process.consumer.owned, process.session_deadline));
+        let classic = self.classic.iter().map(|(consumer, deadline)| (&consumer.owned, *deadline));
+        for (partitions, _) in processes.chain(classic).filter(|(_, deadline)| now < *deadline) {
+            for partition in partitions {
                 assert!(owned.insert(*partition), "{partition:?} has two owners");
             }
         }
@@ -236,13 +242,13 @@ impl Story {
     }
 
     /// Stops the faults and checks that the group converges.
-    fn calm_down(&mut self) {
-        self.play(Step::Refuse(false));
-        self.play(Step::Lag(false));
+    fn heal_and_converge(&mut self) {
+        self.apply(Step::FailAppends(false));
+        self.apply(Step::Lag(false));
         for _ in 0..80 {
             (0..PROCESSES).for_each(|number| self.poll(number));
-            (0..CLASSIC_PROCESSES).for_each(|number| self.play(Step::PollClassic(number)));
-            self.group.after(Duration::from_secs(2));
+            (0..CLASSIC_PROCESSES).for_each(|number| self.apply(Step::PollClassic(number)));
+            self.group.advance_time(Duration::from_secs(2));
             self.check_owners();
         }
         assert_eq!(self.group.state(), "Stable");
@@ -261,16 +267,16 @@ proptest! {
 
     #[test]
     fn a_partition_has_one_owner_at_a_time(steps in prop::collection::vec(step(), 1..400)) {
-        let mut story = Story::new();
+        let mut model = Model::new();
         for step in steps {
-            story.play(step);
-            story.check_owners();
-            story.check_epochs();
+            model.apply(step);
+            model.check_owners();
+            model.check_epochs();
         }
-        story.check_log();
-        story.calm_down();
-        story.check_log();
-        story.group.fail_over();
-        prop_assert!(story.group.waiting.is_empty(), "a request got no response");
+        model.check_log();
+        model.heal_and_converge();
+        model.check_log();
+        model.group.fail_over();
+        prop_assert!(model.group.waiting.is_empty(), "a request got no response");
     }
 }

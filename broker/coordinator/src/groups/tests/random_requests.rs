@@ -13,7 +13,7 @@ use protocol::{
 };
 
 use crate::{
-    GroupConfig, Ticket,
+    GroupConfig, RequestId,
     classic_group::ClassicGroup,
     group::Group,
     scenario::{Client, GROUP, Scenario},
@@ -30,11 +30,11 @@ enum Step {
     /// A process restarts under the same name. The old one lives on as a zombie.
     Restart(usize),
     /// A zombie commits an offset.
-    Haunt(usize),
+    ZombieCommit(usize),
     Wait(u64),
     Lag(bool),
     TimeOut,
-    Refuse(bool),
+    FailAppends(bool),
     FailOver {
         with_loss: bool,
     },
@@ -47,11 +47,11 @@ fn step() -> impl Strategy<Value = Step> {
         6 => process.clone().prop_map(Step::Commit),
         1 => process.clone().prop_map(Step::Leave),
         2 => process.prop_map(Step::Restart),
-        4 => (0..100_usize).prop_map(Step::Haunt),
+        4 => (0..100_usize).prop_map(Step::ZombieCommit),
         8 => (0..5_u64).prop_map(Step::Wait),
         4 => prop::bool::weighted(0.2).prop_map(Step::Lag),
         1 => Just(Step::TimeOut),
-        3 => prop::bool::weighted(0.2).prop_map(Step::Refuse),
+        3 => prop::bool::weighted(0.2).prop_map(Step::FailAppends),
         1 => any::<bool>().prop_map(|with_loss| Step::FailOver { with_loss }),
     ]
 }
@@ -61,10 +61,10 @@ fn step() -> impl Strategy<Value = Step> {
 enum Activity {
     #[default]
     Idle,
-    Joins(Ticket),
+    Joining(RequestId),
     Joined(JoinGroupResponse),
-    Syncs(Ticket),
-    Works,
+    Syncing(RequestId),
+    Consuming,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -85,39 +85,39 @@ impl Process {
 
 /// A replaced process that is still running.
 #[derive(Clone, Debug)]
-struct Ghost {
+struct Zombie {
     client: Client,
     /// Whether the current coordinator has admitted the zombie's replacement.
     is_fenced: bool,
 }
 
-struct Story {
+struct Model {
     group: Scenario,
     processes: Vec<Process>,
-    ghosts: Vec<Ghost>,
+    zombies: Vec<Zombie>,
     /// The id of the first request to the current coordinator.
-    first: Ticket,
+    first: RequestId,
     /// The latest generation in which any member received an assignment.
     generation: GenerationId,
     /// The owner of each assignment in each generation: an instance id or a member id.
     owners: BTreeMap<(GenerationId, Bytes), String>,
 }
 
-impl Story {
+impl Model {
     fn new() -> Self {
         let offsets_retention_check_interval = Duration::from_hours(1000);
         let config = GroupConfig { offsets_retention_check_interval, ..GroupConfig::default() };
         Self {
             group: Scenario::with_config(config),
             processes: (0..PROCESSES).map(Process::new).collect(),
-            ghosts: Vec::new(),
-            first: Ticket(0),
+            zombies: Vec::new(),
+            first: RequestId(0),
             generation: GenerationId(0),
             owners: BTreeMap::new(),
         }
     }
 
-    fn play(&mut self, step: Step) {
+    fn apply(&mut self, step: Step) {
         match step {
             Step::Poll(number) => {
                 let mut process = std::mem::take(&mut self.processes[number]);
@@ -135,14 +135,15 @@ impl Story {
             }
             Step::Restart(number) => {
                 let process = std::mem::replace(&mut self.processes[number], Process::new(number));
-                self.ghosts.push(Ghost { client: process.client, is_fenced: false });
+                self.zombies.push(Zombie { client: process.client, is_fenced: false });
             }
-            Step::Haunt(number) if !self.ghosts.is_empty() => {
-                let Ghost { client, is_fenced } = self.ghosts[number % self.ghosts.len()].clone();
+            Step::ZombieCommit(number) if !self.zombies.is_empty() => {
+                let Zombie { client, is_fenced } =
+                    self.zombies[number % self.zombies.len()].clone();
                 self.commit(&client, is_fenced);
             }
-            Step::Haunt(_) => {}
-            Step::Wait(seconds) => self.group.after(Duration::from_secs(seconds)),
+            Step::ZombieCommit(_) => {}
+            Step::Wait(seconds) => self.group.advance_time(Duration::from_secs(seconds)),
             Step::Lag(is_lagging) => {
                 self.group.is_lagging = is_lagging;
                 if !is_lagging {
@@ -150,13 +151,13 @@ impl Story {
                 }
             }
             Step::TimeOut => self.group.time_out(),
-            Step::Refuse(refuses) => {
-                self.group.refuses = refuses.then_some(ErrorCode::NotEnoughReplicas);
+            Step::FailAppends(fails) => {
+                self.group.append_error = fails.then_some(ErrorCode::NotEnoughReplicas);
             }
             Step::FailOver { with_loss } => {
                 // The next coordinator may not learn of the replacement until the next assignment.
-                self.ghosts.iter_mut().for_each(|ghost| ghost.is_fenced = false);
-                self.first = Ticket(self.group.tickets + 1);
+                self.zombies.iter_mut().for_each(|zombie| zombie.is_fenced = false);
+                self.first = RequestId(self.group.last_request_id + 1);
                 match with_loss {
                     true => self.group.fail_over_with_loss(),
                     false => drop(self.group.fail_over()),
@@ -167,13 +168,13 @@ impl Story {
 
     fn poll(&mut self, client: &mut Client, activity: Activity) -> Activity {
         match activity {
-            Activity::Idle => Activity::Joins(self.group.join(client)),
-            Activity::Joins(ticket) if self.group.waiting.contains(&ticket) => activity,
-            Activity::Joins(ticket) => {
-                let joined = self.group.joined(client, ticket);
+            Activity::Idle => Activity::Joining(self.group.join(client)),
+            Activity::Joining(request_id) if self.group.waiting.contains(&request_id) => activity,
+            Activity::Joining(request_id) => {
+                let joined = self.group.take_join_response(client, request_id);
                 match joined.error_code {
                     ErrorCode::None => {
-                        if ticket >= self.first {
+                        if request_id >= self.first {
                             self.fence(client);
                         }
                         return Activity::Joined(joined);
@@ -184,25 +185,28 @@ impl Story {
                 }
                 Activity::Idle
             }
-            Activity::Joined(joined) => Activity::Syncs(self.group.sync(client, &joined)),
-            Activity::Syncs(ticket) if self.group.waiting.contains(&ticket) => activity,
-            Activity::Syncs(ticket) => {
-                let synced = self.group.synced(ticket).expect("the SyncGroup has a response");
+            Activity::Joined(joined) => Activity::Syncing(self.group.sync(client, &joined)),
+            Activity::Syncing(request_id) if self.group.waiting.contains(&request_id) => activity,
+            Activity::Syncing(request_id) => {
+                let synced = self
+                    .group
+                    .take_sync_response(request_id)
+                    .expect("the SyncGroup has a response");
                 if synced.error_code != ErrorCode::None {
                     return Activity::Idle;
                 }
-                self.owns(client, synced.assignment);
-                Activity::Works
+                self.record_assignment(client, synced.assignment);
+                Activity::Consuming
             }
-            Activity::Works => match self.group.heartbeat(client) {
-                ErrorCode::None => Activity::Works,
+            Activity::Consuming => match self.group.heartbeat(client) {
+                ErrorCode::None => Activity::Consuming,
                 _ => Activity::Idle,
             },
         }
     }
 
     /// Records that a member received an assignment, and checks that no other member has it.
-    fn owns(&mut self, client: &Client, assignment: Bytes) {
+    fn record_assignment(&mut self, client: &Client, assignment: Bytes) {
         self.generation = self.generation.max(client.generation_id);
         let owner = match &client.instance {
             Some(instance) => instance.to_string(),
@@ -216,9 +220,10 @@ impl Story {
 
     /// Marks the predecessors of a static member that has joined as fenced.
     fn fence(&mut self, client: &Client) {
-        let is_its = |ghost: &&mut Ghost| ghost.client.instance == client.instance;
-        let twins = self.ghosts.iter_mut().filter(|_| client.instance.is_some()).filter(is_its);
-        twins.for_each(|ghost| ghost.is_fenced = true);
+        let has_same_instance = |zombie: &&mut Zombie| zombie.client.instance == client.instance;
+        let predecessors =
+            self.zombies.iter_mut().filter(|_| client.instance.is_some()).filter(has_same_instance);
+        predecessors.for_each(|zombie| zombie.is_fenced = true);
     }
 
     fn commit(&mut self, client: &Client, is_fenced: bool) {
@@ -237,9 +242,9 @@ impl Story {
     }
 
     /// The record value of the group's current state.
-    fn group_now(&self) -> Option<GroupMetadataValue> {
+    fn current_value(&self) -> Option<GroupMetadataValue> {
         let Some(Group::Classic(group)) = self.group.groups.groups.get(GROUP) else { return None };
-        Some(written(group))
+        Some(record_value(group))
     }
 
     /// Checks that the last record matches the group, if both are in the same generation.
@@ -247,19 +252,19 @@ impl Story {
         let is_group = |record: &&GroupRecord| matches!(record, GroupRecord::GroupMetadata(..));
         let last = self.group.log.iter().rfind(is_group);
         let (Some(GroupRecord::GroupMetadata(key, Some(value))), Some(now)) =
-            (last, self.group_now())
+            (last, self.current_value())
         else {
             return;
         };
         let Some(Group::Classic(group)) = self.group.groups.groups.get(GROUP) else { return };
         let is_settled = matches!(&*group.list().group_state, "Empty" | "Stable");
         if is_settled && value.generation == now.generation {
-            assert_eq!(written(&ClassicGroup::from_record(key.group.clone(), value)), now);
+            assert_eq!(record_value(&ClassicGroup::from_record(key.group.clone(), value)), now);
         }
     }
 }
 
-fn written(group: &ClassicGroup) -> GroupMetadataValue {
+fn record_value(group: &ClassicGroup) -> GroupMetadataValue {
     let GroupRecord::GroupMetadata(_, Some(value)) = group.to_record() else {
         panic!("expected a GroupMetadata record")
     };
@@ -271,15 +276,15 @@ proptest! {
 
     #[test]
     fn classic_group_invariants_hold_under_faults(steps in prop::collection::vec(step(), 1..600)) {
-        let mut story = Story::new();
+        let mut model = Model::new();
         for step in steps {
-            let generation = story.group_now().map(|now| now.generation);
-            story.play(step);
-            let fell = story.group_now().map(|now| now.generation) < generation;
-            prop_assert!(!fell || matches!(step, Step::FailOver { .. }), "generation decreased");
-            story.check_log();
+            let generation = model.current_value().map(|now| now.generation);
+            model.apply(step);
+            let decreased = model.current_value().map(|now| now.generation) < generation;
+            prop_assert!(!decreased || matches!(step, Step::FailOver { .. }), "generation decreased");
+            model.check_log();
         }
-        story.group.fail_over();
-        prop_assert!(story.group.waiting.is_empty(), "a request got no response");
+        model.group.fail_over();
+        prop_assert!(model.group.waiting.is_empty(), "a request got no response");
     }
 }

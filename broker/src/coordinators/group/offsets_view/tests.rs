@@ -12,12 +12,12 @@ fn view() -> OffsetsView {
     OffsetsView(Arc::new(View::in_memory()))
 }
 
-fn at(topic: &str, partition: i32) -> TopicPartition {
+fn topic_partition(topic: &str, partition: i32) -> TopicPartition {
     TopicPartition { topic: TopicName::from(topic), partition: PartitionIndex(partition) }
 }
 
-fn commit(group: &str, of: &TopicPartition, offset: Option<i64>) -> GroupRecord {
-    let TopicPartition { topic, partition } = of.clone();
+fn commit(group: &str, partition: &TopicPartition, offset: Option<i64>) -> GroupRecord {
+    let TopicPartition { topic, partition } = partition.clone();
     let key = OffsetCommitKey { group: GroupId::from(group), topic, partition };
     let value = |offset| OffsetCommitValue {
         offset: Offset(offset),
@@ -33,7 +33,7 @@ fn apply(view: &OffsetsView, end: i64, records: &[GroupRecord]) {
 
 fn offsets(view: &OffsetsView, group: &str) -> Vec<(TopicPartition, i64)> {
     let group = GroupId::from(group);
-    let offsets = view.offsets_of(&group);
+    let offsets = view.offsets(&group);
     offsets.map(|found| found.map(|(at, value)| (at, value.offset.0)).unwrap()).collect()
 }
 
@@ -46,10 +46,25 @@ fn names(groups: &Groups) -> Vec<String> {
 #[test]
 fn latest_commit_of_each_partition_wins() {
     let view = view();
-    apply(&view, 3, &[commit("a", &at("t", 0), Some(1)), commit("a", &at("t", 1), Some(5))]);
-    apply(&view, 5, &[commit("a", &at("t", 0), Some(2)), commit("a", &at("t", 1), None)]);
-    assert_eq!(offsets(&view, "a"), [(at("t", 0), 2)]);
-    let found = |partition| view.offset_of(&GroupId::from("a"), &at("t", partition)).unwrap();
+    apply(
+        &view,
+        3,
+        &[
+            commit("a", &topic_partition("t", 0), Some(1)),
+            commit("a", &topic_partition("t", 1), Some(5)),
+        ],
+    );
+    apply(
+        &view,
+        5,
+        &[
+            commit("a", &topic_partition("t", 0), Some(2)),
+            commit("a", &topic_partition("t", 1), None),
+        ],
+    );
+    assert_eq!(offsets(&view, "a"), [(topic_partition("t", 0), 2)]);
+    let found =
+        |partition| view.offset(&GroupId::from("a"), &topic_partition("t", partition)).unwrap();
     assert_eq!(found(0).map(|value| value.offset), Some(Offset(2)));
     assert_eq!(found(1), None);
 }
@@ -57,11 +72,11 @@ fn latest_commit_of_each_partition_wins() {
 #[test]
 fn group_ids_with_a_common_prefix_stay_separate() {
     let view = view();
-    let records =
-        ["a", "ab", "a\u{0}", "", "\u{ff}"].map(|group| commit(group, &at("t", 0), Some(7)));
+    let records = ["a", "ab", "a\u{0}", "", "\u{ff}"]
+        .map(|group| commit(group, &topic_partition("t", 0), Some(7)));
     apply(&view, 5, &records);
     for group in ["a", "ab", "a\u{0}", "", "\u{ff}"] {
-        assert_eq!(offsets(&view, group), [(at("t", 0), 7)], "{group:?}");
+        assert_eq!(offsets(&view, group), [(topic_partition("t", 0), 7)], "{group:?}");
     }
     assert!(offsets(&view, "b").is_empty());
 }
@@ -69,13 +84,14 @@ fn group_ids_with_a_common_prefix_stay_separate() {
 #[test]
 fn group_loads_from_its_metadata_or_any_offset() {
     let view = view();
-    let many =
-        (0..i32::try_from(2 * SCAN_MAX).unwrap() + 1).map(|i| commit("a", &at("t", i), Some(1)));
+    let many = (0..i32::try_from(2 * SCAN_MAX).unwrap() + 1)
+        .map(|i| commit("a", &topic_partition("t", i), Some(1)));
     let metadata = GroupRecord::GroupMetadata(
         GroupMetadataKey { group: GroupId::from("c") },
         Some(GroupMetadataValue { protocol_type: "consumer".to_owned(), ..Default::default() }),
     );
-    let records: Vec<_> = many.chain([commit("b", &at("t", 0), Some(1)), metadata]).collect();
+    let records: Vec<_> =
+        many.chain([commit("b", &topic_partition("t", 0), Some(1)), metadata]).collect();
     apply(&view, 5, &records);
     assert_eq!(offsets(&view, "a").len(), 2 * SCAN_MAX + 1);
     assert_eq!(names(&view.groups(GroupConfig::default()).unwrap()), ["a", "b", "c"]);

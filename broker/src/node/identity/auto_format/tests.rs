@@ -17,8 +17,8 @@ fn establish(root: &Path, cluster_id: &str, sets: &[&str]) -> Result<String, Err
         ..Sources::default()
     };
     let config = BrokerConfig::load(&sources).unwrap().config;
-    let doors = Doors::production(tokio::runtime::Handle::current());
-    Identity::establish(&config, &doors).map(|identity| identity.cluster_id)
+    let env = Env::production(tokio::runtime::Handle::current());
+    Identity::load_or_format(&config, &env).map(|identity| identity.cluster_id)
 }
 
 fn is_formatted(root: &Path, dir: &str) -> bool {

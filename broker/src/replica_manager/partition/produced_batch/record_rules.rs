@@ -59,14 +59,14 @@ impl RecordRules {
     #[inline]
     pub(super) fn check(&mut self, index: i32, record: &RecordInfo) {
         if self.needs_keys && !record.has_key {
-            self.note(index, Violation::NoKey);
+            self.add_violation(index, Violation::NoKey);
         } else if !self.allows(record.timestamp) {
-            self.note(index, Violation::Timestamp(record.timestamp));
+            self.add_violation(index, Violation::Timestamp(record.timestamp));
         }
     }
 
     #[cold]
-    fn note(&mut self, index: i32, violation: Violation) {
+    fn add_violation(&mut self, index: i32, violation: Violation) {
         if !matches!(self.cause, Some(Violation::Timestamp(_))) {
             self.cause = Some(violation);
         }

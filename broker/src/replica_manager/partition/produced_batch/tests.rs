@@ -303,8 +303,8 @@ fn decompressed_record_limit_is_exact_and_named_in_the_error() {
 fn large_decompression_moves_to_the_blocking_pool() {
     let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build();
     runtime.unwrap().block_on(async {
-        let (release, held) = std::sync::mpsc::channel::<()>();
-        let _occupied = crate::runtime::blocking::begin(move || held.recv());
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        let _occupied = crate::runtime::blocking::spawn(move || released.recv());
         let validator = BatchValidator::new(true);
         let check = |size| {
             let sent = zeros(size, Compression::Zstd);

@@ -66,7 +66,7 @@ impl BatchValidator {
         let mib = mib.clamp(VALIDATION_MEMORY_MIB / VALIDATIONS_MAX, VALIDATION_MEMORY_MIB);
         let permit = Arc::clone(&self.memory_mib).acquire_many_owned(mib).await;
         let permit = permit.expect("the semaphore is never closed");
-        let checking = blocking::begin(move || {
+        let checking = blocking::spawn(move || {
             // The work outlives a connection that closes, and so must its permit.
             let _permit = permit;
             batch.check(&config, now)

@@ -180,11 +180,11 @@ impl Table {
     }
 
     /// Updates the names of the files that a change affected. Returns descriptors to close.
-    pub(super) fn end_change(&mut self, id: u64, has_happened: bool) -> Vec<Arc<dyn File>> {
+    pub(super) fn end_change(&mut self, id: u64, succeeded: bool) -> Vec<Arc<dyn File>> {
         let NameChange { source, target } =
             self.changes.remove(&id).expect("`begin_change` registered the id");
         let mut closed = Vec::new();
-        if !has_happened {
+        if !succeeded {
             return closed;
         }
         for (_, slot) in self.take_names(&target) {

@@ -4,7 +4,8 @@ use super::*;
 
 /// A batch with a modified header and a matching CRC.
 fn with_header(change: impl FnOnce(&mut BatchHeader)) -> Vec<u8> {
-    let batch = build(&[Input::of_value(b"x"), Input::of_value(b"y")], &BatchOptions::default());
+    let batch =
+        build(&[Input::with_value(b"x"), Input::with_value(b"y")], &BatchOptions::default());
     let mut header = BatchHeader::parse(&batch).unwrap();
     change(&mut header);
     let mut changed = Vec::new();
@@ -103,8 +104,8 @@ fn decompression_bomb_is_rejected() {
     let bomb = vec![0; 64 << 20];
     for compression in Compression::ALL {
         let compressed = compress(compression, None, &bomb);
-        let refused = decompress(compression, &compressed, LIMIT);
-        assert_eq!(refused, Err(BatchError::TooLarge { limit: LIMIT }));
+        let rejected = decompress(compression, &compressed, LIMIT);
+        assert_eq!(rejected, Err(BatchError::TooLarge { limit: LIMIT }));
     }
 }
 
@@ -112,12 +113,12 @@ fn decompression_bomb_is_rejected() {
 fn overstated_snappy_length_is_rejected() {
     // A raw block that declares 4 GiB - 1.
     let claimed = [0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0];
-    let refused = decompress(Compression::Snappy, &claimed, LIMIT);
-    assert_eq!(refused, Err(BatchError::TooLarge { limit: LIMIT }));
+    let rejected = decompress(Compression::Snappy, &claimed, LIMIT);
+    assert_eq!(rejected, Err(BatchError::TooLarge { limit: LIMIT }));
     // A block that declares 60,000 bytes: within the limit, but more than its input can encode.
     let claimed = [0xe0, 0xd4, 0x03, 0, 0, 0];
-    let refused = decompress(Compression::Snappy, &claimed, LIMIT);
-    assert!(matches!(refused, Err(BatchError::Decompression { .. })), "{refused:?}");
+    let rejected = decompress(Compression::Snappy, &claimed, LIMIT);
+    assert!(matches!(rejected, Err(BatchError::Decompression { .. })), "{rejected:?}");
 }
 
 #[test]
@@ -178,7 +179,7 @@ fn invalid_length_ends_iteration_with_an_error() {
 
 #[test]
 fn records_must_match_the_batch_exactly() {
-    let whole = build(&[Input::of_value(b"x")], &BatchOptions::default()).slice(HEADER_SIZE..);
+    let whole = build(&[Input::with_value(b"x")], &BatchOptions::default()).slice(HEADER_SIZE..);
     let too_long = [&whole[..], b"\0"].concat();
     let twice = [&whole[..], &whole[..]].concat();
     let cases: [(i32, &[u8]); 7] = [

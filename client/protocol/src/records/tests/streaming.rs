@@ -16,13 +16,13 @@ fn scan(batch: &[u8], limit: usize) -> Result<Vec<(RecordInfo, Vec<u8>)>, BatchE
 
 /// The bytes of two records.
 fn two_records() -> Bytes {
-    let inputs = [Input::of_value(b"one"), Input::of_value(b"two")];
+    let inputs = [Input::with_value(b"one"), Input::with_value(b"two")];
     build(&inputs, &BatchOptions::default()).slice(HEADER_SIZE..)
 }
 
 /// Each case states whether an Apache Kafka 4.4 broker accepts it. An accepted batch must also
 /// decode.
-fn assert_verdicts(compression: Compression, cases: &[(&str, bool, &[&[u8]])]) {
+fn assert_acceptance(compression: Compression, cases: &[(&str, bool, &[&[u8]])]) {
     for (name, is_accepted, parts) in cases {
         let batch = with_records(2, compression, &parts.concat());
         match scan(&batch, LIMIT) {
@@ -44,7 +44,7 @@ fn gzip_acceptance_matches_kafka() {
     let records = two_records();
     let (whole, empty) = (gzip(&records), gzip(&[]));
     let (body, trailer) = whole.split_at(whole.len() - 8);
-    assert_verdicts(
+    assert_acceptance(
         Compression::Gzip,
         &[
             ("two members", true, &[&gzip(&records[..7]), &gzip(&records[7..])]),
@@ -76,7 +76,7 @@ fn snappy_acceptance_matches_kafka() {
     let records = two_records();
     let (whole, empty) = (xerial_block(&records), xerial_block(&[]));
     let (first, second) = (xerial_block(&records[..7]), xerial_block(&records[7..]));
-    assert_verdicts(
+    assert_acceptance(
         Compression::Snappy,
         &[
             ("raw", true, &[&raw_snappy(&records)]),
@@ -112,7 +112,7 @@ fn lz4_acceptance_matches_kafka() {
     let flags = |flags| lz4_header(&[flags, 0x40]);
     let plain = flags(0x60);
     let wrong_size = lz4_header(&[0x68, 0x40, 3, 0, 0, 0, 0, 0, 0, 0]);
-    assert_verdicts(
+    assert_acceptance(
         Compression::Lz4,
         &[
             ("two blocks", true, &[&plain, &first, &second, end]),
@@ -152,7 +152,7 @@ fn zstd_acceptance_matches_kafka() {
     let records = two_records();
     let (whole, skippable) = (frame(20, true, &records), b"\x50\x2a\x4d\x18\x03\0\0\0abc");
     let (first, second) = (frame(20, true, &records[..7]), frame(20, true, &records[7..]));
-    assert_verdicts(
+    assert_acceptance(
         Compression::Zstd,
         &[
             ("window of 128 MiB", true, &[&frame(27, true, &records)]),
@@ -175,8 +175,8 @@ fn any_negative_length_is_null() {
 
 #[test]
 fn records_larger_than_a_chunk_are_streamed_within_the_limits() {
-    let large = Input { key: Some(vec![1; 100_000]), ..Input::of_value(&vec![7; 1_200_000]) };
-    let inputs = [Input::of_value(b"small"), large];
+    let large = Input { key: Some(vec![1; 100_000]), ..Input::with_value(&vec![7; 1_200_000]) };
+    let inputs = [Input::with_value(b"small"), large];
     let plain = build(&inputs, &BatchOptions::default());
     let (header, size) = (validate(&plain).unwrap(), plain.len() - HEADER_SIZE);
     for codec in Compression::ALL {

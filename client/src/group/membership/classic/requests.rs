@@ -12,43 +12,44 @@ use crate::{
 };
 
 impl Classic {
-    pub(super) fn join(&mut self, place: &mut Place, reason: &str) -> JoinGroupRequest {
-        self.joined_for.clone_from(&place.topics);
+    pub(super) fn join(&mut self, state: &mut MemberState, reason: &str) -> JoinGroupRequest {
+        self.joined_topics.clone_from(&state.topics);
         // Forget unclaimed partitions and their offsets: another member may consume them meanwhile.
-        place.owned = place.owned.iter().filter(|at| self.may_read(place, at)).cloned().collect();
-        place.beginnings.retain(|partition, _| place.owned.contains(partition));
+        state.owned =
+            state.owned.iter().filter(|at| self.may_consume(state, at)).cloned().collect();
+        state.start_offsets.retain(|partition, _| state.owned.contains(partition));
         let protocol = |assignor: &Arc<dyn Assignor>| JoinGroupRequestProtocol {
             name: assignor.name().to_owned(),
-            metadata: consumer_protocol::subscription(&Member {
-                topics: place.topics.clone(),
+            metadata: consumer_protocol::encode_subscription(&Member {
+                topics: state.topics.clone(),
                 instance_id: None,
-                owned: place.owned.clone(),
-                generation: self.last.generation,
-                user_data: assignor.user_data(&self.last),
+                owned: state.owned.clone(),
+                generation: self.last_assignment.generation,
+                user_data: assignor.user_data(&self.last_assignment),
             }),
         };
         JoinGroupRequest {
-            group_id: place.metadata.group_id.clone(),
-            session_timeout_ms: millis(place.options.session_timeout),
-            rebalance_timeout_ms: millis(place.options.max_poll_interval),
-            member_id: place.metadata.member_id.clone(),
-            group_instance_id: place.metadata.instance_id.clone(),
+            group_id: state.metadata.group_id.clone(),
+            session_timeout_ms: millis(state.options.session_timeout),
+            rebalance_timeout_ms: millis(state.options.max_poll_interval),
+            member_id: state.metadata.member_id.clone(),
+            group_instance_id: state.metadata.instance_id.clone(),
             protocol_type: PROTOCOL_TYPE.to_owned(),
-            protocols: place.options.assignors.iter().map(protocol).collect(),
+            protocols: state.options.assignors.iter().map(protocol).collect(),
             reason: Some(reason.to_owned()),
         }
     }
 
     pub(super) fn sync(
         &self,
-        place: &Place,
+        state: &MemberState,
         assignments: Vec<SyncGroupRequestAssignment>,
     ) -> SyncGroupRequest {
         SyncGroupRequest {
-            group_id: place.metadata.group_id.clone(),
-            generation_id: place.metadata.generation_id,
-            member_id: place.metadata.member_id.clone(),
-            group_instance_id: place.metadata.instance_id.clone(),
+            group_id: state.metadata.group_id.clone(),
+            generation_id: state.metadata.generation_id,
+            member_id: state.metadata.member_id.clone(),
+            group_instance_id: state.metadata.instance_id.clone(),
             protocol_type: Some(PROTOCOL_TYPE.to_owned()),
             protocol_name: Some(self.assignor.clone()),
             assignments,
@@ -57,14 +58,14 @@ impl Classic {
 
     /// Leaves the group. A static member sends no LeaveGroup, so that it keeps its assignment
     /// across a restart, until the session timeout (KIP-345).
-    pub(in super::super) fn leave(&mut self, place: &mut Place, reason: &str) -> Step {
-        self.lose(place);
-        let member_id = std::mem::take(&mut place.metadata.member_id);
-        if place.metadata.instance_id.is_some() || member_id == MemberId::default() {
+    pub(in super::super) fn leave(&mut self, state: &mut MemberState, reason: &str) -> Step {
+        self.reset_membership(state);
+        let member_id = std::mem::take(&mut state.metadata.member_id);
+        if state.metadata.instance_id.is_some() || member_id == MemberId::default() {
             return Step::Wait(None);
         }
-        Step::Leave(Farewell::Classic(LeaveGroupRequest {
-            group_id: place.metadata.group_id.clone(),
+        Step::Leave(LeaveRequest::Classic(LeaveGroupRequest {
+            group_id: state.metadata.group_id.clone(),
             member_id: member_id.clone(),
             members: vec![MemberIdentity {
                 member_id,
@@ -75,13 +76,13 @@ impl Classic {
     }
 
     /// The topics whose metadata is needed next, or `None` for all topics.
-    pub(super) fn topics_to_look_up(&self, place: &Place) -> Option<BTreeSet<TopicName>> {
-        if let Subscription::Matching(_) = place.subscription {
+    pub(super) fn topics_to_look_up(&self, state: &MemberState) -> Option<BTreeSet<TopicName>> {
+        if let Subscription::Matching(_) = state.subscription {
             return None;
         }
         match &self.stage {
-            Stage::Leading { members, .. } => Some(leader::topics(members)),
-            _ => self.led.as_ref().map(|led| led.topics.clone()),
+            Stage::Assigning { members, .. } => Some(leader::topics(members)),
+            _ => self.assignment_metadata.as_ref().map(|used| used.topics.clone()),
         }
     }
 }

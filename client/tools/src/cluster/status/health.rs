@@ -21,10 +21,10 @@ pub(super) const TOPICS_PER_REQUEST: usize = 500;
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// The `resource_type` of a topic.
-const TOPIC: i8 = 2;
+const RESOURCE_TYPE_TOPIC: i8 = 2;
 
 /// `min.insync.replicas` by topic.
-pub(super) type Minimums = BTreeMap<TopicName, usize>;
+pub(super) type MinIsrByTopic = BTreeMap<TopicName, usize>;
 
 /// Partition counts by state, and by broker.
 #[derive(Debug, Default)]
@@ -35,7 +35,7 @@ pub(super) struct Health {
     pub(super) offline: usize,
     pub(super) by_broker: BTreeMap<BrokerId, Load>,
     /// The degraded partitions, the worst first.
-    pub(super) sick: Vec<Sick>,
+    pub(super) degraded: Vec<DegradedPartition>,
 }
 
 /// A broker's leader and replica counts.
@@ -60,7 +60,7 @@ pub(super) enum State {
 
 /// A degraded partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Sick {
+pub(super) struct DegradedPartition {
     topic: String,
     partition: i32,
     state: State,
@@ -71,7 +71,7 @@ pub(super) struct Sick {
 }
 
 impl Health {
-    pub(super) fn of(topics: &[Arc<Topic>], minimums: &Minimums) -> Self {
+    pub(super) fn of(topics: &[Arc<Topic>], minimums: &MinIsrByTopic) -> Self {
         let mut health = Self::default();
         for topic in topics {
             let minimum = minimums.get(&topic.name).copied();
@@ -84,12 +84,12 @@ impl Health {
                     State::Offline => health.offline += 1,
                     State::UnderMinIsr => {
                         health.under_min_isr += 1;
-                        let lacks_any = partition.isr.len() < partition.replicas.len();
-                        health.under_replicated += usize::from(lacks_any);
+                        let is_under_replicated = partition.isr.len() < partition.replicas.len();
+                        health.under_replicated += usize::from(is_under_replicated);
                     }
                     State::UnderReplicated => health.under_replicated += 1,
                 }
-                health.sick.push(Sick {
+                health.degraded.push(DegradedPartition {
                     topic: topic.name.to_string(),
                     partition: index.0,
                     state,
@@ -100,7 +100,7 @@ impl Health {
                 });
             }
         }
-        health.sick.sort_by(|a, b| {
+        health.degraded.sort_by(|a, b| {
             (a.state, &a.topic, a.partition).cmp(&(b.state, &b.topic, b.partition))
         });
         health
@@ -117,8 +117,8 @@ impl Health {
     }
 
     /// The most degraded partitions.
-    pub(super) fn worst(&self, limit: usize) -> Vec<Sick> {
-        self.sick.iter().take(limit).cloned().collect()
+    pub(super) fn worst(&self, limit: usize) -> Vec<DegradedPartition> {
+        self.degraded.iter().take(limit).cloned().collect()
     }
 }
 
@@ -146,7 +146,7 @@ impl State {
 /// A request for `min.insync.replicas` of these topics.
 pub(super) fn request(topics: &[Arc<Topic>]) -> DescribeConfigsRequest {
     let resource = |topic: &Arc<Topic>| DescribeConfigsResource {
-        resource_type: TOPIC,
+        resource_type: RESOURCE_TYPE_TOPIC,
         resource_name: topic.name.to_string(),
         configuration_keys: Some(vec![MIN_INSYNC_REPLICAS.to_owned()]),
     };
@@ -157,7 +157,7 @@ pub(super) fn request(topics: &[Arc<Topic>]) -> DescribeConfigsRequest {
 }
 
 /// Reads `min.insync.replicas` from the response. A topic that was deleted meanwhile is omitted.
-pub(super) fn minimums(response: DescribeConfigsResponse) -> Minimums {
+pub(super) fn parse_min_isr(response: DescribeConfigsResponse) -> MinIsrByTopic {
     let minimum = |result: &protocol::api::describe_configs::DescribeConfigsResult| {
         let mut configs = result.configs.iter();
         let config = configs.find(|config| config.name == MIN_INSYNC_REPLICAS)?;
@@ -171,9 +171,9 @@ pub(super) fn minimums(response: DescribeConfigsResponse) -> Minimums {
         .collect()
 }
 
-pub(super) fn table(sick: &[Sick]) -> Table {
+pub(super) fn table(degraded: &[DegradedPartition]) -> Table {
     let mut table = Table::new(["PARTITION", "STATE", "LEADER", "REPLICAS", "ISR", "MIN"]);
-    for partition in sick {
+    for partition in degraded {
         table.row([
             format!("{}-{}", partition.topic, partition.partition),
             partition.state.name().to_owned(),
@@ -225,7 +225,7 @@ mod tests {
         });
         let health = Health::of(&[topic], &[("t".into(), 2)].into());
         let worst: Vec<_> =
-            health.worst(9).iter().map(|sick| (sick.partition, sick.state)).collect();
+            health.worst(9).iter().map(|degraded| (degraded.partition, degraded.state)).collect();
         assert_eq!(
             worst,
             [(3, State::Offline), (2, State::UnderMinIsr), (1, State::UnderReplicated)]

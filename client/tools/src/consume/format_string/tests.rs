@@ -67,11 +67,15 @@ fn headers_match_the_console_consumer() {
 
 #[test]
 fn syntax_error_marks_its_position() {
-    let refusal = |text: &str| text.parse::<Template>().unwrap_err().to_string();
-    assert!(refusal("%t %q\\n").ends_with("\n  %t %q\\n\n     ^^"), "{}", refusal("%t %q\\n"));
-    assert!(refusal("ü %").ends_with("\n  ü %\n    ^"), "{}", refusal("ü %"));
-    assert!(refusal("%ü").contains("unknown field %ü"));
-    assert!(refusal(r"%s\z").contains(r"unknown escape \z"));
+    let error_message = |text: &str| text.parse::<Template>().unwrap_err().to_string();
+    assert!(
+        error_message("%t %q\\n").ends_with("\n  %t %q\\n\n     ^^"),
+        "{}",
+        error_message("%t %q\\n")
+    );
+    assert!(error_message("ü %").ends_with("\n  ü %\n    ^"), "{}", error_message("ü %"));
+    assert!(error_message("%ü").contains("unknown field %ü"));
+    assert!(error_message(r"%s\z").contains(r"unknown escape \z"));
 }
 
 proptest! {
@@ -82,7 +86,7 @@ proptest! {
                 let record = record(Some(b"key"), None);
                 template.print(&record, NULLS, &mut Vec::new()).unwrap();
             }
-            Err(mistake) => prop_assert!(mistake.to_string().ends_with('^')),
+            Err(error) => prop_assert!(error.to_string().ends_with('^')),
         }
     }
 

@@ -8,18 +8,18 @@ use crate::perf::payload::lines;
 
 /// How the sample is split into records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cut {
+pub(super) enum Split {
     /// One record per line, without the line ending.
     Lines,
     /// Records of this many bytes. The last one may be shorter.
-    Every(NonZeroUsize),
+    FixedSize(NonZeroUsize),
 }
 
-impl Cut {
+impl Split {
     pub(super) fn records(self, sample: &[u8]) -> Box<dyn Iterator<Item = &[u8]> + '_> {
         match self {
             Self::Lines => Box::new(lines(sample)),
-            Self::Every(size) => Box::new(sample.chunks(size.get())),
+            Self::FixedSize(size) => Box::new(sample.chunks(size.get())),
         }
     }
 }
@@ -33,8 +33,8 @@ pub(super) fn batches<'a>(
     let mut batches = Vec::new();
     let mut batch = BatchBuilder::new();
     for value in values {
-        let more = BatchBuilder::size_in_bytes_max(None, Some(value), &[]);
-        if !batch.is_empty() && batch.size_in_bytes() + more > batch_bytes_max {
+        let record_bytes = BatchBuilder::size_in_bytes_max(None, Some(value), &[]);
+        if !batch.is_empty() && batch.size_in_bytes() + record_bytes > batch_bytes_max {
             batches.push(std::mem::take(&mut batch));
         }
         batch.append(Timestamp(0), None, Some(value), &[]);
@@ -49,17 +49,17 @@ pub(super) fn batches<'a>(
 mod tests {
     use super::*;
 
-    fn records(cut: Cut, sample: &str) -> Vec<String> {
+    fn records(split: Split, sample: &str) -> Vec<String> {
         let text = |record: &[u8]| String::from_utf8(record.to_vec()).unwrap();
-        cut.records(sample.as_bytes()).map(text).collect()
+        split.records(sample.as_bytes()).map(text).collect()
     }
 
     #[test]
     fn splits_by_line_or_by_size() {
-        assert_eq!(records(Cut::Lines, "a\n\nbc\n"), ["a", "", "bc"]);
-        let three = Cut::Every(NonZeroUsize::new(3).unwrap());
+        assert_eq!(records(Split::Lines, "a\n\nbc\n"), ["a", "", "bc"]);
+        let three = Split::FixedSize(NonZeroUsize::new(3).unwrap());
         assert_eq!(records(three, "abcdefg"), ["abc", "def", "g"]);
-        assert!(records(Cut::Lines, "").is_empty() && records(three, "").is_empty());
+        assert!(records(Split::Lines, "").is_empty() && records(three, "").is_empty());
     }
 
     #[test]

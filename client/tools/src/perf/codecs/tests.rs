@@ -56,16 +56,16 @@ fn json_keys_are_stable() {
 #[test]
 fn every_codec_compresses_text() {
     let text = "the same words again and again\n".repeat(1000);
-    let batches = batches(Cut::Lines.records(text.as_bytes()), 16 << 10);
+    let batches = batches(Split::Lines.records(text.as_bytes()), 16 << 10);
     for codec in Compression::ALL {
-        let trial = trial::run(codec, None, &batches, &Stopping::default()).unwrap();
+        let trial = trial::run(codec, None, &batches, &StopFlag::default()).unwrap();
         let json = serde_json::to_value(trial).unwrap();
         let ratio = json["ratio"].as_f64().unwrap();
         assert_eq!(ratio > 1.0, codec != Compression::None, "{codec}: {ratio}");
     }
-    let stopping = Stopping::default();
-    stopping.stop();
-    assert_eq!(trial::run(Compression::None, None, &batches, &stopping), None);
+    let stop_flag = StopFlag::default();
+    stop_flag.stop();
+    assert_eq!(trial::run(Compression::None, None, &batches, &stop_flag), None);
 }
 
 #[test]

@@ -7,8 +7,8 @@ use serde::Serialize;
 
 use crate::perf::{
     cpu::thread_time,
+    pacer::StopFlag,
     report::{float, rounded},
-    turns::Stopping,
 };
 
 /// The batches are processed repeatedly for at least this long. One pass over a small file would
@@ -68,7 +68,7 @@ pub(super) fn run(
     codec: Compression,
     level: Option<i32>,
     batches: &[BatchBuilder],
-    stopping: &Stopping,
+    stop_flag: &StopFlag,
 ) -> Option<Trial> {
     let options =
         BatchOptions { compression: codec, compression_level: level, ..BatchOptions::default() };
@@ -77,7 +77,7 @@ pub(super) fn run(
     while rounds == 0 || compressing + decompressing < TRIAL_TIME_MIN {
         (raw_bytes, bytes) = (0, 0);
         for batch in batches {
-            if stopping.is_asked_for() {
+            if stop_flag.is_set() {
                 return None;
             }
             let (builder, size) = (batch.clone(), batch.size_in_bytes());

@@ -8,12 +8,12 @@ const LATENESS: Percentiles =
     Percentiles { p50_us: 55, p90_us: 60, p99_us: 80, p999_us: 400, max_us: 4_000 };
 
 fn throughput() -> Throughput {
-    let (took, cpu) = (Duration::from_millis(2500), Duration::from_millis(600));
-    Throughput::new(1_000_000, 1_000_000_000, took, cpu)
+    let (elapsed, cpu) = (Duration::from_millis(2500), Duration::from_millis(600));
+    Throughput::new(1_000_000, 1_000_000_000, elapsed, cpu)
 }
 
-fn produced() -> Produced {
-    Produced {
+fn produced() -> ProduceReport {
+    ProduceReport {
         topic: "load".to_owned(),
         throughput: throughput(),
         failed: 3,
@@ -23,11 +23,11 @@ fn produced() -> Produced {
     }
 }
 
-fn end_to_end() -> EndToEnd {
-    let Produced { topic, throughput, failed, sent, acknowledged, interrupted } = produced();
+fn end_to_end() -> EndToEndReport {
+    let ProduceReport { topic, throughput, failed, sent, acknowledged, interrupted } = produced();
     let received = Some(LATENCIES);
     let (lost, duplicated) = (1, 2);
-    EndToEnd {
+    EndToEndReport {
         topic,
         throughput,
         failed,
@@ -61,13 +61,13 @@ acknowledged  0.212  0.480  1.900  12.345  70.001
 
 #[test]
 fn sent_row_is_omitted_without_a_rate() {
-    let table = printed(&Produced { sent: None, ..produced() }, Format::Table);
+    let table = printed(&ProduceReport { sent: None, ..produced() }, Format::Table);
     assert!(!table.contains("\nsent"), "{table}");
 }
 
 #[test]
 fn consume_report_has_one_table() {
-    let report = Consumed {
+    let report = ConsumeReport {
         topic: "load".to_owned(),
         partitions: 6,
         throughput: throughput(),
@@ -127,7 +127,7 @@ fn json_keys_are_stable() {
 fn empty_run_has_a_report() {
     let throughput = Throughput::new(0, 0, Duration::ZERO, Duration::ZERO);
     assert_eq!((throughput.records_per_second, throughput.client_cpu_seconds_per_gb), (0.0, None));
-    let nothing = Produced { throughput, sent: None, acknowledged: None, ..produced() };
+    let nothing = ProduceReport { throughput, sent: None, acknowledged: None, ..produced() };
     let expected = "\
 TOPIC  RECORDS  FAILED  SECONDS  RECORDS/S  MB/S   CPU US/RECORD
 load   0        3       0.000    0          0.000  -

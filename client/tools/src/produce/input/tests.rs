@@ -4,12 +4,12 @@ use proptest::prelude::*;
 use super::*;
 
 /// A reader that returns its bytes in chunks of the given sizes.
-struct Drip<'a> {
+struct ChunkedReader<'a> {
     bytes: &'a [u8],
     steps: Vec<usize>,
 }
 
-impl Read for Drip<'_> {
+impl Read for ChunkedReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let step = self.steps.pop().unwrap_or(usize::MAX).max(1);
         let count = step.min(self.bytes.len()).min(buffer.len());
@@ -19,12 +19,12 @@ impl Read for Drip<'_> {
     }
 }
 
-fn cut(framing: &Framing, bytes: &[u8], steps: Vec<usize>) -> Result<Vec<Bytes>, Error> {
-    let mut source = Drip { bytes, steps };
-    let mut cutter = Cutter::new("input", framing, 1 << 20);
+fn split(framing: &Framing, bytes: &[u8], steps: Vec<usize>) -> Result<Vec<Bytes>, Error> {
+    let mut source = ChunkedReader { bytes, steps };
+    let mut splitter = Splitter::new("input", framing, 1 << 20);
     let (mut records, mut total) = (Vec::new(), 0);
     loop {
-        let (block, is_end) = cutter.read(&mut source)?;
+        let (block, is_end) = splitter.read(&mut source)?;
         records.extend(block.records);
         total += block.bytes;
         if is_end {
@@ -40,7 +40,7 @@ fn delimited(delimiter: &str) -> Framing {
 
 #[test]
 fn lines_end_in_lf_crlf_or_end_of_input() {
-    let lines = |text: &str| cut(&Framing::Line, text.as_bytes(), vec![]).unwrap();
+    let lines = |text: &str| split(&Framing::Line, text.as_bytes(), vec![]).unwrap();
     assert_eq!(lines("one\r\ntwo\nthree"), ["one", "two", "three"]);
     assert_eq!(lines("one\n\n"), ["one", ""]);
     assert_eq!(lines("one\r"), ["one"]);
@@ -51,18 +51,18 @@ fn lines_end_in_lf_crlf_or_end_of_input() {
 fn cr_only_line_ends_are_refused() {
     let long = "a line\r".repeat(200_000);
     for text in ["one\rtwo\rthree\r", "one\rtwo", &long] {
-        let error = cut(&Framing::Line, text.as_bytes(), vec![2]).unwrap_err();
+        let error = split(&Framing::Line, text.as_bytes(), vec![2]).unwrap_err();
         assert_eq!(error.to_string(), "input has CR-only line ends");
     }
-    assert_eq!(cut(&delimited("\r"), b"one\rtwo\r", vec![]).unwrap(), ["one", "two"]);
+    assert_eq!(split(&delimited("\r"), b"one\rtwo\r", vec![]).unwrap(), ["one", "two"]);
 }
 
 #[test]
 fn a_cr_inside_a_line_is_kept_and_reported() {
     for (mut text, expected) in [(&b"one\ntwo\rthree\n"[..], true), (b"one\r\ntwo\r\n", false)] {
-        let mut cutter = Cutter::new("input", &Framing::Line, 100);
-        let (block, _) = cutter.read(&mut text).unwrap();
-        assert_eq!((block.records.len(), cutter.saw_lone_cr), (2, expected));
+        let mut splitter = Splitter::new("input", &Framing::Line, 100);
+        let (block, _) = splitter.read(&mut text).unwrap();
+        assert_eq!((block.records.len(), splitter.saw_lone_cr), (2, expected));
     }
 }
 
@@ -71,17 +71,17 @@ fn utf_16_is_refused_with_and_without_a_byte_order_mark() {
     for text in ["\u{feff}one\r\ntwo\r\n", "\u{feff}één", "one\ntwo\n"] {
         for encode in [u16::to_le_bytes, u16::to_be_bytes] {
             let bytes: Vec<_> = text.encode_utf16().flat_map(encode).collect();
-            let error = cut(&Framing::Line, &bytes, vec![1, 1]).unwrap_err().to_string();
+            let error = split(&Framing::Line, &bytes, vec![1, 1]).unwrap_err().to_string();
             assert!(error.starts_with("input is UTF-16"), "{error}");
-            assert_eq!(cut(&Framing::Whole, &bytes, vec![]).unwrap(), [bytes]);
+            assert_eq!(split(&Framing::Whole, &bytes, vec![]).unwrap(), [bytes]);
         }
     }
-    assert_eq!(cut(&Framing::Line, b"\0\0\0\x01a\0\n", vec![]).unwrap(), ["\0\0\0\x01a\0"]);
+    assert_eq!(split(&Framing::Line, b"\0\0\0\x01a\0\n", vec![]).unwrap(), ["\0\0\0\x01a\0"]);
 }
 
 #[test]
 fn a_utf_8_byte_order_mark_is_not_part_of_the_first_line() {
-    let lines = |text: &str| cut(&Framing::Line, text.as_bytes(), vec![1, 1]).unwrap();
+    let lines = |text: &str| split(&Framing::Line, text.as_bytes(), vec![1, 1]).unwrap();
     assert_eq!(lines("\u{feff}one\n\u{feff}two"), ["one", "\u{feff}two"]);
     assert_eq!(lines("\u{feff}one"), ["one"]);
     assert!(lines("\u{feff}").is_empty());
@@ -89,21 +89,21 @@ fn a_utf_8_byte_order_mark_is_not_part_of_the_first_line() {
 
 #[test]
 fn another_delimiter_leaves_carriage_returns_alone() {
-    assert_eq!(cut(&delimited("\n"), b"a\r\nb", vec![]).unwrap(), ["a\r", "b"]);
-    assert_eq!(cut(&delimited("--"), b"a--b---c", vec![]).unwrap(), ["a", "b", "-c"]);
+    assert_eq!(split(&delimited("\n"), b"a\r\nb", vec![]).unwrap(), ["a\r", "b"]);
+    assert_eq!(split(&delimited("--"), b"a--b---c", vec![]).unwrap(), ["a", "b", "-c"]);
 }
 
 #[test]
 fn a_whole_file_is_one_record() {
-    assert_eq!(cut(&Framing::Whole, b"a\nb\r\n", vec![1, 2]).unwrap(), ["a\nb\r\n"]);
-    assert_eq!(cut(&Framing::Whole, b"", vec![]).unwrap(), [""]);
+    assert_eq!(split(&Framing::Whole, b"a\nb\r\n", vec![1, 2]).unwrap(), ["a\nb\r\n"]);
+    assert_eq!(split(&Framing::Whole, b"", vec![]).unwrap(), [""]);
 }
 
 #[test]
 fn oversized_record_is_rejected() {
     let bytes = vec![b'x'; (1 << 20) + 1];
     for framing in [Framing::Line, Framing::Whole] {
-        let error = cut(&framing, &bytes, vec![]).unwrap_err().to_string();
+        let error = split(&framing, &bytes, vec![]).unwrap_err().to_string();
         assert!(error.contains("more than 1048576 bytes"), "{error}");
     }
 }
@@ -134,6 +134,6 @@ proptest! {
         if expected.last().is_some_and(String::is_empty) {
             expected.pop();
         }
-        prop_assert_eq!(cut(&delimited(&delimiter), text.as_bytes(), steps).unwrap(), expected);
+        prop_assert_eq!(split(&delimited(&delimiter), text.as_bytes(), steps).unwrap(), expected);
     }
 }

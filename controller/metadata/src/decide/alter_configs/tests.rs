@@ -24,7 +24,7 @@ fn broker_key(name: &str) -> Option<&'static ConfigDef> {
 
 /// Two brokers and topic `t`.
 fn cluster() -> TestCluster {
-    let mut cluster = TestCluster::of(2);
+    let mut cluster = TestCluster::with_brokers(2);
     cluster.settings.broker_key = broker_key;
     cluster.create_on("t", &[&[1, 2]]);
     cluster
@@ -55,8 +55,8 @@ fn alter(
 }
 
 fn set(cluster: &mut TestCluster, kind: i8, name: &str, key: &str, value: &str) {
-    let answers = alter(cluster, vec![resource(kind, name, &[(key, SET, Some(value))])], false);
-    assert_eq!(answers, [(ErrorCode::None, None)]);
+    let responses = alter(cluster, vec![resource(kind, name, &[(key, SET, Some(value))])], false);
+    assert_eq!(responses, [(ErrorCode::None, None)]);
 }
 
 fn value(cluster: &TestCluster, key: &str) -> Option<String> {
@@ -160,10 +160,10 @@ fn invalid_requests_are_rejected_without_changes() {
         (resource(4, "", &[("min.insync.replicas", SET, Some("0"))]), InvalidConfig,
             "Invalid value 0 for configuration min.insync.replicas: Value must be at least 1"),
     ];
-    for (wanted, error, message) in cases {
+    for (requested, error, message) in cases {
         let mut cluster = cluster();
         let before = cluster.image.clone();
-        assert_eq!(alter(&mut cluster, vec![wanted], false), [(error, Some(message.to_owned()))]);
+        assert_eq!(alter(&mut cluster, vec![requested], false), [(error, Some(message.to_owned()))]);
         assert_eq!(cluster.image, before);
     }
 }
@@ -171,9 +171,9 @@ fn invalid_requests_are_rejected_without_changes() {
 #[test]
 fn duplicate_resource_gets_one_error() {
     let twice = vec![resource(2, "t", &[]), resource(2, "t", &[])];
-    let answers = alter(&mut cluster(), twice, false);
+    let responses = alter(&mut cluster(), twice, false);
     let message = "Each resource must appear at most once.".to_owned();
-    assert_eq!(answers, [(ErrorCode::InvalidRequest, Some(message))]);
+    assert_eq!(responses, [(ErrorCode::InvalidRequest, Some(message))]);
 }
 
 #[test]
@@ -186,9 +186,9 @@ fn append_beyond_the_size_limit_is_rejected() {
     };
     let (first, more) = (some(10_000), some(20_000));
     set(&mut cluster, 2, "t", key, &first);
-    let wanted = resource(2, "t", &[(key, APPEND, Some(&more))]);
-    let answered = alter(&mut cluster, vec![wanted], false);
-    assert_eq!(answered[0].0, ErrorCode::InvalidConfig);
+    let requested = resource(2, "t", &[(key, APPEND, Some(&more))]);
+    let responses = alter(&mut cluster, vec![requested], false);
+    assert_eq!(responses[0].0, ErrorCode::InvalidConfig);
     let topic = ConfigResource::topic("t");
     assert_eq!(cluster.image.configs().get(&topic, key), Some(&*first));
 }
@@ -197,8 +197,8 @@ fn append_beyond_the_size_limit_is_rejected() {
 fn validate_only_changes_nothing() {
     let mut cluster = cluster();
     let before = cluster.image.clone();
-    let wanted = resource(2, "t", &[("min.insync.replicas", SET, Some("2"))]);
-    assert_eq!(alter(&mut cluster, vec![wanted], true), [(ErrorCode::None, None)]);
+    let requested = resource(2, "t", &[("min.insync.replicas", SET, Some("2"))]);
+    assert_eq!(alter(&mut cluster, vec![requested], true), [(ErrorCode::None, None)]);
     assert_eq!(cluster.image, before);
 }
 
@@ -217,11 +217,11 @@ fn cluster_min_isr_is_initialized_once_and_cannot_be_removed() {
     let mut cluster = cluster();
     let mut settings = cluster.settings.clone();
     settings.static_config.insert(MIN_INSYNC_REPLICAS.to_owned(), "2".to_owned());
-    let agreed = cluster.image.agree_on_min_insync_replicas(&settings);
-    cluster.image.replay(&agreed.expect("no cluster default is set yet"));
-    let everywhere = ConfigResource::every_broker();
-    assert_eq!(cluster.image.configs().get(&everywhere, MIN_INSYNC_REPLICAS), Some("2"));
-    assert_eq!(cluster.image.agree_on_min_insync_replicas(&cluster.settings), None);
+    let record = cluster.image.init_cluster_min_insync_replicas(&settings);
+    cluster.image.replay(&record.expect("no cluster default is set yet"));
+    let cluster_default = ConfigResource::every_broker();
+    assert_eq!(cluster.image.configs().get(&cluster_default, MIN_INSYNC_REPLICAS), Some("2"));
+    assert_eq!(cluster.image.init_cluster_min_insync_replicas(&cluster.settings), None);
 
     let removal = resource(4, "", &[(MIN_INSYNC_REPLICAS, DELETE, None)]);
     let message = "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.";

@@ -12,13 +12,13 @@ const VERSION: i16 = 3;
 
 /// Partition 0 of topic `t` on brokers 1 to 3, with leader 1 and `min.insync.replicas=2`.
 fn cluster() -> (TestCluster, TopicId) {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     let id = cluster.create_with("t", &[&[1, 2, 3]], &[("min.insync.replicas", "2")]);
     (cluster, id)
 }
 
 /// A proposal of this ISR, with the current epochs.
-fn wanted(cluster: &TestCluster, isr: &[i32]) -> AlterPartitionPartition {
+fn propose_isr(cluster: &TestCluster, isr: &[i32]) -> AlterPartitionPartition {
     let partition = cluster.partition("t", 0);
     let state =
         |id: &i32| BrokerState { broker_id: BrokerId(*id), broker_epoch: cluster.epoch(*id) };
@@ -44,7 +44,7 @@ fn request(
     }
 }
 
-fn ask(cluster: &mut TestCluster, request: &AlterPartitionRequest) -> AlterPartitionResponse {
+fn send(cluster: &mut TestCluster, request: &AlterPartitionRequest) -> AlterPartitionResponse {
     cluster.decide(|image, context| image.alter_partition(request, VERSION, context.settings))
 }
 
@@ -56,7 +56,7 @@ fn alter(
     wanted: AlterPartitionPartition,
 ) -> AlterPartitionPartitionResult {
     let request = request(cluster, sender, id, vec![wanted]);
-    let response = ask(cluster, &request);
+    let response = send(cluster, &request);
     assert_eq!(response.error_code, ErrorCode::None);
     cluster.check();
     response.topics.into_iter().next().unwrap().partitions.into_iter().next().unwrap()
@@ -65,7 +65,7 @@ fn alter(
 #[test]
 fn leader_shrinks_and_expands_the_isr() {
     let (mut cluster, id) = cluster();
-    let shrink = wanted(&cluster, &[1, 2]);
+    let shrink = propose_isr(&cluster, &[1, 2]);
     let result = alter(&mut cluster, 1, id, shrink);
     let expected = AlterPartitionPartitionResult {
         leader_id: BrokerId(1),
@@ -76,7 +76,7 @@ fn leader_shrinks_and_expands_the_isr() {
     };
     assert_eq!(result, expected);
     assert_eq!(cluster.partition("t", 0).elr, brokers(&[]));
-    let expand = wanted(&cluster, &[1, 2, 3]);
+    let expand = propose_isr(&cluster, &[1, 2, 3]);
     assert_eq!(alter(&mut cluster, 1, id, expand).partition_epoch, PartitionEpoch(2));
     assert_eq!(cluster.partition("t", 0).isr, brokers(&[1, 2, 3]));
 }
@@ -84,10 +84,10 @@ fn leader_shrinks_and_expands_the_isr() {
 #[test]
 fn replicas_removed_below_min_isr_stay_in_the_elr_until_it_is_met() {
     let (mut cluster, id) = cluster();
-    let shrink = wanted(&cluster, &[1]);
+    let shrink = propose_isr(&cluster, &[1]);
     alter(&mut cluster, 1, id, shrink);
     assert_eq!(cluster.partition("t", 0).elr, brokers(&[2, 3]));
-    let expand = wanted(&cluster, &[1, 3]);
+    let expand = propose_isr(&cluster, &[1, 3]);
     alter(&mut cluster, 1, id, expand);
     assert_eq!(cluster.partition("t", 0).elr, brokers(&[]));
 }
@@ -95,7 +95,7 @@ fn replicas_removed_below_min_isr_stay_in_the_elr_until_it_is_met() {
 #[test]
 fn unchanged_isr_keeps_the_partition_epoch() {
     let (mut cluster, id) = cluster();
-    let same = wanted(&cluster, &[1, 2, 3]);
+    let same = propose_isr(&cluster, &[1, 2, 3]);
     let result = alter(&mut cluster, 1, id, same);
     assert_eq!((result.error_code, result.partition_epoch), (ErrorCode::None, PartitionEpoch(0)));
 }
@@ -103,38 +103,39 @@ fn unchanged_isr_keeps_the_partition_epoch() {
 #[test]
 fn stale_and_invalid_proposals_are_rejected() {
     let (mut cluster, id) = cluster();
-    let shrink = wanted(&cluster, &[1, 2]);
+    let shrink = propose_isr(&cluster, &[1, 2]);
     alter(&mut cluster, 1, id, shrink);
-    let wish = wanted(&cluster, &[1]);
+    let change = propose_isr(&cluster, &[1]);
     let epochs = |leader, partition| AlterPartitionPartition {
         leader_epoch: LeaderEpoch(leader),
         partition_epoch: PartitionEpoch(partition),
-        ..wish.clone()
+        ..change.clone()
     };
-    let recovering = AlterPartitionPartition { leader_recovery_state: 1, ..wish.clone() };
-    let nonsense = AlterPartitionPartition { leader_recovery_state: 7, ..wish.clone() };
-    let elsewhere = AlterPartitionPartition { partition_index: PartitionIndex(1), ..wish.clone() };
-    let with_epochs = wanted;
+    let recovering = AlterPartitionPartition { leader_recovery_state: 1, ..change.clone() };
+    let invalid_state = AlterPartitionPartition { leader_recovery_state: 7, ..change.clone() };
+    let unknown_partition =
+        AlterPartitionPartition { partition_index: PartitionIndex(1), ..change.clone() };
+    let with_epochs = propose_isr;
     let cases = [
         (1, epochs(1, 1), ErrorCode::NotController),
         (1, epochs(0, 2), ErrorCode::NotController),
         (1, epochs(-1, 1), ErrorCode::FencedLeaderEpoch),
         (1, epochs(0, 0), ErrorCode::InvalidUpdateVersion),
-        (2, wish.clone(), ErrorCode::InvalidRequest),
+        (2, change.clone(), ErrorCode::InvalidRequest),
         (1, with_epochs(&cluster, &[]), ErrorCode::InvalidRequest),
         (1, with_epochs(&cluster, &[2]), ErrorCode::InvalidRequest),
         (1, with_epochs(&cluster, &[1, 1]), ErrorCode::InvalidRequest),
         (1, with_epochs(&cluster, &[1, 4]), ErrorCode::InvalidRequest),
         (1, recovering, ErrorCode::InvalidRequest),
-        (1, nonsense, ErrorCode::InvalidRequest),
-        (1, elsewhere, ErrorCode::UnknownTopicOrPartition),
+        (1, invalid_state, ErrorCode::InvalidRequest),
+        (1, unknown_partition, ErrorCode::UnknownTopicOrPartition),
     ];
     let before = cluster.image.clone();
     for (sender, wanted, error) in cases {
         let result = alter(&mut cluster, sender, id, wanted.clone());
         assert_eq!(result.error_code, error, "broker {sender} proposed {wanted:?}");
     }
-    let result = alter(&mut cluster, 1, TopicId::ZERO, wish);
+    let result = alter(&mut cluster, 1, TopicId::ZERO, change);
     assert_eq!(result.error_code, ErrorCode::UnknownTopicId);
     assert_eq!(cluster.image, before);
 }
@@ -142,18 +143,18 @@ fn stale_and_invalid_proposals_are_rejected() {
 #[test]
 fn stale_broker_epoch_is_rejected() {
     let (mut cluster, id) = cluster();
-    let wish = wanted(&cluster, &[1]);
-    let mut request = request(&cluster, 1, id, vec![wish]);
+    let change = propose_isr(&cluster, &[1]);
+    let mut request = request(&cluster, 1, id, vec![change]);
     request.broker_epoch = BrokerEpoch(request.broker_epoch.0 - 1);
-    assert_eq!(ask(&mut cluster, &request).error_code, ErrorCode::StaleBrokerEpoch);
+    assert_eq!(send(&mut cluster, &request).error_code, ErrorCode::StaleBrokerEpoch);
 }
 
 #[test]
 fn duplicate_partition_is_changed_once() {
     let (mut cluster, id) = cluster();
-    let wishes = vec![wanted(&cluster, &[1, 2]), wanted(&cluster, &[1])];
-    let request = request(&cluster, 1, id, wishes);
-    let response = ask(&mut cluster, &request);
+    let changes = vec![propose_isr(&cluster, &[1, 2]), propose_isr(&cluster, &[1])];
+    let request = request(&cluster, 1, id, changes);
+    let response = send(&mut cluster, &request);
     let codes: Vec<_> = response.topics[0].partitions.iter().map(|p| p.error_code).collect();
     assert_eq!(codes, [ErrorCode::None, ErrorCode::InvalidUpdateVersion]);
     assert_eq!(cluster.partition("t", 0).isr, brokers(&[1, 2]));
@@ -163,13 +164,13 @@ fn duplicate_partition_is_changed_once() {
 fn fenced_or_shutting_down_replica_cannot_join_the_isr() {
     let (mut cluster, id) = cluster();
     cluster.fence(3);
-    let expand = wanted(&cluster, &[1, 2, 3]);
+    let expand = propose_isr(&cluster, &[1, 2, 3]);
     let result = alter(&mut cluster, 1, id, expand);
     assert_eq!(result.error_code, ErrorCode::IneligibleReplica);
     cluster.unfence(3);
     cluster.create_on("u", &[&[3, 1]]);
     cluster.heartbeat(3, |request| request.want_shut_down = true);
-    let expand = wanted(&cluster, &[1, 2, 3]);
+    let expand = propose_isr(&cluster, &[1, 2, 3]);
     let result = alter(&mut cluster, 1, id, expand);
     assert_eq!(result.error_code, ErrorCode::IneligibleReplica);
 }
@@ -179,13 +180,13 @@ fn fenced_or_shutting_down_replica_cannot_join_the_isr() {
 fn duplicate_of_a_rejected_expansion_is_stale() {
     let (mut cluster, id) = cluster();
     cluster.fence(3);
-    let expand = wanted(&cluster, &[1, 2, 3]);
+    let expand = propose_isr(&cluster, &[1, 2, 3]);
     let result = alter(&mut cluster, 1, id, expand.clone());
     assert_eq!(result.error_code, ErrorCode::IneligibleReplica);
     cluster.unfence(3);
     let result = alter(&mut cluster, 1, id, expand);
     assert_eq!(result.error_code, ErrorCode::InvalidUpdateVersion);
-    let expand = wanted(&cluster, &[1, 2, 3]);
+    let expand = propose_isr(&cluster, &[1, 2, 3]);
     assert_eq!(alter(&mut cluster, 1, id, expand).error_code, ErrorCode::None);
 }
 
@@ -196,17 +197,17 @@ fn replica_that_lost_its_directory_joins_after_reassignment() {
     let request = BrokerRegistrationRequest { log_dirs, ..cluster.registration(3) };
     cluster.decide(|image, context| image.register_broker(&request, false, context));
     cluster.unfence(3);
-    let expand = wanted(&cluster, &[1, 2, 3]);
+    let expand = propose_isr(&cluster, &[1, 2, 3]);
     let result = alter(&mut cluster, 1, id, expand);
     assert_eq!(result.error_code, ErrorCode::IneligibleReplica);
 
     let (broker, epoch) = (BrokerId(3), cluster.epoch(3));
-    let places = BTreeMap::from([((id, PartitionIndex(0)), directory(3, 2))]);
-    let answers = cluster.decide(|image, context| {
-        image.assign_directories(broker, epoch, &places, context.settings)
+    let assignments = BTreeMap::from([((id, PartitionIndex(0)), directory(3, 2))]);
+    let responses = cluster.decide(|image, context| {
+        image.assign_directories(broker, epoch, &assignments, context.settings)
     });
-    assert_eq!(answers, Ok(vec![ErrorCode::None]));
-    let expand = wanted(&cluster, &[1, 2, 3]);
+    assert_eq!(responses, Ok(vec![ErrorCode::None]));
+    let expand = propose_isr(&cluster, &[1, 2, 3]);
     assert_eq!(alter(&mut cluster, 1, id, expand).error_code, ErrorCode::None);
 }
 
@@ -216,7 +217,7 @@ fn replica_with_a_stale_broker_epoch_cannot_join_the_isr() {
     let (mut cluster, id) = cluster();
     cluster.fence(3);
     cluster.unfence(3);
-    let stale = wanted(&cluster, &[1, 2, 3]);
+    let stale = propose_isr(&cluster, &[1, 2, 3]);
     cluster.fence(3);
     cluster.register(3, BrokerEpoch(-1)).unwrap();
     cluster.unfence(3);
@@ -234,9 +235,9 @@ fn replica_with_a_stale_broker_epoch_cannot_join_the_isr() {
 #[test]
 fn version_2_has_no_broker_epochs() {
     let (mut cluster, id) = cluster();
-    let wish =
-        AlterPartitionPartition { new_isr: brokers(&[1, 2]), ..wanted(&cluster, &[1, 2, 3]) };
-    let request = request(&cluster, 1, id, vec![wish]);
+    let change =
+        AlterPartitionPartition { new_isr: brokers(&[1, 2]), ..propose_isr(&cluster, &[1, 2, 3]) };
+    let request = request(&cluster, 1, id, vec![change]);
     cluster.decide(|image, context| image.alter_partition(&request, 2, context.settings));
     assert_eq!(cluster.partition("t", 0).isr, brokers(&[1, 2]));
 }
@@ -244,7 +245,7 @@ fn version_2_has_no_broker_epochs() {
 // KIP-704.
 #[test]
 fn unclean_leader_must_recover_before_expanding_the_isr() {
-    let mut cluster = TestCluster::of(2);
+    let mut cluster = TestCluster::with_brokers(2);
     let id = cluster.create_with("t", &[&[1, 2]], &[("unclean.leader.election.enable", "true")]);
     cluster.fence(2);
     cluster.fence(1);
@@ -252,13 +253,13 @@ fn unclean_leader_must_recover_before_expanding_the_isr() {
     cluster.unfence(1);
     let before = cluster.partition("t", 0).clone();
     assert_eq!(before.leader_recovery_state, LeaderRecoveryState::Recovering);
-    let too_early = wanted(&cluster, &[2, 1]);
+    let too_early = propose_isr(&cluster, &[2, 1]);
     assert_eq!(alter(&mut cluster, 2, id, too_early).error_code, ErrorCode::InvalidRequest);
-    let still = wanted(&cluster, &[2]);
+    let still = propose_isr(&cluster, &[2]);
     assert_eq!(alter(&mut cluster, 2, id, still.clone()).leader_recovery_state, 1);
     let recovered = AlterPartitionPartition { leader_recovery_state: 0, ..still };
     let result = alter(&mut cluster, 2, id, recovered);
     assert_eq!((result.error_code, result.leader_recovery_state), (ErrorCode::None, 0));
-    let expand = wanted(&cluster, &[2, 1]);
+    let expand = propose_isr(&cluster, &[2, 1]);
     assert_eq!(alter(&mut cluster, 2, id, expand).isr, brokers(&[2, 1]));
 }

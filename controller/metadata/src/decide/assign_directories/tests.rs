@@ -7,8 +7,8 @@ fn cluster() -> (TestCluster, TopicId) {
     register(&mut cluster, vec![directory(1, 1), directory(1, 2)], BrokerEpoch(-1));
     let topic = cluster.create_on("t", &[&[1], &[1]]);
     assert_eq!(cluster.partition("t", 0).directories, [DirectoryId::ZERO]);
-    let answers = assign(&mut cluster, topic, &[(0, 1), (1, 2)]);
-    assert_eq!(answers, Ok(vec![ErrorCode::None, ErrorCode::None]));
+    let responses = assign(&mut cluster, topic, &[(0, 1), (1, 2)]);
+    assert_eq!(responses, Ok(vec![ErrorCode::None, ErrorCode::None]));
     (cluster, topic)
 }
 
@@ -24,14 +24,14 @@ fn register(cluster: &mut TestCluster, log_dirs: Vec<DirectoryId>, previous: Bro
 fn assign(
     cluster: &mut TestCluster,
     topic: TopicId,
-    places: &[(i32, u8)],
+    assignments: &[(i32, u8)],
 ) -> Result<Vec<ErrorCode>, ErrorCode> {
-    let place =
+    let assignment =
         |(index, number): &(i32, u8)| ((topic, PartitionIndex(*index)), directory(1, *number));
-    let places = places.iter().map(place).collect();
+    let assignments = assignments.iter().map(assignment).collect();
     let epoch = cluster.epoch(1);
     cluster.decide(|image, context| {
-        image.assign_directories(BrokerId(1), epoch, &places, context.settings)
+        image.assign_directories(BrokerId(1), epoch, &assignments, context.settings)
     })
 }
 
@@ -103,19 +103,19 @@ fn recreated_lost_replica_yields_to_replicas_with_a_log() {
     let topic = cluster.create_on("shared", &[&[1, 2]]);
     assign(&mut cluster, topic, &[(0, 2)]).unwrap();
     cluster.fence(2);
-    for (place, heirs) in [
+    for (assignment, successors) in [
         (DirectoryId::LOST, brokers(&[1])),
         (DirectoryId::ZERO, brokers(&[2, 1])),
         (directory(1, 1), brokers(&[2, 1])),
     ] {
         let (epoch, key) = (cluster.epoch(1), (topic, PartitionIndex(0)));
-        let answers = cluster.decide(|image, context| {
-            let places = BTreeMap::from([(key, place)]);
-            image.assign_directories(BrokerId(1), epoch, &places, context.settings)
+        let responses = cluster.decide(|image, context| {
+            let assignments = BTreeMap::from([(key, assignment)]);
+            image.assign_directories(BrokerId(1), epoch, &assignments, context.settings)
         });
-        assert_eq!(answers, Ok(vec![ErrorCode::None]));
+        assert_eq!(responses, Ok(vec![ErrorCode::None]));
         let partition = cluster.partition("shared", 0);
-        assert_eq!((partition.leader, &partition.last_known_elr), (None, &heirs));
+        assert_eq!((partition.leader, &partition.last_known_elr), (None, &successors));
     }
     cluster.unfence(2);
     assert_eq!(cluster.partition("shared", 0).leader, Some(BrokerId(2)));

@@ -4,11 +4,11 @@ use super::*;
 use crate::test_cluster::{TestCluster, assigned, brokers, topic};
 
 /// Returns the error from creating a topic on a two-broker cluster that already has topic `a.b`.
-fn refusal(wanted: CreatableTopic) -> (ErrorCode, String) {
-    let mut cluster = TestCluster::of(2);
+fn creation_error(requested: CreatableTopic) -> (ErrorCode, String) {
+    let mut cluster = TestCluster::with_brokers(2);
     cluster.create_on("a.b", &[&[1]]);
     let before = cluster.image.clone();
-    let result = cluster.create(wanted);
+    let result = cluster.create(requested);
     assert_eq!(cluster.image, before, "a rejected request must not change the image");
     assert_eq!((result.topic_id, result.num_partitions), (Uuid::ZERO, -1));
     (result.error_code, result.error_message.expect("an error has a message"))
@@ -74,14 +74,14 @@ fn invalid_topics_are_rejected_with_kafka_messages() {
         (twice, InvalidReplicaAssignment,
             "Found multiple manual partition assignments for partition 0"),
     ];
-    for (wanted, error, message) in cases {
-        assert_eq!(refusal(wanted), (error, message.to_owned()));
+    for (requested, error, message) in cases {
+        assert_eq!(creation_error(requested), (error, message.to_owned()));
     }
 }
 
 #[test]
 fn minus_one_selects_the_defaults() {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     cluster.settings.num_partitions = 4;
     cluster.settings.default_replication_factor = 2;
     let result = cluster.create(topic("t", -1, -1, &[]));
@@ -91,7 +91,7 @@ fn minus_one_selects_the_defaults() {
 
 #[test]
 fn new_topic_has_an_id_leaders_and_a_full_isr() {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     let result = cluster.create(topic("t", 6, 2, &[]));
     assert_eq!(cluster.image.topics().by_id(result.topic_id).unwrap().name.as_str(), "t");
     let leaders: Vec<_> =
@@ -104,7 +104,7 @@ fn new_topic_has_an_id_leaders_and_a_full_isr() {
 
 #[test]
 fn placement_continues_across_topics() {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     let request = CreateTopicsRequest {
         topics: vec![topic("t", 2, 1, &[]), topic("u", 2, 1, &[])],
         ..CreateTopicsRequest::default()
@@ -118,7 +118,7 @@ fn placement_continues_across_topics() {
 
 #[test]
 fn manual_assignment_is_used_unchanged() {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     let result = cluster.create(assigned("t", &[&[3, 1], &[2, 3]], &[]));
     assert_eq!((result.num_partitions, result.replication_factor), (2, 2));
     assert_eq!(cluster.partition("t", 0).replicas, brokers(&[3, 1]));
@@ -127,7 +127,7 @@ fn manual_assignment_is_used_unchanged() {
 
 #[test]
 fn fenced_replica_starts_outside_the_isr_and_all_fenced_is_rejected() {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     cluster.fence(1);
     cluster.create_on("t", &[&[1, 2]]);
     assert_eq!(cluster.partition("t", 0).isr, brokers(&[2]));
@@ -145,13 +145,13 @@ fn fenced_replica_starts_outside_the_isr_and_all_fenced_is_rejected() {
 /// Topic creation must keep working during a rolling restart.
 #[test]
 fn cleanly_stopped_broker_is_assigned_replicas() {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     cluster.create_on("led", &[&[3, 1]]);
     // The first heartbeat starts the controlled shutdown, and the second fences the broker.
     for is_fenced in [false, true] {
         let name = format!("fenced-{is_fenced}");
-        let heard = cluster.heartbeat(3, |request| request.want_shut_down = true);
-        assert_eq!(heard.is_fenced, is_fenced);
+        let response = cluster.heartbeat(3, |request| request.want_shut_down = true);
+        assert_eq!(response.is_fenced, is_fenced);
         let created = cluster.create(topic(&name, 1, 3, &[]));
         assert_eq!(created.error_code, ErrorCode::None, "{:?}", created.error_message);
         assert_eq!(cluster.partition(&name, 0).replicas.len(), 3);
@@ -161,7 +161,7 @@ fn cleanly_stopped_broker_is_assigned_replicas() {
 
 #[test]
 fn placement_prefers_crashed_brokers_to_cleanly_stopped_ones() {
-    let mut cluster = TestCluster::of(4);
+    let mut cluster = TestCluster::with_brokers(4);
     cluster.create_on("led", &[&[4, 1]]);
     for _ in 0..2 {
         cluster.heartbeat(4, |request| request.want_shut_down = true);
@@ -185,7 +185,7 @@ fn creation_fails_without_an_unfenced_broker() {
 
 #[test]
 fn topics_of_one_request_succeed_or_fail_individually() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     let request = CreateTopicsRequest {
         topics: vec![
             topic("good", 1, 1, &[]),
@@ -197,10 +197,10 @@ fn topics_of_one_request_succeed_or_fail_individually() {
         ..CreateTopicsRequest::default()
     };
     let response = cluster.decide(|image, context| image.create_topics(&request, context));
-    let answers: Vec<_> =
+    let responses: Vec<_> =
         response.topics.iter().map(|topic| (topic.name.as_str(), topic.error_code)).collect();
     assert_eq!(
-        answers,
+        responses,
         [
             ("good", ErrorCode::None),
             ("twice", ErrorCode::InvalidRequest),
@@ -213,7 +213,7 @@ fn topics_of_one_request_succeed_or_fail_individually() {
 
 #[test]
 fn partition_limit_applies_to_the_whole_request() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     let request = CreateTopicsRequest {
         topics: vec![topic("a", 9_999, 1, &[]), topic("b", 2, 1, &[]), topic("c", 1, 1, &[])],
         ..CreateTopicsRequest::default()
@@ -225,35 +225,35 @@ fn partition_limit_applies_to_the_whole_request() {
 
 #[test]
 fn validate_only_returns_the_same_result_without_changes() {
-    let mut cluster = TestCluster::of(2);
+    let mut cluster = TestCluster::with_brokers(2);
     let before = cluster.image.clone();
-    let wanted = topic("t", 3, 2, &[("retention.ms", "1000")]);
+    let requested = topic("t", 3, 2, &[("retention.ms", "1000")]);
     let request = CreateTopicsRequest {
-        topics: vec![wanted.clone()],
+        topics: vec![requested.clone()],
         validate_only: true,
         ..CreateTopicsRequest::default()
     };
-    let dry = cluster.decide(|image, context| image.create_topics(&request, context));
+    let validated = cluster.decide(|image, context| image.create_topics(&request, context));
     assert_eq!(cluster.image, before);
-    let mut wet = cluster.create(wanted);
-    wet.topic_id = dry.topics[0].topic_id;
-    assert_eq!(dry.topics, [wet]);
+    let mut created = cluster.create(requested);
+    created.topic_id = validated.topics[0].topic_id;
+    assert_eq!(validated.topics, [created]);
 }
 
 #[test]
 fn response_has_the_effective_configuration() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     cluster.settings.static_config.insert("log.retention.hours".to_owned(), "1".to_owned());
     let result = cluster.create(topic("t", 1, 1, &[("segment.bytes", "1048576")]));
     let configs = result.configs.unwrap();
-    let shown = |key: &str| {
+    let value_and_source = |key: &str| {
         let config = configs.iter().find(|config| config.name == key).unwrap();
         (config.value.clone().unwrap(), config.config_source)
     };
-    assert_eq!(shown("segment.bytes"), ("1048576".to_owned(), 1));
+    assert_eq!(value_and_source("segment.bytes"), ("1048576".to_owned(), 1));
     // Kafka reports the broker as the source only if `log.retention.ms` itself is set.
-    assert_eq!(shown("retention.ms"), ("3600000".to_owned(), 5));
-    assert_eq!(shown("cleanup.policy"), ("delete".to_owned(), 5));
+    assert_eq!(value_and_source("retention.ms"), ("3600000".to_owned(), 5));
+    assert_eq!(value_and_source("cleanup.policy"), ("delete".to_owned(), 5));
     let set = cluster.image.configs().of(&ConfigResource::topic("t"));
     assert_eq!(set.len(), 1);
 }

@@ -19,17 +19,17 @@ fn delete(
 
 #[test]
 fn topics_are_deleted_by_name_and_by_id() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     cluster.create_on("a", &[&[1]]);
     let b = cluster.create_on("b", &[&[1]]);
-    let answers = delete(&mut cluster, &[(Some("a"), Uuid::ZERO), (None, b)]);
-    assert_eq!(answers, [(ErrorCode::None, None), (ErrorCode::None, None)]);
+    let responses = delete(&mut cluster, &[(Some("a"), Uuid::ZERO), (None, b)]);
+    assert_eq!(responses, [(ErrorCode::None, None), (ErrorCode::None, None)]);
     assert!(cluster.image.topics().is_empty());
 }
 
 #[test]
 fn before_version_6_topics_are_deleted_by_a_list_of_names() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     let id = cluster.create_on("a", &[&[1]]);
     let request =
         DeleteTopicsRequest { topic_names: vec!["a".into()], ..DeleteTopicsRequest::default() };
@@ -44,7 +44,7 @@ fn before_version_6_topics_are_deleted_by_a_list_of_names() {
 #[rustfmt::skip]
 fn invalid_requests_are_rejected_with_kafka_messages() {
     use ErrorCode::{InvalidRequest, UnknownTopicId, UnknownTopicOrPartition};
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     let id = cluster.create_on("a", &[&[1]]);
     let cases = [
         ((None, Uuid::ZERO), InvalidRequest, "Neither topic name nor id were specified."),
@@ -56,20 +56,20 @@ fn invalid_requests_are_rejected_with_kafka_messages() {
     for (topic, error, message) in cases {
         assert_eq!(delete(&mut cluster, &[topic]), [(error, Some(message.to_owned()))]);
     }
-    let answers = delete(&mut cluster, &[(Some("a"), Uuid::ZERO); 3]);
-    assert_eq!(answers, [(InvalidRequest, Some("Duplicate topic name.".to_owned()))]);
-    let answers = delete(&mut cluster, &[(Some("a"), Uuid::ZERO), (None, id)]);
+    let responses = delete(&mut cluster, &[(Some("a"), Uuid::ZERO); 3]);
+    assert_eq!(responses, [(InvalidRequest, Some("Duplicate topic name.".to_owned()))]);
+    let responses = delete(&mut cluster, &[(Some("a"), Uuid::ZERO), (None, id)]);
     let message = "The provided topic name maps to an ID that was already supplied.";
-    assert_eq!(answers, [(InvalidRequest, Some(message.to_owned()))]);
+    assert_eq!(responses, [(InvalidRequest, Some(message.to_owned()))]);
     assert_eq!(cluster.image.topics().len(), 1, "rejected requests must not delete the topic");
 }
 
 #[test]
 fn nothing_is_deleted_when_deletion_is_disabled() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     cluster.create_on("a", &[&[1]]);
     cluster.settings.delete_topic_enable = false;
-    let answers = delete(&mut cluster, &[(Some("a"), Uuid::ZERO)]);
-    assert_eq!(answers[0].0, ErrorCode::TopicDeletionDisabled);
+    let responses = delete(&mut cluster, &[(Some("a"), Uuid::ZERO)]);
+    assert_eq!(responses[0].0, ErrorCode::TopicDeletionDisabled);
     assert_eq!(cluster.image.topics().len(), 1);
 }

@@ -3,7 +3,7 @@ use protocol::{BrokerEpoch, BrokerId, LeaderEpoch, api::elect_leaders::ElectLead
 use super::*;
 use crate::{
     record::LeaderRecoveryState,
-    test_cluster::{TestCluster, brokers, room_everywhere},
+    test_cluster::{TestCluster, brokers, no_full_dirs},
 };
 
 fn named(topic: &str, partitions: &[i32]) -> ElectLeadersTopic {
@@ -37,12 +37,12 @@ fn elect(
         .collect()
 }
 
-fn answers<const N: usize>(expected: [(&str, ErrorCode); N]) -> Vec<(String, ErrorCode)> {
+fn results<const N: usize>(expected: [(&str, ErrorCode); N]) -> Vec<(String, ErrorCode)> {
     expected.map(|(name, code)| (name.to_owned(), code)).to_vec()
 }
 
 /// Sets the ISR of partition 0, as an AlterPartition request would.
-fn in_sync(cluster: &mut TestCluster, topic: &str, isr: &[i32]) {
+fn set_isr(cluster: &mut TestCluster, topic: &str, isr: &[i32]) {
     let id = cluster.image.topics().get(topic).unwrap().id;
     let isr = Some(brokers(isr));
     let change = PartitionChangeRecord { topic_id: id, isr, ..Default::default() };
@@ -53,13 +53,13 @@ fn in_sync(cluster: &mut TestCluster, topic: &str, isr: &[i32]) {
 /// ISR. `b` is led by its second replica without the preferred one in the ISR. `c` has its
 /// preferred leader.
 fn cluster() -> TestCluster {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     for (name, replicas) in [("a", [1, 2]), ("b", [1, 3]), ("c", [2, 1])] {
         cluster.create_on(name, &[&replicas]);
     }
     cluster.fence(1);
     cluster.unfence(1);
-    in_sync(&mut cluster, "a", &[1, 2]);
+    set_isr(&mut cluster, "a", &[1, 2]);
     cluster
 }
 
@@ -69,7 +69,7 @@ fn preferred_election_needs_the_replica_in_the_isr() {
     let all = vec![named("a", &[0, 7]), named("b", &[0]), named("c", &[0]), named("d", &[0])];
     assert_eq!(
         elect(&mut cluster, ELECTION_PREFERRED, Some(all)),
-        answers([
+        results([
             ("a-0", ErrorCode::None),
             ("a-7", ErrorCode::UnknownTopicOrPartition),
             ("b-0", ErrorCode::PreferredLeaderNotAvailable),
@@ -87,7 +87,7 @@ fn election_of_all_partitions_reports_only_those_that_need_one() {
     let mut cluster = cluster();
     assert_eq!(
         elect(&mut cluster, ELECTION_PREFERRED, None),
-        answers([("a-0", ErrorCode::None), ("b-0", ErrorCode::PreferredLeaderNotAvailable)])
+        results([("a-0", ErrorCode::None), ("b-0", ErrorCode::PreferredLeaderNotAvailable)])
     );
     assert_eq!(elect(&mut cluster, ELECTION_UNCLEAN, None), []);
 }
@@ -96,34 +96,34 @@ fn election_of_all_partitions_reports_only_those_that_need_one() {
 fn duplicate_partition_is_elected_once() {
     let mut cluster = cluster();
     let twice = Some(vec![named("a", &[0, 0]), named("a", &[0])]);
-    assert_eq!(elect(&mut cluster, ELECTION_PREFERRED, twice), answers([("a-0", ErrorCode::None)]));
+    assert_eq!(elect(&mut cluster, ELECTION_PREFERRED, twice), results([("a-0", ErrorCode::None)]));
     assert_eq!(cluster.partition("a", 0).leader_epoch, LeaderEpoch(2));
 }
 
 #[test]
 fn unclean_election_happens_only_on_request() {
-    let mut cluster = TestCluster::of(3);
+    let mut cluster = TestCluster::with_brokers(3);
     cluster.create_on("t", &[&[1, 2]]);
     cluster.fence(2);
     cluster.fence(1);
     let all = || Some(vec![named("t", &[0])]);
     assert_eq!(
         elect(&mut cluster, ELECTION_UNCLEAN, all()),
-        answers([("t-0", ErrorCode::EligibleLeadersNotAvailable)])
+        results([("t-0", ErrorCode::EligibleLeadersNotAvailable)])
     );
     cluster.unfence(2);
     assert_eq!(cluster.partition("t", 0).leader, None);
     assert_eq!(
         elect(&mut cluster, ELECTION_PREFERRED, all()),
-        answers([("t-0", ErrorCode::PreferredLeaderNotAvailable)])
+        results([("t-0", ErrorCode::PreferredLeaderNotAvailable)])
     );
-    assert_eq!(elect(&mut cluster, ELECTION_UNCLEAN, all()), answers([("t-0", ErrorCode::None)]));
+    assert_eq!(elect(&mut cluster, ELECTION_UNCLEAN, all()), results([("t-0", ErrorCode::None)]));
     let elected = cluster.partition("t", 0);
     assert_eq!((elected.leader, &elected.isr), (Some(BrokerId(2)), &brokers(&[2])));
     assert_eq!(elected.leader_recovery_state, LeaderRecoveryState::Recovering);
     assert_eq!(
         elect(&mut cluster, ELECTION_UNCLEAN, all()),
-        answers([("t-0", ErrorCode::ElectionNotNeeded)])
+        results([("t-0", ErrorCode::ElectionNotNeeded)])
     );
 }
 
@@ -139,16 +139,16 @@ fn unknown_election_type_is_rejected() {
 #[test]
 fn balancing_restores_preferred_leaders() {
     let mut cluster = cluster();
-    let balanced = cluster
-        .decide(|image, context| image.balance_leaders(context.settings, &room_everywhere(3)));
+    let balanced =
+        cluster.decide(|image, context| image.balance_leaders(context.settings, &no_full_dirs(3)));
     assert_eq!(balanced, 1);
     assert_eq!(cluster.partition("a", 0).leader, Some(BrokerId(1)));
-    let balanced = cluster
-        .decide(|image, context| image.balance_leaders(context.settings, &room_everywhere(3)));
+    let balanced =
+        cluster.decide(|image, context| image.balance_leaders(context.settings, &no_full_dirs(3)));
     assert_eq!(balanced, 0);
     cluster.register(1, BrokerEpoch(-1)).unwrap();
-    let balanced = cluster
-        .decide(|image, context| image.balance_leaders(context.settings, &room_everywhere(3)));
+    let balanced =
+        cluster.decide(|image, context| image.balance_leaders(context.settings, &no_full_dirs(3)));
     assert_eq!(balanced, 0);
 }
 
@@ -160,7 +160,7 @@ fn reevaluation_applies_a_new_controllers_static_configuration() {
     let key = "unclean.leader.election.enable".to_owned();
     for (allowed, leader) in [("false", None), ("true", Some(BrokerId(1)))] {
         cluster.settings.static_config.insert(key.clone(), allowed.to_owned());
-        cluster.decide(|image, context| image.elect_by_the_rules(context.settings));
+        cluster.decide(|image, context| image.reevaluate_partitions(context.settings));
         assert_eq!(cluster.partition("b", 0).leader, leader, "{allowed}");
         cluster.check();
     }

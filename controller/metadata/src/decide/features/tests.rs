@@ -1,7 +1,12 @@
 use super::*;
 use crate::{record::FenceReason, test_cluster::TestCluster};
 
-fn refusal(cluster: &TestCluster, name: &str, level: i16, upgrade_type: UpgradeType) -> String {
+fn update_error(
+    cluster: &TestCluster,
+    name: &str,
+    level: i16,
+    upgrade_type: UpgradeType,
+) -> String {
     let update = FeatureUpdate { name: name.to_owned(), level, upgrade_type };
     let refusal = cluster.image.finalise_features(&[update], false).response.unwrap_err();
     assert_eq!(refusal.error, ErrorCode::InvalidUpdateVersion);
@@ -17,38 +22,40 @@ fn new_cluster_starts_at_the_latest_level() {
 
 #[test]
 fn unsupported_level_is_rejected() {
-    let cluster = TestCluster::of(1);
+    let cluster = TestCluster::with_brokers(1);
     let upgrade = UpgradeType::Upgrade;
     assert_eq!(
-        refusal(&cluster, "metadata.version", 9, upgrade),
+        update_error(&cluster, "metadata.version", 9, upgrade),
         "Invalid update version 9 for feature metadata.version. The controller only supports \
          versions 1-2"
     );
     for cluster in [&cluster, &TestCluster::empty()] {
         assert_eq!(
-            refusal(cluster, "share.version", 1, upgrade),
+            update_error(cluster, "share.version", 1, upgrade),
             "Invalid update version 1 for feature share.version. The controller does not support \
              this feature."
         );
     }
-    assert!(refusal(&cluster, "group.version", 2, upgrade).ends_with("versions 0-1"));
-    assert!(refusal(&cluster, "group.version", -1, upgrade).ends_with("cannot be less than 0."));
+    assert!(update_error(&cluster, "group.version", 2, upgrade).ends_with("versions 0-1"));
+    assert!(
+        update_error(&cluster, "group.version", -1, upgrade).ends_with("cannot be less than 0.")
+    );
 }
 
 #[test]
 fn downgrade_requires_a_downgrade_type() {
-    let cluster = TestCluster::of(1);
-    let message = refusal(&cluster, "metadata.version", 0, UpgradeType::Upgrade);
+    let cluster = TestCluster::with_brokers(1);
+    let message = update_error(&cluster, "metadata.version", 0, UpgradeType::Upgrade);
     assert!(message.contains("without setting the upgrade type"), "{message}");
-    let message = refusal(&cluster, "metadata.version", 0, UpgradeType::UnsafeDowngrade);
+    let message = update_error(&cluster, "metadata.version", 0, UpgradeType::UnsafeDowngrade);
     assert!(message.contains("only supports versions 1-2"), "{message}");
-    let message = refusal(&cluster, "share.version", 1, UpgradeType::SafeDowngrade);
+    let message = update_error(&cluster, "share.version", 1, UpgradeType::SafeDowngrade);
     assert!(message.contains("by a downgrade"), "{message}");
 }
 
 #[test]
 fn feature_can_be_disabled_and_enabled_again() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     let update = |level, upgrade_type| FeatureUpdate {
         name: "group.version".to_owned(),
         level,
@@ -56,8 +63,8 @@ fn feature_can_be_disabled_and_enabled_again() {
     };
     assert_eq!(cluster.image.features().level("group.version"), 1, "enabled in a new cluster");
     let down = [update(0, UpgradeType::SafeDowngrade)];
-    let dry = cluster.image.finalise_features(&down, true);
-    assert_eq!((dry.records.len(), dry.response), (0, Ok(())));
+    let validated = cluster.image.finalise_features(&down, true);
+    assert_eq!((validated.records.len(), validated.response), (0, Ok(())));
     cluster.decide(|image, _| image.finalise_features(&down, false)).unwrap();
     assert_eq!(cluster.image.features().level("group.version"), 0);
     let up = [update(1, UpgradeType::Upgrade)];
@@ -77,11 +84,11 @@ fn reason(cluster: &TestCluster, id: i32) -> FenceReason {
 
 #[test]
 fn metadata_version_can_be_downgraded_and_upgraded_again() {
-    let mut cluster = TestCluster::of(2);
+    let mut cluster = TestCluster::with_brokers(2);
     cluster.fence(2);
     assert_eq!(reason(&cluster, 2), FenceReason::Silent);
     // The downgrade would drop the fence reason of broker 2.
-    let message = refusal(&cluster, "metadata.version", 1, UpgradeType::SafeDowngrade);
+    let message = update_error(&cluster, "metadata.version", 1, UpgradeType::SafeDowngrade);
     assert!(message.contains("might delete metadata"), "{message}");
     set_level(&mut cluster, 1, UpgradeType::UnsafeDowngrade);
     assert_eq!(reason(&cluster, 2), FenceReason::Unknown);
@@ -100,7 +107,7 @@ fn metadata_version_can_be_downgraded_and_upgraded_again() {
 
 #[test]
 fn snapshot_after_a_downgrade_rebuilds_the_same_image() {
-    let mut cluster = TestCluster::of(2);
+    let mut cluster = TestCluster::with_brokers(2);
     cluster.fence(2);
     set_level(&mut cluster, 1, UpgradeType::UnsafeDowngrade);
     let batch =
@@ -113,8 +120,8 @@ fn snapshot_after_a_downgrade_rebuilds_the_same_image() {
 #[test]
 fn request_and_response_follow_the_api_version() {
     use protocol::api::update_features::FeatureUpdate as Asked;
-    let cluster = TestCluster::of(1);
-    let ask = |version, level, upgrade_type, allow_downgrade| {
+    let cluster = TestCluster::with_brokers(1);
+    let send = |version, level, upgrade_type, allow_downgrade| {
         let update = Asked {
             feature: MetadataVersion::FEATURE.to_owned(),
             max_version_level: level,
@@ -128,11 +135,11 @@ fn request_and_response_follow_the_api_version() {
         let Decision { records, response } = cluster.image.update_features(&request, version);
         (records.len(), response.error_code, response.results.len())
     };
-    assert_eq!(ask(0, 1, UPGRADE, true), (1, ErrorCode::None, 1));
-    assert_eq!(ask(0, 1, UPGRADE, false), (0, ErrorCode::InvalidUpdateVersion, 0));
-    assert_eq!(ask(1, 1, SAFE_DOWNGRADE, false), (1, ErrorCode::None, 1));
-    assert_eq!(ask(2, 1, SAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
-    assert_eq!(ask(2, 1, UNSAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
-    assert_eq!(ask(2, 2, UPGRADE, false), (0, ErrorCode::None, 0));
-    assert_eq!(ask(2, 1, 4, false), (0, ErrorCode::InvalidUpdateVersion, 0));
+    assert_eq!(send(0, 1, UPGRADE, true), (1, ErrorCode::None, 1));
+    assert_eq!(send(0, 1, UPGRADE, false), (0, ErrorCode::InvalidUpdateVersion, 0));
+    assert_eq!(send(1, 1, SAFE_DOWNGRADE, false), (1, ErrorCode::None, 1));
+    assert_eq!(send(2, 1, SAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
+    assert_eq!(send(2, 1, UNSAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
+    assert_eq!(send(2, 2, UPGRADE, false), (0, ErrorCode::None, 0));
+    assert_eq!(send(2, 1, 4, false), (0, ErrorCode::InvalidUpdateVersion, 0));
 }

@@ -31,7 +31,7 @@ fn want_fence_keeps_a_broker_fenced() {
 
 #[test]
 fn want_fence_fences_an_active_broker() {
-    let mut cluster = TestCluster::of(2);
+    let mut cluster = TestCluster::with_brokers(2);
     cluster.create_on("t", &[&[1, 2]]);
     assert!(cluster.heartbeat(1, |request| request.want_fence = true).is_fenced);
     assert_eq!(cluster.partition("t", 0).leader, Some(BrokerId(2)));
@@ -39,7 +39,7 @@ fn want_fence_fences_an_active_broker() {
 
 #[test]
 fn stale_epoch_and_unknown_broker_are_rejected() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     let stale = cluster.heartbeat(1, |request| request.broker_epoch.0 -= 1);
     assert_eq!(stale.error_code, ErrorCode::StaleBrokerEpoch);
     let unknown = cluster.heartbeat(7, |_| {});
@@ -48,7 +48,7 @@ fn stale_epoch_and_unknown_broker_are_rejected() {
 
 #[test]
 fn steady_state_heartbeat_writes_no_records() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     let before = cluster.image.clone();
     cluster.heartbeat(1, |_| {});
     assert_eq!(cluster.image, before);
@@ -56,7 +56,7 @@ fn steady_state_heartbeat_writes_no_records() {
 
 #[test]
 fn controlled_shutdown_moves_leaders_before_fencing() {
-    let mut cluster = TestCluster::of(2);
+    let mut cluster = TestCluster::with_brokers(2);
     cluster.create_on("t", &[&[1, 2]]);
     let first = cluster.heartbeat(1, |request| request.want_shut_down = true);
     assert!(!first.should_shut_down && !first.is_fenced);
@@ -71,7 +71,7 @@ fn controlled_shutdown_moves_leaders_before_fencing() {
 
 #[test]
 fn controlled_shutdown_cannot_be_cancelled() {
-    let mut cluster = TestCluster::of(2);
+    let mut cluster = TestCluster::with_brokers(2);
     cluster.create_on("t", &[&[1, 2]]);
     cluster.heartbeat(1, |request| request.want_shut_down = true);
     for _ in 0..2 {
@@ -83,7 +83,7 @@ fn controlled_shutdown_cannot_be_cancelled() {
 
 #[test]
 fn single_broker_leads_again_after_a_clean_restart() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     cluster.create_on("t", &[&[1]]);
     let epoch = cluster.epoch(1);
     cluster.heartbeat(1, |request| request.want_shut_down = true);
@@ -97,7 +97,7 @@ fn single_broker_leads_again_after_a_clean_restart() {
 
 #[test]
 fn fencing_an_old_epoch_does_not_affect_the_new_registration() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     let old = cluster.epoch(1);
     cluster.register(1, old).unwrap();
     cluster.unfence(1);

@@ -9,7 +9,7 @@ fn request(cluster: &TestCluster, id: i32) -> AllocateProducerIdsRequest {
 
 #[test]
 fn blocks_are_consecutive() {
-    let mut cluster = TestCluster::of(2);
+    let mut cluster = TestCluster::with_brokers(2);
     let starts = [1, 2, 1].map(|id| {
         let request = request(&cluster, id);
         let block = cluster.decide(|image, _| image.allocate_producer_ids(&request));
@@ -20,7 +20,7 @@ fn blocks_are_consecutive() {
 
 #[test]
 fn stale_broker_epoch_is_rejected() {
-    let cluster = TestCluster::of(1);
+    let cluster = TestCluster::with_brokers(1);
     let mut request = request(&cluster, 1);
     request.broker_epoch.0 -= 1;
     let decision = cluster.image.allocate_producer_ids(&request);
@@ -30,7 +30,7 @@ fn stale_broker_epoch_is_rejected() {
 
 #[test]
 fn allocation_fails_when_ids_are_exhausted() {
-    let mut cluster = TestCluster::of(1);
+    let mut cluster = TestCluster::with_brokers(1);
     let next_producer_id = ProducerId(i64::MAX - 999);
     cluster.commit(vec![ProducerIdsRecord { next_producer_id, ..Default::default() }.into()]);
     let decision = cluster.image.allocate_producer_ids(&request(&cluster, 1));

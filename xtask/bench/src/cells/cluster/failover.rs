@@ -1,13 +1,13 @@
 //! Leader failover after `kill -9`: the gap in acknowledgements, and the time for the restarted
 //! node to rejoin every ISR.
 
-use super::{spread, start};
+use super::{layout, start};
 use crate::bench::{Bench, Side, TOPIC};
-use crate::cell::{Cell, Findings};
+use crate::cell::{Cell, CellResults};
 use crate::cluster::{Cluster, NODES};
-use crate::failover::{Load, gap_of};
+use crate::failover::{Load, measure_gap};
 use crate::measure::{Aim, Measure, Quantity};
-use crate::topics::{active_controller, leaders, restore_leaders, wait_until_in_sync};
+use crate::topics::{active_controller, elect_preferred_leaders, leaders, wait_for_full_isr};
 use anyhow::Result;
 use protocol::{BrokerId, TopicName};
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 const PER_SECOND: u32 = 5_000;
 
 /// The pause between a node's recovery and the next kill.
-const CALM: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// The role of the node to kill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(super) fn cells() -> Vec<Cell> {
     ]
 }
 
-fn failover(bench: &Bench, partitions: i32, aim: f64) -> Result<Findings> {
+fn failover(bench: &Bench, partitions: i32, aim: f64) -> Result<CellResults> {
     let gap = |name| Quantity::new(name, "s").aim(Aim::AtMost(aim));
     let [mut leader, mut leader_worst, mut active, mut active_worst] = [
         "no acknowledgement for",
@@ -47,11 +47,11 @@ fn failover(bench: &Bench, partitions: i32, aim: f64) -> Result<Findings> {
         "the active controller too: no acknowledgement for",
         "the same at worst",
     ]
-    .map(|name| Measure::of(gap(name)));
-    let mut in_sync = Measure::of(IN_SYNC);
+    .map(|name| Measure::new(gap(name)));
+    let mut in_sync = Measure::new(IN_SYNC);
     // With at least three partitions every node is a leader, so any node can be the victim.
-    let all = partitions.max(NODES.into());
-    let mut cluster = start(bench, Side::Ottla, all)?;
+    let topic_partitions = partitions.max(NODES.into());
+    let mut cluster = start(bench, Side::Ottla, topic_partitions)?;
     let repeats = match (bench.quick, partitions) {
         (true, _) => 2,
         (false, 1) => 5,
@@ -60,9 +60,10 @@ fn failover(bench: &Bench, partitions: i32, aim: f64) -> Result<Findings> {
     for _ in 0..repeats {
         let sides = [(Victim::BrokerOnly, &mut leader), (Victim::ActiveController, &mut active)];
         for (victim, measure) in sides {
-            let (gap, back) = once(&mut cluster, victim, partitions, all)?;
+            let (gap, rejoin_time) =
+                kill_and_restart(&mut cluster, victim, partitions, topic_partitions)?;
             measure.add(Side::Ottla, gap.as_secs_f64());
-            in_sync.add(Side::Ottla, back.as_secs_f64());
+            in_sync.add(Side::Ottla, rejoin_time.as_secs_f64());
         }
     }
     for (all, worst) in [(&leader, &mut leader_worst), (&active, &mut active_worst)] {
@@ -73,11 +74,11 @@ fn failover(bench: &Bench, partitions: i32, aim: f64) -> Result<Findings> {
 
 /// Kills a node, restarts it and restores the preferred leaders. Returns the gap in
 /// acknowledgements, and the time from the restart until every ISR is full.
-fn once(
+fn kill_and_restart(
     cluster: &mut Cluster,
     victim: Victim,
     partitions: i32,
-    all: i32,
+    topic_partitions: i32,
 ) -> Result<(Duration, Duration)> {
     let topic = TopicName::from(TOPIC);
     let mut connection = cluster.connect()?;
@@ -93,14 +94,14 @@ fn once(
     };
     drop(connection);
     let load = Load { topic: topic.clone(), partitions: loaded, per_second: PER_SECOND };
-    let gap = gap_of(cluster, &load, victim)?;
-    let begun = Instant::now();
-    cluster.node(victim)?.start_again()?;
+    let gap = measure_gap(cluster, &load, victim)?;
+    let started_at = Instant::now();
+    cluster.node(victim)?.restart()?;
     let topics = [topic];
     let mut connection = cluster.connect()?;
-    wait_until_in_sync(&mut connection, &topics, spread(all))?;
-    let back = begun.elapsed();
-    restore_leaders(&mut connection, &topics, spread(all))?;
-    thread::sleep(CALM);
-    Ok((gap, back))
+    wait_for_full_isr(&mut connection, &topics, layout(topic_partitions))?;
+    let rejoin_time = started_at.elapsed();
+    elect_preferred_leaders(&mut connection, &topics, layout(topic_partitions))?;
+    thread::sleep(SETTLE_TIME);
+    Ok((gap, rejoin_time))
 }

@@ -8,8 +8,7 @@ use crate::connection::Connection;
 use crate::load::{Latencies, join};
 use crate::measure::{Aim, Quantity};
 use crate::offsets::{
-    commit, connect, coordinators, groups, groups_of_one_partition, send,
-    send_once_somebody_takes_it,
+    commit, connect, coordinators, groups, groups_in_one_partition, send, send_to_any_node,
 };
 use anyhow::{Context, Result, ensure};
 use protocol::api::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
@@ -23,10 +22,10 @@ const COMMITTERS: usize = 32;
 const PARTITIONS: i32 = 1000;
 
 /// The number of groups in the memory cells.
-const MANY: usize = 10_000;
+const MEMORY_GROUPS: usize = 10_000;
 
 /// The time for the nodes to go idle after the last commit.
-const REST: Duration = Duration::from_secs(2);
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 const COMMITS: [Quantity; 2] =
     [Quantity::new("commits", "1/s"), Quantity::new("p99 of a commit", "ms")];
@@ -50,8 +49,8 @@ pub(super) fn cells() -> Vec<Cell> {
         });
     let memories: [(&str, Fill); 2] =
         [("", |cluster, groups| fill(cluster, groups, 1)), (" with a member", join_each)];
-    let memories = memories.map(|(whose, fill)| {
-        Cell::new(format!("memory of 10000 groups{whose}"), move |bench| {
+    let memories = memories.map(|(suffix, fill)| {
+        Cell::new(format!("memory of 10000 groups{suffix}"), move |bench| {
             bench.repeat(&MEMORY, 1, || memory(bench, fill))
         })
     });
@@ -61,12 +60,12 @@ pub(super) fn cells() -> Vec<Cell> {
 fn commits(bench: &Bench, count: usize) -> Result<[f64; 2]> {
     let cluster = start(bench, Side::Ottla, 1)?;
     let groups = groups(count);
-    let lasts = Duration::from_secs(if bench.quick { 1 } else { 5 });
-    let begun = Instant::now();
+    let duration = Duration::from_secs(if bench.quick { 1 } else { 5 });
+    let started_at = Instant::now();
     let latencies = thread::scope(|scope| {
         let spawn = |number: usize| {
             let (cluster, groups) = (&cluster, &groups);
-            scope.spawn(move || commit_on_and_on(cluster, groups, number, begun + lasts))
+            scope.spawn(move || commit_until(cluster, groups, number, started_at + duration))
         };
         let committers: Vec<_> = (0..COMMITTERS).map(spawn).collect();
         let mut all = Latencies::default();
@@ -75,15 +74,15 @@ fn commits(bench: &Bench, count: usize) -> Result<[f64; 2]> {
         }
         anyhow::Ok(all)
     })?;
-    Ok([latencies.count() as f64 / lasts.as_secs_f64(), latencies.milliseconds(0.99)])
+    Ok([latencies.count() as f64 / duration.as_secs_f64(), latencies.milliseconds(0.99)])
 }
 
 /// Commits one offset for each group in rotation, until the deadline.
-fn commit_on_and_on(
+fn commit_until(
     cluster: &Cluster,
     groups: &[GroupId],
     number: usize,
-    until: Instant,
+    deadline: Instant,
 ) -> Result<Latencies> {
     let coordinators = coordinators(cluster, groups)?;
     let mut connections = connect(&coordinators)?;
@@ -91,15 +90,15 @@ fn commit_on_and_on(
     let mut latencies = Latencies::default();
     // Each client starts at a different group, so that they do not all queue on one.
     for group in groups.iter().cycle().skip(number * groups.len() / COMMITTERS) {
-        let begun = Instant::now();
-        if begun >= until {
+        let started_at = Instant::now();
+        if started_at >= deadline {
             break;
         }
         let (_, address) = coordinators[group];
         let connection =
             connections.get_mut(&address).context("no connection to the coordinator")?;
         send(connection, &commit(group, &topic, 0..1, 1))?;
-        latencies.record(begun);
+        latencies.record(started_at);
     }
     Ok(latencies)
 }
@@ -107,15 +106,15 @@ fn commit_on_and_on(
 /// Commits offsets for `count` groups, kills their coordinator, and times the next commit.
 fn failover(bench: &Bench, count: usize, partitions: i32) -> Result<[f64; 1]> {
     let mut cluster = start(bench, Side::Ottla, PARTITIONS)?;
-    let groups = groups_of_one_partition(count);
+    let groups = groups_in_one_partition(count);
     let topic = TopicName::from(TOPIC);
     fill(&cluster, &groups, partitions)?;
-    thread::sleep(REST);
+    thread::sleep(SETTLE_TIME);
     let (victim, _) = coordinators(&cluster, &groups[..1])?[&groups[0]];
-    let begun = Instant::now();
+    let started_at = Instant::now();
     cluster.node(victim)?.kill()?;
-    send_once_somebody_takes_it(&cluster, &commit(&groups[0], &topic, 0..1, 2))?;
-    Ok([begun.elapsed().as_secs_f64()])
+    send_to_any_node(&cluster, &commit(&groups[0], &topic, 0..1, 2))?;
+    Ok([started_at.elapsed().as_secs_f64()])
 }
 
 /// Populates the coordinators with the given groups.
@@ -124,15 +123,15 @@ type Fill = fn(&Cluster, &[GroupId]) -> Result<()>;
 fn memory(bench: &Bench, fill: Fill) -> Result<[f64; 1]> {
     let mut cluster = start(bench, Side::Ottla, 1)?;
     fill(&cluster, &groups(1))?;
-    thread::sleep(REST);
-    let before = anonymous(&mut cluster)?;
-    fill(&cluster, &groups(MANY))?;
-    thread::sleep(REST);
-    let taken = anonymous(&mut cluster)?.saturating_sub(before);
-    Ok([taken as f64 / 1024.0 / MANY as f64])
+    thread::sleep(SETTLE_TIME);
+    let before = anonymous_memory(&mut cluster)?;
+    fill(&cluster, &groups(MEMORY_GROUPS))?;
+    thread::sleep(SETTLE_TIME);
+    let growth = anonymous_memory(&mut cluster)?.saturating_sub(before);
+    Ok([growth as f64 / 1024.0 / MEMORY_GROUPS as f64])
 }
 
-fn anonymous(cluster: &mut Cluster) -> Result<u64> {
+fn anonymous_memory(cluster: &mut Cluster) -> Result<u64> {
     let ids: Vec<_> = cluster.addresses().into_iter().map(|(id, _)| id).collect();
     ids.into_iter().map(|id| Ok(cluster.node(id)?.memory()?.anonymous)).sum()
 }
@@ -167,19 +166,19 @@ fn join_each(cluster: &Cluster, groups: &[GroupId]) -> Result<()> {
 fn for_each(
     cluster: &Cluster,
     groups: &[GroupId],
-    act: impl Fn(&GroupId, &mut Connection) -> Result<()> + Sync,
+    action: impl Fn(&GroupId, &mut Connection) -> Result<()> + Sync,
 ) -> Result<()> {
-    let act = &act;
+    let action = &action;
     let share = groups.len().div_ceil(COMMITTERS);
     thread::scope(|scope| {
         let fill = |groups: &[GroupId]| -> Result<()> {
             let coordinators = coordinators(cluster, groups)?;
             let mut connections = connect(&coordinators)?;
             for group in groups {
-                let to: &mut Connection = connections
+                let connection: &mut Connection = connections
                     .get_mut(&coordinators[group].1)
                     .context("no connection to the coordinator")?;
-                act(group, to)?;
+                action(group, connection)?;
             }
             Ok(())
         };

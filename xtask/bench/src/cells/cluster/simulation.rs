@@ -1,7 +1,7 @@
 //! The simulator's speed: simulated seconds per CPU second.
 
 use crate::bench::Bench;
-use crate::cell::{Cell, Findings};
+use crate::cell::{Cell, CellResults};
 use crate::measure::{Aim, Quantity};
 use crate::usage;
 use anyhow::{Context, Result, ensure};
@@ -21,11 +21,11 @@ pub(super) fn cells() -> Vec<Cell> {
     vec![Cell::new("the simulator, a swarm's seed", simulate)]
 }
 
-fn simulate(bench: &Bench) -> Result<Findings> {
+fn simulate(bench: &Bench) -> Result<CellResults> {
     let Some(program) = &bench.sim else {
-        return Ok(Findings {
+        return Ok(CellResults {
             notes: vec!["The simulator was not built, so it was not measured.".to_owned()],
-            ..Findings::default()
+            ..CellResults::default()
         });
     };
     let seeds = if bench.quick { SEEDS_QUICK } else { SEEDS };
@@ -39,13 +39,13 @@ fn simulate(bench: &Bench) -> Result<Findings> {
 /// Runs one seed. The simulator never waits, so its CPU time equals its run time on a dedicated
 /// core.
 fn speed(program: &Path, seed: u64) -> Result<f64> {
-    let before = usage::cpu_of_ended_children()?;
+    let before = usage::cpu_of_exited_children()?;
     let output = Command::new(program)
         .args(["--scenario", SCENARIO, "--seed", &seed.to_string()])
         .stderr(Stdio::null())
         .output()
         .context("running the simulator")?;
-    let took = usage::cpu_of_ended_children()? - before;
+    let took = usage::cpu_of_exited_children()? - before;
     ensure!(output.status.success(), "seed {seed} failed");
     let text = String::from_utf8_lossy(&output.stdout);
     let prefix = format!("seed {seed} simulated ");

@@ -1,0 +1,152 @@
+//! The leader side of replication: follower fetches and ISR changes.
+
+use super::*;
+use crate::IsrProposal;
+
+impl Replica {
+    /// Records a follower's fetch, which acknowledges everything before `fetch_offset`. The caller
+    /// has checked the leader epoch, and that the follower's log doesn't diverge (KAFKA-8400).
+    ///
+    /// # Errors
+    /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR, OFFSET_OUT_OF_RANGE; UNKNOWN_LEADER_EPOCH for a
+    /// broker that is not in the local assignment.
+    pub fn follower_fetched(
+        &mut self,
+        broker: BrokerId,
+        broker_epoch: BrokerEpoch,
+        fetch_offset: Offset,
+        now: Duration,
+    ) -> Result<Option<Advance>, ErrorCode> {
+        let before = self.visible_offsets();
+        self.leader()?;
+        let end = self.log.log_end_offset;
+        if fetch_offset > end {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
+        let active = Arc::clone(&self.active);
+        let leader = self.leader_mut()?;
+        leader.update_follower_fetch_state(broker, broker_epoch, fetch_offset, end, now)?;
+        leader.remove_isr_candidates(|leader, broker| leader.is_ineligible(broker, &active));
+        Ok(self.maybe_increment_high_watermark(before))
+    }
+
+    /// A follower reports that it cannot append at an offset, as when its disk is full. Until it makes progress,
+    /// [`Replica::isr_change`] treats it as lagging. The high watermark still waits for an ISR member until the
+    /// controller has committed the shrink, so a false or late report loses nothing.
+    pub fn follower_stalled(
+        &mut self,
+        broker: BrokerId,
+        broker_epoch: BrokerEpoch,
+        leader_epoch: LeaderEpoch,
+        offset: Offset,
+    ) -> Option<Advance> {
+        let before = self.visible_offsets();
+        if leader_epoch == self.leader_epoch
+            && let Role::Leader(leader) = &mut self.role
+        {
+            leader.follower_stalled(broker, broker_epoch, offset);
+        }
+        self.maybe_increment_high_watermark(before)
+    }
+
+    /// Records the log start offset from a follower's fetch.
+    pub fn update_follower_log_start_offset(&mut self, broker: BrokerId, log_start_offset: Offset) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.update_follower_log_start_offset(broker, log_start_offset);
+        }
+    }
+
+    /// The smallest log start offset among the replicas on active brokers (KIP-107). -1 until each
+    /// of them has reported one.
+    ///
+    /// # Errors
+    /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
+    pub fn low_watermark(&self) -> Result<Offset, ErrorCode> {
+        let leader = self.leader()?;
+        Ok(leader
+            .follower_log_start_offsets(&self.active)
+            .fold(self.log.log_start_offset, Offset::min))
+    }
+
+    /// Whether a follower qualifies for the ISR, so that [`Replica::isr_change`] would add it.
+    #[must_use]
+    pub fn needs_expand_isr(&self, broker: BrokerId) -> bool {
+        let leader = self.leader();
+        leader
+            .is_ok_and(|leader| leader.needs_expand_isr(broker, self.high_watermark, &self.active))
+    }
+
+    /// Whether any follower qualifies for the ISR.
+    #[must_use]
+    pub fn any_follower_needs_expand_isr(&self) -> bool {
+        let leader = self.leader();
+        leader.is_ok_and(|leader| {
+            leader.any_follower_needs_expand_isr(self.high_watermark, &self.active)
+        })
+    }
+
+    /// Updates the set of active brokers.
+    pub fn update_active_brokers(&mut self, active: Arc<ActiveBrokers>) -> Option<Advance> {
+        let before = self.visible_offsets();
+        if let Role::Leader(leader) = &mut self.role {
+            leader.remove_isr_candidates(|leader, broker| leader.is_ineligible(broker, &active));
+        }
+        self.active = active;
+        self.maybe_increment_high_watermark(before)
+    }
+
+    /// Stops the high watermark from waiting for ISR candidates that have lagged for longer than
+    /// `replica.lag.time.max.ms`.
+    pub fn expire_isr_candidates(
+        &mut self,
+        now: Duration,
+        lag_time_max: Duration,
+    ) -> Option<Advance> {
+        let before = self.visible_offsets();
+        let end = self.log.log_end_offset;
+        if let Role::Leader(leader) = &mut self.role {
+            leader.remove_isr_candidates(|leader, broker| {
+                leader.is_follower_out_of_sync(broker, end, (now, lag_time_max))
+            });
+        }
+        self.maybe_increment_high_watermark(before)
+    }
+
+    /// The ISR change to propose: a shrink by lagging followers and an expansion by caught-up ones.
+    /// `None` if no change is needed, a proposal is pending, or this replica is not the leader.
+    #[must_use]
+    pub fn isr_change(&self, now: Duration, lag_time_max: Duration) -> Option<IsrProposal> {
+        let leader = self.leader().ok()?;
+        let (end, high_watermark) = (self.log.log_end_offset, self.high_watermark);
+        let isr = leader.target_isr(end, high_watermark, &self.active, (now, lag_time_max))?;
+        let partition_epoch = self.partition_epoch?;
+        Some(IsrProposal { isr, leader_epoch: self.leader_epoch, partition_epoch })
+    }
+
+    /// Records that an ISR was proposed to the controller. While the proposal is pending, the high
+    /// watermark waits for both the old and the new members.
+    ///
+    /// # Errors
+    /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
+    pub fn isr_proposed(&mut self, isr: BTreeSet<BrokerId>) -> Result<Option<Advance>, ErrorCode> {
+        let before = self.visible_offsets();
+        self.leader_mut()?.propose_isr(isr);
+        Ok(self.maybe_increment_high_watermark(before))
+    }
+
+    /// Drops a proposal that the controller definitely rejected, unless newer partition state has
+    /// arrived since. A timeout is not a rejection: the proposal may still be committed.
+    pub fn isr_rejected(
+        &mut self,
+        leader_epoch: LeaderEpoch,
+        partition_epoch: PartitionEpoch,
+    ) -> Option<Advance> {
+        let before = self.visible_offsets();
+        let is_latest =
+            leader_epoch == self.leader_epoch && Some(partition_epoch) == self.partition_epoch;
+        if is_latest && let Role::Leader(leader) = &mut self.role {
+            leader.clear_pending_isr();
+        }
+        self.maybe_increment_high_watermark(before)
+    }
+}

@@ -1,0 +1,225 @@
+//! Writes responses as fast as the client reads them, and times out a client that stops reading.
+//!
+//! The timeout is short only under memory pressure: an application may legitimately prefetch, and
+//! leave the response unread while it processes earlier records.
+
+use std::{collections::VecDeque, io, io::IoSlice, pin::pin, time::Duration};
+
+use bytes::{Buf, Bytes};
+use tokio::{
+    io::{AsyncWrite, AsyncWriteExt},
+    time::{Instant, timeout},
+};
+
+use super::{MemoryBudget, memory_budget::MemoryPermit, response::EncodedResponse};
+
+/// How long a write may make no progress while response memory is low.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The bytes of a response that may go uncharged to the memory budget.
+const UNCOUNTED_BYTES_MAX: usize = 16 << 10;
+
+/// The writer has no capacity for more responses while this many bytes are unsent.
+const UNSENT_BYTES_MAX: usize = 1 << 20;
+
+/// The most slices per vectored write: Linux's `IOV_MAX`.
+const SLICES_PER_WRITE_MAX: usize = 1024;
+
+/// The queue of unsent responses. [`ResponseWriter::write`] is cancellation safe: the next call
+/// resumes where the last one stopped.
+pub(crate) struct ResponseWriter<W> {
+    stream: W,
+    /// Each chunk has its own permit, released once it is sent, so that a slow client holds memory
+    /// only for unsent bytes.
+    unsent: VecDeque<(Bytes, MemoryPermit)>,
+    unsent_bytes: usize,
+    /// When writing last made progress; `None` while there is nothing to write.
+    last_progress: Option<Instant>,
+    /// How long a write may make no progress while memory is not low.
+    stall_timeout: Duration,
+    memory: MemoryBudget,
+}
+
+impl<W: AsyncWrite + Unpin> ResponseWriter<W> {
+    pub(crate) fn new(stream: W, stall_timeout: Duration, memory: MemoryBudget) -> Self {
+        let unsent = VecDeque::new();
+        Self { stream, unsent, unsent_bytes: 0, last_progress: None, stall_timeout, memory }
+    }
+
+    /// Whether any bytes remain to be written or flushed.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.last_progress.is_some()
+    }
+
+    /// Whether another response may be queued.
+    pub(crate) fn has_capacity(&self) -> bool {
+        self.unsent_bytes < UNSENT_BYTES_MAX
+    }
+
+    /// Queues a response, with its length prefix.
+    pub(crate) fn push(&mut self, response: EncodedResponse) {
+        let EncodedResponse { chunks, mut permit } = response;
+        let size: usize = chunks.iter().map(Bytes::len).sum();
+        let length = i32::try_from(size).expect("a response is smaller than 2 GiB").to_be_bytes();
+        let uncounted = size.saturating_sub(permit.bytes());
+        if uncounted > UNCOUNTED_BYTES_MAX {
+            permit.merge(self.memory.acquire_up_to(uncounted));
+        }
+        self.unsent.push_back((Bytes::copy_from_slice(&length), MemoryPermit::default()));
+        for chunk in chunks {
+            let chunk_permit = permit.split(chunk.len());
+            self.unsent.push_back((chunk, chunk_permit));
+        }
+        // The rest of the permit is released with the last chunk.
+        self.unsent.back_mut().expect("pushed above").1.merge(permit);
+        self.unsent_bytes += length.len() + size;
+        self.last_progress.get_or_insert_with(Instant::now);
+    }
+
+    /// Writes and flushes all queued responses. Fails with `TimedOut` if the client stops reading.
+    pub(crate) async fn write(&mut self) -> io::Result<()> {
+        while !self.unsent.is_empty() {
+            let slices = self.unsent.iter().take(SLICES_PER_WRITE_MAX);
+            let slices: Vec<_> = slices.map(|(chunk, _)| IoSlice::new(chunk)).collect();
+            let writing = self.stream.write_vectored(&slices);
+            let written =
+                with_stall_timeout(self.last_progress, self.stall_timeout, &self.memory, writing);
+            let written = written.await?;
+            if written == 0 {
+                return Err(io::ErrorKind::WriteZero.into());
+            }
+            self.advance(written);
+            self.last_progress = Some(Instant::now());
+        }
+        let flushing = self.stream.flush();
+        with_stall_timeout(self.last_progress, self.stall_timeout, &self.memory, flushing).await?;
+        self.last_progress = None;
+        Ok(())
+    }
+
+    fn advance(&mut self, mut written: usize) {
+        self.unsent_bytes -= written;
+        while let Some((chunk, _)) = self.unsent.front_mut() {
+            if written < chunk.len() {
+                chunk.advance(written);
+                return;
+            }
+            written -= chunk.len();
+            self.unsent.pop_front();
+        }
+    }
+}
+
+/// Awaits a write. Every [`STALL_CHECK_INTERVAL`] without progress, it times out if memory is low
+/// or `stall_timeout` has passed.
+async fn with_stall_timeout<T>(
+    since: Option<Instant>,
+    stall_timeout: Duration,
+    memory: &MemoryBudget,
+    writing: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    let since = since.expect("set while something is unsent");
+    let mut writing = pin!(writing);
+    let mut check_at = since + STALL_CHECK_INTERVAL;
+    loop {
+        let left = check_at.saturating_duration_since(Instant::now());
+        if let Ok(written) = timeout(left, &mut writing).await {
+            return written;
+        }
+        check_at = Instant::now() + STALL_CHECK_INTERVAL;
+        if since.elapsed() >= stall_timeout || memory.is_low() {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use tokio::{
+        io::{AsyncReadExt, duplex},
+        time::sleep,
+    };
+
+    use super::*;
+
+    const IDLE_MAX: Duration = Duration::from_secs(600);
+
+    fn response(chunks: &[&'static [u8]], permit: MemoryPermit) -> EncodedResponse {
+        EncodedResponse {
+            chunks: chunks.iter().map(|chunk| Bytes::from_static(chunk)).collect(),
+            permit,
+        }
+    }
+
+    #[tokio::test]
+    async fn responses_are_framed_in_order() {
+        let budget = MemoryBudget::new(1 << 20);
+        let (mut client, server) = duplex(1024);
+        let mut writer = ResponseWriter::new(server, IDLE_MAX, budget.clone());
+        writer.push(response(&[b"a", b"", b"bc", b""], MemoryPermit::default()));
+        writer.push(response(&[], MemoryPermit::default()));
+        writer.write().await.unwrap();
+        assert!(!writer.is_busy());
+        drop(writer);
+        let mut sent = Vec::new();
+        client.read_to_end(&mut sent).await.unwrap();
+        assert_eq!(sent, [&[0, 0, 0, 3][..], b"abc", &[0, 0, 0, 0]].concat());
+    }
+
+    #[tokio::test]
+    async fn cancelled_write_resumes_and_releases_memory_with_the_last_byte() {
+        let budget = MemoryBudget::new(1 << 20);
+        let (mut client, server) = duplex(3);
+        let mut writer = ResponseWriter::new(server, IDLE_MAX, budget.clone());
+        writer.push(response(&[b"abcdef"], budget.acquire_up_to(1 << 20)));
+        let mut sent = Vec::new();
+        while writer.is_busy() {
+            assert_eq!(budget.free_bytes(), 0);
+            if writer.write().now_or_never().is_none() {
+                let mut bytes = [0; 3];
+                let read = client.read(&mut bytes).await.unwrap();
+                sent.extend_from_slice(&bytes[..read]);
+            }
+        }
+        assert_eq!(budget.free_bytes(), 1 << 20);
+        drop(writer);
+        client.read_to_end(&mut sent).await.unwrap();
+        assert_eq!(sent, [&[0, 0, 0, 6][..], b"abcdef"].concat());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_reader_is_served_and_stalled_reader_times_out() {
+        let budget = MemoryBudget::new(1 << 20);
+        let pressure = budget.acquire_up_to(1 << 20);
+        let (mut client, server) = duplex(1);
+        let mut writer = ResponseWriter::new(server, IDLE_MAX, budget.clone());
+        writer.push(response(&[b"abc"], MemoryPermit::default()));
+        let reading = tokio::spawn(async move {
+            for _ in 0..7 {
+                sleep(STALL_CHECK_INTERVAL - Duration::from_secs(1)).await;
+                client.read_u8().await.unwrap();
+            }
+            client
+        });
+        writer.write().await.unwrap();
+        let _stays_open = reading.await.unwrap();
+
+        writer.push(response(&[b"abc"], MemoryPermit::default()));
+        let started = Instant::now();
+        assert_eq!(writer.write().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        assert_eq!(started.elapsed(), STALL_CHECK_INTERVAL);
+
+        drop(pressure);
+        let (_client, server) = duplex(1);
+        let mut writer = ResponseWriter::new(server, IDLE_MAX, budget.clone());
+        writer.push(response(&[b"abc"], MemoryPermit::default()));
+        let started = Instant::now();
+        assert_eq!(writer.write().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        assert_eq!(
+            started.elapsed(),
+            IDLE_MAX,
+            "without memory pressure, the idle timeout applies"
+        );
+    }
+}

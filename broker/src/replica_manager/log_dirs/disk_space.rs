@@ -1,0 +1,134 @@
+//! Tracks the free space of a log directory, and decides which writes it still allows.
+
+use std::sync::{
+    Mutex, PoisonError,
+    atomic::{AtomicBool, AtomicU64, Ordering},
+};
+
+/// The last quarter of `ottla.log.dir.free.bytes.min` is reserved for cluster metadata and
+/// checkpoints, which may share the disk: a node that cannot write them exits. The other three
+/// quarters are for replication, and for compaction, which frees space.
+const LAST_RESERVE_DIVISOR: u64 = 4;
+
+/// Once free space has fallen below a threshold, it must exceed the threshold by this fraction before writes resume.
+/// Otherwise leadership and ISR membership would flap with every segment that is deleted.
+const HYSTERESIS_DIVISOR: u64 = 4;
+
+/// The writes that a log directory's free space allows, from fewest to most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum DiskSpaceState {
+    /// No appends.
+    Full,
+    /// Replication, compaction and the coordinators' appends, but no produce requests.
+    Low,
+    /// All appends.
+    Normal,
+}
+
+/// An estimate of a log directory's free space.
+#[derive(Debug)]
+pub(super) struct DiskSpace {
+    /// The bytes that producers may not use: `ottla.log.dir.free.bytes.min`.
+    reserve: u64,
+    /// The free bytes at the last check, minus the bytes appended since.
+    free: AtomicU64,
+    /// Whether produce requests were refused at the last check.
+    was_low: AtomicBool,
+    /// Whether replication was refused too at the last check.
+    was_full: AtomicBool,
+    /// The state at the last check, to detect a change.
+    last_state: Mutex<DiskSpaceState>,
+}
+
+impl DiskSpace {
+    pub(super) fn new(reserve: u64) -> Self {
+        let (free, was_low) = (AtomicU64::new(u64::MAX), AtomicBool::new(false));
+        Self {
+            reserve,
+            free,
+            was_low,
+            was_full: AtomicBool::new(false),
+            last_state: Mutex::new(DiskSpaceState::Normal),
+        }
+    }
+
+    /// The state for the current estimate.
+    pub(super) fn state(&self) -> DiskSpaceState {
+        self.state_for(self.free.load(Ordering::Relaxed))
+    }
+
+    /// The state for `free` bytes of free space.
+    pub(super) fn state_for(&self, free: u64) -> DiskSpaceState {
+        let reaches = |threshold: u64, was_below: &AtomicBool| {
+            let margin =
+                if was_below.load(Ordering::Relaxed) { threshold / HYSTERESIS_DIVISOR } else { 0 };
+            free >= threshold.saturating_add(margin)
+        };
+        if reaches(self.reserve, &self.was_low) {
+            DiskSpaceState::Normal
+        } else if reaches(self.reserve / LAST_RESERVE_DIVISOR, &self.was_full) {
+            DiskSpaceState::Low
+        } else {
+            DiskSpaceState::Full
+        }
+    }
+
+    /// Records a measurement of the free space. Returns the new state if it changed.
+    pub(super) fn update(&self, free: u64) -> Option<DiskSpaceState> {
+        let state = self.state_for(free);
+        self.free.store(free, Ordering::Relaxed);
+        self.was_low.store(state < DiskSpaceState::Normal, Ordering::Relaxed);
+        self.was_full.store(state == DiskSpaceState::Full, Ordering::Relaxed);
+        let mut last_state = self.last_state.lock().unwrap_or_else(PoisonError::into_inner);
+        (std::mem::replace(&mut *last_state, state) != state).then_some(state)
+    }
+
+    /// Subtracts appended bytes from the estimate.
+    pub(super) fn consume(&self, bytes: usize) {
+        let subtract = |free: u64| Some(free.saturating_sub(bytes as u64));
+        let _before = self.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, subtract);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn producers_stop_at_the_reserve_and_replication_at_its_last_quarter() {
+        let disk_space = DiskSpace::new(100);
+        assert_eq!(disk_space.state(), DiskSpaceState::Normal, "before the first check");
+        for (free, state) in [
+            (100, DiskSpaceState::Normal),
+            (99, DiskSpaceState::Low),
+            (25, DiskSpaceState::Low),
+            (24, DiskSpaceState::Full),
+            (30, DiskSpaceState::Full),
+            (31, DiskSpaceState::Low),
+        ] {
+            disk_space.update(free);
+            assert_eq!(disk_space.state(), state, "{free}");
+        }
+    }
+
+    #[test]
+    fn appends_reduce_the_estimate_between_checks() {
+        let disk_space = DiskSpace::new(100);
+        assert_eq!(disk_space.update(120), None);
+        disk_space.consume(21);
+        assert_eq!(disk_space.state(), DiskSpaceState::Low);
+        disk_space.consume(1000);
+        assert_eq!(disk_space.state(), DiskSpaceState::Full);
+        assert_eq!(disk_space.update(99), Some(DiskSpaceState::Low));
+        assert_eq!(disk_space.update(98), None, "a change is reported once");
+        assert_eq!(disk_space.update(124), None, "within the hysteresis margin");
+        assert_eq!(disk_space.update(125), Some(DiskSpaceState::Normal));
+    }
+
+    #[test]
+    fn zero_reserve_allows_all_writes() {
+        let disk_space = DiskSpace::new(0);
+        disk_space.update(0);
+        assert_eq!(disk_space.state(), DiskSpaceState::Normal);
+    }
+}

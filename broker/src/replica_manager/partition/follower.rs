@@ -1,0 +1,249 @@
+//! The follower side of a partition: its next fetch position, and the handling of fetch responses.
+
+use std::{ops::ControlFlow, sync::Arc};
+
+use protocol::{
+    BrokerId, LeaderEpoch, Offset, Timestamp,
+    api::fetch::{EpochEndOffset, PartitionData},
+    records::BatchHeader,
+};
+use replica::{FetchPosition, OutOfRange, Truncation, out_of_range};
+use tokio::time::Instant;
+use tracing::error;
+
+use super::{
+    FetchedBatches, Partition, PartitionState, fetched_batches::first_base_offset, log_offsets,
+};
+use crate::replica_manager::log_dirs::DiskSpaceState;
+
+/// The parameters of a follower's next fetch for one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FollowerFetch {
+    pub(crate) position: FetchPosition,
+    /// The leader epoch of the last record before the fetch offset, even if that record was
+    /// deleted. -1 if there was none.
+    pub(crate) last_fetched_epoch: LeaderEpoch,
+    pub(crate) log_start_offset: Offset,
+}
+
+/// The reason why a follower cannot fetch a partition now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FetchBlocked {
+    /// The replica waits for the device: for a sync of records that the fetch would acknowledge, or
+    /// for a truncation, during which its role may be out of date.
+    WaitingForDisk,
+    /// The replica does not follow that leader, or is offline.
+    NotFollowing,
+}
+
+/// The outcome of processing a partition's fetch response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FetchOutcome {
+    /// The response was applied completely, or was discarded as stale.
+    Processed,
+    /// The response could not be applied. An immediate retry would fail too, so the fetcher backs
+    /// off.
+    Failed,
+}
+
+impl Partition {
+    /// The parameters of the next fetch from `leader`.
+    pub(crate) fn follower_fetch(&self, leader: BrokerId) -> Result<FollowerFetch, FetchBlocked> {
+        let mut state = self.state();
+        if self.log_dir.is_offline() {
+            state.take_offline();
+        }
+        if state.log.is_truncating() && !state.is_offline() {
+            return Err(FetchBlocked::WaitingForDisk);
+        }
+        let position = state.replica.fetch_position().filter(|position| position.leader == leader);
+        // Both checks run under one lock. If a sync finished between them, the fetcher would see
+        // `NotFollowing` and never retry.
+        let position = position.ok_or_else(|| match state.is_fetch_blocked_on_sync() {
+            true => FetchBlocked::WaitingForDisk,
+            false => FetchBlocked::NotFollowing,
+        })?;
+        Ok(FollowerFetch {
+            position,
+            last_fetched_epoch: state.log.last_epoch().unwrap_or_default(),
+            log_start_offset: state.log.log_start_offset(),
+        })
+    }
+
+    /// Processes a fetch response without an error: appends its records, or truncates to its
+    /// diverging epoch. Kafka's `processPartitionData`.
+    pub(crate) async fn process_partition_data(
+        self: &Arc<Self>,
+        requested: &FetchPosition,
+        mut data: PartitionData,
+        now: Timestamp,
+    ) -> FetchOutcome {
+        if data.diverging_epoch != EpochEndOffset::default() {
+            // Ignore the response's high watermark: the local records below it may be the ones that
+            // diverge (KAFKA-14704).
+            let EpochEndOffset { epoch, end_offset } = data.diverging_epoch;
+            let leader_start = data.log_start_offset;
+            let decide = move |state: &PartitionState| {
+                let (log, own_end) = (log_offsets(&state.log), state.log.epoch_end_offset(epoch));
+                Truncation::for_diverging_epoch(log, (epoch, end_offset), own_end, leader_start)
+            };
+            return self.truncate(*requested, now, decide).await;
+        }
+        let mut records = data.records.take().unwrap_or_default();
+        // On a full disk, drop the records but keep fetching: the leader's high watermark and log
+        // start offset let this replica delete segments.
+        let has_space =
+            records.is_empty() || self.log_dir.disk_space_state() > DiskSpaceState::Full;
+        if !has_space {
+            records.clear();
+        }
+        let first = first_base_offset(&records).filter(|first| *first < requested.offset);
+        let mut position =
+            FetchPosition { offset: first.unwrap_or(requested.offset), ..*requested };
+        // Verify the CRCs outside the lock, because that is slow.
+        let fetched = match FetchedBatches::check(records, &position) {
+            Ok(fetched) => fetched,
+            Err(invalid) => {
+                error!(
+                    partition = %self.name,
+                    leader = %requested.leader,
+                    error = %invalid,
+                    "fetched records are invalid; not appending them"
+                );
+                return FetchOutcome::Failed;
+            }
+        };
+        if let Some(first) = first {
+            let leader_start = data.log_start_offset;
+            let decide = move |state: &PartitionState| {
+                Truncation::for_overlapping_batch(log_offsets(&state.log), first, leader_start)
+            };
+            if self.truncate(*requested, now, decide).await == FetchOutcome::Failed {
+                return FetchOutcome::Failed;
+            }
+            position.truncations += 1;
+        }
+        if let ControlFlow::Break(outcome) = self.append_fetched(&fetched, &mut position, now).await
+        {
+            return outcome;
+        }
+        let mut state = self.state();
+        if !state.is_fetch_current(&position) {
+            return FetchOutcome::Processed;
+        }
+        if let Err(error) = state.apply_leader_offsets(&data) {
+            self.handle_storage_error(&mut state, &error);
+            return FetchOutcome::Failed;
+        }
+        if has_space { FetchOutcome::Processed } else { FetchOutcome::Failed }
+    }
+
+    /// Appends fetched batches, rolling the log where needed, and moves the position past them. Breaks
+    /// if a write fails, or the position is out of date.
+    async fn append_fetched(
+        self: &Arc<Self>,
+        fetched: &FetchedBatches,
+        position: &mut FetchPosition,
+        now: Timestamp,
+    ) -> ControlFlow<FetchOutcome> {
+        if fetched.is_empty() {
+            return ControlFlow::Continue(());
+        }
+        let bytes_max = usize::try_from(self.state().config.segment_bytes).unwrap_or(usize::MAX);
+        for (bytes, headers) in fetched.runs(bytes_max) {
+            while !self.try_append_fetched(bytes, headers, position, now)? {
+                let (headers, position) = (headers.to_vec(), *position);
+                let rolled = self.roll(move |state| {
+                    state
+                        .is_fetch_current(&position)
+                        .then(|| state.begin_roll_for(&headers, now))?
+                });
+                if rolled.await.is_err() {
+                    return ControlFlow::Break(FetchOutcome::Failed);
+                }
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Appends batches to one segment. Continues with false if the log has to roll first.
+    fn try_append_fetched(
+        self: &Arc<Self>,
+        bytes: &[u8],
+        headers: &[BatchHeader],
+        position: &mut FetchPosition,
+        now: Timestamp,
+    ) -> ControlFlow<FetchOutcome, bool> {
+        let mut state = self.state();
+        if !state.is_fetch_current(position) {
+            return ControlFlow::Break(FetchOutcome::Processed);
+        }
+        if !state.log.can_append(headers, now) {
+            return ControlFlow::Continue(false);
+        }
+        self.log_dir.consume_space(bytes.len());
+        if let Err(error) = state.append_as_follower(bytes, headers, now) {
+            self.handle_storage_error(&mut state, &error);
+            return ControlFlow::Break(FetchOutcome::Failed);
+        }
+        position.offset = state.log.log_end_offset();
+        self.count_replicated(bytes.len());
+        if state.is_sync_due(Instant::now()) {
+            self.log_dir.request_sync(Arc::clone(self));
+        }
+        ControlFlow::Continue(true)
+    }
+
+    /// Handles OFFSET_OUT_OF_RANGE from the leader. Restarts the log at the leader's log start
+    /// offset if this replica is behind it.
+    pub(crate) async fn handle_out_of_range(
+        self: &Arc<Self>,
+        requested: FetchPosition,
+        leader_log_start_offset: Offset,
+        now: Timestamp,
+    ) -> FetchOutcome {
+        if leader_log_start_offset < Offset(0) {
+            return FetchOutcome::Failed;
+        }
+        self.truncate(requested, now, move |state| {
+            match out_of_range(state.replica.log(), leader_log_start_offset) {
+                OutOfRange::TruncateFullyAndStartAt(offset) => {
+                    Some(Truncation::FullyAndStartAt(offset))
+                }
+                OutOfRange::RetryFetch => None,
+            }
+        })
+        .await
+    }
+
+    /// Returns whether the next fetch must wait for a sync, and requests that sync. A sync that
+    /// found the disk full is not requested again, because it is retried periodically.
+    pub(crate) fn maybe_request_sync(self: &Arc<Self>) -> bool {
+        let (is_needed, has_failed) = {
+            let state = self.state();
+            (state.is_fetch_blocked_on_sync(), state.has_sync_failed())
+        };
+        if is_needed && !has_failed {
+            self.log_dir.request_sync(Arc::clone(self));
+        }
+        is_needed
+    }
+
+    /// Waits until the appended records are synced and may be acknowledged, or the sync has failed.
+    pub(crate) async fn wait_for_sync(&self) {
+        let synced = Arc::clone(self.state().sync_ended());
+        loop {
+            let ended = synced.notified();
+            tokio::pin!(ended);
+            ended.as_mut().enable();
+            let is_done = {
+                let state = self.state();
+                !state.is_fetch_blocked_on_sync() || state.has_sync_failed()
+            };
+            if is_done {
+                return;
+            }
+            ended.await;
+        }
+    }
+}

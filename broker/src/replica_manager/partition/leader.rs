@@ -1,0 +1,113 @@
+//! The leader side of a partition: follower fetch state, and ISR shrink and expand.
+
+use std::{sync::Arc, time::Duration};
+
+use protocol::{BrokerEpoch, BrokerId, ErrorCode};
+use replica::{ActiveBrokers, Assignment, CommittedIsr, IsrProposal};
+use tracing::debug;
+
+use super::Partition;
+use crate::runtime::observer::Event;
+
+/// A follower's broker id and broker epoch, from its Fetch request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Follower {
+    pub(crate) broker: BrokerId,
+    pub(crate) epoch: BrokerEpoch,
+}
+
+impl Partition {
+    /// Returns an ISR shrink or expansion to send to the controller, if one is due, and marks it as
+    /// pending.
+    pub(crate) fn propose_isr(&self, lag_time_max: Duration) -> Option<IsrProposal> {
+        let mut state = self.state();
+        let now = state.age();
+        let advance = state.replica.expire_isr_candidates(now, lag_time_max);
+        state.on_external_advance(advance);
+        let proposal = state.replica.isr_change(now, lag_time_max)?;
+        let isr = proposal.isr.keys().copied().collect();
+        state.observer.emit(&Event::IsrProposed { isr: &isr, leader_epoch: proposal.leader_epoch });
+        let advance = state.replica.isr_proposed(isr).ok()?;
+        state.on_external_advance(advance);
+        Some(proposal)
+    }
+
+    /// Handles the controller's definite rejection of a proposal.
+    pub(crate) fn handle_isr_rejected(&self, proposal: &IsrProposal) {
+        let mut state = self.state();
+        let IsrProposal { leader_epoch, partition_epoch, .. } = *proposal;
+        let advance = state.replica.isr_rejected(leader_epoch, partition_epoch);
+        state.on_external_advance(advance);
+    }
+
+    /// Applies the ISR from an AlterPartition response, ahead of the metadata image that will
+    /// contain it.
+    pub(crate) fn handle_isr_committed(&self, proposal: &IsrProposal, committed: CommittedIsr) {
+        if committed.is_unchanged(proposal) {
+            return self.handle_isr_rejected(proposal);
+        }
+        let mut state = self.state();
+        let Some(current) = &state.assignment else { return };
+        let min_insync_replicas = state.replica.effective_min_insync_replicas();
+        if let Some(assignment) = committed.early_assignment(current, min_insync_replicas) {
+            self.apply_assignment(&mut state, &assignment);
+        }
+    }
+
+    /// Updates the set of active brokers. Returns whether a follower may now join the ISR: it may
+    /// have caught up before this broker learned that it was unfenced.
+    pub(crate) fn brokers_changed(&self, active: &Arc<ActiveBrokers>) -> bool {
+        let mut state = self.state();
+        let advance = state.replica.update_active_brokers(Arc::clone(active));
+        state.on_external_advance(advance);
+        state.replica.any_follower_needs_expand_isr()
+    }
+
+    /// Records a follower's fetch offset. Returns whether the follower may now join the ISR.
+    pub(super) fn update_follower_fetch_state(
+        state: &mut super::PartitionState,
+        follower: Follower,
+        fetch_offset: protocol::Offset,
+    ) -> Result<bool, ErrorCode> {
+        let now = state.age();
+        let Follower { broker, epoch } = follower;
+        let advance = state.replica.follower_fetched(broker, epoch, fetch_offset, now)?;
+        let fetched =
+            Event::FollowerFetched { follower: broker, broker_epoch: epoch, fetch_offset };
+        state.observer.emit(&fetched);
+        state.on_external_advance(advance);
+        Ok(state.replica.needs_expand_isr(broker))
+    }
+
+    pub(super) fn apply_assignment(
+        &self,
+        state: &mut super::PartitionState,
+        assignment: &Assignment,
+    ) {
+        let before = state.assignment.take();
+        if !state.assign(assignment) {
+            state.assignment = before;
+            return;
+        }
+        let Assignment { leader, leader_epoch, partition_epoch, isr, .. } = assignment;
+        if let (Some(before), Ok(_)) = (&before, state.replica.leader()) {
+            self.count_isr_change(&before.isr, isr);
+        }
+        if before.as_ref().is_none_or(|before| before.leader_epoch != *leader_epoch) {
+            debug!(partition = %self.name, %leader, %leader_epoch, "leader epoch started");
+        } else if state.replica.leader().is_ok()
+            && let Some(before) = before.filter(|before| before.isr != *isr)
+        {
+            let high_watermark = state.replica.high_watermark();
+            debug!(
+                partition = %self.name,
+                before = ?before.isr.iter().map(|broker| broker.0).collect::<Vec<_>>(),
+                isr = ?isr.iter().map(|broker| broker.0).collect::<Vec<_>>(),
+                %high_watermark,
+                %leader_epoch,
+                %partition_epoch,
+                "ISR changed"
+            );
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Handlers for the other voters' Raft requests. They check the target, apply the lease and
+//! newcomer rules, and delegate to openraft.
+
+use std::sync::PoisonError;
+
+use openraft::{
+    errors::{Fatal, RaftError},
+    raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest},
+};
+use protocol::ErrorCode;
+use tokio::time::Instant;
+
+use super::{
+    Quorum,
+    message::{
+        Verdict,
+        append::{RaftAppendRequest, RaftAppendResponse},
+        snapshot::{RaftSnapshotRequest, RaftSnapshotResponse},
+        vote::{RaftVoteRequest, RaftVoteResponse},
+    },
+    stored::{Position, decode_entry},
+    type_config::{Entry, LogId, Snapshot, SnapshotMeta, TypeConfig, Vote, VoterKey},
+};
+use crate::controller::locked;
+
+impl Quorum {
+    pub(crate) async fn append(&self, request: RaftAppendRequest) -> RaftAppendResponse {
+        match self.try_append(request).await {
+            Ok(response) => response,
+            Err(error_code) => RaftAppendResponse { error_code, ..Default::default() },
+        }
+    }
+
+    async fn try_append(
+        &self,
+        request: RaftAppendRequest,
+    ) -> Result<RaftAppendResponse, ErrorCode> {
+        self.check_target(&request.cluster_id, request.target)?;
+        self.check_leader_accepted(request.is_followed)?;
+        let entries: Result<Vec<Entry>, _> =
+            request.entries.into_iter().map(decode_entry).collect();
+        let entries = entries.map_err(|error| {
+            tracing::error!(%error, "cannot decode a log entry from the leader");
+            ErrorCode::UnsupportedVersion
+        })?;
+        let request = AppendEntriesRequest {
+            vote: Vote::from(request.ballot),
+            prev_log_id: request.previous.map(LogId::from),
+            entries,
+            leader_commit: request.committed.map(LogId::from),
+        };
+        let _shared = self.ballot_lock.read().await;
+        let response = self.raft.append_entries(request).await.map_err(unavailable)?;
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            locked(&self.timer).acknowledged_leader(Instant::now());
+            if let Some(newcomer) = &self.newcomer {
+                newcomer.record_leader();
+            }
+        }
+        let mut reply = RaftAppendResponse::default();
+        match response {
+            AppendEntriesResponse::Success => reply.verdict = Verdict::SUCCESS,
+            AppendEntriesResponse::PartialSuccess(accepted) => {
+                reply.verdict = Verdict::PARTIAL;
+                reply.accepted = accepted.map(Position::from);
+            }
+            AppendEntriesResponse::Conflict => reply.verdict = Verdict::CONFLICT,
+            AppendEntriesResponse::HigherVote(vote) => {
+                reply.verdict = Verdict::HIGHER_VOTE;
+                reply.higher = Some((&vote).into());
+            }
+        }
+        Ok(reply)
+    }
+
+    pub(crate) async fn vote(&self, request: RaftVoteRequest) -> RaftVoteResponse {
+        match self.try_vote(request).await {
+            Ok(response) => response,
+            Err(error_code) => RaftVoteResponse { error_code, ..Default::default() },
+        }
+    }
+
+    async fn try_vote(&self, request: RaftVoteRequest) -> Result<RaftVoteResponse, ErrorCode> {
+        self.check_target(&request.cluster_id, request.target)?;
+        let candidate = VoteRequest::new(Vote::from(request.ballot), request.last.map(LogId::from));
+        let response =
+            self.consider_vote(candidate, request.pre_vote).await.map_err(unavailable)?;
+        Ok(RaftVoteResponse {
+            error_code: ErrorCode::None,
+            granted: response.vote_granted,
+            ballot: (&response.vote).into(),
+            last: response.last_log_id.map(Position::from),
+        })
+    }
+
+    pub(crate) async fn snapshot(&self, request: RaftSnapshotRequest) -> RaftSnapshotResponse {
+        match self.try_snapshot(request).await {
+            Ok(response) => response,
+            Err(error_code) => RaftSnapshotResponse { error_code, ..Default::default() },
+        }
+    }
+
+    async fn try_snapshot(
+        &self,
+        request: RaftSnapshotRequest,
+    ) -> Result<RaftSnapshotResponse, ErrorCode> {
+        self.check_target(&request.cluster_id, request.target)?;
+        self.check_leader_accepted(false)?;
+        let complete = {
+            let mut incoming = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+            incoming.add_chunk(&request)?
+        };
+        let mut response = RaftSnapshotResponse { ballot: request.ballot, ..Default::default() };
+        if let Some(snapshot) = complete {
+            let meta = SnapshotMeta::try_from(request.description)
+                .map_err(|_| ErrorCode::InvalidRequest)?;
+            let snapshot = Snapshot { meta, snapshot };
+            let vote = Vote::from(request.ballot);
+            let _shared = self.ballot_lock.read().await;
+            let installed = self.raft.install_full_snapshot(vote, snapshot).await;
+            let own_vote = installed.map_err(unavailable_core)?.vote;
+            if own_vote == vote {
+                locked(&self.timer).acknowledged_leader(Instant::now());
+            }
+            response.ballot = (&own_vote).into();
+        }
+        Ok(response)
+    }
+
+    /// Rejects the leader's request if this node is a newcomer that does not accept that leader
+    /// yet.
+    fn check_leader_accepted(&self, is_followed: bool) -> Result<(), ErrorCode> {
+        match &self.newcomer {
+            Some(newcomer) if !newcomer.accepts_leader(is_followed) => {
+                Err(ErrorCode::BrokerNotAvailable)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that a request is addressed to this voter and this cluster.
+    fn check_target(&self, cluster_id: &str, target: VoterKey) -> Result<(), ErrorCode> {
+        let error = if *cluster_id != *self.config.cluster_id {
+            ErrorCode::InconsistentClusterId
+        } else if target != self.config.key {
+            ErrorCode::InvalidVoterKey
+        } else {
+            return Ok(());
+        };
+        // The leader retries many times per second, so log only when the target changes.
+        let misdirected = Some((cluster_id.to_owned(), target));
+        let mut last = self.last_misdirected.lock().unwrap_or_else(PoisonError::into_inner);
+        if *last != misdirected {
+            *last = misdirected;
+            tracing::warn!(cluster_id, %target, "rejected a Raft request addressed to another voter or cluster");
+        }
+        Err(error)
+    }
+}
+
+/// The quorum has stopped on this node. The sender retries until the node is back.
+fn unavailable<E: std::fmt::Debug>(error: RaftError<TypeConfig, E>) -> ErrorCode {
+    tracing::debug!(?error, "Raft request failed: the quorum has stopped");
+    ErrorCode::BrokerNotAvailable
+}
+
+fn unavailable_core(error: Fatal<TypeConfig>) -> ErrorCode {
+    tracing::debug!(%error, "Raft request failed: the quorum has stopped");
+    ErrorCode::BrokerNotAvailable
+}

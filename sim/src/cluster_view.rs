@@ -1,0 +1,328 @@
+//! A global view of the cluster: partition leaders, ISRs and the active controller.
+//!
+//! The view follows the metadata that controllers apply, so it is ahead of every client. It only
+//! records events and forwards them to the observer, which checks them.
+
+mod progress;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use broker::observer::{Event, Observer, ReplicaId};
+use controller::{HardState, Milestone};
+use metadata::{ClusterImage, MetadataRecord};
+use protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
+
+use progress::{Progress, Replica};
+
+/// The current state of the cluster, for scenarios and faults that target a role. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterView {
+    state: Arc<Mutex<ViewState>>,
+}
+
+/// Records the events of one process in the view, and forwards them to the observer.
+#[derive(Debug)]
+struct ViewRecorder {
+    view: ClusterView,
+    observer: Arc<dyn Observer>,
+}
+
+#[derive(Debug, Default)]
+struct ViewState {
+    /// The latest image that any controller has applied.
+    image: ClusterImage,
+    applied: u64,
+    /// The active controller of the highest term.
+    active: Option<(u64, BrokerId)>,
+    progress: Progress,
+    /// The number of votes that each controller has cast.
+    votes: BTreeMap<BrokerId, u64>,
+}
+
+impl ClusterView {
+    /// Wraps the observer of one process, so that its events update this view first.
+    #[must_use]
+    pub fn wrap_observer(&self, observer: Arc<dyn Observer>) -> Arc<dyn Observer> {
+        Arc::new(ViewRecorder { view: self.clone(), observer })
+    }
+
+    /// The latest image that any controller has applied.
+    #[must_use]
+    pub fn image(&self) -> ClusterImage {
+        self.state().image.clone()
+    }
+
+    /// The active controller of the highest term so far.
+    #[must_use]
+    pub fn active_controller(&self) -> Option<BrokerId> {
+        self.state().active.map(|(_, node)| node)
+    }
+
+    /// The number of votes that a controller has cast.
+    #[must_use]
+    pub fn votes_of(&self, node: BrokerId) -> u64 {
+        self.state().votes.get(&node).copied().unwrap_or_default()
+    }
+
+    /// Whether a controller's log has entries that it has not applied.
+    #[must_use]
+    pub fn has_unapplied_entries(&self, controller: BrokerId) -> bool {
+        let progress = &self.state().progress;
+        let end = progress.log_ends.get(&controller).copied().unwrap_or_default();
+        progress.applied.get(&controller).is_some_and(|applied| applied + 1 < end)
+    }
+
+    /// The leader of a partition.
+    #[must_use]
+    pub fn leader_of(&self, partition: &TopicPartition) -> Option<BrokerId> {
+        self.partition(partition, |partition| partition.leader).flatten()
+    }
+
+    /// The leader epoch of a partition.
+    #[must_use]
+    pub fn leader_epoch_of(&self, partition: &TopicPartition) -> Option<LeaderEpoch> {
+        self.partition(partition, |partition| partition.leader_epoch)
+    }
+
+    /// The ISR of a partition.
+    #[must_use]
+    pub fn isr_of(&self, partition: &TopicPartition) -> BTreeSet<BrokerId> {
+        let isr = self.partition(partition, |partition| partition.isr.iter().copied().collect());
+        isr.unwrap_or_default()
+    }
+
+    /// The leader of every partition. A broker appears once for each partition that it leads.
+    #[must_use]
+    pub fn leaders(&self) -> Vec<BrokerId> {
+        let image = self.image();
+        let partitions = image.topics().iter().flat_map(|topic| topic.partitions());
+        partitions.filter_map(|(_, partition)| partition.leader).collect()
+    }
+
+    /// The leader and its successor for every partition that can fail over. The successor is the
+    /// first other replica that is in the ISR.
+    #[must_use]
+    pub fn successions(&self) -> Vec<(BrokerId, BrokerId)> {
+        let succession = |partition: &metadata::Partition| {
+            let leader = partition.leader?;
+            let may_lead =
+                |replica: &&BrokerId| **replica != leader && partition.isr.contains(replica);
+            Some((leader, *partition.replicas.iter().find(may_lead)?))
+        };
+        let image = self.image();
+        let partitions = image.topics().iter().flat_map(|topic| topic.partitions());
+        partitions.filter_map(|(_, partition)| succession(partition)).collect()
+    }
+
+    /// The replicas that are outside their partition's ISR, and may be about to join it.
+    #[must_use]
+    pub fn out_of_sync_replicas(&self) -> Vec<BrokerId> {
+        let image = self.image();
+        let partitions = image.topics().iter().flat_map(|topic| topic.partitions());
+        let out_of_sync = partitions.flat_map(|(_, partition)| {
+            partition.replicas.iter().filter(|replica| !partition.isr.contains(replica))
+        });
+        out_of_sync.copied().collect()
+    }
+
+    /// Whether a broker can lose its data safely: it is in no ISR or ELR, and is not the last known
+    /// leader of any partition.
+    #[must_use]
+    pub fn is_dispensable(&self, broker: BrokerId) -> bool {
+        let image = self.image();
+        let mut partitions = image.topics().iter().flat_map(|topic| topic.partitions());
+        partitions.all(|(_, partition)| {
+            let mut needed =
+                partition.isr.iter().chain(&partition.elr).chain(partition.last_known_elr.first());
+            needed.all(|needed| *needed != broker)
+        })
+    }
+
+    /// Whether no partition is under-replicated.
+    #[must_use]
+    pub fn is_fully_replicated(&self) -> bool {
+        let image = self.image();
+        let mut partitions = image.topics().iter().flat_map(|topic| topic.partitions());
+        partitions.all(|(_, partition)| partition.isr.len() == partition.replicas.len())
+    }
+
+    /// The broker epoch of an active broker.
+    #[must_use]
+    pub fn active_broker_epoch(&self, broker: BrokerId) -> Option<BrokerEpoch> {
+        let state = self.state();
+        let registered = state.image.brokers().get(broker)?;
+        registered.is_active().then_some(registered.epoch)
+    }
+
+    /// The highest index of the metadata log that any controller has applied.
+    #[must_use]
+    pub fn applied(&self) -> u64 {
+        self.state().applied
+    }
+
+    /// The last index that a controller has applied.
+    #[must_use]
+    pub fn applied_by(&self, controller: BrokerId) -> u64 {
+        self.state().progress.applied.get(&controller).copied().unwrap_or_default()
+    }
+
+    /// The index of the last image that a controller restored, at startup or from the leader's
+    /// snapshot.
+    #[must_use]
+    pub fn restored_by(&self, controller: BrokerId) -> u64 {
+        self.state().progress.restored.get(&controller).copied().unwrap_or_default()
+    }
+
+    /// Whether a broker has published the metadata up to `index`.
+    #[must_use]
+    pub fn has_published(&self, broker: BrokerId, index: u64) -> bool {
+        let published = self.state().progress.published.get(&broker).copied();
+        published.and_then(|published| u64::try_from(published).ok()) >= Some(index)
+    }
+
+    /// The offset up to which every ISR member has synced a partition.
+    #[must_use]
+    pub fn synced_end_of(&self, partition: &TopicPartition) -> Offset {
+        let synced = self.isr_of(partition).into_iter().map(|broker| {
+            self.replica(partition, broker, |replica| replica.synced_end).unwrap_or_default()
+        });
+        synced.min().unwrap_or_default()
+    }
+
+    /// Whether a replica's high watermark has reached its log end offset.
+    #[must_use]
+    pub fn is_committed_on(&self, partition: &TopicPartition, broker: BrokerId) -> bool {
+        self.replica(partition, broker, Replica::is_committed).unwrap_or_default()
+    }
+
+    /// The ISR that a leader has proposed. Empty once the leader has received a new partition
+    /// state.
+    #[must_use]
+    pub fn isr_proposed_by(
+        &self,
+        leader: BrokerId,
+        partition: &TopicPartition,
+    ) -> BTreeSet<BrokerId> {
+        self.replica(partition, leader, |replica| replica.proposed_isr.clone()).unwrap_or_default()
+    }
+
+    /// A leader with a pending proposal to add `broker` to the ISR, if there is one.
+    #[must_use]
+    pub fn proposer_of(&self, broker: BrokerId) -> Option<BrokerId> {
+        let state = self.state();
+        let proposes = |(id, replica): &(&ReplicaId, &Replica)| {
+            let committed = state.image.topics().partition(id.topic, id.partition);
+            let is_pending = committed.is_some_and(|committed| {
+                committed.leader == Some(id.broker) && !committed.isr.contains(&broker)
+            });
+            is_pending && replica.proposed_isr.contains(&broker)
+        };
+        state.progress.replicas.iter().find(proposes).map(|(id, _)| id.broker)
+    }
+
+    fn replica<R>(
+        &self,
+        of: &TopicPartition,
+        broker: BrokerId,
+        read: impl FnOnce(&Replica) -> R,
+    ) -> Option<R> {
+        let state = self.state();
+        let topic = state.image.topics().get(of.topic.as_str())?.id;
+        let id = ReplicaId { topic, partition: of.partition, broker };
+        state.progress.replicas.get(&id).map(read)
+    }
+
+    fn partition<R>(
+        &self,
+        at: &TopicPartition,
+        read: impl FnOnce(&metadata::Partition) -> R,
+    ) -> Option<R> {
+        let state = self.state();
+        let topic = state.image.topics().get(at.topic.as_str())?;
+        topic.partition(at.partition).map(read)
+    }
+
+    fn update_image(&self, index: u64, image: &ClusterImage) {
+        let mut state = self.state();
+        if index > state.applied {
+            state.applied = index;
+            state.image = image.clone();
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, ViewState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl controller::Observer for ViewRecorder {
+    fn applied(
+        &self,
+        node: BrokerId,
+        term: u64,
+        index: u64,
+        records: &[MetadataRecord],
+        image: &ClusterImage,
+    ) {
+        self.view.update_image(index, image);
+        self.view.state().progress.applied.insert(node, index);
+        self.observer.applied(node, term, index, records, image);
+    }
+
+    fn restored(&self, node: BrokerId, term: u64, index: u64, image: &ClusterImage) {
+        self.view.update_image(index, image);
+        {
+            let progress = &mut self.view.state().progress;
+            progress.applied.insert(node, index);
+            progress.restored.insert(node, index);
+        }
+        self.observer.restored(node, term, index, image);
+    }
+
+    fn vowed(&self, node: BrokerId, vow: HardState) {
+        match vow {
+            HardState::Vote { .. } => *self.view.state().votes.entry(node).or_default() += 1,
+            HardState::LogEnd { end, .. } => {
+                self.view.state().progress.log_ends.insert(node, end);
+            }
+        }
+        self.observer.vowed(node, vow);
+    }
+
+    fn remembered(&self, node: BrokerId, vows: &[HardState]) {
+        self.observer.remembered(node, vows);
+    }
+
+    fn reached(&self, node: BrokerId, milestone: Milestone, index: u64) {
+        self.observer.reached(node, milestone, index);
+    }
+
+    fn acknowledged(&self, node: BrokerId, after: i64) {
+        self.observer.acknowledged(node, after);
+    }
+
+    fn active(&self, node: BrokerId, term: u64) {
+        {
+            let mut state = self.view.state();
+            if state.active.is_none_or(|(known_term, _)| term >= known_term) {
+                state.active = Some((term, node));
+            }
+        }
+        self.observer.active(node, term);
+    }
+}
+
+impl Observer for ViewRecorder {
+    fn saw(&self, replica: ReplicaId, event: &Event<'_>) {
+        self.view.state().progress.record(replica, event);
+        self.observer.saw(replica, event);
+    }
+
+    fn published(&self, broker: BrokerId, index: i64, image: &ClusterImage) {
+        self.view.state().progress.published.insert(broker, index);
+        self.observer.published(broker, index, image);
+    }
+}
