@@ -17,6 +17,6 @@ pub use producer_state::{
 };
 pub use read_bounds::{ReadBounds, ReadUpTo};
 pub use replica::{
-    Advance, Appended, Assigned, Assignment, FetchPosition, LogOffsets, OutOfRange, Replica,
-    ReplicaConfig, Role, Transition, Truncation, out_of_range, truncation_offset,
+    Advance, Appended, Assigned, Assignment, FetchPosition, LogOffsets, Replica, ReplicaConfig,
+    Role, Transition, Truncation, truncation_offset,
 };

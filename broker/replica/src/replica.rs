@@ -26,7 +26,7 @@ mod truncation;
 
 pub use assignment::{Assigned, Assignment, Role, Transition};
 pub use following::FetchPosition;
-pub use truncation::{OutOfRange, Truncation, out_of_range, truncation_offset};
+pub use truncation::{Truncation, truncation_offset};
 
 /// The start, end and synced offsets of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -37,6 +37,12 @@ pub struct LogOffsets {
     pub log_end_offset: Offset,
     /// The offset after the last record known to survive a power failure.
     pub synced_end: Offset,
+}
+
+impl LogOffsets {
+    fn is_empty(self) -> bool {
+        self.log_start_offset == self.log_end_offset
+    }
 }
 
 /// The topic configuration that affects a replica.

@@ -2,15 +2,6 @@
 
 use super::*;
 
-/// A follower's reaction to OFFSET_OUT_OF_RANGE.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OutOfRange {
-    /// Delete the whole log and restart it at the leader's log start offset.
-    TruncateFullyAndStartAt(Offset),
-    /// Fetch again: the leader should then report the diverging epoch.
-    RetryFetch,
-}
-
 /// How to truncate a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Truncation {
@@ -31,12 +22,11 @@ impl Truncation {
         leader_log_start_offset: Offset,
     ) -> Option<Self> {
         let offset = truncation_offset(leader_end, own_end, log.log_end_offset);
-        // An empty log can diverge only in its last epoch, which the truncation removes.
-        let is_empty = log.log_start_offset == log.log_end_offset;
         // If the leader has deleted everything that would remain, it cannot be shown to match.
         let is_comparable =
             offset > leader_log_start_offset || log.log_start_offset >= leader_log_start_offset;
-        (offset < log.log_end_offset || is_empty).then_some(match is_comparable {
+        // An empty log can diverge only in its last epoch, which the truncation removes.
+        (offset < log.log_end_offset || log.is_empty()).then_some(match is_comparable {
             true => Self::To(offset),
             false => Self::FullyAndStartAt(leader_log_start_offset),
         })
@@ -52,9 +42,17 @@ impl Truncation {
         base_offset: Offset,
         leader_log_start_offset: Offset,
     ) -> Option<Self> {
-        let is_empty = log.log_start_offset == log.log_end_offset;
-        (is_empty || log.log_end_offset <= leader_log_start_offset)
+        (log.is_empty() || log.log_end_offset <= leader_log_start_offset)
             .then_some(Self::FullyAndStartAt(base_offset))
+    }
+
+    /// The truncation for OFFSET_OUT_OF_RANGE. `None` if the follower should fetch again: the leader
+    /// should then report the diverging epoch.
+    #[must_use]
+    pub fn for_out_of_range(log: LogOffsets, leader_log_start_offset: Offset) -> Option<Self> {
+        let is_behind = log.log_end_offset < leader_log_start_offset;
+        let is_empty_elsewhere = log.is_empty() && log.log_end_offset != leader_log_start_offset;
+        (is_behind || is_empty_elsewhere).then_some(Self::FullyAndStartAt(leader_log_start_offset))
     }
 
     /// The truncation to perform instead, if the log is compacted.
@@ -86,7 +84,7 @@ impl Truncation {
     ) -> Option<Offset> {
         let (Self::To(offset) | Self::FullyAndStartAt(offset)) = self;
         let committed_end = if is_recovering { log.log_end_offset } else { high_watermark };
-        (log.log_start_offset < log.log_end_offset && offset < committed_end).then_some(offset)
+        (!log.is_empty() && offset < committed_end).then_some(offset)
     }
 }
 
@@ -121,19 +119,6 @@ pub fn truncation_offset(
         None => end,
     };
     truncate_to.min(log_end_offset)
-}
-
-/// Decides how a follower handles OFFSET_OUT_OF_RANGE, given the leader's log start offset.
-#[must_use]
-pub fn out_of_range(log: LogOffsets, leader_log_start_offset: Offset) -> OutOfRange {
-    let is_empty = log.log_start_offset == log.log_end_offset;
-    if log.log_end_offset < leader_log_start_offset
-        || (is_empty && log.log_end_offset != leader_log_start_offset)
-    {
-        OutOfRange::TruncateFullyAndStartAt(leader_log_start_offset)
-    } else {
-        OutOfRange::RetryFetch
-    }
 }
 
 #[cfg(test)]
@@ -173,24 +158,12 @@ mod tests {
 
     #[test]
     fn log_without_overlap_restarts_at_the_leaders_start_offset() {
-        let log = |start, end| LogOffsets {
-            log_start_offset: Offset(start),
-            log_end_offset: Offset(end),
-            synced_end: Offset(end),
-        };
-        let restart_at = |offset| OutOfRange::TruncateFullyAndStartAt(Offset(offset));
-        assert_eq!(
-            out_of_range(log(0, 10), Offset(20)),
-            restart_at(20),
-            "below the leader's log start"
-        );
-        assert_eq!(
-            out_of_range(log(30, 30), Offset(20)),
-            restart_at(20),
-            "empty, at another offset"
-        );
-        assert_eq!(out_of_range(log(0, 30), Offset(20)), OutOfRange::RetryFetch);
-        assert_eq!(out_of_range(log(20, 20), Offset(20)), OutOfRange::RetryFetch);
+        let truncation = |log| Truncation::for_out_of_range(log, Offset(20));
+        let restart = Some(FullyAndStartAt(Offset(20)));
+        assert_eq!(truncation(log(0, 10)), restart, "below the leader's log start");
+        assert_eq!(truncation(log(30, 30)), restart, "empty, at another offset");
+        assert_eq!(truncation(log(0, 30)), None);
+        assert_eq!(truncation(log(20, 20)), None);
     }
 
     fn log(start: i64, end: i64) -> LogOffsets {

@@ -7,7 +7,7 @@ use protocol::{
     api::fetch::{EpochEndOffset, PartitionData},
     records::BatchHeader,
 };
-use replica::{FetchPosition, OutOfRange, Truncation, out_of_range};
+use replica::{FetchPosition, Truncation};
 use tokio::time::Instant;
 use tracing::error;
 
@@ -206,12 +206,7 @@ impl Partition {
             return FetchOutcome::Failed;
         }
         self.truncate(requested, now, move |state| {
-            match out_of_range(state.replica.log(), leader_log_start_offset) {
-                OutOfRange::TruncateFullyAndStartAt(offset) => {
-                    Some(Truncation::FullyAndStartAt(offset))
-                }
-                OutOfRange::RetryFetch => None,
-            }
+            Truncation::for_out_of_range(state.replica.log(), leader_log_start_offset)
         })
         .await
     }
