@@ -116,6 +116,50 @@ bugs! {
     EpochAdvancesBetweenRevocations,
     /// A heartbeat retried with the previous epoch advances the member's epoch again.
     RetriedHeartbeatAdvancesEpoch,
+    /// A transactional batch is appended without verification by the coordinator (KIP-890).
+    ProduceSkipsVerification,
+    /// A verification that began before a marker still admits a batch after it.
+    VerificationSurvivesMarker,
+    /// A partition accepts the marker of a deposed transaction coordinator.
+    MarkerSkipsCoordinatorEpochCheck,
+    /// A protocol 2 marker that was already written is rejected when it is sent again.
+    RepeatedMarkerRejected,
+    /// A late protocol 2 marker ends the producer's next transaction.
+    EqualEpochMarkerEndsTransaction,
+    /// The last stable offset moves when a marker is appended, before it is replicated.
+    LastStableOffsetMovesOnAppend,
+    /// A `read_committed` fetch reads beyond the last stable offset.
+    ReadCommittedUpToHighWatermark,
+    /// A fetch that waited for records is answered without its aborted transactions.
+    ParkedFetchOmitsAbortedList,
+    /// The aborted list omits transactions whose marker is in a later segment.
+    AbortedListOmitsLaterSegments,
+    /// A follower does not index aborted transactions.
+    FollowerSkipsTransactionIndex,
+    /// Log recovery does not rebuild the transaction index.
+    TransactionIndexNotRebuilt,
+    /// Compaction removes a marker while records of its transaction remain.
+    CompactionDropsMarkerEarly,
+    /// A protocol 2 transaction ends without an epoch bump (KIP-890).
+    EndTxnKeepsEpoch,
+    /// Partitions count as added before their `__transaction_state` record is committed.
+    AddPartitionsAckBeforeCommit,
+    /// Markers are sent before the transaction's outcome is committed.
+    MarkersBeforePrepareCommitted,
+    /// InitProducerId does not fence the previous producer with an epoch bump.
+    InitProducerIdKeepsEpoch,
+    /// The producer ids around an epoch overflow are lost in a coordinator failover.
+    NextProducerIdNotStored,
+    /// The coordinator treats a marker that failed with a retriable error as written.
+    MarkerSenderGivesUp,
+    /// A new coordinator does not send the markers of prepared transactions.
+    LoadSkipsPreparedTransactions,
+    /// A transactional offset commit takes effect before its marker.
+    TransactionalOffsetAppliedAtOnce,
+    /// A commit marker applies a pending offset over a later plain commit.
+    PendingOffsetOverwritesLaterCommit,
+    /// OffsetFetch with `require_stable` responds while offsets are pending (KIP-447).
+    OffsetFetchIgnoresPendingOffsets,
 }
 
 #[cfg(not(museum))]
