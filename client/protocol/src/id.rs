@@ -253,6 +253,8 @@ names! {
     /// A static member's `group.instance.id`, which preserves its membership across restarts
     /// (KIP-345).
     GroupInstanceId;
+    /// A producer's `transactional.id`.
+    TransactionalId;
 }
 
 /// A topic name and a partition index.

@@ -18,6 +18,8 @@ pub mod records;
 mod sink;
 #[cfg(test)]
 mod tests;
+mod transaction_protocol;
+pub mod transaction_record;
 mod wire;
 
 pub use api_key::ApiKey;
@@ -31,6 +33,7 @@ pub use primitive::DECODED_BYTES_PER_BYTE_MAX;
 pub use producer_state_entry::ProducerStateEntry;
 pub use reader::{DecodeError, Reader};
 pub use sink::{Chunks, Sink};
+pub use transaction_protocol::TransactionProtocol;
 pub use wire::{Context, Wire};
 
 /// Support for this crate's exported macros. Not public API.

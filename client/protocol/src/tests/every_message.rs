@@ -54,6 +54,11 @@ every_message! {
     delete_records: DeleteRecordsRequest, DeleteRecordsResponse;
     init_producer_id: InitProducerIdRequest, InitProducerIdResponse;
     offset_for_leader_epoch: OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse;
+    add_partitions_to_txn: AddPartitionsToTxnRequest, AddPartitionsToTxnResponse;
+    add_offsets_to_txn: AddOffsetsToTxnRequest, AddOffsetsToTxnResponse;
+    end_txn: EndTxnRequest, EndTxnResponse;
+    write_txn_markers: WriteTxnMarkersRequest, WriteTxnMarkersResponse;
+    txn_offset_commit: TxnOffsetCommitRequest, TxnOffsetCommitResponse;
     describe_configs: DescribeConfigsRequest, DescribeConfigsResponse;
     alter_configs: AlterConfigsRequest, AlterConfigsResponse;
     describe_log_dirs: DescribeLogDirsRequest, DescribeLogDirsResponse;
@@ -67,9 +72,12 @@ every_message! {
     update_features: UpdateFeaturesRequest, UpdateFeaturesResponse;
     envelope: EnvelopeRequest, EnvelopeResponse;
     describe_cluster: DescribeClusterRequest, DescribeClusterResponse;
+    describe_producers: DescribeProducersRequest, DescribeProducersResponse;
     broker_registration: BrokerRegistrationRequest, BrokerRegistrationResponse;
     broker_heartbeat: BrokerHeartbeatRequest, BrokerHeartbeatResponse;
     unregister_broker: UnregisterBrokerRequest, UnregisterBrokerResponse;
+    describe_transactions: DescribeTransactionsRequest, DescribeTransactionsResponse;
+    list_transactions: ListTransactionsRequest, ListTransactionsResponse;
     allocate_producer_ids: AllocateProducerIdsRequest, AllocateProducerIdsResponse;
     consumer_group_heartbeat: ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse;
     consumer_group_describe: ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::{
     BrokerEpoch, BrokerId, CorrelationId, ErrorCode, GenerationId, GroupEpoch, GroupId,
     GroupInstanceId, LeaderEpoch, MemberEpoch, MemberId, Offset, PartitionEpoch, PartitionIndex,
-    ProducerEpoch, ProducerId, Sequence, Timestamp, TopicName, Uuid,
+    ProducerEpoch, ProducerId, Sequence, Timestamp, TopicName, TransactionalId, Uuid,
 };
 
 /// A value that can be generated.
@@ -257,6 +257,7 @@ generate_wrapped! {
     GroupEpoch(i32),
     GroupId(String),
     GroupInstanceId(String),
+    TransactionalId(String),
     LeaderEpoch(i32),
     MemberEpoch(i32),
     MemberId(String),
