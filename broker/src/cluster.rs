@@ -1,6 +1,7 @@
-//! This node's view of the cluster: the metadata cache and the connections to the controllers.
+//! This node's view of the cluster: the metadata cache and the connections to other nodes.
 
 mod active_controller;
+mod broker_channel;
 mod clock_check;
 mod controller_channel;
 mod forwarding;
@@ -11,6 +12,7 @@ mod read_barrier;
 mod view;
 
 pub(crate) use active_controller::ActiveController;
+pub(crate) use broker_channel::BrokerChannel;
 pub(crate) use controller_channel::{
     ChannelError, ChannelTimeouts, ControllerChannel, ControllerChannels,
 };

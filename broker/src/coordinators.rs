@@ -1,5 +1,6 @@
 //! Coordinators: state machines whose records live in an internal topic. `runtime` drives any such
-//! state machine; `group` is the group coordinator.
+//! state machine; `group` and `transaction` are the two coordinators.
 
 pub(crate) mod group;
 pub(crate) mod runtime;
+pub(crate) mod transaction;

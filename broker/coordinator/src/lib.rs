@@ -12,6 +12,7 @@ mod offset_expiry;
 #[cfg(test)]
 mod scenario;
 mod topics;
+pub mod transaction;
 
 pub use classic_group::ClientContext;
 pub use committed_offsets::{CommittedOffsets, OffsetsPage};

@@ -1,0 +1,1 @@
+//! The transaction coordinator's state machine (KIP-98, KIP-360, KIP-890).

@@ -1,0 +1,1 @@
+//! The transaction coordinator, with `__transaction_state` as its log.
