@@ -12,6 +12,7 @@ mod shard;
 mod state_machine;
 mod view;
 mod view_stores;
+mod view_update;
 
 use std::{
     collections::BTreeMap,
@@ -26,11 +27,13 @@ use tokio::task::JoinHandle;
 use tracing::error;
 
 use crate::replica_manager::partition::Partition;
+pub(crate) use log_chunk::LogEntry;
 pub(crate) use shard::Shard;
 pub(super) use shard::ShardContext;
 pub(crate) use state_machine::{Effects, RawRecord, StateMachine};
-pub(crate) use view::View;
+pub(crate) use view::{Keyspace, View};
 use view_stores::ViewStores;
+pub(crate) use view_update::ViewUpdate;
 
 /// The shards of one kind of coordinator on this broker.
 #[derive(Debug)]

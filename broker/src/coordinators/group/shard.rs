@@ -1,15 +1,20 @@
 //! The groups of one `__consumer_offsets` partition, as a state machine of the coordinator runtime.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use arc_swap::ArcSwap;
 use coordinator::{GroupConfig, Groups, Now, RequestId, Response, Write};
-use protocol::{ErrorCode, Offset, group_record::GroupRecord};
+use protocol::{ErrorCode, LeaderEpoch, Offset, group_record::GroupRecord};
 
 use super::{
     AppendedOffsets, KnownTopics, OFFSETS_TOPIC, OffsetsView, uncommitted::UncommittedOffsets,
 };
-use crate::coordinators::runtime::{Effects, RawRecord, StateMachine, View};
+use crate::coordinators::runtime::{
+    Effects, Keyspace, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
+};
 
 #[derive(Clone, Debug)]
 pub(crate) struct GroupShardConfig {
@@ -57,7 +62,22 @@ impl StateMachine for GroupShard {
     type Write = Write;
     type Response = Response;
 
-    fn load(config: &GroupShardConfig, view: Arc<View>, now: Now) -> Result<Self, store::Error> {
+    fn materialize(entries: Vec<LogEntry>, view: &mut ViewUpdate<'_>) -> Result<(), store::Error> {
+        for entry in entries {
+            if let LogEntry::Record { key, value, .. } = entry {
+                view.set(Keyspace::Records, &key, value);
+            }
+        }
+        Ok(())
+    }
+
+    fn load(
+        config: &GroupShardConfig,
+        view: Arc<View>,
+        _: LeaderEpoch,
+        _: Weak<Shard<Self>>,
+        now: Now,
+    ) -> Result<Self, store::Error> {
         let view = OffsetsView(view);
         let mut groups = view.groups(config.groups)?;
         groups.topics_changed(config.topics.load_full());
@@ -86,7 +106,7 @@ impl StateMachine for GroupShard {
         self.groups.topics_changed(self.topics.load_full());
     }
 
-    fn batch_appended(&mut self, records: &[GroupRecord], end: Offset) {
+    fn batch_appended(&mut self, _: &Write, records: &[GroupRecord], end: Offset) {
         self.uncommitted.appended(records, end);
     }
 
@@ -94,8 +114,9 @@ impl StateMachine for GroupShard {
         self.groups.appended(write);
     }
 
-    fn view_advanced(&mut self, end: Offset) {
+    fn view_advanced(&mut self, end: Offset, _: Now) -> Effects<Self> {
         self.uncommitted.applied(end);
+        Effects::default()
     }
 
     fn refused(&mut self, write: Write, error: ErrorCode, now: Now) -> Effects<Self> {

@@ -89,19 +89,29 @@ impl<M: StateMachine> ActiveCoordinator<M> {
         let (sender, receiver) = oneshot::channel();
         self.last_request_id.0 += 1;
         self.waiters.insert(self.last_request_id, sender);
-        match request(&mut self.machine, self.last_request_id, now) {
+        let request_id = self.last_request_id;
+        self.submit_event(now, |machine, now| request(machine, request_id, now));
+        receiver
+    }
+
+    /// Passes an event to the state machine, and performs its effects.
+    pub(super) fn submit_event(
+        &mut self,
+        now: Now,
+        event: impl FnOnce(&mut M, Now) -> Result<Effects<M>, store::Error>,
+    ) {
+        match event(&mut self.machine, now) {
             Ok(effects) => self.perform(effects, now),
             // The decision may rest on a failed read. The shard's task unloads the state machine.
             Err(error) => self.store_error = Some(error),
         }
-        receiver
     }
 
     /// Completes the writes below `end`, up to which the view has been applied.
     pub(super) fn view_advanced(&mut self, end: Offset, now: Now) {
         self.applied_offset = end;
-        self.machine.view_advanced(end);
-        self.perform(Effects { responses: Vec::new(), write: None }, now);
+        let effects = self.machine.view_advanced(end, now);
+        self.perform(effects, now);
     }
 
     /// Times out late writes, and fires the state machine's timers that are due.
@@ -147,8 +157,8 @@ impl<M: StateMachine> ActiveCoordinator<M> {
             let bytes_max = self.partition.batch_bytes_max();
             let appended = match M::is_divisible(&write) {
                 true => split::<M>(records, bytes_max / 2)
-                    .try_for_each(|part| self.append_batch(part, bytes_max, now)),
-                false => self.append_batch(records, bytes_max, now),
+                    .try_for_each(|part| self.append_batch(&write, part, bytes_max, now)),
+                false => self.append_batch(&write, records, bytes_max, now),
             };
             match appended {
                 Ok(()) => self.machine.appended(&write),
@@ -166,6 +176,7 @@ impl<M: StateMachine> ActiveCoordinator<M> {
 
     fn append_batch(
         &mut self,
+        write: &M::Write,
         records: &[M::Record],
         bytes_max: usize,
         now: Now,
@@ -173,7 +184,7 @@ impl<M: StateMachine> ActiveCoordinator<M> {
         let batch = encode_batch::<M>(records, now, bytes_max)?;
         self.log_end_offset =
             self.partition.append_in_epoch(self.leader_epoch, batch, now.timestamp)?;
-        self.machine.batch_appended(records, self.log_end_offset);
+        self.machine.batch_appended(write, records, self.log_end_offset);
         Ok(())
     }
 

@@ -1,17 +1,32 @@
-//! Decodes a chunk of a coordinator's log into keys and values.
+//! Decodes a chunk of a coordinator's log into records and transaction markers.
 
 use bytes::Bytes;
 use protocol::{
-    Offset,
-    records::{Batch, BatchError, Batches, DECOMPRESSED_BYTES_MAX},
+    Offset, ProducerId,
+    records::{Batch, BatchError, Batches, ControlRecord, DECOMPRESSED_BYTES_MAX},
 };
 
-use super::{RawRecord, view::Stamp};
+use super::view::Stamp;
 
-/// The records of a chunk of the log, and the position at which it ends.
+/// An entry of a coordinator's log.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum LogEntry {
+    Record {
+        key: Bytes,
+        /// `None` for a tombstone.
+        value: Option<Bytes>,
+        offset: Offset,
+        /// The producer whose transaction holds the record, if the batch is transactional.
+        producer_id: Option<ProducerId>,
+    },
+    /// The end of a producer's transaction.
+    Marker { producer_id: ProducerId, committed: bool },
+}
+
+/// The entries of a chunk of the log, and the position at which it ends.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct LogChunk {
-    pub(super) records: Vec<RawRecord>,
+    pub(super) entries: Vec<LogEntry>,
     /// The position after the last complete batch, or `None` if there is no complete batch.
     pub(super) end: Option<Stamp>,
 }
@@ -25,17 +40,24 @@ impl LogChunk {
             let (header, batch) = batch?;
             let (leader_epoch, offset) = (header.partition_leader_epoch, header.next_offset());
             chunk.end = Some(Stamp { leader_epoch, offset });
-            // The keys of control records (transaction markers) are not coordinator keys.
-            if header.attributes.is_control() {
-                continue;
-            }
             // Coordinators write small batches, but any batch that the log accepts must be
             // readable.
             let batch = Batch::decode(&bytes.slice_ref(batch), DECOMPRESSED_BYTES_MAX)?;
+            if header.attributes.is_control() {
+                if let Some(ControlRecord::EndTransaction(marker)) =
+                    ControlRecord::from_batch(&batch)?
+                {
+                    let (producer_id, committed) = (header.producer_id, marker.committed);
+                    chunk.entries.push(LogEntry::Marker { producer_id, committed });
+                }
+                continue;
+            }
+            let producer_id = header.attributes.is_transactional().then_some(header.producer_id);
             for record in batch.owned_records() {
                 let record = record?;
-                if let Some(key) = record.key.filter(|_| record.offset >= from) {
-                    chunk.records.push((key, record.value));
+                let (value, offset) = (record.value, record.offset);
+                if let Some(key) = record.key.filter(|_| offset >= from) {
+                    chunk.entries.push(LogEntry::Record { key, value, offset, producer_id });
                 }
             }
         }
@@ -47,50 +69,63 @@ impl LogChunk {
 mod tests {
     use protocol::{
         LeaderEpoch, Timestamp,
-        records::{BatchBuilder, BatchOptions},
+        records::{BatchBuilder, BatchOptions, EndTransactionMarker},
     };
 
     use super::*;
 
+    fn options(base_offset: i64, producer_id: Option<ProducerId>) -> BatchOptions {
+        BatchOptions {
+            base_offset: Offset(base_offset),
+            partition_leader_epoch: LeaderEpoch(3),
+            producer_id: producer_id.unwrap_or(ProducerId(-1)),
+            transactional: producer_id.is_some(),
+            ..BatchOptions::default()
+        }
+    }
+
     /// A batch with one record per key. A `None` value is a tombstone.
-    fn batch(base_offset: i64, control: bool, records: &[(&str, Option<&str>)]) -> Bytes {
+    fn batch(options: BatchOptions, records: &[(&str, Option<&str>)]) -> Bytes {
         let mut batch = BatchBuilder::new();
         for (key, value) in records {
             batch.append(Timestamp(1), Some(key.as_bytes()), value.map(str::as_bytes), &[]);
         }
-        batch.finish(&BatchOptions {
-            base_offset: Offset(base_offset),
-            partition_leader_epoch: LeaderEpoch(3),
-            control,
-            ..BatchOptions::default()
-        })
+        batch.finish(&options)
     }
 
-    fn raw(key: &'static str, value: Option<&'static str>) -> RawRecord {
-        (
-            Bytes::from_static(key.as_bytes()),
-            value.map(|value| Bytes::from_static(value.as_bytes())),
-        )
+    fn record(
+        offset: i64,
+        key: &'static str,
+        value: Option<&'static str>,
+        producer_id: Option<ProducerId>,
+    ) -> LogEntry {
+        let (key, value) = (key.into(), value.map(Bytes::from));
+        LogEntry::Record { key, value, offset: Offset(offset), producer_id }
     }
 
     #[test]
     fn chunk_spans_from_the_offset_to_the_last_complete_batch() {
-        let first = batch(5, false, &[("a", Some("1")), ("b", Some("2"))]);
-        let second = batch(9, false, &[("a", None)]);
-        let partial = batch(10, false, &[("c", Some("3"))]);
+        let first = batch(options(5, None), &[("a", Some("1")), ("b", Some("2"))]);
+        let second = batch(options(9, None), &[("a", None)]);
+        let partial = batch(options(10, None), &[("c", Some("3"))]);
         let bytes = [&first[..], &second, &partial[..partial.len() - 1]].concat().into();
         let chunk = LogChunk::read(&bytes, Offset(6)).unwrap();
-        assert_eq!(chunk.records, [raw("b", Some("2")), raw("a", None)]);
+        assert_eq!(chunk.entries, [record(6, "b", Some("2"), None), record(9, "a", None, None)]);
         let end = Stamp { leader_epoch: LeaderEpoch(3), offset: Offset(10) };
         assert_eq!(chunk.end, Some(end));
         assert_eq!(LogChunk::read(&Bytes::new(), Offset(6)).unwrap(), LogChunk::default());
     }
 
     #[test]
-    fn control_batch_advances_the_end_without_records() {
-        let bytes = batch(0, true, &[("a", Some("1"))]);
-        let chunk = LogChunk::read(&bytes, Offset(0)).unwrap();
-        assert!(chunk.records.is_empty());
-        assert_eq!(chunk.end.unwrap().offset, Offset(1));
+    fn transactional_records_and_markers_name_their_producer() {
+        let producer_id = ProducerId(7);
+        let records = batch(options(0, Some(producer_id)), &[("a", Some("1"))]);
+        let marker = EndTransactionMarker { committed: true, coordinator_epoch: 0 };
+        let marker = ControlRecord::EndTransaction(marker)
+            .to_batch(Timestamp(1), options(1, Some(producer_id)));
+        let chunk = LogChunk::read(&[records, marker].concat().into(), Offset(0)).unwrap();
+        let marker = LogEntry::Marker { producer_id, committed: true };
+        assert_eq!(chunk.entries, [record(0, "a", Some("1"), Some(producer_id)), marker]);
+        assert_eq!(chunk.end.unwrap().offset, Offset(2));
     }
 }

@@ -13,7 +13,7 @@ use std::{
 
 use client::env::Clock;
 use coordinator::{Now, RequestId};
-use protocol::{ErrorCode, Offset, bug, records::BatchError};
+use protocol::{ErrorCode, LeaderEpoch, Offset, bug, records::BatchError};
 use storage::FirstBatch;
 use tokio::{
     sync::Notify,
@@ -22,7 +22,7 @@ use tokio::{
 use tracing::{error, info, warn};
 
 use super::{
-    Effects, StateMachine,
+    Effects, StateMachine, ViewUpdate,
     active::ActiveCoordinator,
     log_chunk::LogChunk,
     view::{Stamp, View},
@@ -138,6 +138,26 @@ impl<M: StateMachine> Shard<M> {
         self.with_active(|coordinator, now| request(&mut coordinator.machine, now))
     }
 
+    /// Passes the result of a task to the state machine that started it in `leader_epoch`. The
+    /// event may write records. No client would retry it, so it is accepted while the leadership
+    /// is in doubt.
+    ///
+    /// # Errors
+    /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
+    pub(in crate::coordinators) fn submit_event(
+        &self,
+        leader_epoch: LeaderEpoch,
+        event: impl FnOnce(&mut M, Now) -> Result<Effects<M>, store::Error>,
+    ) -> Result<(), ErrorCode> {
+        self.with_active(|coordinator, now| {
+            if coordinator.leader_epoch != leader_epoch {
+                return Err(ErrorCode::NotCoordinator);
+            }
+            coordinator.submit_event(now, event);
+            Ok(())
+        })?
+    }
+
     /// Passes a broker-internal event to the state machine, if it is loaded.
     pub(in crate::coordinators) fn notify(&self, event: impl FnOnce(&mut M, Now)) {
         let _inactive = self.with_active(|coordinator, now| event(&mut coordinator.machine, now));
@@ -187,7 +207,7 @@ impl<M: StateMachine> Shard<M> {
         }
     }
 
-    async fn run_with_view(&self, stores: &ViewStores) -> Result<(), ShardError> {
+    async fn run_with_view(self: &Arc<Self>, stores: &ViewStores) -> Result<(), ShardError> {
         let (topic, index) = self.partition.key();
         let view = Arc::new(View::new(stores.open(self.partition.log_dir().path())?, topic, index));
         let result = self.follow_log(&view).await;
@@ -197,7 +217,7 @@ impl<M: StateMachine> Shard<M> {
         result
     }
 
-    async fn follow_log(&self, view: &Arc<View>) -> Result<(), ShardError> {
+    async fn follow_log(self: &Arc<Self>, view: &Arc<View>) -> Result<(), ShardError> {
         let mut applied = view.stamp()?;
         while !self.stop.is_requested() && !view.failure().is_requested() {
             let waiter = FetchWaiter::new(1);
@@ -249,10 +269,12 @@ impl<M: StateMachine> Shard<M> {
         };
         let view = Arc::clone(view);
         let applying = blocking::spawn(move || {
-            let LogChunk { records, end } = LogChunk::read(&bytes, from.offset)?;
+            let LogChunk { entries, end } = LogChunk::read(&bytes, from.offset)?;
             // Compaction may have left no batch below the high watermark.
             let end = end.unwrap_or(Stamp { offset: high_watermark, ..from });
-            view.apply(records, &end)?;
+            let mut update = ViewUpdate::new(&view);
+            M::materialize(entries, &mut update)?;
+            update.write(end)?;
             Ok(end)
         });
         applying.await.expect("applying records does not panic")
@@ -260,7 +282,7 @@ impl<M: StateMachine> Shard<M> {
 
     /// Makes the coordinator's state follow the partition's leadership.
     fn load_or_resign(
-        &self,
+        self: &Arc<Self>,
         view: &Arc<View>,
         log: &CommitState,
         applied: Offset,
@@ -288,7 +310,8 @@ impl<M: StateMachine> Shard<M> {
             self.transition(CoordinatorState::Loading);
             return Ok(());
         }
-        let machine = M::load(&self.config, Arc::clone(view), self.now())?;
+        let (view, shard) = (Arc::clone(view), Arc::downgrade(self));
+        let machine = M::load(&self.config, view, leader_epoch, shard, self.now())?;
         let (partition, timeout) = (Arc::clone(&self.partition), self.context.commit_timeout);
         let coordinator =
             ActiveCoordinator::new(machine, partition, leader_epoch, applied, timeout);

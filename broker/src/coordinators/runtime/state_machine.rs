@@ -1,12 +1,16 @@
 //! The interface between the coordinator runtime and the state machine that it drives.
 
-use std::{fmt::Debug, sync::Arc, time::Duration};
+use std::{
+    fmt::Debug,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use coordinator::{Now, RequestId};
-use protocol::{ErrorCode, Offset};
+use protocol::{ErrorCode, LeaderEpoch, Offset};
 
-use super::View;
+use super::{LogEntry, Shard, View, ViewUpdate};
 
 /// A record's key and value. A tombstone has no value.
 pub(crate) type RawRecord = (Bytes, Option<Bytes>);
@@ -17,6 +21,12 @@ pub(crate) struct Effects<M: StateMachine> {
     pub(crate) responses: Vec<(RequestId, M::Response)>,
     /// A write to append now, before the state machine is called again.
     pub(crate) write: Option<M::Write>,
+}
+
+impl<M: StateMachine> Default for Effects<M> {
+    fn default() -> Self {
+        Self { responses: Vec::new(), write: None }
+    }
 }
 
 /// The state of one partition of a coordinator's topic, while this broker leads it.
@@ -35,8 +45,19 @@ pub(crate) trait StateMachine: Debug + Send + Sized + 'static {
     type Write: Debug + Send;
     type Response: Debug + Send;
 
-    /// Builds the state from a view that holds every record of earlier leaders.
-    fn load(config: &Self::Config, view: Arc<View>, now: Now) -> Result<Self, store::Error>;
+    /// Turns a chunk of the committed log into changes to the view. It runs on every replica, and
+    /// the result must not depend on where the chunks end.
+    fn materialize(entries: Vec<LogEntry>, view: &mut ViewUpdate<'_>) -> Result<(), store::Error>;
+
+    /// Builds the state from a view that holds every record of earlier leaders. Tasks that work for
+    /// the state machine pass their results to [`Shard::submit_event`] of `shard`.
+    fn load(
+        config: &Self::Config,
+        view: Arc<View>,
+        leader_epoch: LeaderEpoch,
+        shard: Weak<Shard<Self>>,
+        now: Now,
+    ) -> Result<Self, store::Error>;
 
     fn encode(record: &Self::Record) -> RawRecord;
 
@@ -50,13 +71,14 @@ pub(crate) trait StateMachine: Debug + Send + Sized + 'static {
     fn refresh(&mut self);
 
     /// One batch of a write is in the log, which now ends at `end`.
-    fn batch_appended(&mut self, records: &[Self::Record], end: Offset);
+    fn batch_appended(&mut self, write: &Self::Write, records: &[Self::Record], end: Offset);
 
     /// All batches of a write are in the log.
     fn appended(&mut self, write: &Self::Write);
 
-    /// The view holds all records below `end`.
-    fn view_advanced(&mut self, end: Offset);
+    /// The view holds all records below `end`, including those of writes that timed out. Called
+    /// before `committed` for the other writes below `end`.
+    fn view_advanced(&mut self, end: Offset, now: Now) -> Effects<Self>;
 
     /// The log refused a batch of the write.
     fn refused(&mut self, write: Self::Write, error: ErrorCode, now: Now) -> Effects<Self>;
