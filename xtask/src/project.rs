@@ -1,6 +1,7 @@
 //! Locations of the checkout, the target directory and installed programs.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
+use std::fmt;
 use std::num::NonZero;
 use std::path::{Path, PathBuf};
 
@@ -44,4 +45,24 @@ pub(crate) fn cores() -> usize {
 pub(crate) fn installed(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|dir| dir.join(program).is_file())
+}
+
+/// A tool that is not installed. A step that needs it is reported as skipped.
+#[derive(Debug)]
+pub(crate) struct Missing(pub(crate) String);
+
+impl fmt::Display for Missing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Missing {}
+
+/// Fails with [`Missing`] unless all `programs` are on the `PATH`.
+pub(crate) fn require(programs: &[&str]) -> Result<()> {
+    if let Some(program) = programs.iter().find(|program| !installed(program)) {
+        bail!(Missing(format!("{program} is missing")));
+    }
+    Ok(())
 }

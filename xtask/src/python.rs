@@ -1,22 +1,9 @@
 //! Python virtual environments under the target directory, one per set of requirements.
 
-use crate::project::{Project, installed};
+use crate::project::{Missing, Project, require};
 use anyhow::{Context, Result, bail};
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-
-/// A tool that is not installed. A step that needs it is reported as skipped.
-#[derive(Debug)]
-pub(crate) struct Missing(String);
-
-impl fmt::Display for Missing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Missing {}
 
 /// The interpreter of a virtual environment with these requirements. Creates the environment if it
 /// is missing or its requirements differ.
@@ -28,9 +15,7 @@ pub(crate) fn environment(project: &Project, name: &str, requirements: &str) -> 
     if python.is_file() && std::fs::read_to_string(&stamp).is_ok_and(|it| it == requirements) {
         return Ok(python);
     }
-    if !installed("python3") {
-        bail!(Missing("python3 is missing".to_owned()));
-    }
+    require(&["python3"])?;
     if directory.exists() {
         std::fs::remove_dir_all(&directory).context("removing an old virtual environment")?;
     }

@@ -1,7 +1,6 @@
 //! A step of `cargo xtask test`: its definition, its context and its outcome.
 
-use crate::project::Project;
-use crate::python::Missing;
+use crate::project::{Missing, Project};
 use crate::step_log::StepLog;
 use crate::toolchain::{BuildMode, Toolchain};
 use anyhow::Result;

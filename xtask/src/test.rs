@@ -6,7 +6,7 @@ use crate::step::Level::{self, Full, Quick, Standard};
 use crate::step::{Outcome, Step, StepContext};
 use crate::step_log::StepLog;
 use crate::toolchain::{BuildMode, Toolchain};
-use crate::{clients, layers, purity, released_api, sim, soak, tidy};
+use crate::{clients, layers, lint, purity, released_api, sim, soak, tidy};
 use anyhow::{Context, Result, bail};
 use std::io::Write;
 use std::path::PathBuf;
@@ -19,6 +19,7 @@ const STEPS: &[Step] = &[
     Step { name: "tidy", level: Quick, run: tidy::check },
     Step { name: "layers", level: Quick, run: layers::check },
     Step { name: "purity", level: Quick, run: purity::check_crates },
+    Step { name: "lint", level: Standard, run: lint::check },
     Step { name: "clippy", level: Quick, run: clippy },
     Step { name: "released API", level: Quick, run: released_api::check },
     Step { name: "tests", level: Quick, run: tests },
