@@ -8,6 +8,7 @@ mod java;
 mod kill;
 mod shipped_config;
 mod tour;
+pub(crate) mod transactions;
 
 pub(crate) use cli::cli_commands;
 pub(crate) use java::{client as java, dump_log_segments};
@@ -18,10 +19,10 @@ pub(crate) use tour::tour;
 use self::at_defaults::AtDefaults;
 use crate::cluster::{self, Cluster};
 use crate::node::{FAST_GROUP_SETTINGS, Node};
-use crate::project::{Project, installed};
-use crate::python;
+use crate::project::{Project, installed, require};
 use crate::step::{Level, Outcome, StepContext};
 use crate::toolchain::BuildMode;
+use crate::{npm, python};
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -83,21 +84,11 @@ pub(crate) fn rdkafka(context: &mut StepContext<'_>) -> Result<Outcome> {
 
 /// Tests kafkajs, which is installed from npm on first use.
 pub(crate) fn kafkajs(context: &mut StepContext<'_>) -> Result<Outcome> {
-    for tool in ["python3", "node", "npm"] {
-        if !installed(tool) {
-            return Ok(Outcome::Skipped(format!("{tool} is missing")));
-        }
-    }
-    let folder = context.project.target.join("kafkajs");
-    let modules = folder.join("node_modules");
-    // The stamp is written last, so it marks a complete installation.
-    let stamp = folder.join("installed");
-    if !std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == KAFKAJS) {
-        let mut install = Command::new("npm");
-        install.args(["install", "--no-audit", "--no-fund", "--prefix"]).arg(&folder).arg(KAFKAJS);
-        context.log.run(&mut install, CLIENT_TIMEOUT).context("fetching kafkajs")?;
-        std::fs::write(&stamp, KAFKAJS).context("marking kafkajs as complete")?;
-    }
+    let modules = require(&["python3"]).and_then(|()| npm::modules(context, "kafkajs", &[KAFKAJS]));
+    let modules = match modules {
+        Ok(modules) => modules,
+        Err(error) => return Outcome::skip_if_missing(error),
+    };
     let clients = context.project.clients();
     let adapter = clients.join("kafkajs/adapter.js").display().to_string();
     let program = || {
@@ -108,12 +99,16 @@ pub(crate) fn kafkajs(context: &mut StepContext<'_>) -> Result<Outcome> {
     client(context, "kafkajs", program, &["kafkajs", "node", &adapter])
 }
 
-/// Tests a Python client, in the virtual environment that holds all of them.
+/// The interpreter of the virtual environment that holds all Python clients.
+fn clients_python(project: &Project) -> Result<PathBuf> {
+    let requirements = std::fs::read_to_string(project.clients().join("requirements.txt"))
+        .context("reading the clients' requirements")?;
+    python::environment(project, "clients", &requirements)
+}
+
 fn python_client(context: &mut StepContext<'_>, file: &str) -> Result<Outcome> {
     let clients = context.project.clients();
-    let requirements = std::fs::read_to_string(clients.join("requirements.txt"))
-        .context("reading the clients' requirements")?;
-    let python = match python::environment(context.project, "clients", &requirements) {
+    let python = match clients_python(context.project) {
         Ok(python) => python,
         Err(error) => return Outcome::skip_if_missing(error),
     };
@@ -164,7 +159,7 @@ fn check_node_and_cluster(
         })?;
     }
     if is_full || name == CLUSTER_CLIENT {
-        with_cluster(context, name, |context, cluster| {
+        with_cluster(context, name, &[], |context, cluster| {
             let mut program = program();
             pass_cluster(cluster, &mut program);
             program.arg("--data-dir").arg(cluster.node_data());
@@ -187,15 +182,17 @@ fn count_passed(context: &StepContext<'_>) -> Result<Outcome> {
     Ok(Outcome::Passed(format!("{checks} checks")))
 }
 
-/// Starts a cluster, runs `work`, and stops the cluster.
+/// Starts a cluster with extra `settings`, runs `work`, and stops the cluster.
 fn with_cluster(
     context: &mut StepContext<'_>,
     name: &str,
+    settings: &[&str],
     work: impl FnOnce(&mut StepContext<'_>, &Cluster) -> Result<()>,
 ) -> Result<()> {
     let binary = ottla(context)?;
     let data = clusters_directory(context).join(name);
-    let cluster = Cluster::start(cluster::free_ports()?, &binary, data, &FAST_GROUP_SETTINGS)?;
+    let settings = [&FAST_GROUP_SETTINGS, settings].concat();
+    let cluster = Cluster::start(cluster::free_ports()?, &binary, data, &settings)?;
     let log = cluster.log();
     work(context, &cluster)
         .and_then(|()| cluster.stop())

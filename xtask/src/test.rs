@@ -1,6 +1,7 @@
 //! `cargo xtask test`: runs the CI steps and prints one line for each. A failed step does not stop
 //! the others.
 
+use crate::clients::transactions;
 use crate::project::Project;
 use crate::step::Level::{self, Full, Quick, Standard};
 use crate::step::{Outcome, Step, StepContext};
@@ -39,6 +40,13 @@ const STEPS: &[Step] = &[
     Step { name: "client: rdkafka", level: Full, run: clients::rdkafka },
     Step { name: "client: kafkajs", level: Full, run: clients::kafkajs },
     Step { name: "client: Java", level: Standard, run: clients::java },
+    Step { name: "transactions: Java, confluent", level: Standard, run: transactions::check },
+    Step { name: "transactions: kafka-python", level: Full, run: transactions::kafka_python },
+    Step { name: "transactions: aiokafka", level: Full, run: transactions::aiokafka },
+    Step { name: "transactions: kafkajs", level: Full, run: transactions::kafkajs },
+    Step { name: "transactions: franz-go", level: Full, run: transactions::franz_go },
+    Step { name: "transactions: Kafka's command", level: Full, run: transactions::kafka_command },
+    Step { name: "transactions: DumpLogSegments", level: Full, run: transactions::dump_segments },
     Step { name: "kill -9 under load", level: Standard, run: clients::kill_under_load },
     Step { name: "kill -9 in a cluster", level: Standard, run: soak::check },
     Step { name: "rolling upgrade from 69bfdfb", level: Full, run: soak::rolling_upgrade },

@@ -14,7 +14,7 @@ const PIPED: &str = "piped";
 pub(crate) fn cli_commands(context: &mut StepContext<'_>) -> Result<Outcome> {
     let binary = ottla(context)?;
     with_node(context, "ottla", |_, node| first_steps(&binary, &node.bootstrap()))?;
-    with_cluster(context, "ottla", |_, cluster| first_steps(&binary, &cluster.bootstraps()))?;
+    with_cluster(context, "ottla", &[], |_, cluster| first_steps(&binary, &cluster.bootstraps()))?;
     Ok(Outcome::Passed(String::new()))
 }
 

@@ -1,9 +1,9 @@
 //! Tests with Kafka's Java client and with its segment reader, `DumpLogSegments`.
 
 use super::{adapter_client, clusters_directory, nodes_directory};
-use crate::project::installed;
+use crate::project::{Missing, installed};
 use crate::step::{Outcome, StepContext};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -19,6 +19,10 @@ const FILES_PER_RUN: usize = 500;
 /// JVM options that reduce the cost of a short-lived process.
 const FAST_START_OPTIONS: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
+/// Options that make `javac` fail on any warning about the source. The excluded ones concern
+/// Kafka's jars.
+pub(super) const LINT_OPTIONS: [&str; 2] = ["-Xlint:all,-classfile,-path,-processing", "-Werror"];
+
 /// Fragments of the output of `DumpLogSegments` that indicate a damaged file.
 const ERROR_MARKERS: [&str; 6] =
     ["ismatch", "out of order", "Non-consecutive", "isvalid: false", "Exception", "Error"];
@@ -27,28 +31,41 @@ const ERROR_MARKERS: [&str; 6] =
 const DECODED_KEY: &str = r#"key: {"type":"#;
 
 /// The file extensions that `DumpLogSegments` reads.
-const EXTENSIONS: [&str; 4] = ["log", "index", "timeindex", "snapshot"];
+const EXTENSIONS: [&str; 5] = ["log", "index", "timeindex", "txnindex", "snapshot"];
 
 pub(crate) fn client(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let classes = match classes(context)? {
-        Ok(classes) => classes,
-        Err(missing) => return Ok(Outcome::Skipped(missing)),
-    };
     // Compile the adapter once, because each group member is a separate process.
+    let source = context.project.clients().join("java/Adapter.java");
+    let command = match compile(context, &source, &[]) {
+        Ok(command) => command,
+        Err(error) => return Outcome::skip_if_missing(error),
+    };
+    let adapter: Vec<_> = ["java"].into_iter().chain(command.iter().map(String::as_str)).collect();
+    adapter_client(context, "java", &adapter)
+}
+
+/// Compiles a program of one file against Kafka's jars, and returns the command line that runs it.
+pub(super) fn compile(
+    context: &mut StepContext<'_>,
+    source: &Path,
+    options: &[&str],
+) -> Result<Vec<String>> {
+    let classes = classes(context)?;
     let compiled = context.project.target.join("java-adapter");
     let mut compiler = Command::new("javac");
-    compiler.args(["-cp", &classes, "-d"]).arg(&compiled);
-    context.build(compiler.arg(context.project.clients().join("java/Adapter.java")))?;
+    compiler.args(FAST_START_OPTIONS.map(|option| format!("-J{option}"))).args(options);
+    context.build(compiler.args(["-cp", &classes, "-d"]).arg(&compiled).arg(source))?;
     let classes = format!("{classes}:{}", compiled.display());
-    let java = [&["java", "java"], &FAST_START_OPTIONS[..], &["-cp", &classes, "Adapter"]].concat();
-    adapter_client(context, "java", &java)
+    let main_class = source.file_stem().unwrap_or_default().to_string_lossy();
+    let command = [&["java"], &FAST_START_OPTIONS[..], &["-cp", &classes, &main_class]].concat();
+    Ok(command.into_iter().map(str::to_owned).collect())
 }
 
 /// Runs Kafka's `DumpLogSegments` on every file that the client steps left behind.
 pub(crate) fn dump_log_segments(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let classes = match classes(context)? {
+    let classes = match classes(context) {
         Ok(classes) => classes,
-        Err(missing) => return Ok(Outcome::Skipped(missing)),
+        Err(error) => return Outcome::skip_if_missing(error),
     };
     let mut files = segment_files(&nodes_directory(context))?;
     for cluster in directories(&clusters_directory(context))? {
@@ -124,11 +141,11 @@ fn dump(
     Ok(DumpCounts { batches, decoded })
 }
 
-/// The class path of Kafka's jars, or the reason why they cannot be fetched.
-fn classes(context: &mut StepContext<'_>) -> Result<Result<String, String>> {
+/// The class path of Kafka's jars, which are fetched on first use.
+pub(super) fn classes(context: &mut StepContext<'_>) -> Result<String> {
     for tool in ["javac", "mvn"] {
         if !installed(tool) {
-            return Ok(Err(format!("{tool} is missing: install a JDK (17 or newer) and Maven")));
+            bail!(Missing(format!("{tool} is missing: install a JDK (17 or newer) and Maven")));
         }
     }
     let jars = context.project.target.join("java");
@@ -137,14 +154,14 @@ fn classes(context: &mut StepContext<'_>) -> Result<Result<String, String>> {
     let stamp = jars.join("pom.xml");
     let wanted = std::fs::read(&pom).context("reading pom.xml")?;
     if std::fs::read(&stamp).is_ok_and(|resolved| resolved == wanted) {
-        return Ok(Ok(class_path(&jars)));
+        return Ok(class_path(&jars));
     }
     let mut maven = Command::new("mvn");
     maven.args(["--quiet", "--batch-mode", "dependency:copy-dependencies", "--file"]);
     maven.arg(&pom).arg(format!("-DoutputDirectory={}", jars.display()));
     context.log.run(&mut maven, DOWNLOAD_TIMEOUT).context("fetching Kafka's jars")?;
     std::fs::write(&stamp, wanted).context("marking the jars as complete")?;
-    Ok(Ok(class_path(&jars)))
+    Ok(class_path(&jars))
 }
 
 fn class_path(jars: &Path) -> String {
