@@ -11,6 +11,7 @@ pub mod linearizability;
 mod op;
 mod recorder;
 mod step;
+pub mod transactions;
 mod version_order;
 
 pub use analysis::{Findings, Options, SubVia, Verdict, analysis};

@@ -9,3 +9,4 @@ mod planted;
 mod published;
 mod short;
 mod simulated_log;
+mod transactions;
