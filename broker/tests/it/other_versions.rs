@@ -167,10 +167,10 @@ async fn broker_without_the_finalized_metadata_version_is_rejected() {
     wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
     let active = usize::try_from(active_controller(&nodes[0]).await).unwrap() - 1;
     let latest = MetadataVersion::LATEST.level();
-    let groups = || Feature {
-        name: "group.version".to_owned(),
+    let up_to = |name: &str, max_supported_version| Feature {
+        name: name.to_owned(),
         min_supported_version: 0,
-        max_supported_version: 1,
+        max_supported_version,
     };
     let range = |min_supported_version, max_supported_version| Feature {
         name: MetadataVersion::FEATURE.to_owned(),
@@ -178,19 +178,25 @@ async fn broker_without_the_finalized_metadata_version_is_rejected() {
         max_supported_version,
     };
     let mut controller = Client::connect(nodes[active].host().controller_port()).await;
-    // A broker that is too old, one that is too new, and one that reports no features.
-    let with_groups = |range| vec![groups(), range];
-    for features in
-        [with_groups(range(1, latest - 1)), with_groups(range(latest + 1, latest + 5)), vec![]]
-    {
+    // A broker that is too old, one that is too new, one without transactions, and one that reports
+    // no features.
+    let with_others =
+        |range| vec![up_to("group.version", 1), range, up_to("transaction.version", 2)];
+    for features in [
+        with_others(range(1, latest - 1)),
+        with_others(range(latest + 1, latest + 5)),
+        vec![up_to("group.version", 1), range(1, latest)],
+        vec![],
+    ] {
         let response = controller.call(4, &registration(42, features)).await;
         assert_eq!(response.error_code, ErrorCode::UnsupportedVersion);
     }
-    let finalized = format!("finalized=\"group.version=1, metadata.version={latest}\"");
+    let finalized =
+        format!("finalized=\"group.version=1, metadata.version={latest}, transaction.version=2\"");
     let words = ["WARN", "broker=42", "broker registration rejected", &finalized];
     nodes[active].log().wait_for_line(&words).await;
     // A newer broker that still supports the finalized level is accepted.
-    let response = controller.call(4, &registration(42, with_groups(range(1, latest + 5)))).await;
+    let response = controller.call(4, &registration(42, with_others(range(1, latest + 5)))).await;
     assert_eq!(response.error_code, ErrorCode::None);
     wait_for_brokers(&nodes[1], &[1, 2, 3]).await;
 }
@@ -263,7 +269,8 @@ async fn broker_rejected_for_its_version_reports_its_feature_ranges() {
     let (min, latest) = (MetadataVersion::MIN, MetadataVersion::LATEST);
     let expected = format!(
         "the controller refuses to register this broker: the cluster has finalized features that \
-         this version of ottla lacks: it supports group.version 0 to 1, metadata.version {min} to {latest}"
+         this version of ottla lacks: it supports group.version 0 to 1, metadata.version {min} to \
+         {latest}, transaction.version 0 to 2"
     );
     assert!(line.starts_with(&expected), "{line}");
 }

@@ -28,8 +28,15 @@ impl Feature {
     /// Gates the group protocols. Level 1 enables the consumer protocol (KIP-848).
     pub const GROUP_VERSION: Self = Self { name: "group.version", min_level: 0, max_level: 1 };
 
+    /// Gates transactions. Level 0 refuses them, because a broker without this feature cannot
+    /// replicate their markers. Level 1 enables transaction protocol 1, and level 2 also protocol 2
+    /// (KIP-890).
+    pub const TRANSACTION_VERSION: Self =
+        Self { name: "transaction.version", min_level: 0, max_level: 2 };
+
     /// All supported features, sorted by name.
-    pub const ALL: [Self; 2] = [Self::GROUP_VERSION, Self::METADATA_VERSION];
+    pub const ALL: [Self; 3] =
+        [Self::GROUP_VERSION, Self::METADATA_VERSION, Self::TRANSACTION_VERSION];
 
     /// The supported features, as listed in a BrokerRegistration request.
     #[must_use]

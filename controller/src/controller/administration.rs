@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use metadata::MetadataVersion;
+use metadata::Feature;
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, Timestamp,
     api::{
@@ -134,12 +134,20 @@ impl Controller {
         version: i16,
     ) -> Result<UpdateFeaturesResponse, ErrorCode> {
         self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
-        let updates = request.feature_updates.iter();
-        let mut levels = updates.filter(|update| update.feature == MetadataVersion::FEATURE);
-        let level = levels.next().map(|update| update.max_version_level);
-        let level = level.and_then(MetadataVersion::from_level);
-        if let Some(level) = level.filter(|level| *level > self.image().metadata_version())
-            && let Some(reason) = self.quorum.find_upgrade_blocker(level).await
+        let image = self.image();
+        // An update that this controller cannot make gets its error from the decision below.
+        let is_upgrade = |&(name, level): &(&str, i16)| {
+            level > image.features().level(name)
+                && Feature::by_name(name).is_some_and(|feature| level <= feature.max_level)
+        };
+        let upgrades: Vec<_> = request
+            .feature_updates
+            .iter()
+            .map(|update| (update.feature.as_str(), update.max_version_level))
+            .filter(is_upgrade)
+            .collect();
+        if !upgrades.is_empty()
+            && let Some(reason) = self.quorum.find_upgrade_blocker(&upgrades).await
         {
             return Ok(UpdateFeaturesResponse {
                 error_code: ErrorCode::InvalidUpdateVersion,

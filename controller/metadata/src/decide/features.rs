@@ -137,6 +137,16 @@ impl ClusterImage {
                  information.",
             );
         }
+        if *level == 0
+            && current > 0
+            && *name == Feature::TRANSACTION_VERSION.name
+            && *upgrade_type == UpgradeType::SafeDowngrade
+        {
+            return invalid(
+                "Disabling transactions is an unsafe downgrade: it admits brokers that cannot \
+                 read the transactions in the logs.",
+            );
+        }
         match Feature::by_name(name) {
             // The check of the brokers below is not enough: there may be none yet, and a finalised
             // unknown feature would block every later registration.

@@ -4,7 +4,7 @@ use client::{
     frame::{FrameReader, write_frame},
     net::{Listener, Net, Stream},
 };
-use metadata::{Feature, MetadataVersion};
+use metadata::Feature;
 use protocol::{
     ApiKey, Chunks, Message, Reader, Request, RequestHeader, ResponseHeader,
     api::{
@@ -281,14 +281,14 @@ async fn standby_takes_over_and_the_old_leader_catches_up() {
 }
 
 #[tokio::test]
-async fn metadata_version_upgrade_requires_every_voter() {
+async fn feature_upgrade_requires_every_voter() {
     let cluster = ThreeVoters::start(|_| {}).await;
     cluster.create("orders").await;
     let active = cluster.active().await;
-    let finalise = async |level: MetadataVersion, upgrade_type| {
+    let finalise = async |feature: Feature, level, upgrade_type| {
         let update = FeatureUpdate {
-            feature: MetadataVersion::FEATURE.into(),
-            max_version_level: level.level(),
+            feature: feature.name.into(),
+            max_version_level: level,
             upgrade_type,
             ..Default::default()
         };
@@ -296,15 +296,22 @@ async fn metadata_version_upgrade_requires_every_voter() {
         let response = cluster.at(active).update_features(request, 2).await.unwrap();
         (response.error_code, response.error_message.unwrap_or_default())
     };
+    let features = [Feature::METADATA_VERSION, Feature::TRANSACTION_VERSION];
     let success = (ErrorCode::None, String::new());
-    assert_eq!(finalise(MetadataVersion::MIN, SAFE_DOWNGRADE).await, success);
+    for feature in features {
+        assert_eq!(finalise(feature, 1, SAFE_DOWNGRADE).await, success);
+    }
     let stopped = (active + 1) % 3;
     cluster.stop_voter(stopped).await;
-    let (code, message) = finalise(MetadataVersion::LATEST, UPGRADE).await;
-    assert_eq!(code, ErrorCode::InvalidUpdateVersion);
-    assert!(message.contains(&format!("versions of controller {}", stopped + 1)), "{message}");
+    for feature in features {
+        let (code, message) = finalise(feature, feature.max_level, UPGRADE).await;
+        assert_eq!(code, ErrorCode::InvalidUpdateVersion);
+        assert!(message.contains(&format!("versions of controller {}", stopped + 1)), "{message}");
+    }
     cluster.start_voter(stopped).await;
-    assert_eq!(finalise(MetadataVersion::LATEST, UPGRADE).await, success);
+    for feature in features {
+        assert_eq!(finalise(feature, feature.max_level, UPGRADE).await, success);
+    }
     for controller in cluster.running() {
         controller.shut_down().await;
     }

@@ -72,6 +72,23 @@ fn feature_can_be_disabled_and_enabled_again() {
     assert_eq!(cluster.image.features().level("group.version"), 1);
 }
 
+#[test]
+fn disabling_transactions_is_an_unsafe_downgrade() {
+    let mut cluster = TestCluster::with_brokers(1);
+    let name = Feature::TRANSACTION_VERSION.name;
+    let set = |cluster: &mut TestCluster, level, upgrade_type| {
+        let update = FeatureUpdate { name: name.to_owned(), level, upgrade_type };
+        cluster.decide(|image, _| image.finalise_features(&[update], false)).unwrap();
+        assert_eq!(cluster.image.features().level(name), level);
+    };
+    assert_eq!(cluster.image.features().level(name), 2, "both protocols in a new cluster");
+    set(&mut cluster, 1, UpgradeType::SafeDowngrade);
+    let message = update_error(&cluster, name, 0, UpgradeType::SafeDowngrade);
+    assert!(message.contains("unsafe downgrade"), "{message}");
+    set(&mut cluster, 0, UpgradeType::UnsafeDowngrade);
+    set(&mut cluster, 2, UpgradeType::Upgrade);
+}
+
 fn set_level(cluster: &mut TestCluster, level: i16, upgrade_type: UpgradeType) {
     let update = FeatureUpdate { name: MetadataVersion::FEATURE.to_owned(), level, upgrade_type };
     cluster.decide(|image, _| image.finalise_features(&[update], false)).unwrap();
