@@ -22,6 +22,7 @@ mod rules;
 mod sources;
 mod system;
 pub(crate) mod topic_config;
+mod transactions;
 
 #[cfg(test)]
 pub(crate) mod generated_page;
@@ -43,6 +44,7 @@ pub use listener::{Address, Listener, SecurityProtocol};
 pub use quorum::{Quorum, Voter};
 pub use roles::Roles;
 pub use sources::Sources;
+pub use transactions::{TransactionSettings, TransactionsTopic};
 
 #[cfg(feature = "cli")]
 pub(crate) use keys::all as broker_keys;
@@ -167,6 +169,8 @@ pub struct BrokerConfig {
     pub offsets_topic: OffsetsTopic,
     /// How long an offset commit may wait for replication.
     pub offsets_commit_timeout: Duration,
+    /// The settings of transactions.
+    pub transactions: TransactionSettings,
 
     /// Whether a broker moves its leaderships to other replicas before it stops.
     pub controlled_shutdown_enable: bool,
@@ -337,6 +341,7 @@ impl BrokerConfig {
             serves_consumer_protocol: groups::serves_consumer_protocol(settings)?,
             offsets_topic: OffsetsTopic::from_settings(settings),
             offsets_commit_timeout: settings.millis("offsets.commit.timeout.ms")?,
+            transactions: TransactionSettings::from_settings(settings)?,
 
             controlled_shutdown_enable: settings.boolean("controlled.shutdown.enable"),
             controlled_shutdown_time_max: settings.millis("ottla.controlled.shutdown.max.ms")?,

@@ -25,4 +25,10 @@ metadata::config_keys! {
     /// The number of metadata log entries retained behind a snapshot, so that a slightly lagging
     /// follower can catch up without it.
     "ottla.metadata.log.entries.kept": Long = "1000", at_least(0);
+    /// The interval at which a leader asks the coordinators about its open transactions, to find
+    /// hanging ones, in milliseconds.
+    "ottla.transaction.hanging.check.interval.ms": Int = "30000", at_least(1);
+    /// The highest epoch of a transactional producer, after which it gets a new producer id. A
+    /// lower value lets a test reach that overflow.
+    "ottla.transaction.producer.epoch.max": Short = "32766", between(1, 32_766), low;
 }
