@@ -9,6 +9,7 @@ mod group;
 mod groups;
 mod now;
 mod offset_expiry;
+mod pattern;
 #[cfg(test)]
 mod scenario;
 mod topics;

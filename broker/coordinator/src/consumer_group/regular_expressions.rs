@@ -6,16 +6,12 @@ use std::{collections::BTreeMap, time::Duration};
 use protocol::{
     ErrorCode, Timestamp, TopicName, group_record::ConsumerGroupRegularExpressionValue,
 };
-use regex::bytes::{Regex, RegexBuilder};
 
 use super::{Rejection, member::Member};
-use crate::topics::Topics;
+use crate::{pattern::compile, topics::Topics};
 
 /// The minimum time between two resolutions of a pattern, since topics are often created in bursts.
 const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(10);
-
-/// The memory limit of a compiled pattern: even a short one can be very large.
-const COMPILED_BYTES_MAX: usize = 1 << 20;
 
 /// The subscribed patterns, each with its resolved topics.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -70,49 +66,14 @@ pub(super) fn resolve(
     topics: &dyn Topics,
     now: Timestamp,
 ) -> Result<ConsumerGroupRegularExpressionValue, Rejection> {
-    let regex = compile(pattern)?;
+    let regex = compile(pattern).map_err(|error| {
+        let message = format!("SubscribedTopicRegex is not valid: {error}");
+        Rejection::new(ErrorCode::InvalidRegularExpression, message)
+    })?;
     let is_match = |name: &&TopicName| regex.is_match(name.as_str().as_bytes());
     Ok(ConsumerGroupRegularExpressionValue {
         topics: topics.names().filter(is_match).cloned().collect(),
         version: topics.version(),
         timestamp: now,
     })
-}
-
-/// Compiles a pattern to match whole names. As in RE2, character classes are ASCII and matching
-/// takes linear time.
-fn compile(pattern: &str) -> Result<Regex, Rejection> {
-    let pattern = &expand_quotes(pattern);
-    let build = |pattern: &str| {
-        RegexBuilder::new(pattern).unicode(false).size_limit(COMPILED_BYTES_MAX).build()
-    };
-    // Compile the pattern alone first, so that an unbalanced parenthesis can't close the anchoring
-    // group.
-    build(pattern).and_then(|_| build(&format!("^(?:{pattern})$"))).map_err(|error| {
-        let message = format!("SubscribedTopicRegex is not valid: {error}");
-        Rejection::new(ErrorCode::InvalidRegularExpression, message)
-    })
-}
-
-/// Replaces each `\Q..\E` section with escaped characters. Java's `Pattern.quote` produces this
-/// syntax, and the `regex` crate doesn't support it.
-fn expand_quotes(mut pattern: &str) -> String {
-    let mut escaped = String::with_capacity(pattern.len());
-    while let Some(at) = pattern.find('\\') {
-        let (before, rest) = pattern.split_at(at);
-        escaped.push_str(before);
-        pattern = match rest.strip_prefix("\\Q") {
-            Some(quoted) => {
-                let (quoted, rest) = quoted.split_once("\\E").unwrap_or((quoted, ""));
-                escaped.push_str(&regex::escape(quoted));
-                rest
-            }
-            None => {
-                let end = rest.char_indices().nth(2).map_or(rest.len(), |(end, _)| end);
-                escaped.push_str(&rest[..end]);
-                &rest[end..]
-            }
-        };
-    }
-    escaped + pattern
 }
