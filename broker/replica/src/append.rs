@@ -1,8 +1,38 @@
 //! The append decision for a produced batch, and the condition that its response waits for.
 
-use protocol::{LeaderEpoch, Offset, records::BatchHeader};
+use protocol::{LeaderEpoch, Offset, TransactionProtocol, records::BatchHeader};
 
-use crate::{Acks, BatchSequence};
+use crate::{Acks, BatchSequence, TransactionMarker, VerificationGuard};
+
+/// The source of a batch, which selects the checks that it must pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AppendOrigin {
+    /// A Produce request.
+    Client {
+        /// The request's transaction protocol.
+        protocol: TransactionProtocol,
+        /// The guard of the verification that the coordinator has confirmed.
+        verification: Option<VerificationGuard>,
+    },
+    /// The coordinator that owns the partition. Its batches have no sequences.
+    Coordinator {
+        /// The request's transaction protocol.
+        protocol: TransactionProtocol,
+        /// The guard of the verification that the transaction coordinator has confirmed.
+        verification: Option<VerificationGuard>,
+    },
+    /// The control batch of this marker.
+    Marker(TransactionMarker),
+    /// A batch that passed its checks in this leader epoch, and was queued.
+    Admitted,
+}
+
+impl Default for AppendOrigin {
+    /// A client's batch without a verification.
+    fn default() -> Self {
+        Self::Client { protocol: TransactionProtocol::default(), verification: None }
+    }
+}
 
 /// The leader's decision on a produced batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,11 +1,10 @@
 //! Producer state: a partition's idempotent and transactional producers (KIP-98), as in Kafka 4.
 //!
 //! The partition keeps each producer's epoch and last five batches, to detect duplicates and reject
-//! sequence gaps. The state is derived from batch headers alone, so followers and restarted brokers
+//! sequence gaps. The state is derived from batch headers and markers, so followers and restarted brokers
 //! rebuild the same state as the leader.
 //!
-//! Not implemented: a limit on the number of producers, and transaction verification with the
-//! coordinator (KIP-890).
+//! Not implemented: a limit on the number of producers.
 
 mod entry;
 mod transactions;
@@ -21,8 +20,9 @@ use protocol::{
 };
 
 use entry::Producer;
-pub use entry::{BatchSequence, NUM_BATCHES_TO_RETAIN};
+pub use entry::{ActiveProducer, BatchSequence, NUM_BATCHES_TO_RETAIN};
 pub use transactions::CompletedTransaction;
+pub(crate) use transactions::TransactionStatus;
 use transactions::Transactions;
 
 /// The result of a successful sequence check.
@@ -141,6 +141,9 @@ impl ProducerStates {
             return None;
         }
         if header.attributes.is_control() {
+            if marker.is_none() {
+                self.producers.entry(header.producer_id).or_default().replay_empty_marker(header);
+            }
             return self.replay_marker(header, marker?);
         }
         let producer = self.producers.entry(header.producer_id).or_default();
@@ -168,6 +171,28 @@ impl ProducerStates {
         };
         self.transactions.complete(&completed);
         Some(completed)
+    }
+
+    /// A producer's status once the `queued` batches are appended too.
+    pub(crate) fn transaction_status<'a>(
+        &self,
+        producer_id: ProducerId,
+        queued: impl IntoIterator<Item = (&'a BatchHeader, Option<EndTransactionMarker>)>,
+    ) -> TransactionStatus {
+        let known = self.producers.get(&producer_id);
+        let status = known.map_or_else(|| Producer::default().status(), Producer::status);
+        let own = queued.into_iter().filter(|(header, _)| header.producer_id == producer_id);
+        own.fold(status, |status, (header, marker)| status.after_queued(header, marker))
+    }
+
+    /// All producers, ordered by id.
+    pub fn active_producers(&self) -> impl Iterator<Item = ActiveProducer> {
+        self.producers.iter().map(|(producer_id, producer)| producer.describe(*producer_id))
+    }
+
+    /// The producers with an open transaction, the oldest transaction first.
+    pub fn open_transactions(&self) -> impl Iterator<Item = ActiveProducer> {
+        self.transactions.open_producers().map(|id| self.producers[&id].describe(id))
     }
 
     /// Whether the partition has state for a producer.

@@ -9,10 +9,11 @@ use protocol::{
 };
 
 use crate::{
-    Acks, ActiveBrokers, Append, CompletedTransaction, Leader, ProduceWait, ProducerStates,
-    ReadBounds, ReadUpTo, SequenceCheck,
+    Acks, ActiveBrokers, CompletedTransaction, Leader, ProduceWait, ProducerStates, ReadBounds,
+    ReadUpTo, verification::Verifications,
 };
 
+mod admission;
 mod assignment;
 mod fencing;
 mod following;
@@ -94,6 +95,8 @@ pub struct Replica {
     /// The number of truncations since the log was opened.
     truncations: u64,
     producers: ProducerStates,
+    /// Empty unless this replica is the leader.
+    verifications: Verifications,
     /// The brokers eligible for the ISR.
     active: Arc<ActiveBrokers>,
 }
@@ -119,6 +122,7 @@ impl Replica {
             high_watermark: high_watermark.max(log.log_start_offset).min(log.log_end_offset),
             truncations: 0,
             producers,
+            verifications: Verifications::default(),
             active: Arc::default(),
         };
         replica.producers.on_high_watermark_updated(replica.high_watermark);
@@ -198,29 +202,10 @@ impl Replica {
     }
 
     /// Removes producers idle for longer than `producer.id.expiration.ms`, except those that wrote
-    /// at or after `active_from`.
+    /// at or after `active_from`. Also drops abandoned verifications.
     pub fn expire_producers(&mut self, now: Timestamp, expiration_ms: i64, active_from: Offset) {
         self.producers.expire(now, expiration_ms, active_from);
-    }
-
-    /// Decides whether to append a validated batch, given its header as the producer sent it. No
-    /// state changes until the caller reports the write with [`Replica::appended`].
-    ///
-    /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR, NOT_ENOUGH_REPLICAS for acks=all, and the
-    /// errors of [`ProducerStates::check`].
-    pub fn append(&self, header: &BatchHeader, acks: Acks) -> Result<Append, ErrorCode> {
-        let leader = self.leader()?;
-        if acks == Acks::All && !leader.has_min_isr(self.config.min_insync_replicas) {
-            return Err(ErrorCode::NotEnoughReplicas);
-        }
-        let leader_epoch = self.leader_epoch;
-        match self.producers.check(header)? {
-            SequenceCheck::Next => {
-                Ok(Append::New { base_offset: self.log.log_end_offset, leader_epoch })
-            }
-            SequenceCheck::Duplicate(batch) => Ok(Append::Duplicate { batch, leader_epoch }),
-        }
+        self.verifications.expire(now);
     }
 
     /// Records that a batch was written at the log end. For a control batch, `marker` is its
@@ -249,6 +234,13 @@ impl Replica {
             true => self.producers.replay(header, marker),
             false => None,
         };
+        if header.attributes.is_transactional() {
+            // A marker voids the producer's guard, and an open transaction needs none.
+            self.verifications.end(header.producer_id);
+        }
+        if completed.is_some() && bug!(LastStableOffsetMovesOnAppend) {
+            self.producers.on_high_watermark_updated(self.log.log_end_offset);
+        }
         Appended { advance: self.maybe_increment_high_watermark(before), completed }
     }
 
@@ -297,6 +289,7 @@ impl Replica {
         let up_to = match up_to {
             ReadUpTo::LogEnd => log_end_offset,
             ReadUpTo::HighWatermark => high_watermark,
+            ReadUpTo::LastStableOffset if bug!(ReadCommittedUpToHighWatermark) => high_watermark,
             ReadUpTo::LastStableOffset => last_stable_offset,
         };
         ReadBounds {

@@ -202,7 +202,11 @@ async fn try_append(
         return Err(RefusedBatch::new(ErrorCode::InvalidRecord, message));
     };
     refuse_transactions(broker, context, destination.transactional_id, &batch)?;
-    let terms = ProduceContext { zstd_allowed: context.api_version >= ZSTD_FROM, follows_refused };
+    let terms = ProduceContext {
+        zstd_allowed: context.api_version >= ZSTD_FROM,
+        follows_refused,
+        ..ProduceContext::default()
+    };
     partition
         .append(&broker.replicas.batch_validator, batch, acks, terms, broker.env.clock.now())
         .await

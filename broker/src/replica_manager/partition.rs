@@ -24,6 +24,7 @@ mod rolling;
 mod stall;
 mod state;
 mod status;
+mod transactions;
 mod truncation;
 mod uncommitted_batches;
 
@@ -36,11 +37,13 @@ use bytes::BytesMut;
 use metadata::config::TopicConfig;
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
-    bug,
+    TransactionProtocol, bug,
     records::{set_base_offset, set_partition_leader_epoch},
 };
-use replica::Append as AppendDecision;
-pub(crate) use replica::{Acks, ActiveBrokers, Assignment};
+pub(crate) use replica::{
+    Acks, ActiveBrokers, ActiveProducer, Assignment, TransactionMarker, VerificationGuard,
+};
+use replica::{Append as AppendDecision, AppendOrigin};
 use storage::NoWaitScope;
 use tokio::time::Instant;
 use tracing::error;
@@ -122,6 +125,10 @@ pub(crate) struct ProduceContext {
     pub(crate) zstd_allowed: bool,
     /// Whether an earlier batch of the same producer was refused and has not been retried yet.
     pub(crate) follows_refused: bool,
+    /// The transaction protocol of the request's version.
+    pub(crate) protocol: TransactionProtocol,
+    /// The guard from [`Partition::start_verification`], once the coordinator has confirmed it.
+    pub(crate) verification: Option<VerificationGuard>,
 }
 
 /// The result of an append, with a receiver if the acknowledgement is still pending.
@@ -201,7 +208,21 @@ impl Partition {
                  freed.";
             return Err(RefusedBatch::new(ErrorCode::KafkaStorageError, message));
         }
-        let mut batch = validator.check(batch, config, context.zstd_allowed, now).await?;
+        let ProduceContext { zstd_allowed, follows_refused, protocol, verification } = context;
+        let batch = validator.check(batch, config, zstd_allowed, now).await?;
+        let origin = AppendOrigin::Client { protocol, verification };
+        self.append_or_roll(batch, acks, origin, follows_refused, now).await
+    }
+
+    /// Appends a validated batch, after a roll if the log needs one.
+    async fn append_or_roll(
+        self: &Arc<Self>,
+        mut batch: ProducedBatch,
+        acks: Acks,
+        origin: AppendOrigin,
+        follows_refused: bool,
+        now: Timestamp,
+    ) -> Result<AppendResult, RefusedBatch> {
         loop {
             {
                 let mut state = self.state();
@@ -209,7 +230,9 @@ impl Partition {
                     // The coordinator's queued batches have the next offsets.
                     return Err(ErrorCode::RequestTimedOut.into());
                 }
-                if let Some(append) = self.try_append(&mut state, &mut batch, acks, context, now)? {
+                if let Some(append) =
+                    self.try_append(&mut state, &mut batch, acks, origin, follows_refused, now)?
+                {
                     return Ok(append);
                 }
             }
@@ -224,13 +247,14 @@ impl Partition {
         state: &mut PartitionState,
         batch: &mut ProducedBatch,
         acks: Acks,
-        context: ProduceContext,
+        origin: AppendOrigin,
+        follows_refused: bool,
         now: Timestamp,
     ) -> Result<Option<AppendResult>, RefusedBatch> {
         let (bytes, mut header) = (&mut batch.bytes, batch.header);
         let log_append_time = batch.log_append_time;
-        let decision = state.replica.append(&header, acks)?;
-        if context.follows_refused && !state.replica.producers().contains(header.producer_id) {
+        let decision = state.replica.append(&header, acks, origin)?;
+        if follows_refused && !state.replica.producers().contains(header.producer_id) {
             return Err(ErrorCode::OutOfOrderSequenceNumber.into());
         }
         let wait = decision.wait(&header, acks);
@@ -249,7 +273,7 @@ impl Partition {
                 set_partition_leader_epoch(bytes, leader_epoch);
                 self.log_dir.consume_space(bytes.len());
                 state
-                    .append_as_leader(bytes, &header, now)
+                    .append_as_leader(bytes, &header, batch.marker, now)
                     .map_err(|error| self.handle_storage_error(state, &error))?;
                 self.count_produced(bytes.len(), header.record_count);
                 if state.is_sync_due(Instant::now()) {

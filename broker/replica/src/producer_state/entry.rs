@@ -7,6 +7,8 @@ use protocol::{
     records::{BatchHeader, EndTransactionMarker},
 };
 
+use super::TransactionStatus;
+
 /// The number of batches retained per producer: the largest `max.in.flight.requests.per.connection`
 /// that Kafka's clients allow an idempotent producer.
 pub const NUM_BATCHES_TO_RETAIN: usize = 5;
@@ -45,6 +47,23 @@ impl BatchSequence {
     pub fn first_offset(&self) -> Offset {
         self.last_offset.plus(-i64::from(self.offset_delta))
     }
+}
+
+/// A producer's state in one partition, as DescribeProducers reports it (KIP-664).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ActiveProducer {
+    /// The producer.
+    pub producer_id: ProducerId,
+    /// The epoch of its last batch or marker.
+    pub producer_epoch: ProducerEpoch,
+    /// The last sequence of that epoch; -1 if it has no batch.
+    pub last_sequence: Sequence,
+    /// The timestamp of its last batch or marker.
+    pub last_timestamp: Timestamp,
+    /// The highest coordinator epoch of its markers; -1 if it has none.
+    pub coordinator_epoch: i32,
+    /// The first offset of its open transaction.
+    pub transaction_first_offset: Option<Offset>,
 }
 
 const NO_OFFSET: Offset = Offset(-1);
@@ -117,6 +136,26 @@ impl Producer {
         self.batches.is_empty().then_some(template).into_iter().chain(entries)
     }
 
+    pub(super) fn describe(&self, producer_id: ProducerId) -> ActiveProducer {
+        ActiveProducer {
+            producer_id,
+            producer_epoch: self.epoch,
+            last_sequence: self.last_sequence().unwrap_or_default(),
+            last_timestamp: self.last_timestamp,
+            coordinator_epoch: self.coordinator_epoch,
+            transaction_first_offset: self.transaction_first_offset,
+        }
+    }
+
+    pub(super) fn status(&self) -> TransactionStatus {
+        TransactionStatus {
+            epoch: self.epoch,
+            coordinator_epoch: self.coordinator_epoch,
+            is_open: self.transaction_first_offset.is_some(),
+            has_queued_marker: false,
+        }
+    }
+
     /// The last sequence of this epoch, if it has any batch.
     pub(super) fn last_sequence(&self) -> Option<Sequence> {
         self.batches.back().map(|batch| batch.last_sequence)
@@ -159,9 +198,19 @@ impl Producer {
         marker: EndTransactionMarker,
     ) -> Option<Offset> {
         self.maybe_update_epoch(header.producer_epoch);
-        self.coordinator_epoch = marker.coordinator_epoch;
+        // An operator's abort has epoch -1. It must not unfence a deposed coordinator, and a
+        // snapshot must show that the producer has had a marker.
+        self.coordinator_epoch = self.coordinator_epoch.max(marker.coordinator_epoch).max(0);
         self.last_timestamp = header.max_timestamp;
         self.transaction_first_offset.take()
+    }
+
+    /// Applies a marker that compaction has emptied. Its epoch still fences older ones.
+    pub(super) fn replay_empty_marker(&mut self, header: &BatchHeader) {
+        if header.producer_epoch > self.epoch {
+            self.maybe_update_epoch(header.producer_epoch);
+            self.last_timestamp = header.max_timestamp;
+        }
     }
 
     fn maybe_update_epoch(&mut self, epoch: ProducerEpoch) {

@@ -2,7 +2,42 @@
 
 use std::collections::BTreeMap;
 
-use protocol::{Offset, ProducerId};
+use protocol::{
+    Offset, ProducerEpoch, ProducerId,
+    records::{BatchHeader, EndTransactionMarker},
+};
+
+/// The part of a producer's state that decides on its transactional batches and markers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TransactionStatus {
+    /// -1 for an unknown producer.
+    pub(crate) epoch: ProducerEpoch,
+    /// -1 before the producer's first marker.
+    pub(crate) coordinator_epoch: i32,
+    pub(crate) is_open: bool,
+    /// Whether a marker of the producer is admitted but not written yet.
+    pub(crate) has_queued_marker: bool,
+}
+
+impl TransactionStatus {
+    pub(crate) fn is_open_in(self, epoch: ProducerEpoch) -> bool {
+        self.is_open && self.epoch == epoch
+    }
+
+    pub(super) fn after_queued(
+        self,
+        header: &BatchHeader,
+        marker: Option<EndTransactionMarker>,
+    ) -> Self {
+        let epoch = header.producer_epoch;
+        let Some(marker) = marker else {
+            let is_open = self.is_open || header.attributes.is_transactional();
+            return Self { epoch, is_open, ..self };
+        };
+        let coordinator_epoch = self.coordinator_epoch.max(marker.coordinator_epoch);
+        Self { epoch, coordinator_epoch, is_open: false, has_queued_marker: true }
+    }
+}
 
 /// A transaction that has ended in this partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +78,10 @@ impl Transactions {
 
     pub(super) fn on_high_watermark_updated(&mut self, high_watermark: Offset) {
         self.unreplicated.retain(|_, last_offset| *last_offset >= high_watermark);
+    }
+
+    pub(super) fn open_producers(&self) -> impl Iterator<Item = ProducerId> {
+        self.open.values().copied()
     }
 
     pub(super) fn first_open_offset(&self) -> Option<Offset> {

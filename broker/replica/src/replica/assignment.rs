@@ -103,6 +103,9 @@ impl Replica {
                 Transition::Following { leader, leader_epoch }
             }
         };
+        if !matches!(transition, Transition::None | Transition::ReplicasChanged) {
+            self.verifications.clear();
+        }
         Assigned { transition, advance: self.maybe_increment_high_watermark(before) }
     }
 

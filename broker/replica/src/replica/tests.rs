@@ -7,6 +7,7 @@ use protocol::{
 };
 
 use super::*;
+use crate::{Append, AppendOrigin};
 
 const LOCAL: BrokerId = BrokerId(1);
 const NOW: Duration = Duration::ZERO;
@@ -69,7 +70,7 @@ fn produce(
     header: BatchHeader,
     acks: Acks,
 ) -> Result<ProduceWait, ErrorCode> {
-    let append = replica.append(&header, acks)?;
+    let append = replica.append(&header, acks, AppendOrigin::default())?;
     if let Append::New { base_offset, leader_epoch } = append {
         let written = BatchHeader { base_offset, partition_leader_epoch: leader_epoch, ..header };
         let _ = replica.appended(&written, None);
@@ -235,13 +236,16 @@ fn older_and_newer_leader_epochs_are_rejected() {
 #[test]
 fn only_the_leader_accepts_appends() {
     let mut replica = replica(ReplicaConfig::default());
-    let refused = replica.append(&plain(1), Acks::Leader);
+    let refused = replica.append(&plain(1), Acks::Leader, AppendOrigin::default());
     assert_eq!(refused, Err(ErrorCode::NotLeaderOrFollower));
     let _ = replica.assign(&assignment(1, FOLLOWERS[0], &[1, 2]), NOW);
-    let refused = replica.append(&plain(1), Acks::Leader);
+    let refused = replica.append(&plain(1), Acks::Leader, AppendOrigin::default());
     assert_eq!(refused, Err(ErrorCode::NotLeaderOrFollower));
     replica.mark_offline();
-    assert_eq!(replica.append(&plain(1), Acks::Leader), Err(ErrorCode::KafkaStorageError));
+    assert_eq!(
+        replica.append(&plain(1), Acks::Leader, AppendOrigin::default()),
+        Err(ErrorCode::KafkaStorageError)
+    );
     let late = replica.assign(&assignment(2, LOCAL, &[1]), NOW);
     assert_eq!(late.transition, Transition::None);
 }
@@ -263,7 +267,7 @@ fn duplicate_gets_the_original_offset_and_waits_for_replication() {
     let mut replica = leader(1, &[1, 2]);
     produce(&mut replica, plain(5), Acks::Leader).unwrap();
     let first = produce(&mut replica, idempotent(0, 3), Acks::All).unwrap();
-    let append = replica.append(&idempotent(0, 3), Acks::All).unwrap();
+    let append = replica.append(&idempotent(0, 3), Acks::All, AppendOrigin::default()).unwrap();
     assert!(matches!(append, Append::Duplicate { .. }));
     assert_eq!(append.base_offset(), Offset(5));
     assert_eq!(append.wait(&idempotent(0, 3), Acks::All), first);

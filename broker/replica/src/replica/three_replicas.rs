@@ -11,7 +11,7 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 use protocol::records::{BatchBuilder, BatchOptions};
 
 use super::*;
-use crate::IsrProposal;
+use crate::{AppendOrigin, IsrProposal};
 
 const NODES: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 const MIN_ISR: usize = 2;
@@ -394,7 +394,9 @@ impl Cluster {
     fn produce(&mut self, at: usize, acks: Acks) {
         let node = &mut self.nodes[at];
         let header = one_record();
-        let Ok(append) = node.replica.append(&header, acks) else { return };
+        let Ok(append) = node.replica.append(&header, acks, AppendOrigin::default()) else {
+            return;
+        };
         if node.alive {
             self.next_value += 1;
             let value = self.next_value;

@@ -4,10 +4,11 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
-use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol};
+use replica::AppendOrigin;
 use storage::FirstBatch;
 
-use super::{Acks, FetchWaiter, Partition, ProduceContext, ProducedBatch};
+use super::{Acks, FetchWaiter, Partition, ProducedBatch};
 use crate::replica_manager::log_dirs::DiskSpaceState;
 
 /// A snapshot of a replica's offsets and leadership.
@@ -101,24 +102,44 @@ impl Partition {
         batch: BytesMut,
         now: Timestamp,
     ) -> Result<Offset, ErrorCode> {
+        let batch = self.coordinator_batch(batch, now)?;
+        let protocol = TransactionProtocol::default();
+        let origin = AppendOrigin::Coordinator { protocol, verification: None };
+        self.append_or_queue(leader_epoch, batch, origin, now)
+    }
+
+    /// Validates a coordinator's batch, if the disk has space for it.
+    pub(super) fn coordinator_batch(
+        &self,
+        batch: BytesMut,
+        now: Timestamp,
+    ) -> Result<ProducedBatch, ErrorCode> {
         if self.log_dir.disk_space_state() == DiskSpaceState::Full {
             return Err(ErrorCode::KafkaStorageError);
         }
         let config = Arc::clone(&self.state().config);
-        let mut batch =
-            ProducedBatch::check(batch, &config, true, now).map_err(|refused| refused.error)?;
+        ProducedBatch::check(batch, &config, true, now).map_err(|refused| refused.error)
+    }
+
+    /// [`Partition::append_in_epoch`] for a validated batch.
+    pub(super) fn append_or_queue(
+        self: &Arc<Self>,
+        leader_epoch: LeaderEpoch,
+        mut batch: ProducedBatch,
+        origin: AppendOrigin,
+        now: Timestamp,
+    ) -> Result<Offset, ErrorCode> {
         let count = batch.header.record_count;
         let mut state = self.state();
         if state.replica.leader_epoch() != leader_epoch {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         if state.queued.is_empty() {
-            let terms = ProduceContext::default();
-            let append = self.try_append(&mut state, &mut batch, Acks::All, terms, now);
+            let append = self.try_append(&mut state, &mut batch, Acks::All, origin, false, now);
             if let Some(append) = append.map_err(|refused| refused.error)? {
                 return Ok(append.appended.base_offset.plus(count.into()));
             }
         }
-        self.queue_append(&mut state, batch, now)
+        self.queue_append(&mut state, batch, origin, now)
     }
 }

@@ -13,11 +13,12 @@ use metadata::config::{CompressionType, TimestampType, TopicConfig};
 use protocol::{
     ErrorCode, Timestamp,
     records::{
-        BatchError, BatchHeader, Compression, DECOMPRESSED_BYTES_MAX, HEADER_SIZE,
-        RECORD_TOO_LARGE, RecordStream, recompress, set_log_append_time, set_max_timestamp,
-        validate_produced,
+        BatchError, BatchHeader, BatchOptions, Compression, ControlRecord, DECOMPRESSED_BYTES_MAX,
+        EndTransactionMarker, HEADER_SIZE, RECORD_TOO_LARGE, RecordStream, recompress,
+        set_log_append_time, set_max_timestamp, validate_produced,
     },
 };
+use replica::TransactionMarker;
 
 pub(crate) use record_rules::RecordError;
 use record_rules::RecordRules;
@@ -39,6 +40,8 @@ pub(crate) struct ProducedBatch {
     pub(crate) header: BatchHeader,
     /// The broker's timestamp for all its records, if the topic uses LogAppendTime.
     pub(crate) log_append_time: Option<Timestamp>,
+    /// The record of a control batch. Never set for a batch from a client.
+    pub(crate) marker: Option<EndTransactionMarker>,
 }
 
 /// The reason why a batch was refused, with the message that Kafka clients log.
@@ -79,6 +82,26 @@ impl ProducedBatch {
         now: Timestamp,
     ) -> Result<Self, RefusedBatch> {
         ReceivedBatch::new(bytes, config, zstd_allowed)?.check(config, now)
+    }
+
+    /// The control batch of a marker. The topic's codec and limits do not apply: a transaction must
+    /// be able to end under any configuration.
+    pub(crate) fn for_marker(
+        marker: &TransactionMarker,
+        timestamp_type: TimestampType,
+        now: Timestamp,
+    ) -> Self {
+        let log_append_time = (timestamp_type == TimestampType::LogAppendTime).then_some(now);
+        let options = BatchOptions {
+            producer_id: marker.producer_id,
+            producer_epoch: marker.producer_epoch,
+            transactional: true,
+            log_append_time,
+            ..BatchOptions::default()
+        };
+        let bytes = ControlRecord::EndTransaction(marker.record()).to_batch(now, options);
+        let header = BatchHeader::parse(&bytes).expect("the builder writes valid batches");
+        Self { bytes: bytes.into(), header, log_append_time, marker: Some(marker.record()) }
     }
 }
 
@@ -205,7 +228,7 @@ impl ReceivedBatch {
             set_max_timestamp(&mut bytes, kind, max_timestamp);
         }
         let header = BatchHeader::parse(&bytes)?;
-        Ok(ProducedBatch { bytes, header, log_append_time })
+        Ok(ProducedBatch { bytes, header, log_append_time, marker: None })
     }
 
     fn recompressed(

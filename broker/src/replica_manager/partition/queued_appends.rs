@@ -7,9 +7,10 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use protocol::{ErrorCode, Offset, Timestamp, records::BatchHeader};
+use replica::AppendOrigin;
 use tokio::time::sleep;
 
-use super::{Acks, Partition, PartitionState, ProduceContext, ProducedBatch};
+use super::{Acks, Partition, PartitionState, ProducedBatch};
 
 /// With this many bytes queued, further appends are refused.
 const QUEUED_BYTES_MAX: usize = 8 << 20;
@@ -52,9 +53,11 @@ impl Partition {
         self: &Arc<Self>,
         state: &mut PartitionState,
         batch: ProducedBatch,
+        origin: AppendOrigin,
         now: Timestamp,
     ) -> Result<Offset, ErrorCode> {
-        state.replica.append(&batch.header, Acks::All)?;
+        let ahead = state.queued.batches.iter().map(|(batch, _)| (&batch.header, batch.marker));
+        state.replica.append_behind(ahead, &batch.header, Acks::All, origin)?;
         let queued = &mut state.queued;
         if queued.is_failing {
             return Err(ErrorCode::KafkaStorageError);
@@ -92,9 +95,9 @@ impl Partition {
     fn write_until_roll(self: &Arc<Self>) -> Result<Option<(BatchHeader, Timestamp)>, ErrorCode> {
         let mut state = self.state();
         while let Some((mut batch, now)) = state.queued.batches.pop_front() {
-            // The minimum ISR was checked when the batch was queued.
-            let context = ProduceContext::default();
-            let appended = self.try_append(&mut state, &mut batch, Acks::None, context, now);
+            // The minimum ISR and the transaction were checked when the batch was queued.
+            let origin = AppendOrigin::Admitted;
+            let appended = self.try_append(&mut state, &mut batch, Acks::None, origin, false, now);
             if let Ok(Some(_)) = appended {
                 state.queued.bytes -= batch.bytes.len();
                 state.queued.records -= i64::from(batch.header.record_count);

@@ -4,7 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use metadata::config::TopicConfig;
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp, api::fetch::PartitionData, records::BatchHeader,
+    ErrorCode, LeaderEpoch, Offset, Timestamp,
+    api::fetch::PartitionData,
+    records::{BatchHeader, EndTransactionMarker},
 };
 use replica::{
     Advance, Assignment, FetchPosition, LogOffsets, ProducerStates, Replica, ReplicaConfig, Role,
@@ -116,11 +118,12 @@ impl PartitionState {
         &mut self,
         batch: &[u8],
         header: &BatchHeader,
+        marker: Option<EndTransactionMarker>,
         now: Timestamp,
     ) -> Result<(), storage::Error> {
         let producers = self.replica.producers();
         self.log.append(batch, header, now, || producers.entries().collect())?;
-        let appended = self.replica.appended(header, None);
+        let appended = self.replica.appended(header, marker);
         self.on_appended(header, true);
         self.unsynced_since.get_or_insert_with(Instant::now);
         self.followers.progress(batch.len());
