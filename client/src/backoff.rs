@@ -4,7 +4,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::env::Entropy;
+use crate::{env::Entropy, error::Error};
+
+/// The backoff after CONCURRENT_TRANSACTIONS. A transaction that closely follows another gets that
+/// error until the markers of the first are written, which takes milliseconds.
+const CONCURRENT_TRANSACTIONS_BACKOFF: Backoff =
+    Backoff { first: Duration::from_millis(2), max: Duration::from_millis(100) };
 
 /// Exponential backoff with jitter, so that clients that failed together do not retry together.
 ///
@@ -39,6 +44,11 @@ impl Backoff {
         let doubled = self.first.saturating_mul(1 << failures.saturating_sub(1).min(20));
         let permille = 800 + u32::try_from(entropy.number() % 401).expect("below 401");
         doubled.min(self.max).saturating_mul(permille) / 1000
+    }
+
+    /// The backoff to use after `error`.
+    pub(crate) fn for_error(self, error: &Error) -> Self {
+        if error.is_concurrent_transactions() { CONCURRENT_TRANSACTIONS_BACKOFF } else { self }
     }
 }
 

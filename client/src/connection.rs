@@ -192,10 +192,7 @@ impl Connection {
     /// Sends ApiVersions at our highest version, and falls back to the broker's if that is
     /// rejected.
     async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, Error> {
-        let request = ApiVersionsRequest {
-            client_software_name: "ottla".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-        };
+        let request = api_versions_request();
         let version = *ApiVersionsRequest::VERSIONS.end();
         let mut response = self.api_versions_at(&request, version).await?;
         if response.error_code == ErrorCode::UnsupportedVersion {
@@ -384,6 +381,14 @@ impl Connection {
         let outgoing = Outgoing { chunks: out.finish(), pending };
         self.shared.queue.send(outgoing).map_err(|_| state.error())?;
         Ok(ResponseFuture { receiver, version, shared: self.shared.clone(), request: PhantomData })
+    }
+}
+
+/// An ApiVersions request that names this client, as Kafka requires from version 3.
+pub(crate) fn api_versions_request() -> ApiVersionsRequest {
+    ApiVersionsRequest {
+        client_software_name: "ottla".into(),
+        client_software_version: env!("CARGO_PKG_VERSION").into(),
     }
 }
 

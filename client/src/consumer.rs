@@ -185,6 +185,14 @@ impl Consumer {
         Ok(())
     }
 
+    /// Returns to the position of the last seek or reset.
+    pub(crate) fn rewind(&mut self, partition: &TopicPartition) -> Result<(), Error> {
+        match self.assigned_mut(partition)?.start() {
+            Some(FetchPosition { offset, epoch }) => self.seek_with_epoch(partition, offset, epoch),
+            None => Ok(()),
+        }
+    }
+
     /// Stops returning records of these partitions until they are resumed. They stay assigned and
     /// keep their positions. Their buffered records are kept unless other partitions need the
     /// memory.

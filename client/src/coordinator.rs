@@ -1,14 +1,17 @@
-//! Discovery of a group's coordinator (FindCoordinator), and requests to it.
+//! Discovery of a group or transaction coordinator (FindCoordinator), and requests to it.
 
 use std::{
+    fmt,
     pin::pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use protocol::{
-    BrokerId, ErrorCode, GroupId, Request,
-    api::find_coordinator::{Coordinator as Found, FindCoordinatorRequest, KEY_GROUP},
+    BrokerId, ErrorCode, GroupId, Request, TransactionalId,
+    api::find_coordinator::{
+        Coordinator as Found, FindCoordinatorRequest, KEY_GROUP, KEY_TRANSACTION,
+    },
 };
 
 use tokio::time::sleep;
@@ -22,12 +25,28 @@ use crate::{
     warnings::Warnings,
 };
 
-/// A group's coordinator: the leader of one partition of `__consumer_offsets`. Its broker id is
-/// looked up on demand and cached until an error suggests that it has moved.
+/// What a coordinator is responsible for.
+#[derive(Debug)]
+enum Key {
+    Group(GroupId),
+    Transaction(TransactionalId),
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Group(id) => write!(f, "group {id}"),
+            Self::Transaction(id) => write!(f, "transactional id {id}"),
+        }
+    }
+}
+
+/// A coordinator: the leader of one partition of `__consumer_offsets` or `__transaction_state`. Its
+/// broker id is looked up on demand and cached until an error suggests that it has moved.
 #[derive(Debug)]
 pub(crate) struct Coordinator {
     cluster: Cluster,
-    group_id: GroupId,
+    key: Key,
     cached_id: Mutex<Option<BrokerId>>,
     pool: Arc<Pool>,
     /// Limits the warnings about a missing coordinator.
@@ -35,9 +54,18 @@ pub(crate) struct Coordinator {
 }
 
 impl Coordinator {
-    /// Creates a handle that sends its requests through `pool`.
+    /// Creates a handle to a group's coordinator, which sends its requests through `pool`.
     pub(crate) fn new(cluster: Cluster, pool: Arc<Pool>, group_id: GroupId) -> Self {
-        Self { pool, cached_id: Mutex::default(), warnings: Mutex::default(), cluster, group_id }
+        Self::of(cluster, pool, Key::Group(group_id))
+    }
+
+    /// Like [`Coordinator::new`], for the coordinator of a transactional id.
+    pub(crate) fn of_transaction(cluster: Cluster, pool: Arc<Pool>, id: TransactionalId) -> Self {
+        Self::of(cluster, pool, Key::Transaction(id))
+    }
+
+    fn of(cluster: Cluster, pool: Arc<Pool>, key: Key) -> Self {
+        Self { pool, cached_id: Mutex::default(), warnings: Mutex::default(), cluster, key }
     }
 
     /// Runs `send` on a connection to the coordinator. `send` must turn error codes into errors, so
@@ -85,8 +113,7 @@ impl Coordinator {
                     biased;
                     response = &mut response => return response,
                     latest = lookup => if latest.is_ok_and(|(now, _)| now != id) {
-                        let group = format_args!("group {}", self.group_id);
-                        return Err(Error::from_code(ErrorCode::NotCoordinator, group, None));
+                        return Err(Error::from_code(ErrorCode::NotCoordinator, &self.key, None));
                     }
                 }
             }
@@ -138,26 +165,30 @@ impl Coordinator {
         Ok(id)
     }
 
-    /// Logs a rate-limited warning, because a group retries the lookup indefinitely.
+    /// Logs a rate-limited warning, because the lookup may be retried indefinitely.
     fn log_lookup_result(&self, failure: Option<&Error>) {
         let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
         match failure {
             None => warnings.end(),
-            Some(error) if warnings.are_due() => {
-                tracing::warn!(group = %self.group_id, %error, "cannot find the group coordinator; retrying");
-            }
+            Some(error) if warnings.are_due() => match &self.key {
+                Key::Group(group) => {
+                    tracing::warn!(%group, %error, "cannot find the group coordinator; retrying");
+                }
+                Key::Transaction(transactional_id) => {
+                    tracing::warn!(%transactional_id, %error, "cannot find the transaction coordinator; retrying");
+                }
+            },
             Some(_) => {}
         }
     }
 
     /// Sends FindCoordinator to any broker. Returns the coordinator's id and endpoint.
     async fn find_coordinator(&self) -> Result<(BrokerId, Option<Endpoint>), Error> {
-        let key = self.group_id.as_str().to_owned();
-        let request = FindCoordinatorRequest {
-            coordinator_keys: vec![key.clone()],
-            key,
-            key_type: KEY_GROUP,
+        let (key, key_type) = match &self.key {
+            Key::Group(id) => (id.to_string(), KEY_GROUP),
+            Key::Transaction(id) => (id.to_string(), KEY_TRANSACTION),
         };
+        let request = FindCoordinatorRequest { coordinator_keys: vec![key.clone()], key, key_type };
         let response = self.cluster.any().await?.call(&request).await?;
         let found = response.coordinators.into_iter().next().unwrap_or_else(|| Found {
             node_id: response.node_id,
@@ -167,8 +198,7 @@ impl Coordinator {
             error_message: response.error_message,
             ..Found::default()
         });
-        let group = format_args!("group {}", self.group_id);
-        Error::check(found.error_code, group, found.error_message.as_deref())?;
+        Error::check(found.error_code, &self.key, found.error_message.as_deref())?;
         let port = u16::try_from(found.port).ok().filter(|_| !found.host.is_empty());
         Ok((found.node_id, port.map(|port| Endpoint { host: found.host, port })))
     }

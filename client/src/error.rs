@@ -176,6 +176,20 @@ pub enum Error {
         source: Arc<dyn std::error::Error + Send + Sync>,
     },
 
+    /// An option has a value with which the client cannot work. No request was sent.
+    #[error("invalid option {name}: {reason}")]
+    InvalidOption {
+        /// The option's field name.
+        name: &'static str,
+        /// What is wrong with its value.
+        reason: String,
+    },
+
+    /// A record was discarded before it was appended, because its transaction failed or was
+    /// aborted.
+    #[error("record discarded because its transaction failed or was aborted")]
+    TransactionAborted,
+
     /// The client was dropped before the operation completed. It may have taken effect.
     #[error("the client was closed")]
     Closed,
@@ -255,6 +269,8 @@ impl Error {
             | Self::LogTruncated { .. }
             | Self::NotAssigned { .. }
             | Self::Serialization { .. }
+            | Self::InvalidOption { .. }
+            | Self::TransactionAborted
             | Self::Closed => false,
         }
     }
@@ -305,6 +321,11 @@ impl Error {
             Self::Answer { code, .. } => Some(*code),
             _ => None,
         }
+    }
+
+    /// Whether the coordinator is still completing the producer's previous change or transaction.
+    pub(crate) fn is_concurrent_transactions(&self) -> bool {
+        self.code() == Some(ErrorCode::ConcurrentTransactions)
     }
 
     /// Whether stale topic metadata may have caused the error.

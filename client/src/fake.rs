@@ -13,6 +13,7 @@ mod offsets;
 mod produce;
 mod quorum;
 mod topics;
+mod transactions;
 mod wire;
 
 use std::{
@@ -74,6 +75,7 @@ struct State {
     is_down: bool,
     reports_stale_topic_ids: bool,
     coordinator: GroupCoordinator,
+    transactions: transactions::Transactions,
 }
 
 impl FakeBroker {

@@ -239,7 +239,10 @@ impl GroupConsumer {
         self.shared.wake_task.notify_one();
     }
 
-    /// The member's identity and generation, for committing offsets on its behalf.
+    /// The member's identity and generation, for committing offsets on its behalf, as
+    /// [`TransactionalProducer::send_offsets`](crate::TransactionalProducer::send_offsets) does. A
+    /// member that was removed from the group keeps its former identity until the next poll, so
+    /// that the coordinator refuses its offsets.
     #[must_use]
     pub fn group_metadata(&self) -> GroupMetadata {
         self.shared.membership().metadata().clone()

@@ -4,6 +4,7 @@
 pub mod admin;
 pub mod assignor;
 pub mod backoff;
+mod by_topic;
 pub mod cluster;
 pub mod connection;
 pub mod consumer;
@@ -37,7 +38,10 @@ pub use group::{
     Offsets, Rebalance, RebalanceListener,
 };
 pub use offsets::{Isolation, OffsetSpec};
-pub use producer::{Acks, Delivery, Producer, ProducerOptions, ProducerRecord};
+pub use producer::{
+    Acks, Delivery, Producer, ProducerOptions, ProducerRecord, TransactionError,
+    TransactionOptions, TransactionalProducer,
+};
 pub use protocol;
 pub use serialization::{Deserialize, Json, Nullable, Raw, Serialize, Text};
 

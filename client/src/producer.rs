@@ -3,6 +3,7 @@
 //! [`Producer::send`] appends a record to its partition's open batch. A sender task sends batches
 //! to the partition leaders, retries after retriable errors and reports each record's result. All
 //! rules are in the accumulator, a sans-IO state machine; the sender only performs I/O.
+//! [`TransactionalProducer`] adds transactions to the same parts.
 
 mod accumulator;
 mod batch;
@@ -11,6 +12,7 @@ mod options;
 mod partition_queue;
 mod record;
 mod sender;
+mod transactional;
 
 use std::{
     fmt,
@@ -19,14 +21,14 @@ use std::{
 };
 
 use futures_util::FutureExt;
-use protocol::{ErrorCode, PartitionIndex, TopicPartition, records::HEADER_SIZE};
+use protocol::{ErrorCode, PartitionIndex, TopicPartition};
 use tokio::{
     sync::{Notify, OwnedSemaphorePermit, Semaphore},
     task::JoinHandle,
     time::{Instant, timeout},
 };
 
-use self::{accumulator::Accumulator, delivery::DeliveryNotifier};
+use self::{accumulator::Accumulator, delivery::DeliveryNotifier, transactional::Transactions};
 use crate::{
     cluster::{Cluster, Pool},
     deadline::after,
@@ -39,6 +41,7 @@ pub use self::{
     delivery::DeliveryFuture,
     options::{Acks, ProducerOptions},
     record::{Delivery, ProducerRecord},
+    transactional::{TransactionError, TransactionOptions, TransactionalProducer},
 };
 
 #[allow(deprecated)]
@@ -94,7 +97,15 @@ impl Producer {
     /// If called outside a tokio runtime.
     #[must_use]
     pub fn new(cluster: Cluster, options: ProducerOptions) -> Self {
-        let settings = options.settings(cluster.options().backoff);
+        Self::start(cluster, options, None)
+    }
+
+    fn start(
+        cluster: Cluster,
+        options: ProducerOptions,
+        transactions: Option<Arc<Transactions>>,
+    ) -> Self {
+        let settings = options.settings(cluster.options().backoff, transactions.is_some());
         let buffer_space = options.buffer_bytes.min(Semaphore::MAX_PERMITS);
         let shared = Arc::new(Shared {
             accumulator: Mutex::new(Accumulator::new(settings)),
@@ -104,7 +115,7 @@ impl Producer {
             options,
             cluster: cluster.clone(),
         });
-        let task = tokio::spawn(sender::run(shared.clone(), Pool::new(cluster)));
+        let task = tokio::spawn(sender::run(shared.clone(), Pool::new(cluster), transactions));
         Self { shared, task }
     }
 
@@ -125,11 +136,10 @@ impl Producer {
     ///
     /// # Errors
     /// If the topic or partition does not exist, the record is too large, or the buffer stays full
-    /// for `block_max`.
+    /// for `block_max`. [`Error::InvalidOption`] if the size limits leave no room for any record.
     pub async fn queue(&self, record: ProducerRecord) -> Result<DeliveryFuture, Error> {
         let size = record.size_in_bytes_max();
-        let options = &self.shared.options;
-        let max = options.request_bytes_max.min(options.buffer_bytes) - HEADER_SIZE;
+        let max = self.shared.options.record_bytes_max()?;
         if size > max {
             return Err(Error::RecordTooLarge { size, max });
         }

@@ -27,7 +27,7 @@ use crate::{
     group::{
         GroupMetadata, Offsets,
         consumer_protocol::{PROTOCOL_TYPE, decode_assignment},
-        offsets::{commit, commit_request, fetch},
+        offsets::{Pending, commit, commit_request, fetch},
     },
 };
 
@@ -150,14 +150,14 @@ impl Admin {
         self.call_coordinator(pool, group, delete).await
     }
 
-    /// All committed offsets of a group.
+    /// All committed offsets of a group. Those of open transactions are not included.
     ///
     /// # Errors
     /// If the coordinator does not respond. An unknown group has no offsets and is not an error.
     pub async fn list_consumer_group_offsets(&self, group: &GroupId) -> Result<Offsets, Error> {
         let offsets = self
             .call_coordinator(&self.pool(), group, |connection| async move {
-                fetch(&connection, group, None).await
+                fetch(&connection, group, None, Pending::Ignore).await
             })
             .await?;
         Ok(offsets.into_iter().filter_map(|(at, committed)| Some((at, committed?))).collect())
@@ -184,7 +184,7 @@ impl Admin {
         group: &GroupId,
         offsets: &Offsets,
     ) -> Result<(), Error> {
-        let non_member = GroupMetadata { group_id: group.clone(), ..Default::default() };
+        let non_member = GroupMetadata::from(group.clone());
         let request = &commit_request(&non_member, offsets);
         self.call_coordinator(&self.pool(), group, |connection| async move {
             commit(&connection, request).await

@@ -52,6 +52,8 @@ enum Position {
 
 #[derive(Clone, Copy, Debug)]
 struct Cursor {
+    /// The position of the last seek or reset.
+    start: FetchPosition,
     /// The position of the next record to return.
     next: FetchPosition,
     /// The position of the next fetch.
@@ -128,13 +130,21 @@ impl PartitionState {
     pub(super) fn set_position(&mut self, next: FetchPosition, validated_epoch: LeaderEpoch) {
         self.fetched.clear();
         self.topic_id = None;
-        self.position = Position::At(Cursor { next, fetch: next, validated_epoch });
+        self.position = Position::At(Cursor { start: next, next, fetch: next, validated_epoch });
     }
 
     /// The pending offset lookup, if any.
     pub(super) fn pending_lookup(&self) -> Option<OffsetSpec> {
         match self.position {
             Position::AwaitingLookup(spec) => Some(spec),
+            _ => None,
+        }
+    }
+
+    /// The position of the last seek or reset.
+    pub(super) fn start(&self) -> Option<FetchPosition> {
+        match self.position {
+            Position::At(cursor) => Some(cursor.start),
             _ => None,
         }
     }

@@ -3,7 +3,7 @@
 use protocol::{
     BrokerId, ErrorCode, TopicName, TopicPartition, Uuid,
     api::{
-        api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse},
+        api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey},
         metadata::{
             MetadataRequest, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
             MetadataResponseTopic,
@@ -16,15 +16,24 @@ use super::FakeBroker;
 impl FakeBroker {
     pub(super) fn versions(&self, _: ApiVersionsRequest) -> ApiVersionsResponse {
         let state = self.state();
-        let keys = (0..=3)
-            .chain(8..=16)
-            .chain([18, 19, 20, 22, 23, 32, 37, 42, 43, 44, 47, 55, 57, 60, 68, 69]);
+        let keys = (0..=3).chain(8..=16).chain([
+            18, 19, 20, 22, 23, 24, 25, 26, 28, 32, 37, 42, 43, 44, 47, 55, 57, 60, 68, 69,
+        ]);
         let keys = keys.map(|api_key| ApiVersion {
             api_key,
             min_version: 0,
             max_version: state.versions_max.get(&api_key).copied().unwrap_or(99),
         });
-        ApiVersionsResponse { api_keys: keys.collect(), ..Default::default() }
+        let feature = state.transactions.level.map(|level| FinalizedFeatureKey {
+            name: "transaction.version".to_owned(),
+            max_version_level: level,
+            min_version_level: level,
+        });
+        ApiVersionsResponse {
+            api_keys: keys.collect(),
+            finalized_features: Vec::from_iter(feature),
+            ..Default::default()
+        }
     }
 
     pub(super) fn metadata(&self, request: MetadataRequest) -> MetadataResponse {

@@ -49,7 +49,14 @@ impl FakeBroker {
                 api if self.state().ignored == Some(api) => continue,
                 ApiKey::ApiVersions => respond(&header, from, |r| self.versions(r)),
                 ApiKey::Metadata => respond(&header, from, |r| self.metadata(r)),
-                ApiKey::InitProducerId => respond(&header, from, |r| self.init_producer_id(r)),
+                ApiKey::InitProducerId => {
+                    self.record_producer_request(ApiKey::InitProducerId, &header);
+                    respond(&header, from, |r| self.init_producer_id(r))
+                }
+                api @ (ApiKey::AddPartitionsToTxn
+                | ApiKey::AddOffsetsToTxn
+                | ApiKey::TxnOffsetCommit
+                | ApiKey::EndTxn) => self.handle_transaction_request(api, &header, from),
                 ApiKey::ListOffsets => respond(&header, from, |r| self.list_offsets(r)),
                 ApiKey::Fetch => {
                     let context = self.start_fetch(&header, from.clone());
@@ -62,6 +69,7 @@ impl FakeBroker {
                     respond(&header, from, |r| self.offset_for_leader_epoch(r))
                 }
                 ApiKey::Produce => {
+                    self.record_producer_request(ApiKey::Produce, &header);
                     let acks = request::<ProduceRequest>(&header, from.clone()).acks;
                     let mut is_lost = false;
                     let response = respond(&header, from, |r| self.produce(r, &mut is_lost));

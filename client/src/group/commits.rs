@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     GroupConsumer, OffsetAndMetadata, Offsets, Shared,
-    offsets::{commit, fetch, is_unknown_topic},
+    offsets::{Pending, commit, fetch, is_unknown_topic},
 };
 use crate::{consumer::Consumer, deadline::after, error::Error};
 
@@ -76,8 +76,9 @@ impl GroupConsumer {
         let partitions: BTreeSet<_> = partitions.into_iter().collect();
         let Shared { cluster, coordinator, options, .. } = &*self.shared;
         let (group_id, partitions) = (&options.group_id, &partitions);
-        let fetch =
-            |connection| async move { fetch(&connection, group_id, Some(partitions)).await };
+        let fetch = |connection| async move {
+            fetch(&connection, group_id, Some(partitions), Pending::Refuse).await
+        };
         cluster.retry(|| coordinator.call(fetch)).await
     }
 
@@ -120,9 +121,35 @@ impl GroupConsumer {
         result
     }
 
-    /// The positions to commit, excluding partitions whose assignment a cancelled poll left
-    /// unfinished.
-    fn positions(&self) -> Offsets {
+    /// Moves every assigned partition back to its committed offset, so that the input of an aborted
+    /// transaction is returned again. A partition without one returns to its last seek or reset.
+    /// Waits for offsets that a transaction has yet to commit or abort. Cancel-safe: a dropped call
+    /// moves nothing.
+    ///
+    /// # Errors
+    /// As [`GroupConsumer::committed`]. No position has changed then.
+    pub async fn rewind_to_committed(&mut self) -> Result<(), Error> {
+        let assigned: Vec<_> = self.consumer.assignment().cloned().collect();
+        if assigned.is_empty() {
+            return Ok(());
+        }
+        for (partition, committed) in self.committed(assigned).await? {
+            match committed {
+                Some(OffsetAndMetadata { offset, leader_epoch, .. }) => {
+                    self.consumer.seek_with_epoch(&partition, offset, leader_epoch)?;
+                }
+                // Applying the reset policy again could skip records.
+                None => self.consumer.rewind(&partition)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The offsets that [`GroupConsumer::commit`] would commit: each known position. Pass them to
+    /// [`TransactionalProducer::send_offsets`](crate::TransactionalProducer::send_offsets).
+    #[must_use]
+    pub fn positions(&self) -> Offsets {
+        // A cancelled poll may have left the assignment of some partitions unfinished.
         let mut positions = positions(&self.consumer);
         let membership = self.shared.membership();
         positions.retain(|partition, _| membership.consuming().contains(partition));

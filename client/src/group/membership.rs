@@ -54,6 +54,13 @@ pub struct GroupMetadata {
     pub instance_id: Option<GroupInstanceId>,
 }
 
+/// A group without a member, for a consumer whose partitions are assigned manually.
+impl From<GroupId> for GroupMetadata {
+    fn from(group_id: GroupId) -> Self {
+        Self { group_id, ..Default::default() }
+    }
+}
+
 /// The membership task's next action.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Step {
@@ -118,8 +125,13 @@ impl Membership {
         Self { state: MemberState::new(options, now), protocol }
     }
 
+    /// The identity under which the consumed partitions were assigned. After a removal from the
+    /// group, that is the former identity until the application has seen the loss: a transactional
+    /// commit without a generation would not be fenced (KIP-447).
     pub(super) fn metadata(&self) -> &GroupMetadata {
-        &self.state.metadata
+        let state = &self.state;
+        let has_unreported_loss = !state.is_member() && !state.lost.is_empty();
+        state.former_metadata.as_ref().filter(|_| has_unreported_loss).unwrap_or(&state.metadata)
     }
 
     /// # Panics

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
-    ErrorCode, GroupId, LeaderEpoch, Message, Offset, PartitionIndex, TopicId, TopicName,
-    TopicPartition,
+    ErrorCode, GroupId, LeaderEpoch, Message, Offset, TopicId, TopicPartition,
     api::{
         offset_commit::{
             OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -15,7 +14,7 @@ use protocol::{
 };
 
 use super::membership::GroupMetadata;
-use crate::{connection::Connection, error::Error};
+use crate::{by_topic::by_topic, connection::Connection, error::Error};
 
 /// The last versions with topic names. Later versions use topic ids.
 const COMMIT_BY_NAME_MAX: i16 = 9;
@@ -51,26 +50,23 @@ impl From<Offset> for OffsetAndMetadata {
 }
 
 pub(crate) fn commit_request(metadata: &GroupMetadata, offsets: &Offsets) -> OffsetCommitRequest {
-    let mut topics: BTreeMap<&TopicName, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-    for (TopicPartition { topic, partition }, committed) in offsets {
-        topics.entry(topic).or_default().push(OffsetCommitRequestPartition {
-            partition_index: *partition,
+    let partitions = offsets.iter().map(|(at, committed)| {
+        let partition = OffsetCommitRequestPartition {
+            partition_index: at.partition,
             committed_offset: committed.offset,
             committed_leader_epoch: committed.leader_epoch,
             committed_metadata: Some(committed.metadata.clone()),
-        });
-    }
-    let topic = |(name, partitions): (&TopicName, _)| OffsetCommitRequestTopic {
-        name: name.clone(),
-        partitions,
-        ..Default::default()
-    };
+        };
+        (at, partition)
+    });
+    let topic =
+        |(name, partitions)| OffsetCommitRequestTopic { name, partitions, ..Default::default() };
     OffsetCommitRequest {
         group_id: metadata.group_id.clone(),
         generation_id_or_member_epoch: metadata.generation_id.0,
         member_id: metadata.member_id.clone(),
         group_instance_id: metadata.instance_id.clone(),
-        topics: topics.into_iter().map(topic).collect(),
+        topics: by_topic(partitions).map(topic).collect(),
         ..Default::default()
     }
 }
@@ -116,16 +112,27 @@ pub(super) fn is_unknown_topic(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
 }
 
+/// How OffsetFetch treats a partition for which an open transaction has an offset (KIP-447).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pending {
+    /// Fails with the retriable UNSTABLE_OFFSET_COMMIT. A consumer must not start from an offset
+    /// that is about to be replaced.
+    Refuse,
+    /// Returns the last committed offset.
+    Ignore,
+}
+
 /// Fetches a group's committed offsets for `partitions`, or all of them for `None`. A partition
 /// without a committed offset maps to `None`.
 pub(crate) async fn fetch(
     connection: &Connection,
     group_id: &GroupId,
     partitions: Option<&BTreeSet<TopicPartition>>,
+    pending: Pending,
 ) -> Result<BTreeMap<TopicPartition, Option<OffsetAndMetadata>>, Error> {
     let versions = *OffsetFetchRequest::VERSIONS.start()..=FETCH_BY_NAME_MAX;
     let version = connection.version_within::<OffsetFetchRequest>(versions)?;
-    let topics = partitions.map(by_topic);
+    let topics = partitions.map(fetch_topics);
     let request = OffsetFetchRequest {
         group_id: group_id.clone(),
         topics: topics.clone(),
@@ -134,8 +141,7 @@ pub(crate) async fn fetch(
             topics,
             ..Default::default()
         }],
-        // Do not start from offsets that an open transaction is about to replace (KIP-447).
-        require_stable: true,
+        require_stable: pending == Pending::Refuse,
     };
     let mut response = connection.call_at(&request, version).await?;
     let (code, topics) = match response.groups.pop() {
@@ -166,17 +172,13 @@ pub(crate) async fn fetch(
     }
 }
 
-fn by_topic(partitions: &BTreeSet<TopicPartition>) -> Vec<OffsetFetchRequestTopic> {
-    let mut topics: BTreeMap<&TopicName, Vec<PartitionIndex>> = BTreeMap::new();
-    for TopicPartition { topic, partition } in partitions {
-        topics.entry(topic).or_default().push(*partition);
-    }
-    let topic = |(name, partition_indexes): (&TopicName, _)| OffsetFetchRequestTopic {
-        name: name.clone(),
+fn fetch_topics(partitions: &BTreeSet<TopicPartition>) -> Vec<OffsetFetchRequestTopic> {
+    let topic = |(name, partition_indexes)| OffsetFetchRequestTopic {
+        name,
         partition_indexes,
         ..Default::default()
     };
-    topics.into_iter().map(topic).collect()
+    by_topic(partitions.iter().map(|at| (at, at.partition))).map(topic).collect()
 }
 
 #[cfg(test)]

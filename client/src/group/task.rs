@@ -12,7 +12,7 @@ use tokio::{
 use super::{
     Shared,
     membership::{LeaveRequest, Step},
-    offsets::{commit, fetch},
+    offsets::{Pending, commit, fetch},
 };
 use crate::{connection::Connection, error::Error, metadata_cache::Topic};
 
@@ -101,7 +101,7 @@ async fn perform(shared: &Shared, step: Step) -> Result<(), Error> {
         }
         Step::FetchOffsets(partitions) => {
             let fetching = coordinator.call(async |connection| {
-                fetch(&connection, &options.group_id, Some(&partitions)).await
+                fetch(&connection, &options.group_id, Some(&partitions), Pending::Refuse).await
             });
             let offsets = fetching.await?;
             shared.membership().on_committed_offsets(offsets);

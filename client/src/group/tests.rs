@@ -451,3 +451,38 @@ async fn static_member_with_a_new_subscription_is_reassigned() {
     poll_until_assigned([&mut again], [3]).await;
     assert!(again.assignment().all(|at| at.topic.as_str() == "payments"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn rewind_returns_to_the_committed_offset_or_the_start() {
+    let broker = FakeBroker::with_topic("orders", 2);
+    (0..2).for_each(|partition| fill(&broker, partition, 3));
+    let mut options = GroupOptions { auto_commit: None, ..options() };
+    options.consumer.offset_reset = OffsetReset::Latest;
+    let mut consumer = member(&broker, options).await;
+    poll_until_assigned([&mut consumer], [2]).await;
+    for partition in 0..2 {
+        assert_eq!(consumer.position(&at(partition)).await.unwrap(), Offset(3));
+        fill(&broker, partition, 4);
+    }
+    consumer.commit_offsets(&Offsets::from([(at(0), Offset(5).into())])).await.unwrap();
+    while consumer.positions().values().any(|position| position.offset < Offset(7)) {
+        assert!(!consumer.poll(LONG_TIMEOUT).await.unwrap().is_empty());
+    }
+    consumer.rewind_to_committed().await.unwrap();
+    let positions: Vec<_> = consumer.positions().values().map(|at| at.offset.0).collect();
+    assert_eq!(positions, [5, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn removed_member_keeps_its_identity_until_it_polls() {
+    for options in [options(), consumer_protocol_options()] {
+        let broker = FakeBroker::with_topic("orders", 1);
+        let max_poll_interval = Duration::from_secs(1);
+        let mut consumer = member(&broker, GroupOptions { max_poll_interval, ..options }).await;
+        poll_until_assigned([&mut consumer], [1]).await;
+        let identity = consumer.group_metadata();
+        sleep(max_poll_interval * 2).await;
+        assert!(!consumer.shared.membership().is_member());
+        assert_eq!(consumer.group_metadata(), identity);
+    }
+}

@@ -29,6 +29,7 @@ pub(super) struct Settings {
     pub(super) delivery_timeout: Duration,
     pub(super) retries: u32,
     pub(super) is_idempotent: bool,
+    pub(super) is_transactional: bool,
     /// The maximum number of batches in flight per partition.
     pub(super) in_flight_max: usize,
     pub(super) codec: Codec,
@@ -252,6 +253,20 @@ impl<T> Accumulator<T> {
         }
     }
 
+    /// Sets the producer id and epoch, and restarts every partition at sequence 0. No batch may be
+    /// in flight.
+    pub(super) fn start_epoch(&mut self, producer_id: ProducerIdAndEpoch) {
+        let mut completed = CompletedBatches::new();
+        self.queues.values_mut().for_each(|entry| entry.queue.reset_sequences(&mut completed));
+        self.complete(completed);
+        self.set_producer_id(Some(producer_id));
+    }
+
+    /// Whether a failed batch has left a partition unusable in this epoch.
+    pub(super) fn has_sequence_gap(&self) -> bool {
+        self.queues.values().any(|entry| entry.queue.has_sequence_gap)
+    }
+
     /// Handles the result of sending a batch: completes, retries or splits it.
     pub(super) fn handle_result(
         &mut self,
@@ -318,6 +333,11 @@ impl<T> Accumulator<T> {
     /// Whether every batch with an id below `before` has completed.
     pub(super) fn is_complete(&self, before: BatchId) -> bool {
         self.incomplete.first_key_value().is_none_or(|(oldest, _)| *oldest >= before)
+    }
+
+    /// Whether the result of every batch has been taken.
+    pub(super) fn is_empty(&self) -> bool {
+        self.incomplete.is_empty() && self.completed.is_empty()
     }
 
     /// The next time at which a partition becomes ready or a batch expires.

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use super::ProducerRecord;
 use crate::error::Error;
 
-/// The id and epoch of an idempotent producer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The id and epoch of an idempotent producer. The default is -1 for both.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ProducerIdAndEpoch {
     pub(super) id: ProducerId,
     pub(super) epoch: ProducerEpoch,
@@ -127,7 +127,7 @@ impl<T> Batch<T> {
     }
 
     /// Encodes the batch with its current producer id, epoch and sequence.
-    pub(super) fn seal(&mut self, codec: Codec) -> Bytes {
+    pub(super) fn seal(&mut self, codec: Codec, transactional: bool) -> Bytes {
         let uncompressed_bytes = self.size_in_bytes();
         let builder = match &mut self.content {
             Content::Filling(builder) => std::mem::take(builder),
@@ -140,6 +140,7 @@ impl<T> Batch<T> {
         let mut options = BatchOptions {
             compression: codec.compression,
             compression_level: codec.level,
+            transactional,
             ..Default::default()
         };
         if let Some(BatchSequence { producer, base_sequence, .. }) = self.sequence {

@@ -2,11 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use protocol::records::Compression;
+use protocol::records::{Compression, HEADER_SIZE};
 
 use super::{accumulator::Settings, batch::Codec};
 use crate::{
     backoff::Backoff,
+    error::Error,
     partitioner::{ByKey, Partitioner},
 };
 
@@ -103,7 +104,20 @@ impl Default for ProducerOptions {
 const BATCHES_RETAINED: usize = 5;
 
 impl ProducerOptions {
-    pub(super) fn settings(&self, backoff: Backoff) -> Settings {
+    /// The size of the largest record that fits in a request and in the buffer, in bytes.
+    pub(super) fn record_bytes_max(&self) -> Result<usize, Error> {
+        let (name, limit) = match self.request_bytes_max <= self.buffer_bytes {
+            true => ("request_bytes_max", self.request_bytes_max),
+            false => ("buffer_bytes", self.buffer_bytes),
+        };
+        if limit <= HEADER_SIZE {
+            let reason = format!("{limit} bytes must exceed a batch header of {HEADER_SIZE} bytes");
+            return Err(Error::InvalidOption { name, reason });
+        }
+        Ok(limit - HEADER_SIZE)
+    }
+
+    pub(super) fn settings(&self, backoff: Backoff, is_transactional: bool) -> Settings {
         let is_idempotent = self.idempotence && self.acks == Acks::All;
         // Without sequence numbers, a retry would be appended after later batches.
         let in_flight_max =
@@ -114,6 +128,7 @@ impl ProducerOptions {
             delivery_timeout: self.delivery_timeout,
             retries: self.retries,
             is_idempotent,
+            is_transactional,
             in_flight_max,
             codec: Codec { compression: self.compression, level: self.compression_level },
             backoff,

@@ -35,7 +35,7 @@ pub(super) struct PartitionQueue<T> {
     in_flight: BTreeMap<BatchId, Batch<T>>,
     pub(super) sequences: Option<SequenceState>,
     /// Set when a failed batch left a gap in the sequence, so new batches need a new epoch.
-    has_sequence_gap: bool,
+    pub(super) has_sequence_gap: bool,
     retry_at: Option<Instant>,
     /// Consecutive failures, for the backoff.
     failures: u32,
@@ -169,14 +169,14 @@ impl<T> PartitionQueue<T> {
             batch.sequence = Some(BatchSequence { producer, base_sequence, batches_before });
         }
         let mut batch = self.queued.remove(&id).expect("found above");
-        let bytes = batch.seal(settings.codec);
+        let bytes = batch.seal(settings.codec, settings.is_transactional);
         self.in_flight.insert(id, batch);
         Next::Batch(id, bytes)
     }
 
     /// Abandons the epoch. Queued batches will get new sequences, except those in doubt, which
     /// fail.
-    fn reset_sequences(&mut self, completed: &mut CompletedBatches<T>) {
+    pub(super) fn reset_sequences(&mut self, completed: &mut CompletedBatches<T>) {
         assert!(self.in_flight.is_empty(), "cannot change epoch with batches in flight");
         self.sequences = None;
         self.has_sequence_gap = false;
@@ -248,7 +248,8 @@ impl<T> PartitionQueue<T> {
             RetryDecision::RetryInNewEpoch => batch.sequence = None,
         }
         self.failures += 1;
-        self.retry_at = Some(now + settings.backoff.after(self.failures, entropy));
+        self.retry_at =
+            Some(now + settings.backoff.for_error(&error).after(self.failures, entropy));
         batch.failures += 1;
         batch.is_retry = true;
         batch.last_error = Some(error);
@@ -285,7 +286,8 @@ impl<T> PartitionQueue<T> {
                 (false, false, _) => RetryDecision::Fail,
             };
         }
-        if error.is_retriable() { RetryDecision::Retry } else { RetryDecision::Fail }
+        let is_retriable = error.is_retriable() || error.is_concurrent_transactions();
+        if is_retriable { RetryDecision::Retry } else { RetryDecision::Fail }
     }
 
     /// Fails a batch. If an earlier attempt left it in doubt, reports that attempt's error, because

@@ -1,5 +1,7 @@
 //! The producer's sender task: sends batches to the partition leaders and handles the responses.
 
+mod transactions;
+
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
@@ -9,7 +11,8 @@ use std::{
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use protocol::{
-    BrokerId, ErrorCode, Message, Offset, TopicId, TopicName, TopicPartition,
+    BrokerId, ErrorCode, Message, Offset, TopicId, TopicName, TopicPartition, TransactionProtocol,
+    TransactionalId,
     api::{
         init_producer_id::InitProducerIdRequest,
         produce::{
@@ -23,10 +26,16 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
+use self::transactions::TransactionDriver;
 use super::{
     Acks, Shared,
     accumulator::{Appended, BatchId, CompletedBatch, Outcome, ReadyBatch},
     batch::{Completion, ProducerIdAndEpoch},
+    transactional::{
+        Transactions,
+        manager::{Failure, Response},
+        requests::versions_for,
+    },
 };
 use crate::{
     backoff::Throttle,
@@ -44,8 +53,11 @@ const BY_NAME_MAX: i16 = 12;
 const IDLE_SLEEP: Duration = Duration::from_secs(60);
 
 /// Runs until the task is aborted.
-pub(super) async fn run(shared: Arc<Shared>, pool: Pool) {
+pub(super) async fn run(shared: Arc<Shared>, pool: Pool, transactions: Option<Arc<Transactions>>) {
+    let cluster = &shared.cluster;
+    let transactions = transactions.map(|state| TransactionDriver::new(cluster.clone(), state));
     let mut sender = Sender {
+        transactions,
         shared,
         pool: Arc::new(pool),
         events: FuturesUnordered::new(),
@@ -77,6 +89,8 @@ struct Sender {
     metadata_throttle: Throttle,
     /// The topics of the last metadata refresh.
     refreshed_topics: BTreeSet<TopicName>,
+    /// `None` unless the producer is transactional.
+    transactions: Option<TransactionDriver>,
 }
 
 /// The send state for one broker.
@@ -95,6 +109,7 @@ enum Event {
     },
     ProducerIdReceived(Result<ProducerIdAndEpoch, Error>),
     MetadataRefreshed(Result<(), Error>),
+    CoordinatorResponded(Result<Response, Failure>),
 }
 
 /// A Produce response by partition. Empty with acks=0.
@@ -117,7 +132,9 @@ impl Sender {
             }
         }
         self.report_results();
-        if self.shared.accumulator().needs_producer_id() {
+        let transaction_due = self.drive_transaction(now);
+        // A transactional producer gets its epochs from the transaction manager.
+        if self.transactions.is_none() && self.shared.accumulator().needs_producer_id() {
             self.maybe_init_producer_id(now);
         }
         if self.leaderless.is_empty() {
@@ -128,7 +145,12 @@ impl Sender {
         let due = self.shared.accumulator().wake_at();
         let throttle =
             [self.producer_id_throttle.wake_at(now), self.metadata_throttle.wake_at(now)];
-        throttle.into_iter().chain([due]).flatten().min().unwrap_or(now + IDLE_SLEEP)
+        throttle
+            .into_iter()
+            .chain([due, transaction_due])
+            .flatten()
+            .min()
+            .unwrap_or(now + IDLE_SLEEP)
     }
 
     /// A partition's leader and topic id, or `None` if the leader is unknown.
@@ -179,6 +201,9 @@ impl Sender {
         while let Some(partition) = self.broker_queue(broker).waiting.pop_front() {
             match self.leader(&partition) {
                 Some((leader, topic_id)) if leader == broker => {
+                    if !self.admit(&partition) {
+                        continue;
+                    }
                     let mut accumulator = self.shared.accumulator();
                     if !batches.is_empty() && accumulator.next_bytes(&partition) > bytes_left {
                         drop(accumulator);
@@ -199,8 +224,11 @@ impl Sender {
         self.broker_queue(broker).requests_in_flight += 1;
         let sent = batches.iter().map(|(batch, _)| (batch.to.clone(), batch.id)).collect();
         let (shared, pool) = (self.shared.clone(), self.pool.clone());
+        let transaction = self.transactions.as_ref().map(|TransactionDriver { shared, .. }| {
+            (shared.options.transactional_id.clone(), shared.manager().protocol())
+        });
         let producing = async move {
-            let result = produce(&shared, &pool, broker, batches).await;
+            let result = produce(&shared, &pool, broker, batches, transaction).await;
             Event::Produced { broker, sent, result }
         };
         self.events.push(producing.boxed());
@@ -245,6 +273,7 @@ impl Sender {
                 self.producer_id_throttle.finish(not_before(&self.producer_id_throttle));
                 self.on_producer_id(result);
             }
+            Event::CoordinatorResponded(result) => self.on_coordinator_response(result),
             Event::MetadataRefreshed(result) => {
                 self.metadata_throttle.finish(not_before(&self.metadata_throttle));
                 if let Err(error) = result {
@@ -347,6 +376,7 @@ impl Sender {
         if completed.is_empty() {
             return;
         }
+        self.report_failures(&completed);
         for CompletedBatch { receipt, result } in completed {
             if let Some(Completion { token, records }) = receipt {
                 token.complete(records, result);
@@ -369,11 +399,15 @@ async fn produce(
     pool: &Pool,
     broker: BrokerId,
     batches: RequestBatches,
+    transaction: Option<(TransactionalId, TransactionProtocol)>,
 ) -> Result<PartitionResponses, Error> {
     let connection = pool.connection(broker).await?;
     let has_ids = batches.iter().all(|(_, id)| id.is_some());
     let max = if has_ids { *ProduceRequest::VERSIONS.end() } else { BY_NAME_MAX };
-    let versions = *ProduceRequest::VERSIONS.start()..=max;
+    let mut versions = *ProduceRequest::VERSIONS.start()..=max;
+    if let Some((_, protocol)) = transaction {
+        versions = versions_for(protocol, versions, TransactionProtocol::PRODUCE_V2_FROM);
+    }
     let version = connection.version_within::<ProduceRequest>(versions)?;
     let options = &shared.options;
     let acks = match options.acks {
@@ -384,7 +418,7 @@ async fn produce(
     let names: BTreeMap<TopicId, TopicName> =
         batches.iter().filter_map(|(batch, id)| Some(((*id)?, batch.to.topic.clone()))).collect();
     let request = ProduceRequest {
-        transactional_id: None,
+        transactional_id: transaction.map(|(id, _)| id.to_string()),
         acks,
         timeout_ms: i32::try_from(options.ack_timeout.as_millis()).unwrap_or(i32::MAX),
         topic_data: by_topic(batches),

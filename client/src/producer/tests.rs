@@ -418,3 +418,15 @@ async fn producer_is_usable_from_many_tasks() {
         task.await.unwrap();
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn size_limit_below_a_batch_header_is_an_invalid_option() {
+    let broker = FakeBroker::with_topic("orders", 1);
+    for (expected, options) in [
+        ("request_bytes_max", ProducerOptions { request_bytes_max: 60, ..options() }),
+        ("buffer_bytes", ProducerOptions { buffer_bytes: 0, ..options() }),
+    ] {
+        let error = producer(&broker, options).await.send(numbered(0)).await.unwrap_err();
+        assert!(matches!(error, Error::InvalidOption { name, .. } if name == expected), "{error}");
+    }
+}

@@ -196,3 +196,24 @@ fn decompressed_size_is_limited() {
     assert!(take(50_000).is_err());
     assert!(take(200_000).is_ok());
 }
+
+#[test]
+fn compacted_transactions_end_at_their_markers() {
+    // Compaction keeps a producer's last batch or marker as a header without records.
+    let emptied = |batch: Bytes| Batch::decode(&batch, LIMIT).unwrap().compacted(&[], None);
+    let batches = [
+        emptied(batch(transactional(0, 7))),
+        emptied(abort(3, 7)),
+        batch(transactional(4, 7)),
+        // Producer 8's aborted records at 7 to 9 are gone.
+        abort(10, 8),
+        batch(transactional(11, 8)),
+        emptied(abort(14, 9)),
+    ];
+    let aborted = [(0, 7), (7, 8)].map(|(first, producer)| AbortedTransaction {
+        producer_id: ProducerId(producer),
+        first_offset: Offset(first),
+    });
+    let aborted = AbortedTransactions::new(Isolation::ReadCommitted, aborted.into());
+    assert_eq!(read(0, batches.concat().into(), aborted).unwrap(), (vec![4, 5, 6, 11, 12, 13], 15));
+}

@@ -13,6 +13,8 @@ pub(super) struct MemberState {
     /// The topics that currently match the subscription.
     pub(super) topics: BTreeSet<TopicName>,
     pub(super) metadata: GroupMetadata,
+    /// The member's identity before it was last removed from the group.
+    pub(super) former_metadata: Option<GroupMetadata>,
     /// The partitions that the group has assigned to this member.
     pub(super) owned: BTreeSet<TopicPartition>,
     /// The ids of the topics that are assigned, consumed or being committed. Consumer protocol
@@ -49,6 +51,7 @@ impl MemberState {
             subscription: Subscription::Names(BTreeSet::new()),
             topics: BTreeSet::new(),
             metadata,
+            former_metadata: None,
             owned: BTreeSet::new(),
             topic_ids: BTreeMap::new(),
             consuming: BTreeSet::new(),
@@ -158,6 +161,9 @@ impl MemberState {
 
     /// Resets the membership and marks the partitions as lost.
     pub(super) fn reset_membership(&mut self) {
+        if self.is_member() {
+            self.former_metadata = Some(self.metadata.clone());
+        }
         self.metadata.generation_id = GenerationId::default();
         self.owned.clear();
         self.lost.clone_from(&self.consuming);

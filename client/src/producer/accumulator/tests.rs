@@ -24,6 +24,7 @@ fn settings() -> Settings {
         delivery_timeout: Duration::from_secs(10),
         retries: u32::MAX,
         is_idempotent: true,
+        is_transactional: false,
         in_flight_max: 5,
         codec: Codec::default(),
         backoff: Backoff { first: Duration::from_millis(1), max: Duration::from_millis(1) },
@@ -214,7 +215,7 @@ async fn in_flight_limit_is_at_most_five_and_one_without_idempotence() {
         [(true, 5, 5), (true, 3, 3), (true, 9, 5), (true, 0, 1), (false, 5, 1)]
     {
         let options = ProducerOptions { idempotence, in_flight_max, ..Default::default() };
-        let mut harness = Harness::new(options.settings(settings().backoff));
+        let mut harness = Harness::new(options.settings(settings().backoff, false));
         (0..8).for_each(|number| harness.append_alone(number));
         let taken = std::iter::from_fn(|| harness.take(ID)).count();
         assert_eq!(taken, limit);
