@@ -98,9 +98,14 @@ impl StepContext<'_> {
         self.log.run(command, BUILD_TIMEOUT)
     }
 
-    /// Runs `cargo test`, and reports the number of passed tests.
+    /// Runs `cargo test`, and reports the number of passed tests. Failures are repeated at the end of
+    /// the log, which is the only part that CI prints.
     pub(crate) fn tests(&mut self, command: &mut Command) -> Result<Outcome> {
-        self.build(command)?;
+        if let Err(error) = self.build(command) {
+            let failures = failure_summary(&self.log.text()?);
+            self.log.note(&failures)?;
+            return Err(error);
+        }
         let passed: u64 = self.log.text()?.lines().filter_map(tests_passed).sum();
         Ok(Outcome::Passed(format!("{passed} tests")))
     }
@@ -112,9 +117,35 @@ fn tests_passed(line: &str) -> Option<u64> {
     counts.split_once(" passed")?.0.parse().ok()
 }
 
+/// The name of each failed test, with the start of its panic messages.
+fn failure_summary(log: &str) -> String {
+    const PANIC_LINES: usize = 4;
+    const LINE_CHARS_MAX: usize = 400;
+    let (mut summary, mut lines_left) = (String::new(), 0);
+    for line in log.lines() {
+        if line.starts_with("---- ") && line.ends_with(" stdout ----") {
+            lines_left = 1;
+        } else if line.contains(" panicked at ") || line.contains("(signal: ") {
+            lines_left = PANIC_LINES;
+        }
+        if lines_left > 0 {
+            lines_left -= 1;
+            summary.extend(line.chars().take(LINE_CHARS_MAX).chain(['\n']));
+        }
+    }
+    summary
+}
+
 #[cfg(test)]
 mod tests {
-    use super::tests_passed;
+    use super::{failure_summary, tests_passed};
+
+    #[test]
+    fn summary_keeps_the_failed_test_and_its_panic() {
+        let panic = "thread 'a::b' panicked at a.rs:1:2:\nassertion failed\n left: 1\nright: 2\n";
+        let log = format!("running 2 tests\n---- a::b stdout ----\nnoise\n{panic}node log\n");
+        assert_eq!(failure_summary(&log), format!("---- a::b stdout ----\n{panic}"));
+    }
 
     #[test]
     fn parses_the_passed_count() {
