@@ -2,5 +2,6 @@
 //! state machine; `group` and `transaction` are the two coordinators.
 
 pub(crate) mod group;
+pub(crate) mod internal_topics;
 pub(crate) mod runtime;
 pub(crate) mod transaction;

@@ -152,6 +152,8 @@ bugs! {
     NextProducerIdNotStored,
     /// The coordinator treats a marker that failed with a retriable error as written.
     MarkerSenderGivesUp,
+    /// The late duplicate of a protocol 1 marker ends the producer's next transaction.
+    LateMarkerEndsNextTransaction,
     /// A new coordinator does not send the markers of prepared transactions.
     LoadSkipsPreparedTransactions,
     /// A transactional offset commit takes effect before its marker.

@@ -19,6 +19,12 @@ impl TransactionProtocol {
     /// The first EndTxn version of protocol 2.
     pub const END_TXN_V2_FROM: i16 = 5;
 
+    /// The protocol of a request version, given its API's first version of protocol 2.
+    #[must_use]
+    pub fn of_request(version: i16, v2_from: i16) -> Self {
+        if version >= v2_from { Self::V2 } else { Self::V1 }
+    }
+
     /// The protocol that a `transaction.version` level, a marker or a stored record names.
     #[must_use]
     pub fn from_level(level: i16) -> Self {

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | 2 | the transaction protocol of each marker (KIP-1228) |
 
-use crate::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, TopicName};
+use crate::{ErrorCode, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, TopicName};
 
 crate::api! {
     key WriteTxnMarkers, versions 1..=2, flexible 1..;
@@ -25,11 +25,16 @@ crate::api! {
         coordinator_epoch: i32 { 1.. },
         /// 2 = the producer epoch was bumped for this marker; 0 or 1 = it may not have been.
         transaction_version: i8 { 2.. },
+        /// Ottla's extension: a number that increases with each protocol 1 marker of a coordinator,
+        /// by which the leader recognises a late duplicate; -1 = none.
+        sequence: i64 { 2.., tag 10000, default -1 },
     }
 
     struct WritableTxnMarkerTopic {
         name: TopicName { 1.. },
         partition_indexes: Vec<PartitionIndex> { 1.. },
+        /// Ottla's extension: for a marker with a `sequence`, the leader epoch of each partition.
+        leader_epochs: Vec<LeaderEpoch> { 2.., tag 10000 },
     }
 
     /// One result for each partition of each marker.
