@@ -13,6 +13,7 @@ mod go;
 mod layers;
 mod libclang;
 mod lint;
+mod maven;
 mod node;
 mod npm;
 mod project;

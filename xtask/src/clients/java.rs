@@ -1,23 +1,18 @@
 //! Tests with Kafka's Java client and with its segment reader, `DumpLogSegments`.
 
 use super::{adapter_client, clusters_directory, nodes_directory};
-use crate::project::{Missing, installed};
+use crate::maven::{self, FAST_START_OPTIONS};
 use crate::step::{Outcome, StepContext};
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(900);
 const DUMP: &str = "kafka.tools.DumpLogSegments";
 
 /// The number of files per invocation. Their names form one argument, which Linux limits to 128
 /// KiB.
 const FILES_PER_RUN: usize = 500;
-
-/// JVM options that reduce the cost of a short-lived process.
-const FAST_START_OPTIONS: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
 /// Options that make `javac` fail on any warning about the source. The excluded ones concern
 /// Kafka's jars.
@@ -143,29 +138,8 @@ fn dump(
 
 /// The class path of Kafka's jars, which are fetched on first use.
 pub(super) fn classes(context: &mut StepContext<'_>) -> Result<String> {
-    for tool in ["javac", "mvn"] {
-        if !installed(tool) {
-            bail!(Missing(format!("{tool} is missing: install a JDK (17 or newer) and Maven")));
-        }
-    }
-    let jars = context.project.target.join("java");
     let pom = context.project.clients().join("java/pom.xml");
-    // A copy of the POM is written last, so it marks a complete download.
-    let stamp = jars.join("pom.xml");
-    let wanted = std::fs::read(&pom).context("reading pom.xml")?;
-    if std::fs::read(&stamp).is_ok_and(|resolved| resolved == wanted) {
-        return Ok(class_path(&jars));
-    }
-    let mut maven = Command::new("mvn");
-    maven.args(["--quiet", "--batch-mode", "dependency:copy-dependencies", "--file"]);
-    maven.arg(&pom).arg(format!("-DoutputDirectory={}", jars.display()));
-    context.log.run(&mut maven, DOWNLOAD_TIMEOUT).context("fetching Kafka's jars")?;
-    std::fs::write(&stamp, wanted).context("marking the jars as complete")?;
-    Ok(class_path(&jars))
-}
-
-fn class_path(jars: &Path) -> String {
-    format!("{}/*", jars.display())
+    maven::class_path(context, &pom, &context.project.target.join("java"))
 }
 
 /// The files of all non-empty partitions of all nodes, sorted.

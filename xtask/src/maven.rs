@@ -1,0 +1,39 @@
+//! Java class paths, fetched from Maven Central on first use.
+
+use crate::project::{Missing, installed};
+use crate::step::StepContext;
+use anyhow::{Context, Result, bail};
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(900);
+
+/// JVM options that reduce the cost of a short-lived process.
+pub(crate) const FAST_START_OPTIONS: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+
+/// The class path of the dependencies of `pom`, which are kept in the directory `jars`. Fails
+/// with [`Missing`] without a JDK or Maven.
+pub(crate) fn class_path(context: &mut StepContext<'_>, pom: &Path, jars: &Path) -> Result<String> {
+    for tool in ["javac", "mvn"] {
+        if !installed(tool) {
+            bail!(Missing(format!("{tool} is missing: install a JDK (17 or newer) and Maven")));
+        }
+    }
+    // A copy of the POM is written last, so it marks a complete download.
+    let stamp = jars.join("pom.xml");
+    let wanted = std::fs::read(pom).with_context(|| format!("reading {}", pom.display()))?;
+    if !std::fs::read(&stamp).is_ok_and(|resolved| resolved == wanted) {
+        // The jars of other versions must not stay on the class path.
+        if jars.exists() {
+            std::fs::remove_dir_all(jars).context("removing outdated jars")?;
+        }
+        let mut maven = Command::new("mvn");
+        maven.args(["--quiet", "--batch-mode", "dependency:copy-dependencies", "--file"]);
+        maven.arg(pom).arg(format!("-DoutputDirectory={}", jars.display()));
+        let fetched = context.log.run(&mut maven, DOWNLOAD_TIMEOUT);
+        fetched.with_context(|| format!("fetching the jars of {}", pom.display()))?;
+        std::fs::write(&stamp, wanted).context("marking the jars as complete")?;
+    }
+    Ok(format!("{}/*", jars.display()))
+}
