@@ -1,5 +1,9 @@
 //! A real three-node cluster on loopback, started with `ottla dev`.
 
+mod nodes;
+
+pub(crate) use nodes::Nodes;
+
 use crate::node::{stop, wait_for_brokers};
 use anyhow::{Context, Result};
 use std::fs::File;

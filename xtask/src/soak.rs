@@ -4,7 +4,6 @@
 
 mod client;
 mod killer;
-mod nodes;
 mod stall;
 mod upgrade;
 mod verdict;
@@ -12,7 +11,7 @@ mod verdict;
 pub(crate) use upgrade::rolling_upgrade;
 
 use crate::clients;
-use crate::cluster::{self, Cluster, NODES};
+use crate::cluster::{self, Cluster, NODES, Nodes};
 use crate::node::FAST_GROUP_SETTINGS;
 use crate::project::Project;
 use crate::python;
@@ -21,7 +20,6 @@ use crate::toolchain::{BuildMode, Toolchain};
 use anyhow::{Context, Result, bail};
 use client::Clients;
 use killer::Killer;
-use nodes::Nodes;
 use stall::Disks;
 use std::fs::File;
 use std::path::PathBuf;
@@ -196,7 +194,7 @@ impl Soak {
             Disks::install(&ottla, &self.programs.join("stalling_disk.c"), &data)?;
         let cluster = Cluster::start(self.port, &program, data.clone(), &FAST_GROUP_SETTINGS)?;
         let nodes = Nodes::new(&ottla, self.port, cluster.pid(), TOPIC);
-        nodes.create_topic(PARTITIONS)?;
+        nodes.create_topic(TOPIC, PARTITIONS)?;
         let mut clients = Clients::start(self, &cluster.bootstraps())?;
         clients.wait_for_progress()?;
 
@@ -210,7 +208,7 @@ impl Soak {
         }
         let mut killer = Killer::new(self.seed, Instant::now() + self.duration);
         let gap = killer.kill_at_random(&nodes, &mut clients, report)?;
-        nodes.wait_until_healthy(RECOVERY_TIMEOUT, &mut clients)?;
+        nodes.wait_until_healthy(RECOVERY_TIMEOUT, || clients.ensure_running())?;
         let longest_gap = gap.max(clients.longest_gap());
         report("kills finished; reading the remaining records");
         let histories = clients.finish()?;

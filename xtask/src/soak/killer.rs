@@ -4,8 +4,7 @@
 //! `acks=all` guarantee. Acknowledgements only pause while too many nodes are down.
 
 use super::client::Clients;
-use super::nodes::Nodes;
-use crate::cluster::NODES;
+use crate::cluster::{NODES, Nodes};
 use anyhow::Result;
 use std::fmt;
 use std::thread::sleep;
@@ -65,7 +64,7 @@ impl Killer {
             // up.
             let waits = !self.rng.one_in(5);
             if waits {
-                nodes.wait_until_healthy(RECOVERY_TIMEOUT, clients)?;
+                nodes.wait_until_healthy(RECOVERY_TIMEOUT, || clients.ensure_running())?;
             }
             let recovered = waits.then(|| at.elapsed());
             has_time = self.pause(clients)?;

@@ -2,8 +2,7 @@
 //! fenced.
 
 use super::client::Clients;
-use super::nodes::Nodes;
-use crate::cluster::NODES;
+use crate::cluster::{NODES, Nodes};
 use crate::step_log::finish;
 use anyhow::{Context, Result, bail, ensure};
 use std::fs;
@@ -81,7 +80,7 @@ impl Disks {
             std::thread::sleep(POLL_INTERVAL);
         }
         fs::remove_file(&self.control_file).context("ending the disk stall")?;
-        nodes.wait_until_healthy(RECOVERY_TIMEOUT, clients)?;
+        nodes.wait_until_healthy(RECOVERY_TIMEOUT, || clients.ensure_running())?;
         if fenced(&others)? > before {
             bail!("the disk of node {node} stalled, and another node was fenced");
         }

@@ -2,10 +2,9 @@
 //! consumers. No acknowledged record may be lost, duplicated or reordered.
 
 use super::client::Clients;
-use super::nodes::Nodes;
 use super::verdict::Verdict;
 use super::{PARTITIONS, RECOVERY_TIMEOUT, Soak, TOPIC, clients_python};
-use crate::cluster::{self, CONTROLLER_PORT_OFFSET, NODES};
+use crate::cluster::{self, CONTROLLER_PORT_OFFSET, NODES, Nodes};
 use crate::node::{stop, wait_for_brokers};
 use crate::step::{Outcome, StepContext};
 use crate::{clients, released};
@@ -61,7 +60,7 @@ fn upgrade(context: &mut StepContext<'_>, soak: &Soak, released: &Path) -> Resul
         wait_for_brokers(&mut process.0, port, NODES.into())?;
     }
     let nodes = Nodes::new(&soak.ottla, soak.port, std::process::id(), TOPIC);
-    nodes.create_topic(PARTITIONS)?;
+    nodes.create_topic(TOPIC, PARTITIONS)?;
     let mut clients = Clients::start(soak, nodes.bootstrap())?;
     clients.wait_for_progress()?;
     await_progress(&mut clients).context("before the upgrade")?;
@@ -77,7 +76,7 @@ fn upgrade(context: &mut StepContext<'_>, soak: &Soak, released: &Path) -> Resul
         await_progress(&mut clients).with_context(|| format!("while node {id} is stopped"))?;
         *process = Process::start(soak, &soak.ottla, id, "upgraded")?;
         wait_for_brokers(&mut process.0, soak.port + id - 1, NODES.into())
-            .and_then(|()| nodes.wait_until_healthy(RECOVERY_TIMEOUT, &mut clients))
+            .and_then(|()| nodes.wait_until_healthy(RECOVERY_TIMEOUT, || clients.ensure_running()))
             .and_then(|()| await_progress(&mut clients))
             .with_context(|| format!("after the upgrade of node {id}"))?;
         let acknowledged = clients.acknowledged();

@@ -1,8 +1,7 @@
 //! Observes the cluster from outside: finds the nodes' processes, and queries their state with the
 //! `ottla` command.
 
-use super::client::Clients;
-use crate::cluster::NODES;
+use super::NODES;
 use crate::node::listed_brokers;
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
@@ -16,49 +15,53 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const COMMAND_TIMEOUT_SECONDS: &str = "2";
 
 #[derive(Debug)]
-pub(super) struct Nodes {
+pub(crate) struct Nodes {
     ottla: PathBuf,
     bootstrap: String,
     /// The client ports.
     ports: Vec<u16>,
     /// The id of the nodes' parent process.
     parent: u32,
+    /// The topic whose ISRs show whether the nodes are healthy.
     topic: &'static str,
 }
 
 impl Nodes {
     /// The nodes that listen on consecutive ports from `first_port` on, and are children of `parent`.
-    pub(super) fn new(ottla: &Path, first_port: u16, parent: u32, topic: &'static str) -> Self {
+    pub(crate) fn new(ottla: &Path, first_port: u16, parent: u32, topic: &'static str) -> Self {
         let ports: Vec<u16> = (first_port..first_port + NODES).collect();
         let addresses: Vec<_> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
         Self { ottla: ottla.to_owned(), bootstrap: addresses.join(","), ports, parent, topic }
     }
 
-    pub(super) fn bootstrap(&self) -> &str {
+    pub(crate) fn bootstrap(&self) -> &str {
         &self.bootstrap
     }
 
-    pub(super) fn create_topic(&self, partitions: u32) -> Result<()> {
+    pub(crate) fn create_topic(&self, name: &str, partitions: u32) -> Result<()> {
         let (partitions, replicas) = (partitions.to_string(), NODES.to_string());
-        let mut create = self.command(&["topic", "create", self.topic]);
+        let mut create = self.command(&["topic", "create", name]);
         create.args(["--partitions", &partitions, "--replication-factor", &replicas]);
         create.args(["--config", "min.insync.replicas=2"]);
         let done = create.output().context("running ottla")?;
         if !done.status.success() {
-            bail!("creating the topic: {}", String::from_utf8_lossy(&done.stderr).trim_end());
+            bail!(
+                "creating the topic {name}: {}",
+                String::from_utf8_lossy(&done.stderr).trim_end()
+            );
         }
         Ok(())
     }
 
     /// The current process id of a node, if it is running.
-    pub(super) fn process_of(&self, node: u16) -> Result<Option<u32>> {
+    pub(crate) fn process_of(&self, node: u16) -> Result<Option<u32>> {
         let listed = Command::new("ps").args(["-A", "-o", "pid=,ppid=,args="]).output();
         let text = listed.context("running ps")?.stdout;
         Ok(find_process(&String::from_utf8_lossy(&text), self.parent, node))
     }
 
     /// Sends SIGKILL to a node. Returns whether it was running.
-    pub(super) fn kill(&self, node: u16) -> Result<bool> {
+    pub(crate) fn kill(&self, node: u16) -> Result<bool> {
         let Some(process) = self.process_of(node)? else { return Ok(false) };
         let killed = Command::new("kill").args(["-KILL", &process.to_string()]).output();
         // `kill` fails if the process has exited in the meantime.
@@ -66,21 +69,21 @@ impl Nodes {
     }
 
     /// The id of the active controller, if there is one.
-    pub(super) fn active_controller(&self) -> Option<u16> {
+    pub(crate) fn active_controller(&self) -> Option<u16> {
         let text = self.query(&["cluster", "quorum"])?;
         text.lines()
             .find_map(|line| line.strip_prefix("controller ")?.split(' ').next()?.parse().ok())
     }
 
     /// How often a node was fenced, according to the cluster's recent events.
-    pub(super) fn times_fenced(&self, node: u16) -> Result<usize> {
+    pub(crate) fn times_fenced(&self, node: u16) -> Result<usize> {
         let events = self.query(&["cluster", "events", "--limit", "1000", "--output", "json"]);
         let events = events.context("`ottla cluster events` failed")?;
         count_fenced(&events, node)
     }
 
     /// Whether all nodes serve clients and all replicas are in the ISR.
-    pub(super) fn are_healthy(&self) -> bool {
+    pub(crate) fn are_healthy(&self) -> bool {
         // A node that was just killed is still in the ISR. It serves again only after it was
         // removed from the ISR, so check that first.
         if self.ports.iter().any(|port| listed_brokers(*port) == 0) {
@@ -90,11 +93,15 @@ impl Nodes {
         described.is_some_and(|table| are_in_sync(&table, usize::from(NODES)))
     }
 
-    /// Waits until [`Self::are_healthy`] holds.
-    pub(super) fn wait_until_healthy(&self, limit: Duration, clients: &mut Clients) -> Result<()> {
+    /// Waits until [`Self::are_healthy`] holds. An error of `check_clients` ends the wait.
+    pub(crate) fn wait_until_healthy(
+        &self,
+        limit: Duration,
+        mut check_clients: impl FnMut() -> Result<()>,
+    ) -> Result<()> {
         let deadline = Instant::now() + limit;
         while !self.are_healthy() {
-            clients.ensure_running()?;
+            check_clients()?;
             if Instant::now() > deadline {
                 bail!("not all replicas are back in the ISR after {limit:?}");
             }
